@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import time
 import uuid
+from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, Self, TypeVar
+from typing import Any, Final, Self, TypeVar
 
 import grpc
 from google.protobuf.message import DecodeError, Message
@@ -17,9 +18,6 @@ from kagent_apply.errors import ConfigError, RequestError, ServerUnreachableErro
 from kagent_apply.settings.loopback import is_loopback_address
 from kagent_render.diagnostics.text import printable
 from kagent_render.net import Backoff, Deadline
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
 
 ResponseT = TypeVar("ResponseT", bound=Message)
 

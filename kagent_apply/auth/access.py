@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Iterator
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
-from kagent_apply.auth.audit import AuditLog, NullAuditSink, open_audit_file
+from kagent_apply.auth.audit import AuditLog, AuditSink, NullAuditSink, open_audit_file
 from kagent_apply.auth.authn import (
     AuthenticatorChain,
+    AuthMethod,
     CertificateAuth,
     CertificateField,
     LoopbackAuth,
@@ -17,16 +19,9 @@ from kagent_apply.auth.authn import (
 )
 from kagent_apply.auth.files import WatchedFile
 from kagent_apply.auth.limits import LimitSettings, RequestLimiter
-from kagent_apply.auth.model import AccessConfigError
+from kagent_apply.auth.model import AccessConfigError, Authenticator, Authorizer, Clock, Warn
 from kagent_apply.auth.oidc import Issuer, open_issuer, validate_issuers
 from kagent_apply.auth.policy import PolicyFile, default_policy, parse_policy
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from kagent_apply.auth.audit import AuditSink
-    from kagent_apply.auth.authn import AuthMethod
-    from kagent_apply.auth.model import Authenticator, Authorizer, Clock, Warn
 
 
 @dataclass(frozen=True, slots=True)

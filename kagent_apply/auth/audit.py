@@ -10,17 +10,12 @@ import json
 import os
 import stat
 import threading
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import Final, Protocol
 
-from kagent_apply.auth.model import AccessConfigError
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
-    from kagent_apply.auth.model import Caller, Verb, Warn
-
+from kagent_apply.auth.model import AccessConfigError, Caller, Verb, Warn
 
 _MAX_VALUE_CHARS: Final = 300
 """Longer values are truncated. Every valid request field is shorter than this."""

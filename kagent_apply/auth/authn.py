@@ -8,9 +8,10 @@ from __future__ import annotations
 import hashlib
 import hmac
 import re
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import TYPE_CHECKING, Annotated, Final, Literal, Protocol, Self
+from typing import Annotated, Final, Literal, Protocol, Self
 
 from pydantic import Field, model_validator
 
@@ -22,17 +23,12 @@ from kagent_apply.auth.files import (
     InvalidFileError,
     Name,
     Names,
+    WatchedFile,
     parse_document,
     require,
 )
 from kagent_apply.auth.model import Caller, Credentials, PeerCertificate, UnauthenticatedError, is_valid_name
 from kagent_apply.settings.loopback import is_loopback_host
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping
-
-    from kagent_apply.auth.files import WatchedFile
-
 
 _BEARER: Final = re.compile(r"bearer +(?P<token>[!-~]+) *", re.IGNORECASE)
 """RFC 6750, section 2.1, extended to all visible ASCII characters because static tokens may use them."""

@@ -11,19 +11,15 @@ import threading
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any, Final, Generic, Literal, TypeVar, get_args
+from typing import Annotated, Any, Final, Generic, Literal, TypeVar, get_args
 
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationError
+from pydantic_core import ErrorDetails
 
 from kagent_apply.auth.model import AccessConfigError, Clock, Warn, is_valid_name
 from kagent_render.diagnostics.wording import unknown_field_hint
+from kagent_render.formats.document import Locator
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
-
-if TYPE_CHECKING:
-    from pydantic_core import ErrorDetails
-
-    from kagent_render.formats.document import Locator
-
 
 MAX_FILE_BYTES: Final = 1024 * 1024
 MAX_ITEMS: Final = 10_000

@@ -7,24 +7,17 @@ import json
 import socket
 import ssl
 import threading
-from collections.abc import Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
-from typing import TYPE_CHECKING, Any, Final, Protocol
-from urllib.parse import urlsplit
+from typing import Any, Final, Protocol
+from urllib.parse import SplitResult, urlsplit
 
-from kagent_apply.auth.model import AuthenticationUnavailableError
+from kagent_apply.auth.files import WatchedFile
+from kagent_apply.auth.model import AuthenticationUnavailableError, Clock, Warn
 from kagent_apply.errors import ApplyError
 from kagent_apply.settings.loopback import is_loopback_host
 from kagent_render.net import read_limited
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
-    from urllib.parse import SplitResult
-
-    from kagent_apply.auth.files import WatchedFile
-    from kagent_apply.auth.model import Clock, Warn
-
 
 MAX_KEYS: Final = 100
 

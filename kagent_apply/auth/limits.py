@@ -4,18 +4,14 @@ from __future__ import annotations
 
 import threading
 from collections import Counter
+from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from enum import Enum
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from kagent_apply.auth.model import Clock
 from kagent_apply.errors import ApplyError
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from kagent_apply.auth.model import Clock
-
 
 _RETRY_AFTER_SECONDS: Final = 1.0
 """The suggested retry delay when a concurrency limit is reached."""

@@ -10,10 +10,10 @@ import json
 import math
 import ssl
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import permutations
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kagent_apply.auth.authn import EXPIRED_TOKEN, INVALID_TOKEN, Rejected
 from kagent_apply.auth.files import FileProblem, InvalidFileError, WatchedFile
@@ -24,20 +24,15 @@ from kagent_apply.auth.jwks import (
     KeyCacheOptions,
     KeyFetchError,
     KeySetError,
+    KeySource,
+    VerificationKey,
     check_key_url,
     fetch_document,
     parse_key_set,
 )
-from kagent_apply.auth.model import Caller, is_valid_name
+from kagent_apply.auth.model import Caller, Clock, Credentials, Warn, is_valid_name
 from kagent_apply.model.errors import FieldViolation
 from kagent_render.net import create_tls_context
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-
-    from kagent_apply.auth.jwks import KeySource, VerificationKey
-    from kagent_apply.auth.model import Clock, Credentials, Warn
-
 
 ALGORITHMS: Final = ("RS256", "RS384", "RS512", "ES256", "ES384", "ES512", "EdDSA")
 """The supported signature algorithms. Symmetric ones are excluded, because the keys are public."""

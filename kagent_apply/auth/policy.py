@@ -4,19 +4,22 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import TYPE_CHECKING, Annotated, Final, Literal, Self
+from typing import Annotated, Final, Literal, Self
 
 from pydantic import Field, model_validator
 
-from kagent_apply.auth.files import MAX_ITEMS, ConfigDocument, ConfigModel, Names, parse_document, require
-from kagent_apply.auth.model import Verb
+from kagent_apply.auth.files import (
+    MAX_ITEMS,
+    ConfigDocument,
+    ConfigModel,
+    Names,
+    WatchedFile,
+    parse_document,
+    require,
+)
+from kagent_apply.auth.model import Caller, Verb
 from kagent_apply.model.instance import Permission
 from kagent_render.api.syntax import is_dns_label
-
-if TYPE_CHECKING:
-    from kagent_apply.auth.files import WatchedFile
-    from kagent_apply.auth.model import Caller
-
 
 ANY: Final = "*"
 """The wildcard that matches any subject, group or namespace."""

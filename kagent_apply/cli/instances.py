@@ -5,16 +5,13 @@ from __future__ import annotations
 import uuid
 from datetime import UTC, datetime
 from functools import partial
-from typing import TYPE_CHECKING
 
 import click
 
 from kagent_apply.api.v1alpha1.agent_instances_pb2 import AgentInstance, GetAgentInstanceResponse
 from kagent_apply.cli.options import ClientOptions, client_options, limit_option, namespace_option
 from kagent_apply.cli.output import format_instance, format_instances, format_share, format_shares
-
-if TYPE_CHECKING:
-    from kagent_apply.errors import RequestError
+from kagent_apply.errors import RequestError
 
 _instance_argument = click.argument("instance_id", metavar="ID")
 

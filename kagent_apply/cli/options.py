@@ -6,21 +6,19 @@ import functools
 import re
 import shutil
 import sys
+from collections.abc import Callable, Sized
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 import click
+from google.protobuf.message import Message
 
+from kagent_apply.api.v1alpha1.common_pb2 import PageResponse
 from kagent_apply.cli.output import Screen, serialize_response
 from kagent_render.console import use_color
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sized
-
-    from google.protobuf.message import Message
-
-    from kagent_apply.api.v1alpha1.common_pb2 import PageResponse
     from kagent_apply.client import Client
 
 DEFAULT_SERVER: Final = "127.0.0.1:8084"

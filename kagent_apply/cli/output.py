@@ -6,27 +6,21 @@ Text from the server is untrusted, so control characters are replaced before the
 from __future__ import annotations
 
 import json
+from collections.abc import Sequence
 from dataclasses import dataclass
-from datetime import UTC
+from datetime import UTC, datetime
 from textwrap import wrap
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from google.protobuf.json_format import MessageToDict
+from google.protobuf.message import Message
+from google.protobuf.timestamp_pb2 import Timestamp
 from rich.cells import cell_len
 from rich.style import Style
 
+from kagent_apply.api.gitops.v1alpha1 import revisions_pb2
 from kagent_apply.api.v1alpha1 import agent_instances_pb2 as api
 from kagent_render.diagnostics.text import printable
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-    from datetime import datetime
-
-    from google.protobuf.message import Message
-    from google.protobuf.timestamp_pb2 import Timestamp
-
-    from kagent_apply.api.gitops.v1alpha1 import revisions_pb2
-
 
 _STATE_STYLES: Final = {"READY": "green", "FAILED": "red", "CREATING": "yellow", "DELETING": "yellow"}
 _UNKNOWN: Final = "?"

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import os
 import tempfile
+from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import click
 
@@ -15,9 +16,6 @@ from kagent_apply.errors import ConfigError, RequestError, describe_os_error
 from kagent_render.api.syntax import is_dns_label, is_dns_subdomain
 from kagent_render.diagnostics.text import printable
 from kagent_render.formats.yaml_writer import dump_yaml
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
 
 _CONFIG_FILE: Final = "kagent-render.yaml"
 _DIRECTORY: Final = (".kagent", "in-use")

@@ -6,8 +6,9 @@ import logging
 import os
 import signal
 import sys
+from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import click
 
@@ -18,10 +19,6 @@ from kagent_apply.settings.model import Settings, state_directory
 from kagent_render.console import ExitCode, print_error, use_color
 from kagent_render.diagnostics.text import printable
 from kagent_render.net import redact_url
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
 
 _MAX_CONFIG_BYTES: Final = 1 << 20
 

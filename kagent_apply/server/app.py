@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import os
 import resource
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kagent_apply.errors import ConfigError, describe_os_error
 from kagent_apply.server.components import Components, open_components
@@ -14,9 +15,6 @@ from kagent_apply.server.listener import Server, ServerLimits, ServerTls, build_
 from kagent_apply.settings.loader import SettingsError, check_settings
 from kagent_apply.settings.model import Settings, state_directory
 from kagent_render.net import Deadline
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
 
 _MAX_OPEN_FILES: Final = 1 << 20
 """The file descriptor limit to assume if the process has none."""

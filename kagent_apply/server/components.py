@@ -5,9 +5,11 @@ from __future__ import annotations
 import logging
 import os
 import threading
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from kagent_apply.auth.access import AccessControl, AccessSettings, open_access_control
@@ -19,8 +21,11 @@ from kagent_apply.auth.oidc import Issuer
 from kagent_apply.errors import ConfigError, describe_os_error
 from kagent_apply.local.driver import EchoRevisions, LocalDriver, open_control
 from kagent_apply.model.errors import DriverError, DriverRejectedError
+from kagent_apply.model.instance import PreparedRevision
 from kagent_apply.operations.service import Operations
+from kagent_apply.operations.steps import DriverLookup
 from kagent_apply.revisions.index import RevisionIndex, is_local, open_repository
+from kagent_apply.revisions.status import Revisions
 from kagent_apply.revisions.verified import RevisionCache
 from kagent_apply.server.health import REFLECTION_SERVICES
 from kagent_apply.server.listener import INSTANCES, REVISIONS, ServerExtensions
@@ -29,6 +34,7 @@ from kagent_apply.settings.loader import SettingProblem, SettingsError
 from kagent_apply.settings.model import Settings, store_url
 from kagent_apply.store.interface import Store, StoreError
 from kagent_apply.store.sql import open_store
+from kagent_apply.substrate.driver import ActorDriver
 from kagent_apply.substrate.targets import open_driver
 from kagent_apply.substrate.transport import ClientTLS, GrpcTransport, Transport
 from kagent_apply.telemetry.events import EventReporter
@@ -46,15 +52,8 @@ from kagent_render import __version__
 from kagent_render.net import Deadline
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-    from pathlib import Path
-
     from kagent_apply.controller.informer import TemplateNotifier
     from kagent_apply.controller.run import Cluster, Controller
-    from kagent_apply.model.instance import PreparedRevision
-    from kagent_apply.operations.steps import DriverLookup
-    from kagent_apply.revisions.status import Revisions
-    from kagent_apply.substrate.driver import ActorDriver
 
 _LOGGER: Final = logging.getLogger(__name__)
 

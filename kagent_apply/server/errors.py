@@ -2,30 +2,24 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import grpc
 from google.protobuf.duration_pb2 import Duration
+from google.protobuf.message import Message
 from google.rpc import error_details_pb2, status_pb2
 
 from kagent_apply.auth.limits import LimitExceededError
 from kagent_apply.auth.model import AuthenticationUnavailableError, UnauthenticatedError, Verb
 from kagent_apply.errors import ApplyError
-from kagent_apply.model.errors import Reason
+from kagent_apply.model.errors import FieldViolation, Reason
+from kagent_apply.model.instance import FailureReason
 from kagent_apply.model.lifecycle import INSTANCE_NOT_FOUND
 from kagent_apply.operations.errors import OperationError
 from kagent_apply.store.interface import StoreError
 from kagent_apply.telemetry.logs import project_frames
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from google.protobuf.message import Message
-
-    from kagent_apply.model.errors import FieldViolation
-    from kagent_apply.model.instance import FailureReason
-
 
 _INCIDENT_HINT: Final = "ask the server's operator to search the log for this ID"
 

@@ -5,18 +5,25 @@ As in kagent, each handler validates the request, then authorizes the caller, th
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final, TypeVar
+from datetime import datetime
+from typing import Final, TypeVar
 
 from google.protobuf.timestamp_pb2 import Timestamp
 from google.protobuf.unknown_fields import UnknownFieldSet
 
 from kagent_apply.api.v1alpha1 import agent_instances_pb2 as api
-from kagent_apply.api.v1alpha1.agent_instances_pb2 import AgentInstance, AgentInstanceShare, Failure
+from kagent_apply.api.v1alpha1.agent_instances_pb2 import (
+    AgentInstance,
+    AgentInstanceShare,
+    Failure,
+    ListAgentInstancesRequest,
+)
 from kagent_apply.api.v1alpha1.common_pb2 import PageResponse, ResourceReference
 from kagent_apply.auth.model import Verb
 from kagent_apply.model.errors import FieldViolation
-from kagent_apply.model.instance import Share, State, new_share_token
+from kagent_apply.model.instance import Instance, InstanceName, Share, State, new_share_token
 from kagent_apply.model.requests import (
     encode_page_token,
     parse_create,
@@ -27,23 +34,14 @@ from kagent_apply.model.requests import (
     parse_share_name,
 )
 from kagent_apply.server.errors import instance_not_found, share_not_found
-from kagent_apply.server.rpc import RpcMethod, require_valid, unary_method
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-    from datetime import datetime
-
-    from kagent_apply.api.v1alpha1.agent_instances_pb2 import ListAgentInstancesRequest
-    from kagent_apply.model.instance import Instance, InstanceName
-    from kagent_apply.server.rpc import Dependencies, RpcContext
-
+from kagent_apply.server.rpc import Dependencies, RpcContext, RpcMethod, require_valid, unary_method
 
 _UNSUPPORTED_FILTERS: Final = {5: "agent_template", 6: "harness"}
 """Filters that later kagent versions added to ListAgentInstancesRequest, by field number."""
 
 _FILTER_HINT: Final = "remove the filter and apply it on the client"
 
-Item = TypeVar("Item", "Instance", Share)
+Item = TypeVar("Item", Instance, Share)
 
 _ADDRESSABLE_STATES: Final = frozenset({State.READY, State.SUSPENDED})
 """The states in which responses include the agent's address."""

@@ -5,10 +5,12 @@ from __future__ import annotations
 import ssl
 import threading
 import time
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
+from pathlib import Path
 from threading import Semaphore
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import grpc
 
@@ -21,20 +23,14 @@ from kagent_apply.server.revisions import RevisionHandlers
 from kagent_apply.server.rpc import (
     UNIMPLEMENTED,
     Behavior,
+    Dependencies,
     Dispatcher,
     HandlerSlots,
     InFlightCounter,
     UnimplementedHandler,
     service_handler,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
-    from pathlib import Path
-
-    from kagent_apply.server.rpc import Dependencies
-    from kagent_apply.store.interface import Store
-
+from kagent_apply.store.interface import Store
 
 INSTANCES: Final = agent_instances_pb2.DESCRIPTOR.services_by_name["AgentInstanceService"]
 REVISIONS: Final = revisions_pb2.DESCRIPTOR.services_by_name["RevisionService"]

@@ -4,28 +4,22 @@ from __future__ import annotations
 
 import base64
 import binascii
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kagent_apply.api.gitops.v1alpha1 import revisions_pb2 as api
-from kagent_apply.api.v1alpha1.common_pb2 import PageResponse
+from kagent_apply.api.v1alpha1.common_pb2 import PageRequest, PageResponse
 from kagent_apply.auth.model import Verb
+from kagent_apply.model.errors import FieldViolation
 from kagent_apply.model.requests import (
     DEFAULT_PAGE_SIZE,
     INVALID_PAGE_TOKEN,
     validate_namespace,
     validate_page,
 )
-from kagent_apply.server.rpc import RpcMethod, require_valid, unary_method
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
-    from kagent_apply.api.v1alpha1.common_pb2 import PageRequest
-    from kagent_apply.model.errors import FieldViolation
-    from kagent_apply.revisions.status import PairStatus
-    from kagent_apply.server.rpc import Dependencies, RpcContext
-
+from kagent_apply.revisions.status import PairStatus
+from kagent_apply.server.rpc import Dependencies, RpcContext, RpcMethod, require_valid, unary_method
 
 PairKey = tuple[str, ...]
 """The sort key of a pair: namespace, Harness and AgentTemplate."""

@@ -10,17 +10,23 @@ import secrets
 import threading
 import time
 import uuid
-from collections.abc import Callable
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, nullcontext
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
+from threading import Semaphore
+from typing import Any, Final, Protocol, TypeVar
 
 import grpc
+from google.protobuf.descriptor import ServiceDescriptor
 from google.protobuf.message import DecodeError, Message
 
 from kagent_apply.auth.authn import read_credentials
-from kagent_apply.model.errors import Reason
+from kagent_apply.auth.model import Authenticator, Authorizer, Caller, Verb
+from kagent_apply.model.errors import FieldViolation, Reason
+from kagent_apply.model.instance import Instance, InstanceName, RandomBytes
+from kagent_apply.model.requests import CreateRequest
+from kagent_apply.revisions.status import Revisions
 from kagent_apply.server.errors import (
     RpcFailure,
     classify_error,
@@ -30,20 +36,7 @@ from kagent_apply.server.errors import (
     permission_denied,
     to_status,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-    from threading import Semaphore
-
-    from google.protobuf.descriptor import ServiceDescriptor
-
-    from kagent_apply.auth.model import Authenticator, Authorizer, Caller, Verb
-    from kagent_apply.model.errors import FieldViolation
-    from kagent_apply.model.instance import Instance, InstanceName, RandomBytes
-    from kagent_apply.model.requests import CreateRequest
-    from kagent_apply.revisions.status import Revisions
-    from kagent_apply.store.interface import Store
-
+from kagent_apply.store.interface import Store
 
 Admit = Callable[[str], AbstractContextManager[None]]
 """Counts a request against a subject's limits while it runs. Raises `LimitExceededError`."""

@@ -18,13 +18,10 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Final, NoReturn
+from types import FrameType
+from typing import Final, NoReturn
 
 from kagent_render.console import ExitCode
-
-if TYPE_CHECKING:
-    from types import FrameType
-
 
 _LOGGER: Final = logging.getLogger(__name__)
 

@@ -7,8 +7,9 @@ invalid value but never quote it, because the store URL can contain a password.
 from __future__ import annotations
 
 import re
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import yaml
 from pydantic import ValidationError
@@ -17,10 +18,6 @@ from kagent_apply.errors import ConfigError
 from kagent_apply.settings.loopback import is_loopback_address
 from kagent_apply.settings.model import Settings
 from kagent_render.diagnostics.wording import suggest
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Mapping
-
 
 SETTING_NAMES: Final = tuple(Settings.model_fields)
 

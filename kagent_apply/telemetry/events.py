@@ -4,16 +4,14 @@ from __future__ import annotations
 
 import logging
 import time
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kagent_apply.controller.events import ControllerEvent, EventKind
+from kagent_apply.model.instance import AgentName
 from kagent_apply.operations.events import OperationEvent, Phase, PhaseResult
 from kagent_apply.revisions import status as revisions
 from kagent_apply.telemetry.logs import Deduplicator
-
-if TYPE_CHECKING:
-    from kagent_apply.model.instance import AgentName
-    from kagent_apply.telemetry.metrics import Metrics
+from kagent_apply.telemetry.metrics import Metrics
 
 CONTROLLER_MESSAGES: Final = {
     EventKind.SYNCED: (logging.INFO, "watching resource"),

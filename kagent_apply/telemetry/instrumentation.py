@@ -3,27 +3,20 @@
 from __future__ import annotations
 
 import time
-from contextlib import contextmanager
+from collections.abc import Callable, Collection, Iterator
+from contextlib import AbstractContextManager, contextmanager
 from contextvars import copy_context
 from functools import wraps
-from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
+from typing import Any, Final, TypeVar, cast
 
 import grpc
+from google.protobuf.descriptor import ServiceDescriptor
+from google.protobuf.message import Message
 from opentelemetry.trace import NoOpTracer, Span, SpanKind, Tracer
 
-from kagent_apply.telemetry.metrics import OTHER
+from kagent_apply.substrate.transport import Transport
+from kagent_apply.telemetry.metrics import OTHER, Metrics
 from kagent_apply.telemetry.tracing import continue_trace, mark_failed, start_span
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterator
-    from contextlib import AbstractContextManager
-
-    from google.protobuf.descriptor import ServiceDescriptor
-    from google.protobuf.message import Message
-
-    from kagent_apply.substrate.transport import Transport
-    from kagent_apply.telemetry.metrics import Metrics
-
 
 _UNTRACED: Final = ("/grpc.health.", "/grpc.reflection.")
 """Services that are counted but not traced, because probes and tools call them constantly."""
@@ -37,7 +30,7 @@ _POOL: Final = "experimental_thread_pool"
 _NON_BLOCKING: Final = "experimental_non_blocking"
 """Attributes that grpcio reads from a handler function to decide how to run it."""
 
-ReplyT = TypeVar("ReplyT", bound="Message")
+ReplyT = TypeVar("ReplyT", bound=Message)
 
 T = TypeVar("T")
 

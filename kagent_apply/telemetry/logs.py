@@ -14,24 +14,20 @@ import threading
 import time
 import traceback
 from collections import OrderedDict
-from collections.abc import Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from enum import StrEnum
 from functools import partial
-from typing import IO, TYPE_CHECKING, Final
+from types import TracebackType
+from typing import IO, Final
 
 from opentelemetry.trace import format_span_id, format_trace_id, get_current_span
 
 from kagent_render.api.credentials import looks_like_credential, redact_credentials
 from kagent_render.diagnostics.text import printable
 from kagent_render.git.command import strip_credentials_in_text
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-    from types import TracebackType
-
 
 APP_LOGGER: Final = "kagent_apply"
 """The parent of all loggers in this package."""

@@ -62,7 +62,7 @@ def test_static_tokens_and_oidc_can_be_combined(tmp_path: Path) -> None:
     for bad in (Credentials("guess", None, HERE), Credentials(None, None, HERE)):
         with pytest.raises(UnauthenticatedError, match=r"not valid|is required") as caught:
             authenticate(bad)
-        assert "token list or a bearer token from a trusted OIDC issuer" in caught.value.hint
+        assert "token list or a bearer token from a trusted OIDC issuer" in str(caught.value.hint)
 
 
 def test_reload_applies_valid_files_and_reports_invalid_ones(tmp_path: Path) -> None:

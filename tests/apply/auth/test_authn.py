@@ -103,7 +103,7 @@ def test_invalid_credentials_do_not_fall_back(
     with pytest.raises(UnauthenticatedError) as caught:
         AuthenticatorChain(methods).authenticate(credentials)
     assert caught.value.message == message
-    assert "guess" not in caught.value.message + caught.value.hint
+    assert "guess" not in f"{caught.value} {caught.value.hint}"
 
 
 def test_hint_lists_each_accepted_credential_once() -> None:
