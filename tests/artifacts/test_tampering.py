@@ -23,7 +23,7 @@ from tests.artifacts.git.backend import git_backend
 from tests.artifacts.git.repositories import Repository, make_repository
 from tests.artifacts.oci.documents import Library
 from tests.artifacts.oci.registry import RegistryServer, serving_registry
-from tests.artifacts.test_whole_runs import CONFIG, SHARED, SKILL, ZEROS
+from tests.artifacts.test_render import CONFIG, SHARED, SKILL, ZEROS
 from tests.running import Run, run, tree
 from tests.servers import Request, serving
 

@@ -15,7 +15,7 @@ _LARGE = 1 << 17  # skip oversized archives; layer limits have separate cases
 Case = tuple[str, Sequence[AnyLayer], Violation, str]
 
 
-def changes(*members: bytes) -> TarLayer:
+def tar_layer(*members: bytes) -> TarLayer:
     return TarLayer(tar_of(*members), Compression.NONE)
 
 
@@ -31,13 +31,13 @@ def hard_link(name: bytes, target: bytes) -> bytes:
     return tar_entry(name, kind=b"1", link=target)
 
 
-def removed(name: bytes) -> bytes:
+def whiteout(name: bytes) -> bytes:
     """Build a whiteout entry for `name`."""
     parent, slash, last = name.rpartition(b"/")
     return tar_entry(parent + slash + b".wh." + last)
 
 
-BASE = changes(tar_entry(b"d/x", b"1"), link(b"l", b"d"), tar_entry(b"f", b"2"))
+BASE = tar_layer(tar_entry(b"d/x", b"1"), link(b"l", b"d"), tar_entry(b"f", b"2"))
 
 
 def _every_hostile_tar() -> Iterator[Case]:
@@ -63,16 +63,16 @@ def _whiteouts() -> Iterator[Case]:
         ("aufs-directory", tar_entry(b".wh..wh.plnk/1.2")),
     ]
     for label, member in cases:
-        yield f"whiteout-{label}", [BASE, changes(member)], Violation.WHITEOUT, "of layer 2"
-    yield "whiteout-lowest", [changes(directory(b".wh.x/"))], Violation.WHITEOUT, "of layer 1"
-    twice = changes(removed(b"f"), removed(b"f"))
+        yield f"whiteout-{label}", [BASE, tar_layer(member)], Violation.WHITEOUT, "of layer 2"
+    yield "whiteout-lowest", [tar_layer(directory(b".wh.x/"))], Violation.WHITEOUT, "of layer 1"
+    twice = tar_layer(whiteout(b"f"), whiteout(b"f"))
     yield "whiteout-twice", [BASE, twice], Violation.DUPLICATE, "entry `.wh.f` of layer 2"
 
 
 def _between_layers() -> Iterator[Case]:
     cases: list[tuple[str, bytes, Violation]] = [
         ("through-a-link", tar_entry(b"l/x", b"3"), Violation.BELOW_FILE),
-        ("whiteout-through-a-link", removed(b"l/x"), Violation.BELOW_FILE),
+        ("whiteout-through-a-link", whiteout(b"l/x"), Violation.BELOW_FILE),
         ("opaque-through-a-link", tar_entry(b"l/.wh..wh..opq"), Violation.BELOW_FILE),
         ("below-a-file", tar_entry(b"f/x", b"3"), Violation.BELOW_FILE),
         ("hard-link-to-a-link", hard_link(b"h", b"l"), Violation.HARD_LINK),
@@ -81,25 +81,25 @@ def _between_layers() -> Iterator[Case]:
         ("hard-link-to-nothing", hard_link(b"h", b"gone"), Violation.HARD_LINK),
     ]
     for label, member, violation in cases:
-        yield label, [BASE, changes(member)], violation, "of layer 2"
+        yield label, [BASE, tar_layer(member)], violation, "of layer 2"
     merged: list[tuple[str, bytes, Violation]] = [
         ("case", tar_entry(b"D/y"), Violation.NAME_COLLISION),
-        ("dangling-after-a-removal", removed(b"d"), Violation.LINK_DANGLING),
+        ("dangling-after-a-removal", whiteout(b"d"), Violation.LINK_DANGLING),
         ("cycle", link(b"d/up", b"../l"), Violation.LINK_CYCLE),
     ]
     for label, member, violation in merged:
-        yield f"merged-{label}", [BASE, changes(member)], violation, "of the artifact"
+        yield f"merged-{label}", [BASE, tar_layer(member)], violation, "of the artifact"
 
 
 def _together() -> Iterator[Case]:
     """Yield layers that exceed a limit only in combination."""
     half = [[tar_entry(b"%d/%d" % (part, number)) for number in range(5_000)] for part in (1, 2)]
     together = "the artifact contains more than 10,000 entries"
-    yield "entries", [changes(*part) for part in half], Violation.TOO_MANY_ENTRIES, together
-    gone = [changes(*half[0]), changes(removed(b"1")), changes(*half[1])]
+    yield "entries", [tar_layer(*part) for part in half], Violation.TOO_MANY_ENTRIES, together
+    gone = [tar_layer(*half[0]), tar_layer(whiteout(b"1")), tar_layer(*half[1])]
     yield "entries-removed-again", gone, Violation.TOO_MANY_ENTRIES, together
     deep = [
-        changes(tar_entry(b"L", b"/".join([b"%c" % (ord("A") + number)] * 400), b"L"), tar_entry(b"a"))
+        tar_layer(tar_entry(b"L", b"/".join([b"%c" % (ord("A") + number)] * 400), b"L"), tar_entry(b"a"))
         for number in range(30)
     ]
     yield "implied-directories", deep, Violation.TOO_MANY_ENTRIES, together
@@ -148,7 +148,7 @@ def _formats() -> Iterator[Case]:
                     Violation.FORMAT_MISMATCH,
                     "layer 1 does not match the format",
                 )
-    sparse = changes(tar_entry(b"x", pax(GNU__sparse__major="1"), b"x"), tar_entry(b"a"))
+    sparse = tar_layer(tar_entry(b"x", pax(GNU__sparse__major="1"), b"x"), tar_entry(b"a"))
     yield "sparse", [BASE, sparse], Violation.SPARSE, "layer 2"
 
 

@@ -9,9 +9,9 @@ from kagent_render.artifacts.archive.layers import FileLayer, TarLayer, read_lay
 from kagent_render.artifacts.errors import ArchiveError, Violation
 from kagent_render.net import SizeLimits
 from tests.artifacts.archive.archives import gzip_of, tar_entry, tar_of, zstd_of
-from tests.artifacts.archive.hostile_layers import AnyLayer, changes, directory, hard_link, link, removed
+from tests.artifacts.archive.hostile_layers import AnyLayer, directory, hard_link, link, tar_layer, whiteout
 
-BASE = changes(
+BASE = tar_layer(
     tar_entry(b"a", b"1"),
     tar_entry(b"d/x", b"2"),
     tar_entry(b"d/y", b"3"),
@@ -34,16 +34,16 @@ CHANGES: dict[str, tuple[list[bytes], dict[str, str]]] = {
     "directory-listed-after-its-file": ([tar_entry(b"a/n", b"5"), directory(b"a")],
      {"a/n": "5", "d/e/z": "4", "d/x": "2", "d/y": "3"}),
     "empty-directory-over-file": ([directory(b"a")], {"d/e/z": "4", "d/x": "2", "d/y": "3"}),
-    "whiteout-of-a-file": ([removed(b"d/x")], {"a": "1", "d/e/z": "4", "d/y": "3"}),
-    "whiteout-of-a-directory": ([removed(b"d")], {"a": "1"}),
-    "whiteout-of-missing-file": ([removed(b"b"), removed(b"n/o/t"), removed(b"d/q")], KEPT),
-    "whiteout-spares-its-own-layer": ([tar_entry(b"d/n", b"5"), removed(b"d"), tar_entry(b"d/x", b"6")],
+    "whiteout-of-a-file": ([whiteout(b"d/x")], {"a": "1", "d/e/z": "4", "d/y": "3"}),
+    "whiteout-of-a-directory": ([whiteout(b"d")], {"a": "1"}),
+    "whiteout-of-missing-file": ([whiteout(b"b"), whiteout(b"n/o/t"), whiteout(b"d/q")], KEPT),
+    "whiteout-spares-its-own-layer": ([tar_entry(b"d/n", b"5"), whiteout(b"d"), tar_entry(b"d/x", b"6")],
      {"a": "1", "d/n": "5", "d/x": "6"}),
-    "whiteout-of-a-name-in-another-case": ([removed(b"A")], KEPT),
+    "whiteout-of-a-name-in-another-case": ([whiteout(b"A")], KEPT),
     "uppercase-prefix-is-not-a-whiteout": ([tar_entry(b".WH.a", b"5")], {**KEPT, ".WH.a": "5"}),
-    "whiteout-of-a-whiteout": ([removed(b".wh.a")], KEPT),
-    "whiteout-and-file-of-one-name": ([tar_entry(b"a", b"5"), removed(b"a")], {**KEPT, "a": "5"}),
-    "whiteout-of-a-file-that-becomes-a-directory": ([removed(b"a"), tar_entry(b"a/n", b"5")],
+    "whiteout-of-a-whiteout": ([whiteout(b".wh.a")], KEPT),
+    "whiteout-and-file-of-one-name": ([tar_entry(b"a", b"5"), whiteout(b"a")], {**KEPT, "a": "5"}),
+    "whiteout-of-a-file-that-becomes-a-directory": ([whiteout(b"a"), tar_entry(b"a/n", b"5")],
      {"a/n": "5", "d/e/z": "4", "d/x": "2", "d/y": "3"}),
     "opaque": ([OPAQUE], {"a": "1"}),
     "opaque-first": ([OPAQUE, tar_entry(b"d/n", b"5")], {"a": "1", "d/n": "5"}),
@@ -64,20 +64,22 @@ def contents(*layers: AnyLayer) -> dict[str, str]:
 
 @pytest.mark.parametrize(("members", "files"), CHANGES.values(), ids=CHANGES.keys())
 def test_layer_modifies_lower_layers(members: list[bytes], files: dict[str, str]) -> None:
-    assert contents(BASE, changes(*members)) == files
+    assert contents(BASE, tar_layer(*members)) == files
 
 
 def test_hard_link_survives_removal_of_target() -> None:
-    assert contents(BASE, changes(hard_link(b"h", b"a")), changes(removed(b"a"), removed(b"d"))) == {"h": "1"}
+    assert contents(BASE, tar_layer(hard_link(b"h", b"a")), tar_layer(whiteout(b"a"), whiteout(b"d"))) == {
+        "h": "1"
+    }
 
 
 def test_links_resolve_across_layers() -> None:
-    lower, upper = changes(link(b"l", b"later/x")), changes(tar_entry(b"later/x", b"1"))
+    lower, upper = tar_layer(link(b"l", b"later/x")), tar_layer(tar_entry(b"later/x", b"1"))
     assert contents(lower, upper) == {"l": "1", "later/x": "1"}
 
 
 def test_link_follows_replaced_target() -> None:
-    assert contents(BASE, changes(link(b"l", b"d")), changes(OPAQUE, tar_entry(b"d/n", b"5"))) == {
+    assert contents(BASE, tar_layer(link(b"l", b"d")), tar_layer(OPAQUE, tar_entry(b"d/n", b"5"))) == {
         "a": "1",
         "d/n": "5",
         "l/n": "5",
@@ -85,8 +87,8 @@ def test_link_follows_replaced_target() -> None:
 
 
 def test_later_layer_can_remove_invalid_entries() -> None:
-    lower = changes(link(b"l", b"gone"), tar_entry(b"A", b"1"))
-    assert contents(lower, changes(removed(b"l"), removed(b"A"), tar_entry(b"a", b"2"))) == {"a": "2"}
+    lower = tar_layer(link(b"l", b"gone"), tar_entry(b"A", b"1"))
+    assert contents(lower, tar_layer(whiteout(b"l"), whiteout(b"A"), tar_entry(b"a", b"2"))) == {"a": "2"}
 
 
 @pytest.mark.parametrize(
@@ -95,7 +97,7 @@ def test_later_layer_can_remove_invalid_entries() -> None:
     ids=["none", "gzip", "zstd"],
 )
 def test_reads_compressed_layers(compression: Compression, pack: type[bytes]) -> None:
-    upper = TarLayer(pack(tar_of(removed(b"d"), tar_entry(b"b", b"5"))), compression)
+    upper = TarLayer(pack(tar_of(whiteout(b"d"), tar_entry(b"b", b"5"))), compression)
     assert contents(BASE, upper) == {"a": "1", "b": "5"}
 
 
@@ -114,7 +116,7 @@ def test_file_and_tar_layers_apply_in_order() -> None:
 
 
 def test_topmost_entry_sets_mode() -> None:
-    upper = changes(tar_entry(b"a", b"1", mode=0o755), hard_link(b"h", b"a"))
+    upper = tar_layer(tar_entry(b"a", b"1", mode=0o755), hard_link(b"h", b"a"))
     files = read_layers([BASE, upper], SizeLimits()).files
     assert {path for path, file in files.items() if file.executable} == {"a", "h"}
 
@@ -123,7 +125,7 @@ SMALL = SizeLimits(entries=10, content=1_000, archive=4_096, ratio=5, ratio_thre
 
 
 def test_replaced_content_counts_toward_limit() -> None:
-    layers: list[AnyLayer] = [changes(tar_entry(b"a", bytes(400))), FileLayer("a", bytes(600))]
+    layers: list[AnyLayer] = [tar_layer(tar_entry(b"a", bytes(400))), FileLayer("a", bytes(600))]
     assert len(read_layers(layers, SMALL).files["a"].data) == 600
     with pytest.raises(ArchiveError) as raised:
         read_layers([*layers, FileLayer("a", b"x")], SMALL)
@@ -132,6 +134,6 @@ def test_replaced_content_counts_toward_limit() -> None:
 
 def test_size_limit_applies_to_all_layers_combined() -> None:
     with pytest.raises(ArchiveError) as raised:
-        read_layers([changes()] * 4 + [FileLayer("a", b"x")], SMALL)
+        read_layers([tar_layer()] * 4 + [FileLayer("a", b"x")], SMALL)
     assert raised.value.violation is Violation.ARCHIVE_TOO_LARGE
     assert "the artifact is larger" in raised.value.message

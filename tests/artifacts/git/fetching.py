@@ -26,7 +26,7 @@ def fetch(
     return GitFetcher().fetch(GitSource(url, commit), paths or ("",), context)
 
 
-def failure(
+def fetch_error(
     url: str, commit: str, *paths: str, limits: SizeLimits | None = None, timeouts: Timeouts | None = None
 ) -> ArtifactError:
     """Return the error from a failing fetch, after checking that it is printable and leaks no secret."""

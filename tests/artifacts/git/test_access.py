@@ -17,7 +17,7 @@ from kagent_render.diagnostics.reasons import Reason
 from kagent_render.git.credentials import GitCredentials, find_credentials
 from kagent_render.git.errors import GitFetchError
 from tests.artifacts.git.backend import git_backend
-from tests.artifacts.git.fetching import SHORT_RETRY, failure, fetch
+from tests.artifacts.git.fetching import SHORT_RETRY, fetch, fetch_error
 from tests.artifacts.git.packs import Objects, packfile, speaking
 from tests.artifacts.git.repositories import Repository, make_repository
 from tests.artifacts.messages import describe
@@ -87,7 +87,7 @@ def test_reports_missing_or_wrong_credentials(
 ) -> None:
     if login:
         helper(tmp_path, answering(login))
-    error = failure(f"{private.url}/r", repository.commits[0])
+    error = fetch_error(f"{private.url}/r", repository.commits[0])
     assert error.reason is Reason.ARTIFACT_FETCH_FAILED
     assert describe(error) == snapshot
 
@@ -102,7 +102,7 @@ def test_helper_is_not_run_without_401(tmp_path: Path) -> None:
 def test_helper_is_never_asked_to_store_or_erase(tmp_path: Path, snapshot: SnapshotAssertion) -> None:
     helper(tmp_path, f'echo "$1" >> {tmp_path}/calls; {answering("a:b")}')
     with serving(lambda request: request.reply(b"", 401)) as server:
-        assert describe(failure(server.url, COMMIT_ID)) == snapshot
+        assert describe(fetch_error(server.url, COMMIT_ID)) == snapshot
     assert (tmp_path / "calls").read_text().split() == ["get"]
 
 
@@ -114,7 +114,7 @@ def test_password_may_contain_special_characters(tmp_path: Path) -> None:
 
 def test_reports_unsupported_authentication_scheme(snapshot: SnapshotAssertion) -> None:
     with serving(lambda request: request.reply(b"", 401, WWW_Authenticate="Negotiate")) as server:
-        assert describe(failure(server.url, COMMIT_ID)) == snapshot
+        assert describe(fetch_error(server.url, COMMIT_ID)) == snapshot
 
 
 ENVIRONMENT = {
@@ -296,7 +296,7 @@ def test_rejects_unknown_ca(
     encrypted: ScriptedServer, repository: Repository, no_settings: Settings, snapshot: SnapshotAssertion
 ) -> None:
     no_settings.setenv("GIT_SSL_NO_VERIFY", "1")
-    error = failure(f"{encrypted.url}/r", repository.commits[0])
+    error = fetch_error(f"{encrypted.url}/r", repository.commits[0])
     assert describe(error) == snapshot
 
 
@@ -307,13 +307,13 @@ def test_reports_invalid_ca_file(
     if content is not None:
         (tmp_path / "ca.pem").write_bytes(content)
     no_settings.setenv("GIT_SSL_CAINFO", str(tmp_path / "ca.pem"))
-    error = failure("https://127.0.0.1:9/r", COMMIT_ID, timeouts=SHORT_RETRY)
+    error = fetch_error("https://127.0.0.1:9/r", COMMIT_ID, timeouts=SHORT_RETRY)
     assert describe(error) == snapshot
 
 
 def test_reports_server_without_tls(snapshot: SnapshotAssertion) -> None:
     with serving(VALID_HANDLER) as server:
-        error = failure(server.url.replace("http:", "https:"), COMMIT_ID, timeouts=SHORT_RETRY)
+        error = fetch_error(server.url.replace("http:", "https:"), COMMIT_ID, timeouts=SHORT_RETRY)
     assert describe(error) == snapshot
 
 
@@ -330,7 +330,7 @@ def test_rejects_redirect_from_https_to_http(
             request.reply(b"", 302, Location=f"{plain.url}{request.path}")
 
         with serving(redirect, context) as server:
-            assert "from HTTPS to plain HTTP" in failure(server.url, COMMIT_ID).message
+            assert "from HTTPS to plain HTTP" in fetch_error(server.url, COMMIT_ID).message
     assert not plain.requests
 
 
@@ -347,7 +347,7 @@ def test_uses_proxy_from_environment(no_settings: Settings) -> None:
         no_settings.setenv("no_proxy", "git.example.invalid")
         assert (
             "connection failed"
-            in failure("http://git.example.invalid/r", COMMIT_ID, timeouts=SHORT_RETRY).message
+            in fetch_error("http://git.example.invalid/r", COMMIT_ID, timeouts=SHORT_RETRY).message
         )
     assert seen[0] == ("http://git.example.invalid/r/info/refs?service=git-upload-pack", "Basic dXNlcjpwQHNz")
     assert len(seen) == 2
@@ -383,7 +383,9 @@ def test_tunnels_https_through_proxy(
         assert fetch(f"{encrypted.url}/r", repository.commits[0]).files
         assert [request.command for request in proxy.requests] == ["CONNECT"]
         no_settings.delenv("GIT_SSL_CAINFO")
-        assert "certificate is not trusted" in failure(f"{encrypted.url}/r", repository.commits[0]).message
+        assert (
+            "certificate is not trusted" in fetch_error(f"{encrypted.url}/r", repository.commits[0]).message
+        )
 
 
 PROXIES = {
@@ -397,4 +399,4 @@ PROXIES = {
 @pytest.mark.parametrize("proxy", PROXIES.values(), ids=PROXIES)
 def test_reports_unusable_proxy(proxy: str, no_settings: Settings, snapshot: SnapshotAssertion) -> None:
     no_settings.setenv("http_proxy", proxy)
-    assert describe(failure("http://git.example.invalid/r", COMMIT_ID, timeouts=SHORT_RETRY)) == snapshot
+    assert describe(fetch_error("http://git.example.invalid/r", COMMIT_ID, timeouts=SHORT_RETRY)) == snapshot

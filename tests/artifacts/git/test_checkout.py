@@ -15,7 +15,7 @@ from kagent_render.artifacts.package import Package
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.net import SizeLimits
 from tests.artifacts.archive.archives import tar_entry, tar_of
-from tests.artifacts.git.fetching import failure, fetch
+from tests.artifacts.git.fetching import fetch, fetch_error
 from tests.artifacts.git.packs import BLOB, Objects, capabilities, packfile, speaking
 from tests.artifacts.git.repositories import Files, Node, executable, link, submodule
 from tests.artifacts.messages import describe
@@ -41,7 +41,7 @@ def fetch_files(
 def fetch_tree_error(server: ScriptedServer, objects: Objects, tree: str, *paths: str) -> ArtifactError:
     commit = objects.add_commit(tree)
     server.answer = speaking(packfile(objects.pack))
-    return failure(server.url, commit, *paths)
+    return fetch_error(server.url, commit, *paths)
 
 
 def read_as_archive(files: Files) -> Package:
@@ -131,7 +131,7 @@ def test_archive_rules_apply_to_commits(files: Files, violation: Violation, serv
     commit = objects.add_files({**files, "good/a": b"1"})
     server.answer = speaking(packfile(objects.pack))
     for path in ("", "p"):
-        error = failure(server.url, commit, path)
+        error = fetch_error(server.url, commit, path)
         assert error.reason is violation.reason
         assert violation.text.replace("the archive", "the commit") in error.message
         assert "archive" not in error.message + (error.hint or "")
@@ -151,7 +151,7 @@ def test_total_tree_size_limit(
             objects.add_files({letter: b"1"})
             del objects.held[next(name for name, held in objects.held.items() if held[0] == BLOB)]
     server.answer = speaking(packfile(objects.pack))
-    error = failure(server.url, commit)
+    error = fetch_error(server.url, commit)
     assert error.reason is Reason.ARTIFACT_TOO_LARGE
     assert describe(error) == snapshot
 
@@ -160,7 +160,7 @@ def test_rejects_directory_named_dot(server: ScriptedServer) -> None:
     objects = Objects()
     commit = objects.add_files({"./a": b"1", "a": b"2"})
     server.answer = speaking(packfile(objects.pack))
-    assert Violation.DOT_SEGMENT.text in failure(server.url, commit).message
+    assert Violation.DOT_SEGMENT.text in fetch_error(server.url, commit).message
 
 
 def test_rejects_non_utf8_names(server: ScriptedServer) -> None:
@@ -265,7 +265,7 @@ def test_random_tree_matches_archive(server: ScriptedServer, files: Files, path:
     server.answer = filtering_server(objects)
     whole = try_read_as_archive(files)
     if isinstance(whole, ArchiveError):
-        assert failure(server.url, commit).reason is whole.reason
+        assert fetch_error(server.url, commit).reason is whole.reason
         return
     assert fetch(server.url, commit) == whole
     assert fetch(server.url, commit, path).subtree(path) == whole.subtree(path)

@@ -21,7 +21,7 @@ from kagent_render.fs import MemoryFiles
 from kagent_render.net import FetchContext, SizeLimits
 from tests.artifacts.git.backend import git_backend
 from tests.artifacts.git.conftest import COMMIT_COUNT, CONTENT
-from tests.artifacts.git.fetching import failure, fetch
+from tests.artifacts.git.fetching import fetch, fetch_error
 from tests.artifacts.git.repositories import (
     Files,
     Node,
@@ -131,14 +131,14 @@ def test_fetches_tagged_commit(tagged: Repository, how: str) -> None:
 @pytest.mark.parametrize("how", ["v2", "v0", "v0-any", "v0-reachable"])
 def test_reports_missing_commit(tagged: Repository, how: str) -> None:
     with serving(git_backend(tagged.directory.parent, version_2=configure_server(tagged, how))) as server:
-        error = failure(f"{server.url}/tagged", "1" * 40)
+        error = fetch_error(f"{server.url}/tagged", "1" * 40)
     assert error.reason is Reason.ARTIFACT_NOT_FOUND
 
 
 @pytest.mark.parametrize("how", ["v0", "v0-reachable"])
 def test_reports_unreachable_commit(tagged: Repository, how: str) -> None:
     with serving(git_backend(tagged.directory.parent, version_2=configure_server(tagged, how))) as server:
-        error = failure(f"{server.url}/tagged", tagged.commits[1])
+        error = fetch_error(f"{server.url}/tagged", tagged.commits[1])
     assert error.reason is Reason.ARTIFACT_NOT_FOUND
     if how == "v0":
         assert "uploadpack.allowAnySHA1InWant" in (error.hint or "")
@@ -153,7 +153,7 @@ def test_reports_commit_beyond_search_depth(
     monkeypatch.setattr("kagent_render.git.remote.SEARCH_DEPTHS", (2, 5))
     repository, url = repositories["sha1"], f"{v0_server.url}/sha1"
     assert fetch(url, repository.commits[-5]).files
-    error = failure(url, repository.commits[-6])
+    error = fetch_error(url, repository.commits[-6])
     assert error.reason is Reason.ARTIFACT_FETCH_FAILED
     assert describe(error) == snapshot
 
@@ -165,7 +165,7 @@ def test_reports_history_too_large_to_search(
     rng = random.Random(1)
     repository = make_repository(tmp_path / "r", *({"a": rng.randbytes(40_000)} for _ in range(6)))
     with serving(git_backend(tmp_path, version_2=False)) as server:
-        error = failure(f"{server.url}/r", repository.commits[2], limits=SizeLimits(archive=100_000))
+        error = fetch_error(f"{server.url}/r", repository.commits[2], limits=SizeLimits(archive=100_000))
     assert error.reason is Reason.ARTIFACT_FETCH_FAILED
     assert describe(error) == snapshot
 
@@ -182,7 +182,7 @@ def test_searches_history_if_server_allows_only_tips(tagged: Repository) -> None
 @pytest.mark.parametrize("how", ["v2", "v0-any"])
 def test_rejects_id_of_non_commit(tagged: Repository, what: str, how: str) -> None:
     with serving(git_backend(tagged.directory.parent, version_2=configure_server(tagged, how))) as server:
-        error = failure(f"{server.url}/tagged", tagged.git("rev-parse", what))
+        error = fetch_error(f"{server.url}/tagged", tagged.git("rev-parse", what))
     assert error.reason is Reason.ARTIFACT_NOT_FOUND
     assert "not a commit" in error.message
 
@@ -191,7 +191,7 @@ def test_rejects_id_of_non_commit(tagged: Repository, what: str, how: str) -> No
 def test_reports_empty_repository(tmp_path: Path, how: str) -> None:
     repository = make_repository(tmp_path / "empty")
     with serving(git_backend(tmp_path, version_2=configure_server(repository, how))) as server:
-        error = failure(f"{server.url}/empty", "1" * 40)
+        error = fetch_error(f"{server.url}/empty", "1" * 40)
     assert error.reason is Reason.ARTIFACT_NOT_FOUND
 
 
@@ -199,13 +199,13 @@ def test_reports_empty_repository(tmp_path: Path, how: str) -> None:
 def test_reports_wrong_object_format(
     server: ScriptedServer, object_format: str, commit: str, snapshot: SnapshotAssertion
 ) -> None:
-    error = failure(f"{server.url}/{object_format}", commit)
+    error = fetch_error(f"{server.url}/{object_format}", commit)
     assert error.reason is Reason.ARTIFACT_FETCH_FAILED
     assert describe(error) == snapshot
 
 
 def test_reports_missing_repository(server: ScriptedServer) -> None:
-    assert failure(f"{server.url}/nothing", "1" * 40).reason is Reason.ARTIFACT_NOT_FOUND
+    assert fetch_error(f"{server.url}/nothing", "1" * 40).reason is Reason.ARTIFACT_NOT_FOUND
 
 
 def test_reports_missing_path(v2_server: ScriptedServer, repositories: Repositories) -> None:
@@ -227,7 +227,7 @@ def test_rejects_submodule_only_under_requested_path(tmp_path: Path) -> None:
     with serving(git_backend(tmp_path)) as server:
         assert list(fetch(f"{server.url}/r", repository.commits[0], "a").files) == ["a/x"]
         for path in ("", "b", "b/sub", "b/sub/deep"):
-            error = failure(f"{server.url}/r", repository.commits[0], path)
+            error = fetch_error(f"{server.url}/r", repository.commits[0], path)
             assert error.reason is Reason.ARTIFACT_UNSAFE
             assert "`b/sub` is a submodule" in error.message
 
@@ -279,7 +279,7 @@ def test_detects_tampered_object(tmp_path: Path) -> None:
     repository = make_repository(tmp_path / "r", {"a": b"honest", "b": b"other"})
     repository.plant(repository.git("rev-parse", "main:a"), "blob", b"tampered")
     with serving(git_backend(tmp_path)) as server:
-        error = failure(f"{server.url}/r", repository.commits[0])
+        error = fetch_error(f"{server.url}/r", repository.commits[0])
     assert error.reason is Reason.ARTIFACT_DIGEST_MISMATCH
     assert repository.git("rev-parse", "main:a") in error.message
 
@@ -295,7 +295,7 @@ def test_detects_corrupt_object(tmp_path: Path, packed: bool) -> None:
     largest.chmod(0o644)
     largest.write_bytes(data)
     with serving(git_backend(tmp_path)) as server:
-        assert failure(f"{server.url}/r", repository.commits[0]).reason in {
+        assert fetch_error(f"{server.url}/r", repository.commits[0]).reason in {
             Reason.ARTIFACT_FETCH_FAILED,
             Reason.ARTIFACT_DIGEST_MISMATCH,
         }

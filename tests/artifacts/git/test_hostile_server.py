@@ -13,7 +13,7 @@ from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.net import MIB, SizeLimits
-from tests.artifacts.git.fetching import FAST_RETRY, QUICK, SHORT_RETRY, contents, failure, fetch
+from tests.artifacts.git.fetching import FAST_RETRY, QUICK, SHORT_RETRY, contents, fetch, fetch_error
 from tests.artifacts.git.packs import (
     BLOB,
     COMMIT,
@@ -96,7 +96,7 @@ def test_rejects_bad_fetch_response(
     answer: bytes, reason: Reason, server: ScriptedServer, snapshot: SnapshotAssertion
 ) -> None:
     server.answer = speaking(answer)
-    error = failure(server.url, COMMIT_ID, timeouts=SHORT_RETRY)
+    error = fetch_error(server.url, COMMIT_ID, timeouts=SHORT_RETRY)
     assert error.reason is reason
     assert describe(error) == snapshot
     assert len(error.message) < 500
@@ -137,13 +137,13 @@ def test_size_limit_spans_all_responses(server: ScriptedServer, snapshot: Snapsh
     trees = [entry(*found) for found in VALID.held.values() if found[0] != BLOB]
     pack = pack_of(*trees, entry(BLOB, random.Random(1).randbytes(MIB)))
     server.answer = speaking(packfile(pack), capabilities(b"filter"))
-    error = failure(server.url, COMMIT_ID, "d", limits=SizeLimits(archive=len(pack) * 3 // 2))
+    error = fetch_error(server.url, COMMIT_ID, "d", limits=SizeLimits(archive=len(pack) * 3 // 2))
     assert describe(error) == snapshot
 
 
 def test_reports_omitted_blobs(server: ScriptedServer, snapshot: SnapshotAssertion) -> None:
     server.answer = speaking(packfile(pack_without(BLOB)), capabilities(b"filter"))
-    error = failure(server.url, COMMIT_ID, "d")
+    error = fetch_error(server.url, COMMIT_ID, "d")
     assert describe(error) == snapshot
 
 
@@ -166,7 +166,7 @@ def test_rejects_bad_advertisement(
     advertisement: bytes, server: ScriptedServer, snapshot: SnapshotAssertion
 ) -> None:
     server.answer = speaking(packfile(VALID.pack), advertisement)
-    assert describe(failure(server.url, COMMIT_ID, timeouts=SHORT_RETRY)) == snapshot
+    assert describe(fetch_error(server.url, COMMIT_ID, timeouts=SHORT_RETRY)) == snapshot
 
 
 V0_ADVERTISEMENT = pkt(f"{COMMIT_ID} HEAD".encode() + b"\0side-band-64k shallow\n") + b"0000"
@@ -190,7 +190,7 @@ def test_accepts_v0_response(server: ScriptedServer) -> None:
 @pytest.mark.parametrize("answer", V0_RESPONSES.values(), ids=V0_RESPONSES)
 def test_rejects_bad_v0_response(answer: bytes, server: ScriptedServer, snapshot: SnapshotAssertion) -> None:
     server.answer = speaking(answer, V0_ADVERTISEMENT)
-    assert describe(failure(server.url, COMMIT_ID, timeouts=SHORT_RETRY)) == snapshot
+    assert describe(fetch_error(server.url, COMMIT_ID, timeouts=SHORT_RETRY)) == snapshot
 
 
 def status(code: int, location: str = "") -> Answer:
@@ -200,7 +200,7 @@ def status(code: int, location: str = "") -> Answer:
 @pytest.mark.parametrize("code", [400, 401, 403, 404, 407, 410, 429, 500, 503])
 def test_reports_http_status(code: int, server: ScriptedServer, snapshot: SnapshotAssertion) -> None:
     server.answer = status(code)
-    error = failure(server.url, COMMIT_ID, timeouts=SHORT_RETRY)
+    error = fetch_error(server.url, COMMIT_ID, timeouts=SHORT_RETRY)
     assert error.reason is (Reason.ARTIFACT_NOT_FOUND if code in {404, 410} else FAILED)
     assert describe(error) == snapshot
 
@@ -234,13 +234,13 @@ def test_retries_truncated_response_once(server: ScriptedServer) -> None:
     server.answer = speaking(lambda _: answers.pop(0))
     assert fetch(server.url, COMMIT_ID).files
     answers = [packfile(VALID.pack)[:100]] * 2 + [packfile(VALID.pack)]
-    assert "truncated" in failure(server.url, COMMIT_ID).message
+    assert "truncated" in fetch_error(server.url, COMMIT_ID).message
 
 
 @pytest.mark.parametrize("kind", ["text/plain", "text/html", RESULT])
 def test_rejects_wrong_content_type(kind: str, server: ScriptedServer, snapshot: SnapshotAssertion) -> None:
     server.answer = lambda request: request.reply(capabilities(), Content_Type=kind)
-    assert describe(failure(server.url, COMMIT_ID)) == snapshot
+    assert describe(fetch_error(server.url, COMMIT_ID)) == snapshot
 
 
 def test_accepts_content_type_parameters(server: ScriptedServer) -> None:
@@ -285,7 +285,7 @@ def test_rejects_bad_content_encoding(
     body: bytes, encoding: str, reason: Reason, server: ScriptedServer
 ) -> None:
     server.answer = encoded(body, encoding)
-    error = failure(server.url, COMMIT_ID, limits=SizeLimits(archive=MIB))
+    error = fetch_error(server.url, COMMIT_ID, limits=SizeLimits(archive=MIB))
     assert error.reason is reason
 
 
@@ -306,7 +306,7 @@ def test_limits_endless_response(kind: bytes, server: ScriptedServer) -> None:
             request.close_connection = True
 
     server.answer = answer
-    error = failure(server.url, COMMIT_ID, limits=SizeLimits(archive=MIB))
+    error = fetch_error(server.url, COMMIT_ID, limits=SizeLimits(archive=MIB))
     assert error.reason is Reason.ARTIFACT_TOO_LARGE
 
 
@@ -314,7 +314,7 @@ def test_limits_advertisement_size(server: ScriptedServer, monkeypatch: pytest.M
     monkeypatch.setattr("kagent_render.git.transport._MAX_ADVERTISEMENT_BYTES", 10_000)
     refs = pkt(*(b"%b refs/heads/%d\n" % (b"1" * 40, number) for number in range(1_000)))
     server.answer = speaking(b"", pkt(b"1" * 40 + b" HEAD\0shallow\n") + refs + b"0000")
-    assert failure(server.url, COMMIT_ID).reason is Reason.ARTIFACT_TOO_LARGE
+    assert fetch_error(server.url, COMMIT_ID).reason is Reason.ARTIFACT_TOO_LARGE
 
 
 @pytest.mark.parametrize("length", [1, 10_000])
@@ -326,7 +326,7 @@ def test_rejects_wrong_content_length(length: int, server: ScriptedServer) -> No
             request.reply(packfile(VALID.pack), length=length, Content_Type=RESULT)
 
     server.answer = answer
-    assert "truncated" in failure(server.url, COMMIT_ID, timeouts=SHORT_RETRY).message
+    assert "truncated" in fetch_error(server.url, COMMIT_ID, timeouts=SHORT_RETRY).message
 
 
 def after_advertisement(answer: Answer) -> Answer:
@@ -371,7 +371,7 @@ GARBAGE = {
 def test_rejects_invalid_http(data: bytes, server: ScriptedServer, capfd: pytest.CaptureFixture[str]) -> None:
     for answer in (raw(data), after_advertisement(raw(data))):
         server.answer = answer
-        assert failure(server.url, COMMIT_ID, timeouts=SHORT_RETRY).reason is FAILED
+        assert fetch_error(server.url, COMMIT_ID, timeouts=SHORT_RETRY).reason is FAILED
     assert capfd.readouterr().err == ""
 
 
@@ -390,7 +390,7 @@ SLOW: dict[str, Answer] = {
 def test_slow_server_times_out(answer: Answer, server: ScriptedServer) -> None:
     server.answer = answer
     started = time.monotonic()
-    error = failure(server.url, COMMIT_ID, timeouts=QUICK)
+    error = fetch_error(server.url, COMMIT_ID, timeouts=QUICK)
     assert time.monotonic() - started < 3 * (QUICK.headers + QUICK.body)
     assert error.reason is FAILED
     assert "timed out" in error.message or "truncated" in error.message
@@ -398,7 +398,7 @@ def test_slow_server_times_out(answer: Answer, server: ScriptedServer) -> None:
 
 def test_reports_refused_connection() -> None:
     started = time.monotonic()
-    error = failure("http://127.0.0.1:9", COMMIT_ID, timeouts=QUICK)
+    error = fetch_error("http://127.0.0.1:9", COMMIT_ID, timeouts=QUICK)
     assert time.monotonic() - started < 3 * QUICK.headers
     assert "the connection failed" in error.message
 
@@ -406,7 +406,7 @@ def test_reports_refused_connection() -> None:
 def test_reports_unknown_host() -> None:
     assert (
         "the connection failed"
-        in failure("http://nowhere.invalid/x", COMMIT_ID, timeouts=SHORT_RETRY).message
+        in fetch_error("http://nowhere.invalid/x", COMMIT_ID, timeouts=SHORT_RETRY).message
     )
 
 
@@ -424,7 +424,7 @@ def test_reports_unknown_host() -> None:
     ],
 )
 def test_rejects_invalid_url(url: str) -> None:
-    assert failure(url, COMMIT_ID, timeouts=SHORT_RETRY).reason is FAILED
+    assert fetch_error(url, COMMIT_ID, timeouts=SHORT_RETRY).reason is FAILED
 
 
 def redirecting(location: str, code: int = 301) -> Answer:
@@ -462,18 +462,18 @@ REDIRECTS = {
 @pytest.mark.parametrize("location", REDIRECTS.values(), ids=REDIRECTS)
 def test_rejects_bad_redirect(location: str, server: ScriptedServer, snapshot: SnapshotAssertion) -> None:
     server.answer = redirecting(location)
-    assert describe(failure(f"{server.url}/r", COMMIT_ID, timeouts=SHORT_RETRY)) == snapshot
+    assert describe(fetch_error(f"{server.url}/r", COMMIT_ID, timeouts=SHORT_RETRY)) == snapshot
 
 
 def test_does_not_follow_post_redirect(server: ScriptedServer) -> None:
     server.answer = after_advertisement(status(307, f"{server.url}/moved/git-upload-pack"))
-    assert "HTTP 307" in failure(server.url, COMMIT_ID).message
+    assert "HTTP 307" in fetch_error(server.url, COMMIT_ID).message
 
 
 def test_timeouts_do_not_leak_threads(server: ScriptedServer) -> None:
     server.answer = drip(HEAD % ADVERTISED.encode(), b"1\r\n0\r\n", 0.05, 1_000)
     before = threading.active_count()
     for _ in range(3):
-        failure(server.url, COMMIT_ID, timeouts=QUICK)
+        fetch_error(server.url, COMMIT_ID, timeouts=QUICK)
     time.sleep(QUICK.read * 2)
     assert threading.active_count() <= before + 3

@@ -83,7 +83,7 @@ class Host(Protocol):
         ...
 
 
-def simple() -> tuple[Library, Json]:
+def simple_image() -> tuple[Library, Json]:
     """Return registry content with a single-file image, and that image's descriptor."""
     library = Library()
     return library, library.image(library.blob(ordinary_tar({"SKILL.md": b"text"}, "w")))
@@ -107,7 +107,7 @@ def fetch(
     return fetcher.fetch(origin, [""], context or FetchContext(timeouts=QUICK))
 
 
-def failure_of(origin: OciSource, *plain: Host, **settings: Any) -> ArtifactError:
+def fetch_error(origin: OciSource, *plain: Host, **settings: Any) -> ArtifactError:
     """Return the error from a failing fetch, after checking that it is printable and leaks no secret."""
     try:
         fetch(origin, *plain, **settings)

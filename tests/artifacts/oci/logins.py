@@ -23,7 +23,7 @@ def keychain(directory: Path, *hosts: str, **entry: str) -> Keychain:
     return Keychain({"DOCKER_CONFIG": str(directory)})
 
 
-def guarded(library: Library, authorization: str, challenge: Callable[[], str]) -> Answer:
+def require_auth(library: Library, authorization: str, challenge: Callable[[], str]) -> Answer:
     """Return a handler that responds with 401 unless the request has the given authorization."""
 
     def answer(request: Request) -> None:
@@ -35,5 +35,5 @@ def guarded(library: Library, authorization: str, challenge: Callable[[], str]) 
     return answer
 
 
-def sent(requests: list[Request]) -> list[str | None]:
+def authorization_headers(requests: list[Request]) -> list[str | None]:
     return [request.headers["Authorization"] for request in requests]

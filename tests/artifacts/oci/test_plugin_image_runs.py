@@ -15,7 +15,7 @@ from kagent_render.agentplugin.lock import AgentLock, dump_agent_lock, read_agen
 from kagent_render.pipeline.drift import _UPDATE_IMAGES_HINT
 from tests.artifacts.messages import normalize
 from tests.artifacts.oci.registry import HTPASSWD, Buildah, RegistryServer, serving_registry
-from tests.artifacts.oci.test_plugin_images import pushed
+from tests.artifacts.oci.test_plugin_images import push_image
 from tests.cli.platform import CONFIG, LOCK, PLATFORM_AGENT, STATUS, plugin, statuses, told, volumes
 from tests.cli.team import edit
 from tests.running import Run, run, tree
@@ -59,7 +59,7 @@ class Scenario:
 
     def push(self, content: dict[str, str], name: str = "plugins/stockout:v1") -> str:
         """Push an image under `name` and return its digest."""
-        return pushed(self._buildah, self.server, name, content)
+        return push_image(self._buildah, self.server, name, content)
 
     def delete(self, digest: str, repository: str = "plugins/stockout") -> None:
         """Delete an image from the registry's storage."""

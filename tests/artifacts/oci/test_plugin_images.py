@@ -64,7 +64,7 @@ def expect_fetch_error(reference: str, *plain: Host, **more: Any) -> ArtifactErr
     return failure
 
 
-def pushed(buildah: Buildah, server: RegistryServer, name: str, content: dict[str, str]) -> str:
+def push_image(buildah: Buildah, server: RegistryServer, name: str, content: dict[str, str]) -> str:
     """Build an image from scratch, push it as `name` and return its digest."""
     with mounted(buildah, "scratch") as (container, directory):
         write(directory, content)
@@ -74,14 +74,14 @@ def pushed(buildah: Buildah, server: RegistryServer, name: str, content: dict[st
 
 @pytest.mark.server
 def test_pins_tag_and_reads_plugin_manifest(registry_server: RegistryServer, buildah: Buildah) -> None:
-    digest = pushed(buildah, registry_server, "plugins/pinned:v1", PLUGIN)
+    digest = push_image(buildah, registry_server, "plugins/pinned:v1", PLUGIN)
     reference = f"{registry_server.host}/plugins/pinned:v1"
     assert resolve(reference, registry_server) == PluginImage(reference, digest, MANIFEST)
 
 
 @pytest.mark.server
 def test_pins_digest_and_reads_plugin_manifest(registry_server: RegistryServer, buildah: Buildah) -> None:
-    digest = pushed(buildah, registry_server, "plugins/exact:v1", PLUGIN)
+    digest = push_image(buildah, registry_server, "plugins/exact:v1", PLUGIN)
     reference = f"{registry_server.host}/plugins/exact:v0@{digest}"
     assert resolve(reference, registry_server) == PluginImage(reference, digest, MANIFEST)
 
@@ -109,9 +109,9 @@ def test_pins_index_and_reads_platform_image(registry_server: RegistryServer, bu
 @pytest.mark.server
 def test_moved_tag_is_resolved_again_unless_locked(registry_server: RegistryServer, buildah: Buildah) -> None:
     reference = f"{registry_server.host}/plugins/moving:v1"
-    before = pushed(buildah, registry_server, "plugins/moving:v1", PLUGIN)
+    before = push_image(buildah, registry_server, "plugins/moving:v1", PLUGIN)
     locked = resolve_images([reference], {}, fetch_options(registry_server))
-    after = pushed(buildah, registry_server, "plugins/moving:v1", PLUGIN | {"more.txt": ""})
+    after = push_image(buildah, registry_server, "plugins/moving:v1", PLUGIN | {"more.txt": ""})
     assert before != after
     pins = {name: image for name, image in locked.items() if isinstance(image, PluginImage)}
     assert resolve_images([reference], pins, fetch_options(registry_server)) == locked
@@ -122,7 +122,7 @@ def test_moved_tag_is_resolved_again_unless_locked(registry_server: RegistryServ
 def test_image_without_plugin_manifest_is_pinned_with_note(
     registry_server: RegistryServer, buildah: Buildah
 ) -> None:
-    digest = pushed(buildah, registry_server, "plugins/bare:v1", {"files/plugin.yaml": "name: triage"})
+    digest = push_image(buildah, registry_server, "plugins/bare:v1", {"files/plugin.yaml": "name: triage"})
     reference = f"{registry_server.host}/plugins/bare:v1"
     note = "it has no `plugin.yaml` at its root; it has no `__init__.py` at its root"
     assert resolve(reference, registry_server) == PluginImage(reference, digest, HermesManifest(""), note)
@@ -133,7 +133,7 @@ def test_image_without_plugin_manifest_is_pinned_with_note(
 def test_unknown_tag_or_repository_is_a_pull_failure(
     registry_server: RegistryServer, buildah: Buildah, name: str
 ) -> None:
-    pushed(buildah, registry_server, "plugins/pinned:v1", PLUGIN)
+    push_image(buildah, registry_server, "plugins/pinned:v1", PLUGIN)
     failure = expect_pull_failure(f"{registry_server.host}/{name}", registry_server)
     tag = name.partition(":")[2] or "latest"
     assert failure.cause == f"`{registry_server.host}` does not have the tag `{tag}`"
@@ -159,7 +159,7 @@ def test_private_image_needs_correct_password(
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    digest = pushed(buildah, registry_server, "plugins/guarded:v1", PLUGIN)
+    digest = push_image(buildah, registry_server, "plugins/guarded:v1", PLUGIN)
     authority.cert_pem.write_to_path(str(tmp_path / "ca.pem"))
     monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "ca.pem"))
     login = {"username": "user", "password": password} if password else {}
@@ -175,7 +175,7 @@ def test_private_image_needs_correct_password(
 
 @pytest.mark.server
 def test_resolves_through_mirror(registry_server: RegistryServer, buildah: Buildah) -> None:
-    digest = pushed(buildah, registry_server, "mirror/plugins/triage:v1", PLUGIN)
+    digest = push_image(buildah, registry_server, "mirror/plugins/triage:v1", PLUGIN)
     reference = "registry.invalid/plugins/triage:v1"
     plan = {"registry.invalid": f"{registry_server.host}/mirror"}
     image = resolve(reference, registry_server, mirrors=plan)
@@ -184,7 +184,7 @@ def test_resolves_through_mirror(registry_server: RegistryServer, buildah: Build
 
 @pytest.mark.server
 def test_tampered_manifest_is_not_pinned(registry_server: RegistryServer, buildah: Buildah) -> None:
-    digest = pushed(buildah, registry_server, "plugins/tampered:v1", PLUGIN | {"tampered": ""})
+    digest = push_image(buildah, registry_server, "plugins/tampered:v1", PLUGIN | {"tampered": ""})
     kept = registry_server.storage_path(digest)
     kept.write_bytes(kept.read_bytes().replace(b"linux", b"Linux") + b" ")
     reference = f"{registry_server.host}/plugins/tampered:v1"

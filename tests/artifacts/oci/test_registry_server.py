@@ -17,7 +17,7 @@ from kagent_render.artifacts.package import Package
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.net import FetchContext, SizeLimits
 from tests.artifacts.archive.archives import ordinary_tar, zstd_of
-from tests.artifacts.oci.documents import CONFIG, Library, digest_of, failure_of, fetch, simple
+from tests.artifacts.oci.documents import CONFIG, Library, digest_of, fetch, fetch_error, simple_image
 from tests.artifacts.oci.logins import USER, WORD, keychain
 from tests.artifacts.oci.registry import Buildah, RegistryServer
 
@@ -130,7 +130,7 @@ def test_selects_platform_from_index(registry_server: RegistryServer, buildah: B
     origin = registry_server.origin(listed, digest)
     for platform in platforms:
         assert files(fetch(origin, registry_server, platform=platform)) == {"platform.txt": (platform, False)}
-    failure = failure_of(origin, registry_server, platform="windows/amd64")
+    failure = fetch_error(origin, registry_server, platform="windows/amd64")
     assert failure.reason is Reason.ARTIFACT_NOT_FOUND
     assert "no image for `windows/amd64`; its platforms are `linux/amd64`, `linux/arm64" in failure.message
 
@@ -209,7 +209,7 @@ def test_detects_tampered_storage(registry_server: RegistryServer, part: str, ch
     digest = {"manifest": image, "config": config, "layer": layer}[part]["digest"]
     kept = registry_server.storage_path(digest)
     kept.write_bytes(CHANGES[change](kept.read_bytes()))
-    failure = failure_of(origin, registry_server)
+    failure = fetch_error(origin, registry_server)
     assert failure.reason is Reason.ARTIFACT_DIGEST_MISMATCH
     assert f"expected `{digest}`" in failure.message
     assert f"from `{registry_server.host}`" in failure.message
@@ -223,20 +223,20 @@ def test_detects_swapped_manifest(registry_server: RegistryServer) -> None:
     theirs = library.image(library.blob(ordinary_tar({"theirs": b""}, "w")))
     origin = registry_server.source(library, ours, "exchanged")
     shutil.copy(registry_server.storage_path(theirs["digest"]), registry_server.storage_path(ours["digest"]))
-    failure = failure_of(origin, registry_server)
+    failure = fetch_error(origin, registry_server)
     assert failure.reason is Reason.ARTIFACT_DIGEST_MISMATCH
     assert f"expected `{ours['digest']}`, got `{theirs['digest']}`" in failure.message
 
 
 def test_reports_unknown_digest(registry_server: RegistryServer) -> None:
-    failure = failure_of(registry_server.origin("absent", digest_of(b"absent")), registry_server)
+    failure = fetch_error(registry_server.origin("absent", digest_of(b"absent")), registry_server)
     assert failure.reason is Reason.ARTIFACT_NOT_FOUND
 
 
 def test_plain_http_requires_insecure_setting(
     registry_server: RegistryServer,
 ) -> None:
-    failure = failure_of(registry_server.origin("a", digest_of(b"a")))
+    failure = fetch_error(registry_server.origin("a", digest_of(b"a")))
     assert failure.reason is Reason.ARTIFACT_FETCH_FAILED
     assert "artifacts.oci.insecure" in (failure.hint or "")
 
@@ -244,7 +244,7 @@ def test_plain_http_requires_insecure_setting(
 @pytest.fixture
 def guarded(registry_server: RegistryServer, guarded_server: RegistryServer) -> tuple[RegistryServer, str]:
     """Return the password-protected registry and the digest of an image in it."""
-    library, image = simple()
+    library, image = simple_image()
     registry_server.upload(library, "guarded")
     return guarded_server, image["digest"]
 
@@ -271,7 +271,7 @@ def test_trusts_ca_from_environment(
 
 def test_rejects_unknown_ca(guarded: tuple[RegistryServer, str], tmp_path: Path) -> None:
     server, digest = guarded
-    failure = failure_of(server.origin("guarded", digest), keychain=keychain(tmp_path, server.host))
+    failure = fetch_error(server.origin("guarded", digest), keychain=keychain(tmp_path, server.host))
     assert f"the certificate of `{server.host}` is not trusted" in failure.message
     assert "SSL_CERT_FILE" in (failure.hint or "")
 
@@ -281,7 +281,7 @@ def test_reports_invalid_ca_bundle(
 ) -> None:
     server, digest = guarded
     monkeypatch.setenv("REQUESTS_CA_BUNDLE", str(tmp_path / "absent.pem"))
-    assert "`REQUESTS_CA_BUNDLE`" in failure_of(server.origin("guarded", digest)).message
+    assert "`REQUESTS_CA_BUNDLE`" in fetch_error(server.origin("guarded", digest)).message
 
 
 @pytest.mark.parametrize("entry", [{}, {"username": USER, "password": "secret-of-another"}])
@@ -295,7 +295,7 @@ def test_reports_missing_or_wrong_password(
     server, digest = guarded
     monkeypatch.setenv("SSL_CERT_FILE", bundle)
     keys = keychain(tmp_path, server.host, **entry) if entry else Keychain({})
-    failure = failure_of(server.origin("guarded", digest), keychain=keys)
+    failure = fetch_error(server.origin("guarded", digest), keychain=keys)
     assert f"access was denied by `{server.host}`" in failure.message
     assert (
         "with the configured credentials" if entry else "no credentials are configured"
@@ -321,5 +321,5 @@ def test_rejects_oversized_image(registry_server: RegistryServer) -> None:
     library = Library()
     image = library.image(library.blob(ordinary_tar({"large": b"x" * 5000}, "w")))
     origin = registry_server.source(library, image, "large")
-    failure = failure_of(origin, registry_server, context=FetchContext(SizeLimits(content=4000)))
+    failure = fetch_error(origin, registry_server, context=FetchContext(SizeLimits(content=4000)))
     assert failure.reason is Reason.ARTIFACT_TOO_LARGE

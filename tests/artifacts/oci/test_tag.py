@@ -25,9 +25,9 @@ from tests.artifacts.oci.documents import (
     Library,
     digest_of,
     paths,
-    simple,
+    simple_image,
 )
-from tests.artifacts.oci.logins import BASIC, keychain, sent
+from tests.artifacts.oci.logins import BASIC, authorization_headers, keychain
 from tests.servers import Answer, Request, ScriptedServer, serving, stall
 
 FAILED, MISMATCH, NOT_FOUND, UNSAFE, TOO_LARGE = (
@@ -90,7 +90,7 @@ def test_resolves_tag_of_index_without_fetching_images(media_type: str) -> None:
 
 
 def test_accept_header_lists_all_manifest_types() -> None:
-    library, image = simple()
+    library, image = simple_image()
     with serving(tagged(library, v1=image)) as server:
         digest(f"{server.host}/{REPOSITORY}:v1", server)
     accepted = str(server.requests[0].headers["Accept"])
@@ -98,13 +98,13 @@ def test_accept_header_lists_all_manifest_types() -> None:
 
 
 def test_tag_defaults_to_latest() -> None:
-    library, image = simple()
+    library, image = simple_image()
     with serving(tagged(library, latest=image)) as server:
         assert digest(f"{server.host}/{REPOSITORY}", server) == image["digest"]
 
 
 def test_digest_takes_precedence_over_tag() -> None:
-    library, image = simple()
+    library, image = simple_image()
     with serving(library.answer) as server:
         assert digest(f"{server.host}/{REPOSITORY}:gone@{image['digest']}", server) == image["digest"]
         assert paths(server.requests) == [image["digest"]]
@@ -196,7 +196,7 @@ def test_refused_connection_does_not_affect_kubelet() -> None:
 
 
 def test_plain_http_requires_insecure_setting() -> None:
-    library, image = simple()
+    library, image = simple_image()
     with serving(tagged(library, v1=image)) as server:
         error = resolve_error(f"{server.host}/{REPOSITORY}:v1")
     assert not error.affects_kubelet
@@ -204,7 +204,7 @@ def test_plain_http_requires_insecure_setting() -> None:
 
 
 def test_retries_transient_error() -> None:
-    library, image = simple()
+    library, image = simple_image()
     answers = [replying(503), tagged(library, v1=image)]
     with serving(lambda request: answers.pop(0)(request)) as server:
         assert digest(f"{server.host}/{REPOSITORY}:v1", server) == image["digest"]
@@ -218,7 +218,7 @@ def test_sends_credentials_after_401(tmp_path: Path) -> None:
     with serving(answer) as server:
         keys = keychain(tmp_path, server.host)
         assert digest(f"{server.host}/a:v1", server, keys=keys) == digest_of(DATA)
-        assert sent(server.requests) == [None, BASIC]
+        assert authorization_headers(server.requests) == [None, BASIC]
 
 
 def mirrored(mirror: ScriptedServer, server: ScriptedServer) -> Json:
@@ -226,7 +226,7 @@ def mirrored(mirror: ScriptedServer, server: ScriptedServer) -> Json:
 
 
 def test_mirror_hit_skips_registry() -> None:
-    library, image = simple()
+    library, image = simple_image()
     with serving(tagged(library, v1=image)) as mirror, serving(library.answer) as server:
         plan = mirrored(mirror, server)
         assert digest(f"{server.host}/{REPOSITORY}:v1", server, mirror, **plan) == image["digest"]
@@ -236,7 +236,7 @@ def test_mirror_hit_skips_registry() -> None:
 
 @pytest.mark.parametrize("answer", [replying(404), replying(403), stall(5)])
 def test_falls_back_to_registry(answer: Answer) -> None:
-    library, image = simple()
+    library, image = simple_image()
     with serving(answer) as mirror, serving(tagged(library, v1=image)) as server:
         plan = mirrored(mirror, server)
         assert digest(f"{server.host}/{REPOSITORY}:v1", server, mirror, **plan) == image["digest"]

@@ -12,7 +12,7 @@ import pytest
 from kagent_render.api.hub import ArtifactSource, S3Source
 from kagent_render.artifacts.errors import ArtifactError
 from kagent_render.artifacts.package import Package, PackageFile, tree_digest
-from kagent_render.artifacts.store import INDEX_PATH, open_store
+from kagent_render.artifacts.store import INDEX_PATH, open_store, restore_modes
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.fs import MemoryFiles
 from kagent_render.source.readers import GitRevision, WorkTree
@@ -27,6 +27,13 @@ PACKAGE = Package(
         "skills/a/run.sh": PackageFile(b"#!/bin/sh\n", executable=True),
     }
 )
+
+
+HEAD = "apiVersion: render.kagent.dev/v1alpha1\nkind: ArtifactIndex\n"
+ENTRY = f"- source:\n    oci: a\n  treeDigest: sha256:{'0' * 64}\n"
+
+_SCRIPT = b"#!/bin/sh\nexit 0\n"
+_TEXT = b"---\nname: triage\n---\n"
 DIGEST = tree_digest(PACKAGE)
 CONTENT = f".kagent/artifacts/{DIGEST.replace(':', '-')}"
 
@@ -229,8 +236,6 @@ def test_reads_store_from_git_revision(root: Path) -> None:
     assert open_store(GitRevision(root, "HEAD")).get(SOURCE) == PACKAGE
 
 
-HEAD = "apiVersion: render.kagent.dev/v1alpha1\nkind: ArtifactIndex\n"
-ENTRY = f"- source:\n    oci: a\n  treeDigest: sha256:{'0' * 64}\n"
 BROKEN = {
     "empty": "",
     "not-yaml": "a: b: c",
@@ -257,3 +262,35 @@ def test_rejects_invalid_index(text: str) -> None:
 
 def test_accepts_empty_index() -> None:
     assert open_store(MemoryFiles({INDEX_PATH: HEAD.encode()})).digests == {}
+
+
+def _package(**modes: bool) -> Package:
+    contents = {"run": _SCRIPT, "tool": b"\x7fELF\x02", "SKILL.md": _TEXT}
+    return Package({name: PackageFile(data, modes.get(name, False)) for name, data in contents.items()})
+
+
+ORIGINALS = {
+    "programs alone may be executed": _package(run=True, tool=True),
+    "nothing may be executed": _package(),
+    "everything may be executed": _package(**{"run": True, "tool": True, "SKILL.md": True}),
+}
+LOST = {
+    "all plain": _package(),
+    "all programs": _package(**{"run": True, "tool": True, "SKILL.md": True}),
+}
+
+
+@pytest.mark.parametrize("lost", LOST.values(), ids=LOST)
+@pytest.mark.parametrize("original", ORIGINALS.values(), ids=ORIGINALS)
+def test_restores_lost_modes(original: Package, lost: Package) -> None:
+    assert restore_modes(lost, tree_digest(original)) == original
+
+
+def test_mode_guess_does_not_hide_changed_content() -> None:
+    original = _package(run=True, tool=True)
+    other = Package({**original.files, "run": PackageFile(_SCRIPT + b"# more\n", executable=True)})
+    assert restore_modes(other, tree_digest(original)) is None
+
+
+def test_unusual_modes_cannot_be_restored() -> None:
+    assert restore_modes(_package(), tree_digest(_package(**{"SKILL.md": True}))) is None

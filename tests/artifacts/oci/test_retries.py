@@ -17,7 +17,7 @@ from kagent_render.artifacts.errors import ArtifactError
 from kagent_render.artifacts.oci.fetcher import OciFetcher, OciSettings
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.net import FetchContext, Timeouts
-from tests.artifacts.oci.documents import QUICK, Library, failure_of, fetch, origin_at, simple
+from tests.artifacts.oci.documents import QUICK, Library, fetch, fetch_error, origin_at, simple_image
 from tests.servers import Answer, Request, drip, serving, stall
 
 pytestmark = pytest.mark.process
@@ -56,9 +56,9 @@ STATUSES: dict[str, tuple[Answer, Reason, str]] = {
 
 @pytest.mark.parametrize(("answer", "reason", "text"), STATUSES.values(), ids=STATUSES.keys())
 def test_does_not_retry_permanent_errors(answer: Answer, reason: Reason, text: str) -> None:
-    _, image = simple()
+    _, image = simple_image()
     with serving(answer) as server:
-        failure = failure_of(origin_at(server, image), server)
+        failure = fetch_error(origin_at(server, image), server)
         assert len(server.requests) == 1
     assert (failure.reason, text in failure.message) == (reason, True), failure.message
     assert f"`{server.host}`" in failure.message
@@ -93,7 +93,7 @@ TRANSIENT: dict[str, Callable[[Library], Answer]] = {
 
 @pytest.mark.parametrize("broken", TRANSIENT.values(), ids=TRANSIENT.keys())
 def test_retries_transient_errors(broken: Callable[[Library], Answer]) -> None:
-    library, image = simple()
+    library, image = simple_image()
     with serving(in_turn(broken(library), library.answer)) as server:
         assert fetch(origin_at(server, image), server).files
         assert len(server.requests) == 4
@@ -110,22 +110,22 @@ def test_retries_transient_errors(broken: Callable[[Library], Answer]) -> None:
     ],
 )
 def test_stops_retrying_after_retry_window(name: str, text: str) -> None:
-    library, image = simple()
+    library, image = simple_image()
     with serving(TRANSIENT[name](library)) as server:
-        failure = failure_of(origin_at(server, image), server)
+        failure = fetch_error(origin_at(server, image), server)
         assert 1 < len(server.requests) < 9
     assert (failure.reason, text in failure.message) == (FAILED, True), failure.message
 
 
 def test_short_content_length_is_a_mismatch() -> None:
-    library, image = simple()
+    library, image = simple_image()
 
     def answer(request: Request) -> None:
         data = library.contents[request.path.rpartition("/")[2]][0]
         request.reply(data, length=len(data) - 1)
 
     with serving(answer) as server:
-        assert failure_of(origin_at(server, image), server).reason is MISMATCH
+        assert fetch_error(origin_at(server, image), server).reason is MISMATCH
 
 
 HEAD = b"HTTP/1.1 200 OK\r\nContent-Length: 1000\r\n\r\n"
@@ -139,11 +139,11 @@ DEAD: dict[str, Answer] = {
 
 @pytest.mark.parametrize("answer", DEAD.values(), ids=DEAD.keys())
 def test_slow_registry_times_out(answer: Answer) -> None:
-    _, image = simple()
+    _, image = simple_image()
     timeouts = replace(QUICK, headers=0.6, body=0.6, read=0.3)
     with serving(answer) as server:
         started = time.monotonic()
-        failure = failure_of(origin_at(server, image), server, context=FetchContext(timeouts=timeouts))
+        failure = fetch_error(origin_at(server, image), server, context=FetchContext(timeouts=timeouts))
         assert time.monotonic() - started < 3 * (timeouts.headers + timeouts.body)
     assert failure.reason is FAILED
     assert f"`{server.host}` timed out" in failure.message
@@ -159,7 +159,7 @@ def test_timeout_covers_whole_artifact() -> None:
 
     timeouts = replace(QUICK, headers=0.5, body=0.5)
     with serving(slow) as server:
-        failure = failure_of(origin_at(server, image), server, context=FetchContext(timeouts=timeouts))
+        failure = fetch_error(origin_at(server, image), server, context=FetchContext(timeouts=timeouts))
         assert len(server.requests) < 30
     assert "timed out" in failure.message
 

@@ -2,19 +2,44 @@
 
 from __future__ import annotations
 
+import subprocess
+import sys
 import threading
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 
 import pytest
 
-from kagent_render.api.hub import ArtifactSource, Origin, S3Source
+from kagent_render.api.hub import ArtifactSource, GitSource, Origin, S3Source
 from kagent_render.artifacts.errors import ArtifactError
-from kagent_render.artifacts.fetch import FetchOptions, resolve_sources
+from kagent_render.artifacts.fetch import FetchOptions, FetchProgress, resolve_sources, run_parallel
 from kagent_render.artifacts.package import Package, PackageFile
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.net import FetchContext
+
+INTERRUPTED = """
+import threading
+from kagent_render.artifacts.fetch import run_parallel
+
+begun = threading.Event()
+
+def interrupt():
+    begun.wait()
+    import os, signal
+    os.kill(os.getpid(), signal.SIGINT)
+
+def wait_for_ever():
+    begun.set()
+    threading.Event().wait()
+
+threading.Thread(target=interrupt).start()
+try:
+    run_parallel([wait_for_ever] * 3, 2)
+except KeyboardInterrupt:
+    print("interrupted")
+"""
 
 
 def s3(key: str) -> S3Source:
@@ -262,3 +287,75 @@ def test_whole_artifact_fetcher_is_not_retried_per_path() -> None:
         == [Reason.ARTIFACT_UNSAFE] * 2
     )
     assert len(fetcher.requests) == 1
+
+
+def test_progress_counts_bytes_and_names_last_pending_source() -> None:
+    messages: list[str] = []
+    shares: list[float] = []
+
+    def record(message: str, share: float) -> None:
+        messages.append(message)
+        shares.append(share)
+
+    progress = FetchProgress(5, record)
+    slow = GitSource("https://git.example.com/skills.git", "0" * 40)
+    for key in "abcd":
+        progress.begin(S3Source("bucket", key, "1"))
+    progress.begin(slow)
+    progress.add_bytes(2048)
+    assert messages[-1] == "Fetching artifacts: 0 of 5, 2.0 KiB"
+    for key in "abcd":
+        progress.end(S3Source("bucket", key, "1"))
+    assert messages[-1] == (
+        "Fetching artifacts: 4 of 5, 2.0 KiB, waiting for"
+        f" `https://git.example.com/skills.git` at `{'0' * 12}`"
+    )
+    assert shares[-1] == 0.8
+    progress.end(slow)
+    assert messages[-1] == "Fetching artifacts: 5 of 5, 2.0 KiB"
+
+
+@pytest.mark.parametrize("workers", [1, 2, 50])
+def test_parallel_results_keep_task_order(workers: int) -> None:
+    assert run_parallel([partial(int, number) for number in range(20)], workers) == list(range(20))
+
+
+def test_no_tasks() -> None:
+    assert run_parallel([], 4) == []
+
+
+def test_limits_concurrency() -> None:
+    lock, at_work, most = threading.Lock(), 0, 0
+
+    def task() -> None:
+        nonlocal at_work, most
+        with lock:
+            at_work += 1
+            most = max(most, at_work)
+        threading.Event().wait(0.005)
+        with lock:
+            at_work -= 1
+
+    run_parallel([task] * 12, 3)
+    assert most == 3
+
+
+def test_error_cancels_pending_tasks() -> None:
+    begun: list[int] = []
+
+    def task(number: int) -> None:
+        begun.append(number)
+        if number == 0:
+            raise ZeroDivisionError
+        threading.Event().wait(0.05)
+
+    with pytest.raises(ZeroDivisionError):
+        run_parallel([partial(task, number) for number in range(200)], 2)
+    assert len(begun) < 200
+
+
+def test_interrupt_does_not_wait_for_tasks() -> None:
+    done = subprocess.run(
+        [sys.executable, "-c", INTERRUPTED], capture_output=True, text=True, timeout=20, check=False
+    )
+    assert (done.returncode, done.stdout) == (0, "interrupted\n"), done.stderr

@@ -22,7 +22,7 @@ from kagent_render.artifacts.archive.tree import SizeMeter
 from kagent_render.artifacts.errors import ArchiveError
 from kagent_render.net import SizeLimits
 from tests.artifacts.archive.archives import gzip_of, tar_entry, tar_of, zstd_of
-from tests.artifacts.archive.hostile_layers import directory, hard_link, link, removed
+from tests.artifacts.archive.hostile_layers import directory, hard_link, link, whiteout
 from tests.support import find_program, skip_or_fail
 
 pytestmark = pytest.mark.server
@@ -39,7 +39,7 @@ _IMAGE = "application/vnd.oci.image"
 
 def whiteouts(random: Random) -> Iterator[bytes]:
     for name in random.sample(NAMES, random.choice([0, 0, 1, 2])):
-        yield removed(name)
+        yield whiteout(name)
     for parent in random.sample([b"", b"d/", b"d/e/"], random.choice([0, 0, 0, 1])):
         yield tar_entry(parent + b".wh..wh..opq")
 

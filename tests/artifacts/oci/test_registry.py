@@ -1,8 +1,9 @@
-"""Test digest verification and size limits against a fake registry."""
+"""Test digest verification, size limits and mirrors against a fake registry."""
 
 from __future__ import annotations
 
 import json
+from pathlib import Path
 
 import pytest
 
@@ -22,13 +23,14 @@ from tests.artifacts.oci.documents import (
     Json,
     Library,
     digest_of,
-    failure_of,
     fetch,
+    fetch_error,
     origin_at,
     paths,
-    simple,
+    simple_image,
 )
-from tests.servers import Request, serving
+from tests.artifacts.oci.logins import BASIC, authorization_headers, keychain, require_auth
+from tests.servers import Answer, Request, ScriptedServer, serving, stall
 
 FAILED, MISMATCH, NOT_FOUND = (
     Reason.ARTIFACT_FETCH_FAILED,
@@ -36,6 +38,16 @@ FAILED, MISMATCH, NOT_FOUND = (
     Reason.ARTIFACT_NOT_FOUND,
 )
 LAYER = ordinary_tar({"SKILL.md": b"text"}, "w")
+
+
+FALLBACKS: dict[str, tuple[Answer, int]] = {
+    "has-nothing": (Library().answer, 3),
+    "denies": (lambda request: request.reply(b"", 403), 3),
+    "asks-for-a-login": (lambda request: request.reply(b"", 401, WWW_Authenticate="Basic"), 3),
+    "breaks": (lambda request: request.reply(b"", 418), 3),
+    "stalls": (stall(30), 1),
+    "redirects-to-plain-text": (lambda request: request.reply(b"", 302, Location="http://127.0.0.1:9/"), 3),
+}
 
 
 def test_requests_each_manifest_and_blob_once() -> None:
@@ -82,7 +94,7 @@ def test_selects_platform_from_index(media_type: str) -> None:
     with serving(library.answer) as server:
         assert list(fetch(origin_at(server, index), server).files) == ["amd64"]
         assert list(fetch(origin_at(server, index), server, platform="linux/arm64").files) == ["arm64"]
-        failure = failure_of(origin_at(server, index), server, platform="linux/s390x")
+        failure = fetch_error(origin_at(server, index), server, platform="linux/s390x")
     assert failure.reason is NOT_FOUND
     assert "its platforms are `linux/amd64`, `linux/arm64`" in failure.message
 
@@ -98,7 +110,7 @@ def test_nested_index_depth_limit() -> None:
     library = Library()
     with serving(library.answer) as server:
         assert fetch(origin_at(server, nested(library, 2)), server).files
-        assert "indexes are nested" in failure_of(origin_at(server, nested(library, 3)), server).message
+        assert "indexes are nested" in fetch_error(origin_at(server, nested(library, 3)), server).message
 
 
 def test_does_not_download_well_known_blobs() -> None:
@@ -112,7 +124,7 @@ def test_does_not_download_well_known_blobs() -> None:
         assert len(server.requests) == 1
         library.blob(b"{}")
         wrong = library.document({"schemaVersion": 2, "config": empty | {"size": 3}, "layers": []})
-        assert failure_of(origin_at(server, wrong), server).reason is MISMATCH
+        assert fetch_error(origin_at(server, wrong), server).reason is MISMATCH
 
 
 def test_supports_sha512() -> None:
@@ -123,7 +135,7 @@ def test_supports_sha512() -> None:
     with serving(library.answer) as server:
         assert fetch(origin_at(server, image), server).files
         library.contents[layer["digest"]] = LAYER[:-1] + b"x", ""
-        assert failure_of(origin_at(server, image), server).reason is MISMATCH
+        assert fetch_error(origin_at(server, image), server).reason is MISMATCH
 
 
 def tampered(library: Library, image: Json, part: str) -> str:
@@ -138,11 +150,11 @@ def tampered(library: Library, image: Json, part: str) -> str:
 
 @pytest.mark.parametrize("part", ["manifest", "config", "layer"])
 def test_mismatch_error_names_both_digests_and_host(part: str) -> None:
-    library, image = simple()
+    library, image = simple_image()
     digest = tampered(library, image, part)
     got = digest_of(library.contents[digest][0])
     with serving(library.answer) as server:
-        failure = failure_of(origin_at(server, image), server)
+        failure = fetch_error(origin_at(server, image), server)
     assert failure.reason is MISMATCH
     assert f"expected `{digest}`" in failure.message
     assert f"got `{got}`" in failure.message
@@ -158,22 +170,22 @@ def test_rejects_wrong_size(added: int) -> None:
     layer = library.blob(LAYER)
     image = library.image(layer | {"size": layer["size"] + added})
     with serving(library.answer) as server:
-        failure = failure_of(origin_at(server, image), server)
+        failure = fetch_error(origin_at(server, image), server)
     assert failure.reason is MISMATCH
     assert f"of {len(LAYER) + added:,} bytes" in failure.message
 
 
 def test_detects_swapped_manifest() -> None:
-    library, image = simple()
+    library, image = simple_image()
     other = library.image()
     library.contents[image["digest"]] = library.contents[other["digest"]]
     with serving(library.answer) as server:
-        failure = failure_of(origin_at(server, image), server)
+        failure = fetch_error(origin_at(server, image), server)
     assert (failure.reason, other["digest"] in failure.message) == (MISMATCH, True)
 
 
 def test_ignores_digest_header_when_fetching_by_digest() -> None:
-    library, image = simple()
+    library, image = simple_image()
 
     def answer(request: Request) -> None:
         wanted = request.path.rpartition("/")[2]
@@ -184,10 +196,10 @@ def test_ignores_digest_header_when_fetching_by_digest() -> None:
 
 
 def test_rejects_conflicting_content_type() -> None:
-    library, image = simple()
+    library, image = simple_image()
     library.contents[image["digest"]] = library.contents[image["digest"]][0], INDEX
     with serving(library.answer) as server:
-        failure = failure_of(origin_at(server, image), server)
+        failure = fetch_error(origin_at(server, image), server)
     assert (failure.reason, "the registry declares" in failure.message) == (FAILED, True)
 
 
@@ -203,21 +215,21 @@ def endless(request: Request) -> None:
 
 
 def test_limits_manifest_size() -> None:
-    _, image = simple()
+    _, image = simple_image()
     with serving(endless) as server:
-        failure = failure_of(origin_at(server, image), server)
+        failure = fetch_error(origin_at(server, image), server)
     assert failure.reason is Reason.ARTIFACT_TOO_LARGE
     assert "larger than 4 MiB" in failure.message
 
 
 def test_limits_blob_to_declared_size() -> None:
-    library, image = simple()
+    library, image = simple_image()
 
     def answer(request: Request) -> None:
         (library.answer if "/manifests/" in request.path else endless)(request)
 
     with serving(answer) as server:
-        failure = failure_of(origin_at(server, image), server)
+        failure = fetch_error(origin_at(server, image), server)
     assert (failure.reason, "got more than 14 bytes" in failure.message) == (MISMATCH, True)
 
 
@@ -226,7 +238,7 @@ def test_checks_total_layer_size_before_download() -> None:
     layers = [library.blob(bytes([number]) * 60) for number in range(3)]
     image = library.image(*layers)
     with serving(library.answer) as server:
-        failure = failure_of(
+        failure = fetch_error(
             origin_at(server, image), server, context=FetchContext(SizeLimits(archive=150), QUICK)
         )
         assert len(server.requests) == 1
@@ -243,7 +255,7 @@ def test_does_not_download_oversized_document(location: str) -> None:
         else library.document({"schemaVersion": 2, "config": huge, "layers": []})
     )
     with serving(library.answer) as server:
-        assert failure_of(origin_at(server, document), server).reason is Reason.ARTIFACT_TOO_LARGE
+        assert fetch_error(origin_at(server, document), server).reason is Reason.ARTIFACT_TOO_LARGE
         assert len(server.requests) == 1
 
 
@@ -251,7 +263,7 @@ def test_rejects_unsupported_layer_before_download() -> None:
     library = Library()
     image = library.image(library.blob(LAYER), library.blob(b"chart", "application/vnd.cncf.helm"))
     with serving(library.answer) as server:
-        failure = failure_of(origin_at(server, image), server)
+        failure = fetch_error(origin_at(server, image), server)
         assert len(server.requests) == 1
     assert failure.reason is Reason.ARTIFACT_UNSAFE
 
@@ -262,6 +274,61 @@ def test_rejects_unsafe_layer_title(path: str) -> None:
     title = {"annotations": {"org.opencontainers.image.title": path}}
     image = library.image(library.blob(b"x", "text/plain", **title))
     with serving(library.answer) as server:
-        failure = failure_of(origin_at(server, image), server)
+        failure = fetch_error(origin_at(server, image), server)
     assert failure.reason is Reason.ARTIFACT_UNSAFE
     assert failure.message.startswith(f"`{server.host}/{REPOSITORY}@sha256:")
+
+
+def mirrored(mirror: ScriptedServer, server: ScriptedServer) -> Json:
+    return {"mirrors": {server.host: f"{mirror.host}/hub"}}
+
+
+def test_a_mirror_is_request_count_below_its_path_and_its_registry_not_at_all() -> None:
+    library, image = simple_image()
+    with serving(library.answer) as mirror, serving(library.answer) as server:
+        assert fetch(origin_at(server, image), server, mirror, **mirrored(mirror, server)).files
+        assert server.requests == []
+        assert all(request.path.startswith(f"/v2/hub/{REPOSITORY}/") for request in mirror.requests)
+
+
+@pytest.mark.parametrize(("answer", "request_count"), FALLBACKS.values(), ids=FALLBACKS.keys())
+def test_falls_back_to_registry(answer: Answer, request_count: int) -> None:
+    library, image = simple_image()
+    with serving(answer) as mirror, serving(library.answer) as server:
+        assert fetch(origin_at(server, image), server, mirror, **mirrored(mirror, server)).files
+        assert (len(mirror.requests), len(server.requests)) == (request_count, 3)
+
+
+def test_wrong_content_from_mirror_is_an_error() -> None:
+    library, image = simple_image()
+    other = Library(dict(library.contents))
+    other.contents[image["digest"]] = b"{}", ""
+    with serving(other.answer) as mirror, serving(library.answer) as server:
+        failure = fetch_error(origin_at(server, image), server, mirror, **mirrored(mirror, server))
+        assert server.requests == []
+    assert failure.reason is Reason.ARTIFACT_DIGEST_MISMATCH
+    assert f"from `{mirror.host}`" in failure.message
+
+
+def test_reports_mirror_and_registry_errors() -> None:
+    _, image = simple_image()
+    with (
+        serving(lambda request: request.reply(b"", 403)) as mirror,
+        serving(Library().answer) as server,
+    ):
+        failure = fetch_error(origin_at(server, image), server, mirror, **mirrored(mirror, server))
+    assert failure.reason is Reason.ARTIFACT_NOT_FOUND
+    assert f"`{server.host}` does not have `{image['digest']}`" in failure.message
+    assert f"the mirror also failed: access was denied by `{mirror.host}`" in failure.message
+
+
+def test_registry_credentials_are_not_sent_to_mirror(tmp_path: Path) -> None:
+    library, image = simple_image()
+    with (
+        serving(require_auth(library, BASIC, lambda: "Basic")) as mirror,
+        serving(require_auth(library, BASIC, lambda: "Basic")) as server,
+    ):
+        keys = keychain(tmp_path, server.host)
+        plan = mirrored(mirror, server)
+        assert fetch(origin_at(server, image), server, mirror, keychain=keys, **plan).files
+        assert set(authorization_headers(mirror.requests)) == {None}

@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 
 from kagent_render.api.hub import ArtifactSource, OciSource, S3Source
 from kagent_render.api.source_identity import identity_key, source_identity
+from kagent_render.artifacts.errors import ArtifactError
 from kagent_render.artifacts.package import Package, PackageFile, tree_digest
 from kagent_render.artifacts.store import (
     STORE_DIRECTORY,
@@ -24,15 +25,31 @@ from kagent_render.artifacts.vendor import (
     ATTRIBUTES_NAME,
     INDEX_NAME,
     StorePlan,
+    check_vendorable,
     content_name,
+    find_converting_line,
     plan_store,
     read_store,
     write_store,
 )
+from kagent_render.diagnostics.reasons import Reason
 from kagent_render.fs import MemoryFiles
 from tests.output.outputs import InterruptedRunError, MemoryOutput
 
 Wanted = dict[ArtifactSource, Package]
+
+
+UNMANAGED = [
+    "notes.txt",
+    ".DS_Store",
+    "sha256-abc/x",
+    f"sha256-{'A' * 64}/x",
+    f"sha256-{'0' * 64}x/y",
+    f"sha512-{'0' * 64}/x",
+    ".notes.txt.kagent-render~",
+]
+
+SOURCE = ArtifactSource(S3Source("agent-content", "plugins/a.zip", "v1"))
 
 
 def source(name: str, path: str = "") -> ArtifactSource:
@@ -139,17 +156,6 @@ def test_restores_corrupt_content() -> None:
     assert [str(each.state) for each in plan.artifacts] == ["restored"]
     write_store(plan, directory)
     assert directory.files == vendor(ONE).files
-
-
-UNMANAGED = [
-    "notes.txt",
-    ".DS_Store",
-    "sha256-abc/x",
-    f"sha256-{'A' * 64}/x",
-    f"sha256-{'0' * 64}x/y",
-    f"sha512-{'0' * 64}/x",
-    ".notes.txt.kagent-render~",
-]
 
 
 @pytest.mark.parametrize("path", UNMANAGED)
@@ -259,3 +265,60 @@ def test_sources_with_equal_content_share_directory() -> None:
     directory = vendor({oci: package("one"), A: package("one")})
     assert directory.files[INDEX_NAME].count(b"treeDigest: ") == 2
     assert sum(path.endswith("/SKILL.md") for path in directory.files) == 1
+
+
+def vendor_error(package: Package) -> str:
+    with pytest.raises(ArtifactError) as caught:
+        check_vendorable(SOURCE, package)
+    assert caught.value.reason is Reason.ARTIFACT_UNSAFE
+    assert caught.value.hint
+    assert "`s3://agent-content/plugins/a.zip` version `v1`" in caught.value.message
+    return caught.value.message
+
+
+@pytest.mark.parametrize(
+    ("attributes", "line"),
+    [
+        ("* text=auto\n", 1),
+        ("*.md text\n", 1),
+        ("*.sh text eol=lf\n", 1),
+        ("* !text\n", 1),
+        ("*.png filter=lfs diff=lfs merge=lfs -text\n", 1),
+        ("*.txt ident\n", 1),
+        ("*.txt working-tree-encoding=UTF-16\n", 1),
+        ("# text=auto\n\n*.md\ttext\r\n", 3),
+        ('"a b" text\n', 1),
+        ("", None),
+        ("\n \n", None),
+        ("# * text=auto\n", None),
+        ("* -text\n*.png binary\n", None),
+        ("*.sh eol=lf\n*.bat crlf\n", None),
+        ("*.min.js linguist-generated -diff\nold export-ignore\n", None),
+        ("* -filter -ident -working-tree-encoding\n", None),
+        ("[attr]odd text\n", None),
+        ("text\n", None),
+    ],
+)
+def test_finds_converting_attributes(attributes: str, line: int | None) -> None:
+    assert find_converting_line(attributes.encode()) == line
+
+
+@pytest.mark.parametrize("path", [".gitattributes", "skills/a/.gitattributes", "skills/.GitAttributes"])
+def test_rejects_converting_attributes_file(path: str) -> None:
+    files = {path: PackageFile(b"# all\n* text=auto\n"), "plugin.json": PackageFile(b"{}")}
+    assert f"line 2 of `{path}`" in vendor_error(Package(files))
+
+
+@pytest.mark.parametrize("path", ["gitattributes", "a.gitattributes", ".gitattributes/a", ".gitignore"])
+def test_ignores_attributes_in_other_files(path: str) -> None:
+    check_vendorable(SOURCE, Package({path: PackageFile(b"* text=auto\n")}))
+
+
+def test_rejects_link_outside_source_path() -> None:
+    package = Package({"SKILL.md": PackageFile(b"")}, outside=("notes/a.md",))
+    assert "`notes/a.md`" in vendor_error(package)
+
+
+@pytest.mark.parametrize("path", ["../x", "/x", "a/../../x", "a/.git/config", "a\\b", "C:x", "a//b", "a\nb"])
+def test_rejects_unsafe_path(path: str) -> None:
+    vendor_error(Package({"SKILL.md": PackageFile(b""), path: PackageFile(b"")}))
