@@ -22,6 +22,10 @@ STANDARD_INPUT: Final = "<stdin>"
 """Placeholder path for manifests read from standard input."""
 
 
+CONFIG_FILE: Final = "kagent-render.yaml"
+"""Name of the file that marks a project root."""
+
+
 class ReadError(RenderError):
     """A file or directory cannot be read. The message is the path followed by `problem`."""
 

@@ -56,6 +56,6 @@ def server(spec: str, name: str = "server") -> str:
     )
 
 
-def told(diagnostics: list[Diagnostic]) -> list[tuple[str, str | None]]:
+def reasons_and_fields(diagnostics: list[Diagnostic]) -> list[tuple[str, str | None]]:
     """Reduce each diagnostic to its reason and field."""
     return [(diagnostic.reason.value, diagnostic.field) for diagnostic in diagnostics]

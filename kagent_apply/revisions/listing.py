@@ -14,7 +14,6 @@ from kagent_apply.model.instance import AgentName
 from kagent_render.api.paths import (
     AGENT_PLUGINS,
     CONFIG_API_VERSION,
-    CONFIG_FILE,
     CONFIG_KIND,
     KUSTOMIZATION,
     LOCK,
@@ -23,6 +22,7 @@ from kagent_render.api.paths import (
 from kagent_render.api.renderconfig import is_valid_output
 from kagent_render.diagnostics.model import PairRef
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
+from kagent_render.fs import CONFIG_FILE
 from kagent_render.git.errors import ObjectError
 from kagent_render.git.objects import TreeEntry, read_tree
 from kagent_render.net import sanitize_text

@@ -15,10 +15,6 @@ AGENT_PLUGINS: Final = "_agentplugins"
 NAMESPACE_PATTERN: Final = re.compile(r"[a-z0-9](?:[-a-z0-9]{0,61}[a-z0-9])?")
 NAME_PATTERN: Final = re.compile(r"[a-z0-9](?:[-a-z0-9.]{0,251}[a-z0-9])?")
 
-
-CONFIG_FILE: Final = "kagent-render.yaml"
-"""Name of the file that marks a project root."""
-
 CONFIG_API_VERSION: Final = "render.kagent.dev/v1alpha1"
 CONFIG_KIND: Final = "RenderConfig"
 

@@ -12,7 +12,6 @@ from urllib.parse import urlsplit
 from pydantic import Field
 
 from kagent_render.api.base import NoUserinfo, OpenModel, StrictModel, StringCheck
-from kagent_render.api.paths import CONFIG_FILE
 from kagent_render.api.shape import apply_defaults
 from kagent_render.api.syntax import DNS_LABEL
 from kagent_render.api.validation import SPEC, FieldProblem, validate_spec
@@ -21,9 +20,10 @@ from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import format_choices
 from kagent_render.formats.document import Document
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
-from kagent_render.fs import Reader, ReadError
+from kagent_render.fs import CONFIG_FILE, Reader, ReadError
 from kagent_render.source.config import (
     DEFAULT_OUTPUT,
+    DEFAULT_SOURCES,
     DEFAULT_TOOLS_URL,
     TARGETS,
     ControllerConfig,
@@ -33,7 +33,6 @@ from kagent_render.source.config import (
     S3Config,
     SubstrateConfig,
 )
-from kagent_render.source.globs import DEFAULT_SOURCES
 
 _MAX_ENTRIES: Final = 1000
 _MAX_GLOB_LENGTH: Final = 1000

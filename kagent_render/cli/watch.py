@@ -14,7 +14,6 @@ from typing import NoReturn
 
 import click
 
-from kagent_render.api.paths import CONFIG_FILE
 from kagent_render.cli.check import check_roots, format_check_summary
 from kagent_render.cli.options import SOURCE_FLAGS, CliOptions, shared_options, update_images_option
 from kagent_render.cli.render import format_render_summary, render_roots
@@ -24,10 +23,11 @@ from kagent_render.console import report_error
 from kagent_render.diagnostics.model import Diagnostic
 from kagent_render.diagnostics.text import Style, format_counts, printable
 from kagent_render.errors import RenderError
+from kagent_render.fs import CONFIG_FILE
 from kagent_render.pipeline.results import RootReport
 from kagent_render.pipeline.roots import Root
+from kagent_render.source.config import DEFAULT_SOURCES, compile_filter
 from kagent_render.source.discovery import list_source_files
-from kagent_render.source.globs import DEFAULT_SOURCES, compile_filter
 
 _CLEAR_SCREEN = "\033[2J\033[H"
 

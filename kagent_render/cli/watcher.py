@@ -13,8 +13,8 @@ from typing import Final, Protocol
 
 import watchfiles
 
-from kagent_render.api.paths import CONFIG_FILE
 from kagent_render.errors import RenderError
+from kagent_render.fs import CONFIG_FILE
 from kagent_render.source.discovery import is_kustomization
 
 Changes = Generator[set[tuple[watchfiles.Change, str]], None, None]

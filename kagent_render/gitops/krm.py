@@ -13,13 +13,13 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
-from kagent_render.api.paths import CONFIG_API_VERSION, CONFIG_FILE, CONFIG_KIND
+from kagent_render.api.paths import CONFIG_API_VERSION, CONFIG_KIND
 from kagent_render.api.renderconfig import read_config
 from kagent_render.diagnostics.model import Diagnostic, ObjectRef, deduplicate
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.errors import RenderError
 from kagent_render.formats.yaml_reader import read_yaml
-from kagent_render.fs import ExplicitFiles, MemoryFiles, Reader
+from kagent_render.fs import CONFIG_FILE, ExplicitFiles, MemoryFiles, Reader
 from kagent_render.gitops.generate import generate_objects
 from kagent_render.gitops.resource_list import (
     Item,
@@ -42,7 +42,7 @@ from kagent_render.output.plan import CONFIG_MAP, AppliedObject
 from kagent_render.pipeline.check import RootRun, plan_and_compare, prepare_root
 from kagent_render.pipeline.options import RunOptions, no_progress
 from kagent_render.pipeline.roots import Root, open_output, translate_output_errors
-from kagent_render.source.globs import DEFAULT_SOURCES
+from kagent_render.source.config import DEFAULT_SOURCES
 from kagent_render.source.objects import PRIMARY_KINDS, SUPPORTING_KINDS
 from kagent_render.source.readers import WorkTree
 

@@ -17,10 +17,9 @@ from urllib.parse import quote
 from kagent_render import __version__
 from kagent_render.agentplugin.model import CompiledAgent
 from kagent_render.api.hub import GitSource, OciSource, S3Source
-from kagent_render.api.paths import CONFIG_FILE
 from kagent_render.api.source_identity import parse_identity
 from kagent_render.errors import RenderError
-from kagent_render.fs import Reader, ReadError
+from kagent_render.fs import CONFIG_FILE, Reader, ReadError
 from kagent_render.git.repository import RepositoryError, head_commit
 from kagent_render.lock.inputs import CompiledPair
 from kagent_render.net import redact_url

@@ -32,6 +32,7 @@ from kagent_render.source.config import RenderConfig
 if TYPE_CHECKING:
     from kagent_render.compile.skills import Packages
 
+
 SelectionsBySource = Mapping[str, Sequence[PinnedSelection]]
 
 _MAX_LOCK_BYTES = 64 * 1024 * 1024

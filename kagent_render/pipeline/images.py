@@ -27,6 +27,7 @@ from kagent_render.source.config import RenderConfig
 if TYPE_CHECKING:
     from kagent_render.agentplugin.model import ImageOutcome
 
+
 _MAX_LOCK_BYTES = 64 * 1024 * 1024
 _LOST_PINS_HINT = (
     "restore the lock from Git to keep its image digests, or run"

@@ -61,6 +61,7 @@ from kagent_render.target.registry import get_target
 if TYPE_CHECKING:
     from kagent_render.compile.skills import Packages
 
+
 Fetch = Callable[[Sequence[ArtifactSource]], "Packages"]
 Resolve = Callable[[Sequence[str]], ResolvedImages]
 

@@ -23,8 +23,7 @@ from kagent_render.formats.json import CanonicalFormError, json_digest
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.fs import Listing, Reader, ReadError
 from kagent_render.pipeline.policy import effective_image
-from kagent_render.source.config import RenderConfig, is_in_nested_root
-from kagent_render.source.globs import compile_filter, literal_prefix
+from kagent_render.source.config import RenderConfig, compile_filter, is_in_nested_root, literal_prefix
 
 
 @dataclass(frozen=True, slots=True)

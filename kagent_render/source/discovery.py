@@ -7,14 +7,12 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-from kagent_render.api.paths import CONFIG_FILE
 from kagent_render.diagnostics.model import Diagnostic, Severity, SourcePosition
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.document import Document
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
-from kagent_render.fs import STANDARD_INPUT, Listing, Reader, ReadError
-from kagent_render.source.config import RenderConfig, roots_among
-from kagent_render.source.globs import compile_filter
+from kagent_render.fs import CONFIG_FILE, STANDARD_INPUT, Listing, Reader, ReadError
+from kagent_render.source.config import RenderConfig, compile_filter, roots_among
 from kagent_render.source.objects import SUPPORTING_KINDS, read_objects
 
 CacheLookup = Callable[[Mapping[str, bytes]], Mapping[str, Sequence[Document]]]

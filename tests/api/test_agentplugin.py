@@ -9,7 +9,7 @@ import pytest
 from kagent_render.api.hub import AgentPlugin, PluginEnvVar
 from kagent_render.diagnostics.model import Severity, deduplicate
 from tests.api.manifests import decode_text, decode_value, manifest, yaml_manifest
-from tests.manifests import told
+from tests.manifests import reasons_and_fields
 
 if TYPE_CHECKING:
     from kagent_render.diagnostics.model import Diagnostic
@@ -149,7 +149,7 @@ REJECTED: dict[str, tuple[dict[str, Any], str]] = {
 
 @pytest.mark.parametrize(("spec", "field"), REJECTED.values(), ids=REJECTED)
 def test_invalid_spec_reports_one_error(spec: dict[str, Any], field: str) -> None:
-    assert told(decode_invalid(**spec)) == [("InvalidSpec", field)]
+    assert reasons_and_fields(decode_invalid(**spec)) == [("InvalidSpec", field)]
 
 
 def variable(**source: Any) -> dict[str, Any]:
@@ -192,13 +192,13 @@ INCOMPLETE = {
 def test_value_source_requires_its_fields(source: str, field: str) -> None:
     written = {key: value for key, value in SOURCES[source][0].items() if key != field}
     found = decode_invalid(**variable(**{source: written}))
-    assert told(found) == [("InvalidSpec", f"spec.env[0].valueFrom.{source}.{field}")]
+    assert reasons_and_fields(found) == [("InvalidSpec", f"spec.env[0].valueFrom.{source}.{field}")]
 
 
 @pytest.mark.parametrize("source", SOURCES)
 def test_value_source_rejects_unknown_fields(source: str) -> None:
     found = decode_invalid(**variable(**{source: {**SOURCES[source][0], "keys": "k"}}))
-    assert told(found) == [("UnknownField", f"spec.env[0].valueFrom.{source}.keys")]
+    assert reasons_and_fields(found) == [("UnknownField", f"spec.env[0].valueFrom.{source}.keys")]
 
 
 @pytest.mark.parametrize("divisor", ["1", "1Mi", "-.5e+3", "+1.k", "0", 1, 0])
@@ -209,14 +209,16 @@ def test_accepts_quantity_as_divisor(divisor: object) -> None:
 @pytest.mark.parametrize("divisor", ["", "1Q", "1Mi\n", "Mi", ".", 1.5, True, [1], 2**53 + 1])
 def test_rejects_invalid_divisor(divisor: object) -> None:
     found = decode_invalid(**variable(resourceFieldRef={"resource": "limits.cpu", "divisor": divisor}))
-    assert told(found) == [("InvalidSpec", "spec.env[0].valueFrom.resourceFieldRef.divisor")]
+    assert reasons_and_fields(found) == [("InvalidSpec", "spec.env[0].valueFrom.resourceFieldRef.divisor")]
 
 
 def test_rejects_cross_namespace_reference() -> None:
     found = decode_invalid(agentRef={"name": "a", "namespace": "b"})
-    assert told(found) == [("CrossNamespaceReference", "spec.agentRef.namespace")]
+    assert reasons_and_fields(found) == [("CrossNamespaceReference", "spec.agentRef.namespace")]
     found = decode_invalid(**variable(secretKeyRef={"name": "s", "key": "k", "namespace": "b"}))
-    assert told(found) == [("CrossNamespaceReference", "spec.env[0].valueFrom.secretKeyRef.namespace")]
+    assert reasons_and_fields(found) == [
+        ("CrossNamespaceReference", "spec.env[0].valueFrom.secretKeyRef.namespace")
+    ]
 
 
 def test_empty_profile_is_reported_and_treated_as_default() -> None:
@@ -238,7 +240,10 @@ def test_empty_profile_is_reported_and_treated_as_default() -> None:
 
 def test_empty_profile_is_reported_with_other_errors() -> None:
     found = decode_invalid(targetProfile="", imagePullPolicy="Sometimes")
-    assert told(found) == [("InvalidSpec", "spec.imagePullPolicy"), ("InvalidSpec", "spec.targetProfile")]
+    assert reasons_and_fields(found) == [
+        ("InvalidSpec", "spec.imagePullPolicy"),
+        ("InvalidSpec", "spec.targetProfile"),
+    ]
 
 
 def test_mapping_config_suggests_block_scalar() -> None:
@@ -261,7 +266,7 @@ def test_name_must_be_a_non_empty_string(name: object) -> None:
     value = plugin()
     value["metadata"]["name"] = name
     inventory, diagnostics = decode_value(value)
-    assert told(diagnostics) == [("InvalidSpec", "metadata.name")]
+    assert reasons_and_fields(diagnostics) == [("InvalidSpec", "metadata.name")]
     assert not inventory.agent_plugins
 
 

@@ -8,7 +8,7 @@ import pytest
 
 from kagent_render.api.hub import GoogleChat, PlatformAgent, ProfileLimits, Slack
 from tests.api.manifests import decode_text, decode_value, manifest
-from tests.manifests import told
+from tests.manifests import reasons_and_fields
 
 HARNESS: dict[str, Any] = {"clusterName": "cluster-a", "location": "us-central1-a", "projectId": "p"}
 
@@ -208,7 +208,7 @@ INVALID: dict[str, tuple[dict[str, Any], str]] = {
 @pytest.mark.parametrize(("value", "field"), INVALID.values(), ids=INVALID)
 def test_validates_known_fields_strictly(value: dict[str, Any], field: str) -> None:
     inventory, diagnostics = decode_value(value)
-    assert told(diagnostics) == [("InvalidSpec", f"spec.{field}")]
+    assert reasons_and_fields(diagnostics) == [("InvalidSpec", f"spec.{field}")]
     assert inventory.broken == {("PlatformAgent", "team", "subject")}
     assert not inventory.platform_agents
 
@@ -225,7 +225,7 @@ def test_annotations_must_be_strings(annotations: object, field: str) -> None:
     value = agent()
     value["metadata"]["annotations"] = annotations
     _, diagnostics = decode_value(value)
-    assert told(diagnostics) == [("InvalidSpec", f"metadata.annotations{field}")]
+    assert reasons_and_fields(diagnostics) == [("InvalidSpec", f"metadata.annotations{field}")]
 
 
 @pytest.mark.parametrize("mode", ["default", "debug", "DEBUG", "Default"])

@@ -14,7 +14,7 @@ from kagent_render.cli.watcher import (
     is_relevant,
     wait_for_changes,
 )
-from kagent_render.source.globs import compile_filter
+from kagent_render.source.config import compile_filter
 
 SOURCES = compile_filter(["**/*.yaml", "!drafts/**"]).matches
 

@@ -27,6 +27,6 @@ def upstream(name: str) -> dict[str, Any]:
     return found
 
 
-def ours(served: str | None = None) -> list[dict[str, Any]]:
+def generated_crds(served: str | None = None) -> list[dict[str, Any]]:
     """Generate all CRDs, serving the version `served` or else the newest."""
     return [build_crd(kind, served) for kind in CRDS]

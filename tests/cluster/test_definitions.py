@@ -6,9 +6,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from kagent_render.api.crd import CRDS, build_crd
+from kagent_render.api.crd import build_crd
 from tests.api_server import ApiServer
-from tests.cluster.definitions import UPSTREAM, ours, upstream
+from tests.cluster.definitions import UPSTREAM, generated_crds, upstream
 from tests.manifests import HARNESS, documents
 
 pytestmark = pytest.mark.server
@@ -22,9 +22,13 @@ def server() -> Iterator[ApiServer]:
 
 @pytest.mark.parametrize("served", ["upstream", "v1alpha3", "v1alpha2"])
 def test_every_definition_is_established_and_structural(server: ApiServer, served: str) -> None:
-    expected = [upstream(name) for name in UPSTREAM] if served == "upstream" else ours(served)
+    expected = [upstream(name) for name in UPSTREAM] if served == "upstream" else generated_crds(served)
     for definition in expected:
-        state = server.define(definition)["status"]
+        stored = server.define(definition)
+        if served != "upstream":
+            for given, kept in zip(definition["spec"]["versions"], stored["spec"]["versions"], strict=True):
+                assert kept["schema"] == given["schema"]
+        state = stored["status"]
         conditions = {found["type"]: found["status"] for found in state["conditions"]}
         assert conditions["Established"] == "True"
         assert conditions["NamesAccepted"] == "True"
@@ -49,7 +53,7 @@ def test_serving_both_versions_would_drop_fields(server: ApiServer) -> None:
 
 
 def test_kubectl_shows_columns_categories_and_help(server: ApiServer) -> None:
-    for definition in ours("v1alpha2"):
+    for definition in generated_crds("v1alpha2"):
         server.define(definition)
     server.create(documents(HARNESS)[0].value, keep=True)
     listed = server.kubectl("get", "kagent", "--namespace", "team").out
@@ -57,11 +61,3 @@ def test_kubectl_shows_columns_categories_and_help(server: ApiServer) -> None:
     assert "runtime" in listed
     assert "AgentTemplates that may run" in server.kubectl("explain", "harness.spec").out
     assert server.kubectl("get", "ap", "--namespace", "team").status == 0
-
-
-@pytest.mark.parametrize("kind", CRDS)
-def test_server_stores_schema_unchanged(server: ApiServer, kind: str) -> None:
-    definition = build_crd(kind)
-    stored = server.define(definition)
-    for given, kept in zip(definition["spec"]["versions"], stored["spec"]["versions"], strict=True):
-        assert kept["schema"] == given["schema"]

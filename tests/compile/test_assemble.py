@@ -23,7 +23,7 @@ from kagent_render.compile.env import EnvVar, Provenance, deduplicate
 from kagent_render.compile.policy import Policy
 from kagent_render.diagnostics.model import Severity
 from tests.compile.boundaries import POLICY, agent, bundle, skill, template
-from tests.manifests import HARNESS, documents, inventory, server, told
+from tests.manifests import HARNESS, documents, inventory, reasons_and_fields, server
 
 SERVER = server("{description: d, url: 'https://mcp.example.com'}")
 MCP = "{mcp: {server: {kind: RemoteMCPServer, name: server}, tools: [a, b]}}"
@@ -216,7 +216,7 @@ def test_last_value_wins() -> None:
 
 @pytest.mark.parametrize("name", sorted(RESERVED_NAMES))
 def test_rejects_reserved_name(name: str) -> None:
-    assert told(list(check_harness_env((), variables("OTHER", name), python, {}))) == [
+    assert reasons_and_fields(list(check_harness_env((), variables("OTHER", name), python, {}))) == [
         ("ReservedEnvName", "spec.env[1].name")
     ]
 
@@ -225,7 +225,7 @@ def test_warns_when_harness_overrides_provider() -> None:
     (diagnostic,) = check_harness_env(
         variables("OPENAI_API_KEY", value="ours"), variables("LEVEL", "OPENAI_API_KEY"), python, {}
     )
-    assert told([diagnostic]) == [("EnvOverridesProvider", "spec.env[1].name")]
+    assert reasons_and_fields([diagnostic]) == [("EnvOverridesProvider", "spec.env[1].name")]
     assert diagnostic.severity is Severity.WARNING
 
 
@@ -235,7 +235,9 @@ def test_detects_conflicting_values() -> None:
     same = [ModelVariable(EnvVar("A", "x"), first), ModelVariable(EnvVar("A", "x"), second)]
     other = [*same[:1], ModelVariable(EnvVar("A", SecretKeyRef("s", "k")), second)]
     assert list(check_collisions(same, frozenset())) == []
-    assert told(list(check_collisions(other, frozenset()))) == [("CredentialUnsupported", "spec.tools[1]")]
+    assert reasons_and_fields(list(check_collisions(other, frozenset()))) == [
+        ("CredentialUnsupported", "spec.tools[1]")
+    ]
     assert list(check_collisions(other, frozenset("A"))) == []
 
 

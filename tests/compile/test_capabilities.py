@@ -12,7 +12,7 @@ from kagent_render.compile.capabilities import CAPABILITY_TYPES, UNPROVEN, Capab
 from kagent_render.compile.capabilities.loader import ADAPTERS, load_catalog
 from kagent_render.target.boundary import compile_boundary
 from tests.compile.boundaries import POLICY, agent, bundle, skill, template
-from tests.manifests import ZEROS, model, server, told
+from tests.manifests import ZEROS, model, reasons_and_fields, server
 from tests.support import REPOSITORY
 
 RECORDS = load_catalog()
@@ -115,7 +115,7 @@ def test_kagent_adk_record_rejects_ignored_features(
     _, diagnostics = compile_boundary(found, KAGENT_ADK, POLICY)
     assert {
         summary
-        for summary, diagnostic in zip(told(diagnostics), diagnostics, strict=True)
+        for summary, diagnostic in zip(reasons_and_fields(diagnostics), diagnostics, strict=True)
         if diagnostic.is_error
     } == expected
     assert all(KAGENT_ADK.name in diagnostic.message for diagnostic in diagnostics if diagnostic.is_error)

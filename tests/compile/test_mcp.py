@@ -9,7 +9,7 @@ from kagent_render.api.hub import ConfigMapKeyRef, McpServer, SecretKeyRef
 from kagent_render.compile.mcp import ResolvedServer, credential_env, credential_name, resolve_server
 from kagent_render.diagnostics.model import Diagnostic, Severity, format_field
 from kagent_render.diagnostics.reasons import Reason
-from tests.manifests import documents, inventory, model, server, told
+from tests.manifests import documents, inventory, model, reasons_and_fields, server
 
 URL = "description: d, url: 'https://mcp.example.com/mcp'"
 
@@ -105,7 +105,7 @@ def test_records_used_config_map_keys() -> None:
 def test_rejects_invalid_server(spec: str, expected: list[tuple[str, str]]) -> None:
     found, diagnostics = resolve(spec)
     assert found is None
-    assert told(diagnostics) == expected
+    assert reasons_and_fields(diagnostics) == expected
 
 
 def test_credential_name_depends_on_namespace_secret_and_key() -> None:
@@ -150,7 +150,7 @@ def test_credential_variables_record_source_field() -> None:
 )
 def test_warns_about_credential_in_url_query(manifest: str, field: str) -> None:
     _, diagnostics = decode_documents(documents(manifest))
-    assert told(diagnostics) == [("CredentialLiteral", field)]
+    assert reasons_and_fields(diagnostics) == [("CredentialLiteral", field)]
     assert diagnostics[0].severity is Severity.WARNING
     assert diagnostics[0].sensitive
 
@@ -169,6 +169,6 @@ def test_warns_about_credential_in_config_map_header() -> None:
     subject = found.mcp_servers["RemoteMCPServer", "team", "server"]
     resolved, diagnostics = resolve_server(subject, lambda *_: f"Bearer {KEY}")
     assert resolved is not None
-    assert told(diagnostics) == [("CredentialLiteral", "spec.headersFrom[0].valueFrom")]
+    assert reasons_and_fields(diagnostics) == [("CredentialLiteral", "spec.headersFrom[0].valueFrom")]
     assert KEY not in diagnostics[0].message
     assert resolve_server(subject, lambda *_: "Bearer of news")[1] == []

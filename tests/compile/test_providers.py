@@ -11,7 +11,7 @@ from kagent_render.compile.adapters.python import model_settings
 from kagent_render.compile.env import EnvValue
 from kagent_render.compile.providers import Provider, resolve_provider
 from kagent_render.diagnostics.model import Diagnostic
-from tests.manifests import inventory, model, told
+from tests.manifests import inventory, model, reasons_and_fields
 
 
 def resolve(spec: str, *others: str) -> tuple[Provider | None, list[Diagnostic]]:
@@ -221,7 +221,9 @@ def test_bedrock_credential_type_follows_secret_keys(
     others = [] if keys is None else [SECRET % ", ".join(f"{key}: czNjcmV0" for key in keys)]
     provider, diagnostics = resolve(BEDROCK, *others)
     assert list(env_of(provider)) == ["AWS_REGION", *expected]
-    assert told(diagnostics) == ([("CredentialKeysUnknown", "spec.apiKeySecret")] if warned else [])
+    assert reasons_and_fields(diagnostics) == (
+        [("CredentialKeysUnknown", "spec.apiKeySecret")] if warned else []
+    )
     assert not any(diagnostic.is_error for diagnostic in diagnostics)
 
 
@@ -281,7 +283,7 @@ def test_foundry_endpoint_from_config_map() -> None:
 def test_rejects_unsupported_model_config(spec: str, reason: str, field: str) -> None:
     provider, diagnostics = resolve(spec)
     assert provider is None
-    assert told(diagnostics) == [(reason, field)]
+    assert reasons_and_fields(diagnostics) == [(reason, field)]
     assert "planted-token" not in diagnostics[0].message + (diagnostics[0].hint or "")
 
 
@@ -297,7 +299,7 @@ def test_rejects_invalid_endpoint_from_config_map(value: str) -> None:
         config_map,
     )
     assert provider is None
-    assert told(diagnostics) == [("ProviderUnsupported", "spec.foundry.endpointFrom")]
+    assert reasons_and_fields(diagnostics) == [("ProviderUnsupported", "spec.foundry.endpointFrom")]
 
 
 @pytest.mark.parametrize("region", ["", "x/y", "a@example.com/", "example.com#", "eu.west", "eu west"])
@@ -318,17 +320,19 @@ def test_rejects_invalid_endpoint_from_config_map(value: str) -> None:
 def test_region_must_be_dns_label(spec: str, field: str, region: str) -> None:
     provider, diagnostics = resolve(spec.replace("REGION", region))
     assert provider is None
-    assert told(diagnostics) == [("ProviderUnsupported", field)]
+    assert reasons_and_fields(diagnostics) == [("ProviderUnsupported", field)]
 
 
 @pytest.mark.parametrize("url", ["https://bücher.example/v1", "https://a:99999", "ftp://a", "a.b/v1"])
 def test_rejects_invalid_base_url(url: str) -> None:
     _, (diagnostic,) = resolve(f"{{model: m, openAI: {{baseUrl: '{url}'}}}}")
-    assert told([diagnostic]) == [("ProviderUnsupported", "spec.openAI.baseUrl")]
+    assert reasons_and_fields([diagnostic]) == [("ProviderUnsupported", "spec.openAI.baseUrl")]
 
 
 @pytest.mark.parametrize("number", ["warm", "1_0", " 1", "0x1p3", "nan", "inf", "1e999"])
 def test_rejects_invalid_decimal(number: str) -> None:
     provider, _ = resolve(f"{{model: m, openAI: {{temperature: '{number}'}}}}")
     assert provider is not None
-    assert told(model_settings(provider)[1]) == [("ProviderUnsupported", "spec.openAI.temperature")]
+    assert reasons_and_fields(model_settings(provider)[1]) == [
+        ("ProviderUnsupported", "spec.openAI.temperature")
+    ]

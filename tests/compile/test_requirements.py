@@ -14,7 +14,7 @@ from kagent_render.compile.requirements import check_requirements
 from kagent_render.diagnostics.model import Severity
 from kagent_render.diagnostics.reasons import Reason
 from tests.compile.boundaries import agent, bundle, record, template
-from tests.manifests import model, server, told
+from tests.manifests import model, reasons_and_fields, server
 
 MCP = "{mcp: {server: {kind: RemoteMCPServer, name: server}, tools: [t]}}"
 SERVER = server("{description: d, url: 'https://mcp.example.com'}")
@@ -226,7 +226,7 @@ def test_unlisted_item_is_unsupported_or_unproven(
     transports = Capability(("streamable-http",), "seen", others_unproven)
     listed = dataclasses.replace(listed, capabilities={**listed.capabilities, "mcpTransports": transports})
     found = bundle(template("lead", f"tools: [{MCP}]"), EVENTS)
-    assert told(check_requirements(found.requirements, listed, python)) == expected
+    assert reasons_and_fields(check_requirements(found.requirements, listed, python)) == expected
 
 
 def test_message_names_capability_and_record() -> None:

@@ -8,7 +8,7 @@ from kagent_render.api.decoding import decode_documents
 from kagent_render.compile.resolve import Resolution, resolve_template
 from kagent_render.lock.inputs import digest_specs
 from tests.compile.boundaries import MODEL, resolve, template
-from tests.manifests import documents, model, server, told
+from tests.manifests import documents, model, reasons_and_fields, server
 
 TEXTS = """\
 apiVersion: v1
@@ -120,7 +120,7 @@ def test_reports_missing_reference(texts: list[str], expected: list[tuple[str, s
     found = resolve(*texts)
     assert found.resolved is None
     assert not found.blocked
-    assert told(list(found.diagnostics)) == expected
+    assert reasons_and_fields(list(found.diagnostics)) == expected
     assert hint in (found.diagnostics[0].hint or "")
 
 
@@ -145,7 +145,7 @@ def test_reports_missing_header_value_at_server(reference: str, expected: tuple[
     headers = f"headersFrom: [{{name: A, valueFrom: {reference}}}]"
     remote = server(f"{{description: d, url: 'https://h', {headers}}}")
     found = resolve(template("lead", MCP % "server"), MODEL, TEXTS, remote)
-    assert told(list(found.diagnostics)) == [expected]
+    assert reasons_and_fields(list(found.diagnostics)) == [expected]
     assert str(found.diagnostics[0].object) == "RemoteMCPServer/server"
 
 
@@ -171,5 +171,5 @@ def test_invalid_object_blocks_without_not_found_error(broken: list[str]) -> Non
 
 def test_ignores_other_namespaces() -> None:
     found = resolve(template("lead"), MODEL.replace("namespace: team", "namespace: other"))
-    assert told(list(found.diagnostics)) == [("ModelConfigNotFound", "spec.modelConfig.name")]
+    assert reasons_and_fields(list(found.diagnostics)) == [("ModelConfigNotFound", "spec.modelConfig.name")]
     assert found.diagnostics[0].hint == "commit the manifest of ModelConfig `model`"

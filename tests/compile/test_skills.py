@@ -16,7 +16,7 @@ from kagent_render.compile.skills import PinnedContent, artifact_fields, pin_art
 from kagent_render.diagnostics.model import Diagnostic, Severity, deduplicate, format_field
 from kagent_render.diagnostics.reasons import Reason
 from tests.compile.boundaries import Packages, skill, template
-from tests.manifests import inventory, told
+from tests.manifests import inventory, reasons_and_fields
 
 REFERENCE = "r.example/content@sha256:" + "0" * 64
 ORIGIN = OciSource(REFERENCE)
@@ -168,7 +168,7 @@ def test_reports_error_at_source_field(
     spec: str, package: Package | ArtifactError, expected: list[tuple[str, str]]
 ) -> None:
     _, diagnostics = pin(spec, {WHOLE: package, ArtifactSource(ORIGIN, "more"): package})
-    assert told(diagnostics) == expected
+    assert reasons_and_fields(diagnostics) == expected
 
 
 def test_preserves_fetch_error_message() -> None:
@@ -198,7 +198,7 @@ def test_merges_ignored_plugin_content_into_one_warning() -> None:
     )
     package = Package({**PLUGIN_WITH_WARNINGS.files, "plugin.json": PackageFile(manifest.encode())})
     _, diagnostics = pin(f"plugins: [{plugin_entry('one')}]", {WHOLE: package})
-    assert told(diagnostics) == [
+    assert reasons_and_fields(diagnostics) == [
         (IGNORED, "spec.plugins[0].source"),
         ("SkillInvalid", "spec.plugins[0].source"),
     ]
@@ -238,7 +238,7 @@ def test_reports_plugin_errors_for_each_template() -> None:
         for diagnostic in pin_artifacts(each, {WHOLE: PLUGIN_WITH_WARNINGS})[1]
     ]
     errors = [diagnostic for diagnostic in deduplicate(diagnostics) if diagnostic.is_error]
-    assert told(errors) == [("SkillInvalid", "spec.plugins[0].skills[0]")] * 2
+    assert reasons_and_fields(errors) == [("SkillInvalid", "spec.plugins[0].skills[0]")] * 2
 
 
 def test_reports_conflicting_lock_digests(snapshot: SnapshotAssertion) -> None:
@@ -248,6 +248,6 @@ def test_reports_conflicting_lock_digests(snapshot: SnapshotAssertion) -> None:
         PinnedSelection("sha256:2", {"one": "sha256:2"}),
     )
     _, diagnostics = pin(f"skills: [{skill_entry('one')}]", {WHOLE: LockedContent(unavailable, pinned)})
-    assert told(diagnostics) == [("ArtifactDigestMismatch", "spec.skills[0].source")]
+    assert reasons_and_fields(diagnostics) == [("ArtifactDigestMismatch", "spec.skills[0].source")]
     assert diagnostics[0].message == snapshot
     assert "kagent-render verify" in (diagnostics[0].hint or "")

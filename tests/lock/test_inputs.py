@@ -7,7 +7,7 @@ import pytest
 from kagent_render.api.decoding import decode_documents
 from kagent_render.formats.document import Document
 from kagent_render.lock.inputs import DigestedInventory, digest_specs
-from tests.manifests import HARNESS, documents, told
+from tests.manifests import HARNESS, documents, reasons_and_fields
 
 PLUGIN = """\
 apiVersion: kubeagents.x-k8s.io/v1alpha1
@@ -25,7 +25,7 @@ spec: {harness: {clusterName: c, location: l, projectId: p}, limit: %s}
 
 def digested(*texts: str) -> tuple[DigestedInventory, list[tuple[str, str | None]]]:
     found, diagnostics = digest_specs(decode_documents(documents(*texts))[0])
-    return found, told(diagnostics)
+    return found, reasons_and_fields(diagnostics)
 
 
 def test_every_object_has_a_digest() -> None:
@@ -51,5 +51,5 @@ def test_undigestable_spec_is_reported_and_marked_broken(text: str, kind: str) -
     inventory, diagnostics = decode_documents([Document("a.yaml", value, document.locator)])
     assert diagnostics == []
     found, diagnostics = digest_specs(inventory)
-    assert told(diagnostics) == [("InvalidSpec", f"spec.{field}")]
+    assert reasons_and_fields(diagnostics) == [("InvalidSpec", f"spec.{field}")]
     assert [broken[0] for broken in found.inventory.broken] == [kind]

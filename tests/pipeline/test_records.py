@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from kagent_render.api.renderconfig import read_config
 from kagent_render.fs import Listing, MemoryFiles, ReadError
 from kagent_render.pipeline.records import find_record_files
-from tests.manifests import told
+from tests.manifests import reasons_and_fields
 
 _CONFIG = b"""\
 apiVersion: render.kagent.dev/v1alpha1
@@ -35,5 +35,5 @@ def test_reports_unreadable_directory() -> None:
     assert config is not None, errors
     paths, errors = find_record_files(reader, config)
     assert paths == ["records/ours.yaml"]
-    assert told(errors) == [("ConfigInvalid", None)]
+    assert reasons_and_fields(errors) == [("ConfigInvalid", None)]
     assert "`records/theirs`" in errors[0].message

@@ -9,7 +9,7 @@ from kagent_render.artifacts.errors import ArtifactError
 from kagent_render.diagnostics.model import format_field
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.pipeline.usage import check_in_use, find_artifact_uses, names_in_use
-from tests.manifests import HARNESS, ZEROS, documents, model, told
+from tests.manifests import HARNESS, ZEROS, documents, model, reasons_and_fields
 
 REFERENCE = f"r.example/content@sha256:{ZEROS}"
 
@@ -99,7 +99,7 @@ def test_invalid_template_or_harness_is_source_error(text: str, reason: str) -> 
 def test_artifact_error_points_at_field() -> None:
     (use,) = find_artifact_uses(documents(HARNESS, template("lead", "x"))).known
     error = use.diagnostic(ArtifactError(Reason.ARTIFACT_NOT_FOUND, "it is gone", "look for it"))
-    assert told([error]) == [("ArtifactNotFound", "spec.skills[0].source")]
+    assert reasons_and_fields([error]) == [("ArtifactNotFound", "spec.skills[0].source")]
     assert (error.message, error.hint) == ("it is gone", "look for it")
     assert error.source is not None
     assert (error.source.path, error.source.line) == ("1.yaml", 4)
@@ -141,4 +141,4 @@ def test_ignores_in_use_kind_of_other_api_group() -> None:
 def test_reports_invalid_in_use_document(text: str, fields: list[str]) -> None:
     parsed = documents(text)
     assert names_in_use(parsed) == {}
-    assert told(list(check_in_use(parsed))) == [("InvalidSpec", field) for field in fields]
+    assert reasons_and_fields(list(check_in_use(parsed))) == [("InvalidSpec", field) for field in fields]

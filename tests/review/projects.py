@@ -8,11 +8,10 @@ from collections.abc import Mapping, Sequence
 from kagent_render.agentplugin.component import lock_agents
 from kagent_render.agentplugin.model import PluginImage, ResolvedImages
 from kagent_render.api.hub import ArtifactSource
-from kagent_render.api.paths import CONFIG_FILE
 from kagent_render.api.renderconfig import read_config
 from kagent_render.artifacts.package import Package, PackageFile
 from kagent_render.compile.capabilities.loader import load_catalog
-from kagent_render.fs import MemoryFiles
+from kagent_render.fs import CONFIG_FILE, MemoryFiles
 from kagent_render.lock.io import seal_lock
 from kagent_render.lock.pin import pin_pair
 from kagent_render.pipeline.prepare import Preparation, prepare

@@ -9,7 +9,7 @@ from kagent_render.api.hub import ArtifactSource, OciSource
 from kagent_render.artifacts.package import Package, PackageFile
 from kagent_render.artifacts.skills.plugin import SCHEMA
 from tests.compile.boundaries import Packages, agent, compile_lead, skill, template
-from tests.manifests import told
+from tests.manifests import reasons_and_fields
 
 ONE, OTHER, PLUGIN = (f"r.example/{name}@sha256:{'0' * 64}" for name in ("one", "other", "plugin"))
 NOTES = PackageFile(b"notes")
@@ -57,7 +57,7 @@ def test_same_skill_name_requires_same_source(
         template("child", child),
     )
     _, diagnostics = compile_lead(*texts, packages=PACKAGES)
-    assert told(diagnostics) == expected
+    assert reasons_and_fields(diagnostics) == expected
 
 
 def test_rejects_conflict_between_siblings(snapshot: SnapshotAssertion) -> None:
@@ -67,5 +67,5 @@ def test_rejects_conflict_between_siblings(snapshot: SnapshotAssertion) -> None:
         template("second", OTHER_SKILL),
     )
     _, diagnostics = compile_lead(*texts, packages=PACKAGES)
-    assert told(diagnostics) == DIFFERENT
+    assert reasons_and_fields(diagnostics) == DIFFERENT
     assert diagnostics[0].message == snapshot

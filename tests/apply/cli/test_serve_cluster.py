@@ -21,7 +21,7 @@ from tests.apply.cli.calling import call
 from tests.apply.controller.api_server import RestartableApiServer, eventually
 from tests.apply.controller.objects import NAMESPACE
 from tests.apply.controller.test_commit_check import commit
-from tests.cluster.definitions import ours, upstream
+from tests.cluster.definitions import generated_crds, upstream
 from tests.running import Run, copy_example
 from tests.support import REPOSITORY
 
@@ -35,7 +35,7 @@ TIMEOUT = 60
 def cluster() -> Iterator[RestartableApiServer]:
     """Prepare an API server with the CRDs installed, and leave it stopped."""
     with RestartableApiServer() as running:
-        for definition in (*ours("v1alpha2"), upstream("ate.dev_actortemplates")):
+        for definition in (*generated_crds("v1alpha2"), upstream("ate.dev_actortemplates")):
             running.define(definition)
         running.define_leases()
         running.kill()

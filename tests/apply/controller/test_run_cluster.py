@@ -25,7 +25,7 @@ from tests.apply.controller.fakes import MemoryRevisions, MemoryStore, make_revi
 from tests.apply.controller.objects import COORDINATOR, NAMESPACE, actor_template, variant
 from tests.apply.controller.test_commit_check import commit
 from tests.apply.controller.test_informer_cluster import FAST
-from tests.cluster.definitions import ours, upstream
+from tests.cluster.definitions import generated_crds, upstream
 from tests.running import copy_example
 from tests.support import REPOSITORY
 
@@ -64,7 +64,7 @@ _WORKER_POOL_CRD = {
 def cluster() -> Iterator[RestartableApiServer]:
     """Start an API server with the v1alpha2 CRDs that the example uses."""
     with RestartableApiServer() as running:
-        for definition in ours("v1alpha2"):
+        for definition in generated_crds("v1alpha2"):
             running.define(definition)
         running.define(upstream("ate.dev_actortemplates"))
         running.define(_WORKER_POOL_CRD)

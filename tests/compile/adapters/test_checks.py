@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.compile.boundaries import compile_lead, template
-from tests.manifests import model, server, told
+from tests.manifests import model, reasons_and_fields, server
 
 _VERTEX = "projectID: p, location: l"
 _KEY = "apiKeySecret: s, apiKeySecretKey: k"
@@ -64,7 +64,7 @@ def test_warns_about_ignored_model_field(spec: str, fields: list[str]) -> None:
     _, diagnostics = compile_lead(
         template("lead").replace("{name: model}", "{name: own}"), model(spec, "own")
     )
-    assert told(diagnostics) == [("FieldIgnored", field) for field in fields]
+    assert reasons_and_fields(diagnostics) == [("FieldIgnored", field) for field in fields]
     assert not any(diagnostic.is_error for diagnostic in diagnostics)
 
 
@@ -110,5 +110,5 @@ def test_warns_about_ignored_server_field(manifest: str, fields: list[str]) -> N
     kind = "MCPServer" if "kind: MCPServer" in manifest else "RemoteMCPServer"
     binding = f"{{mcp: {{server: {{kind: {kind}, name: server}}, tools: [a]}}}}"
     _, diagnostics = compile_lead(template("lead", f"tools: [{binding}]"), manifest)
-    assert told(diagnostics) == [("FieldIgnored", field) for field in fields]
+    assert reasons_and_fields(diagnostics) == [("FieldIgnored", field) for field in fields]
     assert not any(diagnostic.is_error for diagnostic in diagnostics)

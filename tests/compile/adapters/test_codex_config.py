@@ -15,7 +15,7 @@ from kagent_render.compile.adapters import codex as adapter
 from kagent_render.compile.adapters.codex_config import dump_toml, model_endpoint, provider_table
 from tests.compile.boundaries import Packages, agent, bundle, documents_of, env_of, skill, template
 from tests.compile.codex import OPENAI, codex, config_of, file_of
-from tests.manifests import model, server, told
+from tests.manifests import model, reasons_and_fields, server
 
 SERVER = server("{description: d, url: 'https://mcp.example.com/mcp'}")
 HEADERS = (
@@ -288,7 +288,9 @@ def test_rejects_agents_with_different_keys() -> None:
     lead = template("lead", f"tools: [{agent('near', of='aide')}]")
     aide = template("aide").replace("{name: model}", "{name: other}")
     other = model(OPENAI.replace("apiKeySecret: llm", "apiKeySecret: llm2"), "other")
-    assert told(codex(lead, aide, other)[1]) == [("CredentialUnsupported", "spec.modelConfig.name")]
+    assert reasons_and_fields(codex(lead, aide, other)[1]) == [
+        ("CredentialUnsupported", "spec.modelConfig.name")
+    ]
 
 
 SCALARS = (

@@ -23,7 +23,7 @@ from tests.compile.boundaries import (
     skill,
     template,
 )
-from tests.manifests import model, server, told
+from tests.manifests import model, reasons_and_fields, server
 
 MODEL_SETTINGS = {"type": "ollama", "model": "llm"}
 
@@ -290,7 +290,7 @@ def test_rejects_agents_with_different_keys() -> None:
 def test_validates_root_name(name: str, fields: list[str]) -> None:
     found = bundle(template(name), name=name)
     _, diagnostics = compile_boundary(found, record(), POLICY)
-    assert told(diagnostics) == [("NameInvalid", field) for field in fields]
+    assert reasons_and_fields(diagnostics) == [("NameInvalid", field) for field in fields]
 
 
 def test_child_template_names_are_unrestricted() -> None:
@@ -346,7 +346,7 @@ def test_rejects_duplicate_tool_name(tools: list[str], fields: list[str]) -> Non
     _, diagnostics = compile_lead(
         template("lead", f"tools: [{', '.join(tools)}]"), template("aide"), *SERVERS
     )
-    assert told(diagnostics) == [("NameInvalid", field) for field in fields]
+    assert reasons_and_fields(diagnostics) == [("NameInvalid", field) for field in fields]
 
 
 def test_allows_same_tool_name_in_different_agents() -> None:
