@@ -6,6 +6,9 @@ PYTEST := $(BIN)/pytest -n auto --dist loadfile
 COMPILE := $(BIN)/uv pip compile --quiet --universal --generate-hashes --no-annotate --no-header \
 	--no-emit-index-url pyproject.toml build-requirements.txt
 
+# Many tests start Python processes. Without cached bytecode, each one would compile its imports again.
+unexport PYTHONDONTWRITEBYTECODE
+
 .PHONY: help demo test lint unit test-integration fuzz upstream-crds docs generate golden bench lock proto clean
 
 help: ## List the targets
