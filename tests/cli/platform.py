@@ -117,7 +117,7 @@ def check(directory: Path, *args: str, **options: Any) -> Run:
     return run("check", "--offline", "-o", "json", *args, cwd=directory, **options)
 
 
-def told(result: Run) -> list[tuple[str, str | None, str | None]]:
+def summarize_errors(result: Run) -> list[tuple[str, str | None, str | None]]:
     """Return the reason, object and field of each error."""
     return [
         (

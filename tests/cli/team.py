@@ -144,7 +144,7 @@ def write_team(directory: Path) -> Path:
     return directory
 
 
-def of_ateapi(directory: Path) -> Path:
+def switch_to_ateapi(directory: Path) -> Path:
     """Switch the team to the `ateapi/v0.4` target, which needs a Bedrock bearer token."""
     edit(directory / "kagent-render.yaml", "ate.dev/v1alpha1", "ateapi/v0.4")
     edit(directory / "inputs.yaml", "AWS_ACCESS_KEY_ID", "AWS_BEARER_TOKEN_BEDROCK")

@@ -13,7 +13,7 @@ import yaml
 
 from kagent_render.output import configmap
 from kagent_render.output.configmap import MAX_CONFIG_MAP_BYTES
-from tests.cli.team import LOCK, PAIR, PAIR_DIRECTORY, edit, lock_spec, of_ateapi, write_team
+from tests.cli.team import LOCK, PAIR, PAIR_DIRECTORY, edit, lock_spec, switch_to_ateapi, write_team
 from tests.cli.test_retention import write_in_use
 from tests.running import Run, run, tree
 from tests.source.git_repositories import git
@@ -27,7 +27,7 @@ KUSTOMIZATION = f"{PAIR_DIRECTORY}/kustomization.yaml"
 @pytest.fixture(scope="module")
 def rendered(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Render and commit the team for `ateapi/v0.4`. Tests must copy it before changing it."""
-    directory = of_ateapi(write_team(tmp_path_factory.mktemp("packaged") / "team"))
+    directory = switch_to_ateapi(write_team(tmp_path_factory.mktemp("packaged") / "team"))
     assert run("render", cwd=directory).status == 0
     git(directory, "init", "--quiet", "--initial-branch=main", "--template=", ".")
     commit(directory)
@@ -225,7 +225,7 @@ def find_size_error(result: Run) -> dict[str, Any]:
 
 
 def test_keep_going_skips_oversized_new_pair(tmp_path: Path) -> None:
-    directory = of_ateapi(write_team(tmp_path / "team"))
+    directory = switch_to_ateapi(write_team(tmp_path / "team"))
 
     def size_of(lock: bytes | None, _: object) -> int:
         return MAX_CONFIG_MAP_BYTES + (b"name: lead-runtime" in (lock or b""))

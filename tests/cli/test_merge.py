@@ -21,7 +21,7 @@ from tests.cli.team import (
     actor_templates,
     edit,
     lock_spec,
-    of_ateapi,
+    switch_to_ateapi,
     write_team,
 )
 from tests.running import run
@@ -458,7 +458,7 @@ def test_image_pins_survive_conflicted_lock(tmp_path: Path) -> None:
 @pytest.fixture(params=[True, False], ids=["with driver", "without driver"])
 def config_map_team(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
     """Create a repository whose pairs are packaged in ConfigMaps."""
-    return init_repository(of_ateapi(write_team(tmp_path / "team")), install_driver=request.param)
+    return init_repository(switch_to_ateapi(write_team(tmp_path / "team")), install_driver=request.param)
 
 
 def kustomize(directory: Path) -> list[Any]:

@@ -22,7 +22,7 @@ from tests.cli.platform import (
     plugin,
     prepared,
     render,
-    told,
+    summarize_errors,
 )
 from tests.cli.team import ONES, ZEROS, edit
 from tests.running import run, tree
@@ -148,7 +148,7 @@ def test_stale_lock_is_reported_at_edited_field(
     before = tree(platform)
     result = check(platform)
     assert tree(platform) == before
-    assert (result.status, told(result)) == (1, [("LockStale", *cause)])
+    assert (result.status, summarize_errors(result)) == (1, [("LockStale", *cause)])
     assert result.errors[0]["source"]["path"] == file
     assert "`kagent-render render`" in result.errors[0]["hint"]
     assert [name for name, state in prepared(result).items() if state == ("False", "LockStale")] == agents
@@ -197,7 +197,7 @@ def test_irrelevant_edit_keeps_locks_current(platform: Path, file: str, old: str
 def test_missing_lock(platform: Path) -> None:
     (platform / LOCK).unlink()
     result = check(platform)
-    assert (result.status, told(result)) == (1, [("LockMissing", None, None)])
+    assert (result.status, summarize_errors(result)) == (1, [("LockMissing", None, None)])
     assert result.errors[0]["source"]["path"] == LOCK
     assert prepared(result) == {OTHER: ("True", "Prepared"), AGENT: ("False", "LockMissing")}
 
@@ -279,7 +279,7 @@ def test_newer_lock_is_never_overwritten(platform: Path) -> None:
     edit(platform / "lab.yaml", "  agentRef: keeper\n", "  agentRef: keeper\n  imagePullPolicy: Never\n")
     before = tree(platform)
     result = render(platform)
-    assert (result.status, told(result)) == (1, [("LockInvalid", None, "spec.schema.version")])
+    assert (result.status, summarize_errors(result)) == (1, [("LockInvalid", None, "spec.schema.version")])
     assert "needs a newer kagent-render" in result.errors[0]["message"]
     assert prepared(result)[AGENT] == ("False", "LockInvalid")
     assert tree(platform) == before
@@ -303,7 +303,7 @@ def test_newer_lock_with_unpinned_tag_suggests_upgrade(platform: Path) -> None:
 def test_two_edits_are_reported_separately(platform: Path) -> None:
     edit(platform / "stockout.yaml", "- stockout", "- stock")
     edit(platform / "agent.yaml", "maxTurns: 3", "maxTurns: 4")
-    assert told(check(platform)) == [
+    assert summarize_errors(check(platform)) == [
         ("LockStale", "PlatformAgent/platform-agent", "spec.harness"),
         ("LockStale", "AgentPlugin/stockout", "spec.config"),
     ]
@@ -311,7 +311,7 @@ def test_two_edits_are_reported_separately(platform: Path) -> None:
 
 def test_plugin_error_is_reported_with_stale_lock(platform: Path) -> None:
     edit(platform / "stockout.yaml", "    platform_toolsets:\n", "    logging: {}\n    platform_toolsets:\n")
-    assert sorted(told(check(platform))) == [
+    assert sorted(summarize_errors(check(platform))) == [
         ("LockStale", "AgentPlugin/stockout", "spec.config"),
         ("PluginConfigDropped", "AgentPlugin/stockout", "spec.config"),
     ]
@@ -321,7 +321,7 @@ def test_fixing_degraded_plugin_makes_lock_stale(platform: Path) -> None:
     edit(platform / "kagent-render.yaml", "1.35", "1.34")
     assert render(platform).status == 1
     edit(platform / "kagent-render.yaml", "1.34", "1.35")
-    assert told(check(platform)) == [("LockStale", "RenderConfig/None", "spec.kubeVersion")]
+    assert summarize_errors(check(platform)) == [("LockStale", "RenderConfig/None", "spec.kubeVersion")]
 
 
 def test_metadata_generation_makes_lock_stale(platform: Path) -> None:

@@ -22,7 +22,7 @@ from tests.cli.platform import (
     prepared,
     render,
     statuses,
-    told,
+    summarize_errors,
     volumes,
 )
 from tests.cli.team import PAIR_DIRECTORY, edit
@@ -47,7 +47,7 @@ def test_degraded_plugin_is_omitted_and_agent_is_written(
     before = volumes(platform)
     result = render(platform)
     assert result.status == 1
-    assert told(result) == [(reason, f"AgentPlugin/{name}", field)]
+    assert summarize_errors(result) == [(reason, f"AgentPlugin/{name}", field)]
     assert statuses(platform)[name][0] == reason
     assert volumes(platform) == before
     assert name not in str(config_data(platform))
@@ -77,7 +77,7 @@ def test_plugins_are_enabled_but_not_mounted_without_image_volumes(
     edit(platform / "kagent-render.yaml", old, new)
     result = render(platform)
     assert result.status == 1
-    assert {reason for reason, _, _ in told(result)} == {"ImageVolumeUnsupported"}
+    assert {reason for reason, _, _ in summarize_errors(result)} == {"ImageVolumeUnsupported"}
     assert len(result.errors) == 3
     assert volumes(platform) == {}
     assert gateway(platform)["containers"][0]["env"][0]["name"] == "SLACK_API_TOKEN"
@@ -124,7 +124,7 @@ def test_ignored_setting_is_reported_and_plugin_is_written(
     (platform / "more.yaml").write_text(plugin("more", **spec))
     result = render(platform)
     assert result.status == 1
-    assert told(result) == [(reason, "AgentPlugin/more", field)]
+    assert summarize_errors(result) == [(reason, "AgentPlugin/more", field)]
     assert "plugin-more" in volumes(platform)
     assert statuses(platform)["more"][0] == "Applied"
     variables = {entry["name"] for entry in gateway(platform)["containers"][0]["env"]}
@@ -140,7 +140,7 @@ def test_strict_profile_warning_does_not_block_writing(platform: Path) -> None:
         found["severity"] for found in loose.json["diagnostics"] if found["reason"] == "ProfileNotFound"
     ] == ["warning"]
     result = render(platform, "--strict")
-    assert (result.status, told(result)) == (
+    assert (result.status, summarize_errors(result)) == (
         1,
         [("ProfileNotFound", "AgentPlugin/investigator", "spec.targetProfile")],
     )
@@ -182,7 +182,10 @@ LITERAL = "{name: API_TOKEN, value: sk-Pl4ntedQ7vZ2mX9cR5tK8wB3nJ6hL1}"
 def test_strict_plugin_warning_does_not_block_writing(platform: Path) -> None:
     edit(platform / "investigator.yaml", "spec:\n", f"spec:\n  env: [{LITERAL}]\n")
     result = render(platform, "--strict")
-    assert (result.status, [reason for reason, _, _ in told(result)]) == (1, ["CredentialLiteral"])
+    assert (result.status, [reason for reason, _, _ in summarize_errors(result)]) == (
+        1,
+        ["CredentialLiteral"],
+    )
     assert LOCK in result.json["changed"]
     assert prepared(result)[AGENT] == ("True", "Prepared")
 
@@ -192,7 +195,10 @@ def test_strict_agent_warning_blocks_that_agent(platform: Path) -> None:
     before = tree(platform)
     for flags in (["--strict"], ["--strict", "--keep-going"]):
         result = render(platform, *flags)
-        assert (result.status, [reason for reason, _, _ in told(result)]) == (1, ["CredentialLiteral"])
+        assert (result.status, [reason for reason, _, _ in summarize_errors(result)]) == (
+            1,
+            ["CredentialLiteral"],
+        )
         assert prepared(result) == {OTHER: ("True", "Prepared"), AGENT: ("False", "Blocked")}
         assert tree(platform) == before
     assert LOCK in render(platform).json["changed"]
@@ -274,7 +280,7 @@ def test_failed_agent_keeps_existing_files(
 def test_unresolved_image_is_reported_at_its_plugin(platform: Path) -> None:
     use_unpinned_tag(platform)
     result = check(platform)
-    assert told(result) == [("ArtifactUnavailableOffline", "AgentPlugin/stockout", "spec.image")]
+    assert summarize_errors(result) == [("ArtifactUnavailableOffline", "AgentPlugin/stockout", "spec.image")]
     assert result.errors[0]["source"]["path"] == "stockout.yaml"
     [agent] = [found for found in result.json["platformAgents"] if found["name"] == "platform-agent"]
     assert agent["revision"] is None
@@ -318,7 +324,7 @@ def test_unreachable_registry_keeps_existing_files(platform: Path) -> None:
     (platform / "stockout.yaml").write_text(f"{head}127.0.0.1:1/stockout:v1\n{rest.partition(chr(10))[2]}")
     before = tree(platform)
     result = run("render", "-o", "json", cwd=platform)
-    assert (result.status, told(result)) == (
+    assert (result.status, summarize_errors(result)) == (
         1,
         [("ArtifactFetchFailed", "AgentPlugin/stockout", "spec.image")],
     )
@@ -354,7 +360,7 @@ def test_degraded_plugin_does_not_block_pairs(mixed: Path) -> None:
     (mixed / "more.yaml").write_text(plugin("my-plugin"))
     edit(mixed / "lead.yaml", "You lead.", "You decide.")
     result = render(mixed)
-    assert (result.status, told(result)) == (
+    assert (result.status, summarize_errors(result)) == (
         1,
         [("InvalidPluginName", "AgentPlugin/my-plugin", "metadata.name")],
     )

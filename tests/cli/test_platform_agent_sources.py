@@ -16,7 +16,7 @@ from tests.cli.platform import (
     check,
     plugin,
     render,
-    told,
+    summarize_errors,
 )
 from tests.cli.team import edit
 from tests.running import run, tree
@@ -40,7 +40,9 @@ def test_staged_edit_requires_staged_output(repository: Path) -> None:
     assert check(repository, "--staged").status == 0
     render(repository)
     git(repository, "add", "stockout.yaml")
-    assert told(check(repository, "--staged")) == [("LockStale", "AgentPlugin/stockout", "spec.config")]
+    assert summarize_errors(check(repository, "--staged")) == [
+        ("LockStale", "AgentPlugin/stockout", "spec.config")
+    ]
     git(repository, "add", "--all", ".")
     assert check(repository, "--staged").status == 0
 
@@ -52,7 +54,7 @@ def test_rev_reads_manifests_and_output_from_commit(repository: Path) -> None:
     (repository / "stockout.yaml").write_text("# not committed\n" * 40)
     assert check(repository, "--rev", "good").status == 0
     result = check(repository, "--rev", "HEAD")
-    assert told(result) == [("LockStale", "AgentPlugin/stockout", "spec.config")]
+    assert summarize_errors(result) == [("LockStale", "AgentPlugin/stockout", "spec.config")]
     text = run("check", "--offline", "--rev", "HEAD", cwd=repository).err
     assert "stockout.yaml:13:3" in text
 
@@ -77,7 +79,7 @@ def test_stdin_manifests_use_locks_on_disk(platform: Path) -> None:
         (platform / name).unlink()
     assert check(platform, "-f", "-", stdin=manifests).status == 0
     result = check(platform, "-f", "-", stdin=manifests.replace(b"- stockout", b"- stock"))
-    assert told(result) == [("LockStale", "AgentPlugin/stockout", "spec.config")]
+    assert summarize_errors(result) == [("LockStale", "AgentPlugin/stockout", "spec.config")]
     assert result.errors[0]["source"]["path"] == "<stdin>"
     assert render(platform, "-f", "-", stdin=manifests).json["changed"] == []
 
@@ -147,7 +149,7 @@ def test_degraded_plugin_blocks_no_project(two_roots: Path) -> None:
 def test_plugin_cannot_reference_agent_in_another_project(two_roots: Path) -> None:
     shutil.move(two_roots / "agents/stockout.yaml", two_roots / "pairs/stockout.yaml")
     result = check(two_roots)
-    assert ("AgentNotFound", "AgentPlugin/stockout", "spec.agentRef") in told(result)
+    assert ("AgentNotFound", "AgentPlugin/stockout", "spec.agentRef") in summarize_errors(result)
     assert "LockStale" in {diagnostic["reason"] for diagnostic in result.errors}
 
 

@@ -21,7 +21,7 @@ from tests.cli.platform import (
     plugin,
     prepared,
     render,
-    told,
+    summarize_errors,
     volumes,
 )
 from tests.cli.team import LOCK as PAIR_LOCK
@@ -123,7 +123,7 @@ def test_orphan_plugins_write_nothing(platform: Path) -> None:
         (platform / name).unlink()
     result = render(platform)
     assert result.status == 1
-    assert {reason for reason, _, _ in told(result)} == {"AgentNotFound"}
+    assert {reason for reason, _, _ in summarize_errors(result)} == {"AgentNotFound"}
     assert result.json["platformAgents"] == []
     assert [(found["name"], found["targetAgents"]) for found in result.json["agentPlugins"]] == [
         ("investigator", None),

@@ -297,9 +297,11 @@ def test_check_hook_never_writes(hooks: Hooks, check_repo: Path) -> None:
     assert hooks.commit(check_repo)[0]
 
 
-def test_try_repo_runs_both_hooks_in_a_repository_without_commits(hooks: Hooks, team: Path) -> None:
+def test_both_hooks_work_before_first_commit(hooks: Hooks, team: Path) -> None:
+    config = CONFIG.format(repository=hooks.repository, revision=hooks.revision, hook="kagent-render")
+    (team / ".pre-commit-config.yaml").write_text(config + "  - id: kagent-render-check\n")
     git(team, "init", "--quiet", "--initial-branch=main", ".")
     git(team, "add", ".")
-    result = hooks.call(team, find_program("pre-commit"), "try-repo", str(hooks.repository), "--all-files")
+    result = hooks.call(team, find_program("pre-commit"), "run", "--all-files")
     assert result.returncode == 0, result.stdout
     assert result.stdout.count("Passed") == 2

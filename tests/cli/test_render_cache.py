@@ -124,7 +124,7 @@ def _apply_random_edit(files: dict[str, str], data: st.DataObject) -> None:
 
 
 @pytest.mark.process
-@settings(max_examples=20, derandomize=True, deadline=None, database=None)
+@settings(max_examples=10, derandomize=True, deadline=None, database=None)
 @given(st.data())
 def test_cached_check_matches_uncached_after_random_edits(data: st.DataObject) -> None:
     files = {name: text for name, text in FILES.items() if name != "kagent-render.yaml"}

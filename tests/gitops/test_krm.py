@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.cli.team import CONFIG, FILES, edit, of_ateapi, write_team
+from tests.cli.team import CONFIG, FILES, edit, switch_to_ateapi, write_team
 from tests.running import run
 from tests.support import REPOSITORY, go_tool
 
@@ -79,7 +79,7 @@ def test_generator_matches_rendered_directory(overlay: Path) -> None:
 
 
 def test_generator_matches_rendered_config_maps(overlay: Path) -> None:
-    of_ateapi(overlay / "team")
+    switch_to_ateapi(overlay / "team")
     assert run("render", cwd=overlay / "team").status == 0
     as_generator(overlay)
     result = build(overlay)

@@ -16,7 +16,16 @@ from kagent_render.pipeline.drift import _UPDATE_IMAGES_HINT
 from tests.artifacts.messages import normalize
 from tests.artifacts.oci.registry import HTPASSWD, Buildah, RegistryServer, serving_registry
 from tests.artifacts.oci.test_plugin_images import push_image
-from tests.cli.platform import CONFIG, LOCK, PLATFORM_AGENT, STATUS, plugin, statuses, told, volumes
+from tests.cli.platform import (
+    CONFIG,
+    LOCK,
+    PLATFORM_AGENT,
+    STATUS,
+    plugin,
+    statuses,
+    summarize_errors,
+    volumes,
+)
 from tests.cli.team import edit
 from tests.running import Run, run, tree
 
@@ -112,7 +121,10 @@ def test_moved_tag_stays_pinned_until_update(scenario: Scenario) -> None:
 
     output = scenario.output()
     stale = scenario.run("check", "--update-images")
-    assert (stale.status, told(stale)) == (1, [("LockStale", "AgentPlugin/stockout", "spec.image")])
+    assert (stale.status, summarize_errors(stale)) == (
+        1,
+        [("LockStale", "AgentPlugin/stockout", "spec.image")],
+    )
     assert scenario.image in stale.errors[0]["message"]
     assert scenario.output() == output
 
@@ -144,7 +156,7 @@ def test_verify_fails_if_pinned_image_is_deleted(scenario: Scenario, moved: bool
     scenario.delete(digest)
     done = scenario.run("verify")
     assert done.status == 1
-    assert set(told(done)) == {
+    assert set(summarize_errors(done)) == {
         ("ImagePullFailed", "AgentPlugin/stockout", "spec.image"),
         ("LockStale", "AgentPlugin/stockout", "spec.image"),
     }
@@ -155,7 +167,9 @@ def test_verify_fails_if_registry_is_unreachable(scenario: Scenario) -> None:
     scenario.push(CONTENT)
     scenario.run("render")
     scenario.stop()
-    assert told(scenario.run("verify")) == [("ArtifactFetchFailed", "AgentPlugin/stockout", "spec.image")]
+    assert summarize_errors(scenario.run("verify")) == [
+        ("ArtifactFetchFailed", "AgentPlugin/stockout", "spec.image")
+    ]
 
 
 def test_failed_update_keeps_lock(scenario: Scenario) -> None:
@@ -165,7 +179,7 @@ def test_failed_update_keeps_lock(scenario: Scenario) -> None:
     scenario.stop()
     for flags in ([], ["--keep-going"]):
         done = scenario.run("render", "--update-images", *flags)
-        assert (done.status, told(done)) == (
+        assert (done.status, summarize_errors(done)) == (
             1,
             [("ArtifactFetchFailed", "AgentPlugin/stockout", "spec.image")],
         )
@@ -180,7 +194,7 @@ def test_unresolvable_new_tag_keeps_lock(scenario: Scenario) -> None:
     edit(scenario.root / "stockout.yaml", ":v1", ":v2")
     for flags in ([], ["--keep-going"]):
         done = scenario.run("render", *flags)
-        assert told(done) == [("ArtifactFetchFailed", "AgentPlugin/stockout", "spec.image")]
+        assert summarize_errors(done) == [("ArtifactFetchFailed", "AgentPlugin/stockout", "spec.image")]
         assert scenario.output() == before
 
 
@@ -225,7 +239,10 @@ def test_unpullable_image_is_omitted_and_reported_in_status(scenario: Scenario, 
             f"['{scenario.server.host}', '{host}']",
         )
     done = scenario.run("render")
-    assert (done.status, told(done)) == (1, [("ImagePullFailed", "AgentPlugin/stockout", "spec.image")])
+    assert (done.status, summarize_errors(done)) == (
+        1,
+        [("ImagePullFailed", "AgentPlugin/stockout", "spec.image")],
+    )
     assert set(volumes(scenario.root)) == {"plugin-other"}
     reason, message = statuses(scenario.root)["stockout"]
     assert reason == "ImagePullFailed"
@@ -233,18 +250,18 @@ def test_unpullable_image_is_omitted_and_reported_in_status(scenario: Scenario, 
         f"Plugin image '{image}' could not be pulled, which is blocking agent platform-agent from starting: "
     )
     assert "stockout" not in (scenario.root / STATUS.replace("status", "configmap")).read_text()
-    assert told(scenario.run("check")) == told(done)
+    assert summarize_errors(scenario.run("check")) == summarize_errors(done)
     written = scenario.output()
     scenario.stop()
     for flags in (["check", "--frozen"], ["check"], ["render", "--offline"], ["render"]):
-        assert told(scenario.run(*flags)) == told(done)
+        assert summarize_errors(scenario.run(*flags)) == summarize_errors(done)
     assert scenario.output() == written
 
 
 def test_next_run_picks_up_newly_pushed_image(scenario: Scenario) -> None:
     assert scenario.run("render").status == 1
     digest = scenario.push(CONTENT)
-    assert [reason for reason, _, _ in told(scenario.run("check"))] == ["LockStale"]
+    assert [reason for reason, _, _ in summarize_errors(scenario.run("check"))] == ["LockStale"]
     assert scenario.run("render").status == 0
     assert volumes(scenario.root) == {"plugin-stockout": f"{scenario.image}@{digest}"}
 
@@ -261,7 +278,10 @@ def test_missing_dependencies_are_reported_online_and_from_lock(scenario: Scenar
     scenario.stop()
     assert scenario.run("check", "--frozen").json["diagnostics"] == done.json["diagnostics"]
     strict = scenario.run("check", "--frozen", "--strict")
-    assert {reason for reason, _, _ in told(strict)} == {"ImageTagMutable", "PluginDependencyMissing"}
+    assert {reason for reason, _, _ in summarize_errors(strict)} == {
+        "ImageTagMutable",
+        "PluginDependencyMissing",
+    }
 
 
 def test_plugin_name_mismatch_is_reported_online_and_from_lock(scenario: Scenario) -> None:
@@ -290,13 +310,13 @@ def test_reports_lock_conflict_when_pins_are_needed(scenario: Scenario) -> None:
     text = lock.read_text()
     lock.write_text(f"<<<<<<< ours\n{text}=======\n{text}>>>>>>> theirs\n")
     done = scenario.run("check", "--frozen")
-    assert sorted(told(done)) == [
+    assert sorted(summarize_errors(done)) == [
         ("ArtifactUnavailableOffline", "AgentPlugin/stockout", "spec.image"),
         ("LockConflict", None, None),
     ]
     conflict = next(error for error in done.errors if error["reason"] == "LockConflict")
     assert conflict["source"] == {"path": LOCK, "line": 1, "column": 1}
-    assert [reason for reason, _, _ in told(scenario.run("check"))] == ["LockConflict"]
+    assert [reason for reason, _, _ in summarize_errors(scenario.run("check"))] == ["LockConflict"]
 
 
 DAMAGES: dict[str, tuple[Callable[[str], str], str]] = {
@@ -319,7 +339,7 @@ def test_corrupt_lock_does_not_move_tag(
     lock.write_bytes(damage(text).encode())
     written = scenario.output()
     done = scenario.run("render")
-    assert (done.status, [found for found, _, _ in told(done)]) == (1, [reason])
+    assert (done.status, [found for found, _, _ in summarize_errors(done)]) == (1, [reason])
     assert "--update-images" in done.errors[0]["hint"]
     assert scenario.output() == written
     lock.write_text(text)
@@ -355,10 +375,14 @@ def test_verify_warns_about_deleted_tag(scenario: Scenario, snapshot: SnapshotAs
 def test_pull_failure_persists_offline(scenario: Scenario) -> None:
     gone = f"{scenario.image}@sha256:{'9' * 64}"
     scenario.write("stockout.yaml", plugin("stockout", image=gone))
-    assert told(scenario.run("render")) == [("ImagePullFailed", "AgentPlugin/stockout", "spec.image")]
+    assert summarize_errors(scenario.run("render")) == [
+        ("ImagePullFailed", "AgentPlugin/stockout", "spec.image")
+    ]
     written = scenario.output()
     for flags in (["check", "--frozen"], ["render", "--offline"], ["render"], ["check"]):
-        assert told(scenario.run(*flags)) == [("ImagePullFailed", "AgentPlugin/stockout", "spec.image")]
+        assert summarize_errors(scenario.run(*flags)) == [
+            ("ImagePullFailed", "AgentPlugin/stockout", "spec.image")
+        ]
     assert scenario.output() == written
 
 
@@ -368,7 +392,7 @@ def test_missing_layer_is_a_pull_failure(scenario: Scenario) -> None:
         if not (blob / "data").read_bytes().startswith(b"{"):
             shutil.rmtree(blob)
     done = scenario.run("render")
-    assert told(done) == [("ImagePullFailed", "AgentPlugin/stockout", "spec.image")]
+    assert summarize_errors(done) == [("ImagePullFailed", "AgentPlugin/stockout", "spec.image")]
 
 
 @pytest.mark.parametrize("exact", [False, True], ids=["tag", "digest"])
@@ -382,7 +406,7 @@ def test_offline_verify_needs_cached_image(
     assert scenario.run("verify", "--offline").status == 0
     monkeypatch.setenv("XDG_CACHE_HOME", str(scenario.root.parent / "other-cache"))
     done = scenario.run("verify", "--offline")
-    assert (done.status, told(done)) == (
+    assert (done.status, summarize_errors(done)) == (
         1,
         [("ArtifactUnavailableOffline", "AgentPlugin/stockout", "spec.image")],
     )
@@ -403,4 +427,6 @@ def test_verify_detects_forged_image_metadata_in_lock(scenario: Scenario) -> Non
     lock.write_text(dump_agent_lock(seal_agent_lock(dataclasses.replace(found, plugins=plugins))))
     assert scenario.run("check").status == 0
     for flags in (["--offline"], []):
-        assert told(scenario.run("verify", *flags)) == [("LockStale", "AgentPlugin/stockout", "spec.image")]
+        assert summarize_errors(scenario.run("verify", *flags)) == [
+            ("LockStale", "AgentPlugin/stockout", "spec.image")
+        ]
