@@ -78,7 +78,7 @@ def test_different_sources_have_different_keys() -> None:
     ids=str,
 )
 def test_rejects_invalid_or_non_canonical_identity(identity: object) -> None:
-    with pytest.raises(ValueError, match=r"identity|string"):
+    with pytest.raises(ValueError, match=r"^the source |string"):
         parse_identity(identity)
 
 

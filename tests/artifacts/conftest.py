@@ -81,12 +81,8 @@ def s3_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[S3Server]:
     try:
         yield _wait_until_ready(f"http://127.0.0.1:{ports[3]}", process, directory / "log")
     finally:
-        process.terminate()
-        try:
-            process.wait(10)
-        except subprocess.TimeoutExpired:
-            process.kill()
-            process.wait()
+        process.kill()  # a graceful shutdown takes over ten seconds
+        process.wait()
 
 
 def _find_weed() -> str:

@@ -12,6 +12,7 @@ import pytest
 from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.agentplugin.lock import AgentLock, dump_agent_lock, read_agent_lock, seal_agent_lock
+from kagent_render.net import Backoff
 from kagent_render.pipeline.drift import _UPDATE_IMAGES_HINT
 from tests.artifacts.messages import normalize
 from tests.artifacts.oci.registry import HTPASSWD, Buildah, RegistryServer, serving_registry
@@ -83,6 +84,12 @@ class Scenario:
 
     def output(self) -> dict[str, bytes]:
         return tree(self.root / "rendered")
+
+
+@pytest.fixture(autouse=True)
+def no_retries(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Fail immediately if the registry is down, by making the first delay exceed the retry window."""
+    monkeypatch.setattr("kagent_render.artifacts.oci.registry.Backoff", lambda *_, **__: Backoff(30))
 
 
 @pytest.fixture
