@@ -11,14 +11,10 @@ import hashlib
 import json
 import re
 from json.encoder import encode_basestring
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
-from kagent_render.diagnostics.model import format_field
+from kagent_render.diagnostics.model import FieldPath, format_field
 from kagent_render.errors import RenderError
-
-if TYPE_CHECKING:
-    from kagent_render.diagnostics.model import FieldPath
-
 
 MAX_SAFE_INTEGER: Final = 2**53
 """A 64-bit float represents every integer up to this magnitude exactly."""
@@ -201,14 +197,14 @@ def read_json(data: bytes) -> Any:
     except (ValueError, RecursionError):
         raise InvalidJsonError("is not JSON in UTF-8") from None
     if _is_deeper(value, _MAX_DEPTH):
-        raise InvalidJsonError(f"is nested more than {_MAX_DEPTH} deep")
+        raise InvalidJsonError(f"is nested more than {_MAX_DEPTH} levels deep")
     return value
 
 
 def _reject_duplicate_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     fields = dict(pairs)
     if len(fields) != len(pairs):
-        raise InvalidJsonError("has the same member twice in one object")
+        raise InvalidJsonError("has a duplicate key")
     return fields
 
 

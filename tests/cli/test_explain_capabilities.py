@@ -68,7 +68,7 @@ def test_table_is_aligned_and_fits_80_columns(project: Path) -> None:
     assert len(table) == len(CAPABILITY_TYPES) + 1
     assert all(line[start - 2 : start].strip() == "" for line in table for start in starts)
     assert max(map(len, table)) <= 80
-    assert lines[-2:] == ["  1  seen", "  2  the record does not name it"]
+    assert lines[-2:] == ["  1  seen", "  2  not listed in the record"]
 
 
 def test_long_values_wrap(project: Path) -> None:

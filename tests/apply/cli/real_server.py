@@ -1,4 +1,4 @@
-"""The whole service as a process of its own, and what it says."""
+"""Run `kagent-apply serve` as a subprocess and inspect its log."""
 
 from __future__ import annotations
 
@@ -21,71 +21,69 @@ from tests.apply.cli.calling import call
 from tests.running import Run
 from tests.support import REPOSITORY
 
-NEWEST = REPOSITORY / "examples" / "substrate-v0.4"
-"""An agent that is rendered for the newest generation of Substrate."""
+V04_EXAMPLE = REPOSITORY / "examples" / "substrate-v0.4"
 
-JUNE = REPOSITORY / "examples" / "incident"
-"""The same for that of June 2026."""
+V1ALPHA1_EXAMPLE = REPOSITORY / "examples" / "incident"
 
-HERE = ("--listen", "127.0.0.1:0", "--log-format", "json")
+DEFAULT_FLAGS = ("--listen", "127.0.0.1:0", "--log-format", "json")
 AGENT = ("-n", "agent-team", "--harness", "python-runtime", "--template", "incident-coordinator")
-PATIENCE = 90.0
-"""Seconds within which anything happens on a busy machine."""
+TIMEOUT = 90.0
+"""A timeout in seconds that is generous enough for a busy machine."""
 
 
 @dataclass(frozen=True)
-class Running:
-    """A server's process; what it says goes to a file, so that nothing has to read along."""
+class ServerProcess:
+    """A server process that logs to a file."""
 
     process: subprocess.Popen[bytes]
     log: Path
 
     @property
-    def said(self) -> str:
+    def log_text(self) -> str:
         return self.log.read_text()
 
     def until(self, pattern: str, times: int = 1) -> str:
-        """Wait until it has said something so many times; the text of the last match's first group."""
+        """Wait until the log matches `pattern` the given number of times, and return that match."""
         found: list[str] = []
 
-        def said() -> bool:
-            found[:] = [match.group(1) for match in re.finditer(f"({pattern})", self.said)]
-            assert len(found) >= times or self.process.poll() is None, self.said
+        def matched() -> bool:
+            found[:] = [match.group(1) for match in re.finditer(f"({pattern})", self.log_text)]
+            assert len(found) >= times or self.process.poll() is None, self.log_text
             return len(found) >= times
 
-        wait_for(said)
+        wait_for(matched)
         return found[times - 1]
 
     @property
     def address(self) -> str:
-        """Where it takes calls, once it does."""
+        """The server's address. Blocks until the server is ready."""
         return self.until(r"ready on [0-9.]+:[0-9]+").split()[-1]
 
     def call(self, *args: str) -> Run:
-        """One of the client's commands."""
+        """Run a client command against this server."""
         return call(*args, "--server", self.address)
 
     def reply(self, *args: str) -> Any:
-        """What a command that has to succeed prints as JSON."""
+        """Run a command that must succeed, and return its JSON output."""
         done = self.call(*args, "-o", "json")
         assert done.status == 0, done.err
         return json.loads(done.out)
 
     def pairs(self) -> dict[str, dict[str, str]]:
-        """What `revisions` says, by the names of templates."""
+        """Return the output of `revisions`, keyed by AgentTemplate name."""
         return {pair["agentTemplate"]: pair for pair in self.reply("revisions").get("pairs", [])}
 
     def end(self, number: int) -> int:
-        """Send a signal that ends it; its exit status."""
+        """Send a signal and return the exit code."""
         self.process.send_signal(number)
-        return self.process.wait(PATIENCE)
+        return self.process.wait(TIMEOUT)
 
 
 def wait_for(condition: Callable[[], bool]) -> None:
-    """Wait until something is so."""
-    until = time.monotonic() + PATIENCE
+    """Poll until `condition` is true."""
+    until = time.monotonic() + TIMEOUT
     while not condition():
-        assert time.monotonic() < until, "it never happens"
+        assert time.monotonic() < until, "timed out"
         time.sleep(0.02)
 
 
@@ -95,32 +93,41 @@ def running(
     *args: str,
     env: Mapping[str, str] | None = None,
     wrapper: tuple[str, ...] = (),
-) -> Iterator[Running]:
-    """`kagent-apply serve`, with its state in `folder/state` unless it is told."""
+) -> Iterator[ServerProcess]:
+    """Run a server. Its state defaults to `directory/state`."""
     directory.mkdir(parents=True, exist_ok=True)
     log = directory / "stderr.log"
     state = () if "--state" in args else ("--state", str(directory / "state"))
-    command = [*wrapper, sys.executable, "-m", "kagent_apply.cli.main", "serve", *HERE, *state, *args]
+    command = [
+        *wrapper,
+        sys.executable,
+        "-m",
+        "kagent_apply.cli.main",
+        "serve",
+        *DEFAULT_FLAGS,
+        *state,
+        *args,
+    ]
     given = {**os.environ, "PYTHONPATH": str(REPOSITORY), "HOME": str(directory), **(env or {})}
     with (
         log.open("wb") as stderr,
         subprocess.Popen(command, stderr=stderr, cwd=directory, env=given) as process,
     ):
         try:
-            yield Running(process, log)
+            yield ServerProcess(process, log)
         finally:
             process.kill()
 
 
-def refused(*args: str) -> str:
-    """What the program says, in this process, of settings that it does not start with."""
-    done = call("serve", *HERE, *args)
+def startup_error(*args: str) -> str:
+    """Run `serve` with unusable settings and return the error output."""
+    done = call("serve", *DEFAULT_FLAGS, *args)
     assert done.status == 2, done.err
     return done.err[done.err.index("error: ") :]
 
 
 def commit(directory: Path, example: Path | None = None) -> Path:
-    """A repository with an example, or with what is in the folder now, committed to `main`."""
+    """Commit a directory to `main`, after copying `example` into it if one is given."""
     if example is not None:
         shutil.copytree(example, directory, dirs_exist_ok=True)
     who = ("-c", "user.name=t", "-c", "user.email=t@example.com")
@@ -133,10 +140,10 @@ def commit(directory: Path, example: Path | None = None) -> Path:
     return directory
 
 
-def answer(address: str, path: str) -> tuple[int, str]:
-    """What the server of probes answers."""
+def get_probe(address: str, path: str) -> tuple[int, str]:
+    """Return the status and body of an HTTP probe."""
     try:
-        with urllib.request.urlopen(f"http://{address}{path}", timeout=PATIENCE) as reply:
+        with urllib.request.urlopen(f"http://{address}{path}", timeout=TIMEOUT) as reply:
             return reply.status, reply.read().decode()
     except urllib.error.HTTPError as error:
         return error.code, error.read().decode()

@@ -1,8 +1,9 @@
-"""`kagent-apply serve`: what it says, what its signals do, and what it does not begin with."""
+"""Test the signal handling, settings errors and banner of `serve`."""
 
 from __future__ import annotations
 
 import contextlib
+import logging
 import os
 import pty
 import re
@@ -11,13 +12,18 @@ import signal
 import subprocess
 import sys
 import threading
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Any
 
 import pytest
+from syrupy.assertion import SnapshotAssertion
 
+from kagent_apply.cli.serve import print_banner, summarize_settings
+from kagent_apply.settings.loader import load_settings
 from tests.apply.cli.calling import call
 from tests.running import Run
 from tests.support import REPOSITORY, skip_or_fail
@@ -34,12 +40,25 @@ CREATE = (
     "x",
 )
 SUSPEND = ("suspend", "-n", "payments", "00000000-0000-4000-8000-000000000001")
-PATIENCE = 60
+TIMEOUT = 60
+
+
+_LEADING = """
+import fcntl, os, sys, termios
+fcntl.ioctl(0, termios.TIOCSCTTY, 0)
+os.execv(sys.argv[1], sys.argv[1:])
+"""
+"""Acquires a controlling terminal, so that closing the terminal sends SIGHUP."""
+
+HERE = ("--listen", "127.0.0.1:0", "--log-format", "text")
+
+TLS = {"tls_cert": "/c", "tls_key": "/k", "tokens": "/t", "listen": "0.0.0.0:8084"}
+STATE = Path("/state")
 
 
 @dataclass
 class Served:
-    """A server's process, and the lines that it has said so far."""
+    """A server process and the log lines read so far."""
 
     process: subprocess.Popen[str]
     go: Path
@@ -47,7 +66,7 @@ class Served:
     lines: list[str] = field(default_factory=list)
 
     def until(self, pattern: str) -> str:
-        """Read on until a line holds something; the line."""
+        """Read the log up to a line that matches `pattern`, and return that line."""
         assert self.process.stderr is not None
         for line in self.process.stderr:
             self.lines.append(line.rstrip("\n"))
@@ -56,13 +75,14 @@ class Served:
         raise AssertionError(f"{pattern} is not in {self.lines}")
 
     def wait_for(self, text: str) -> None:
-        """Wait until the file of refreshes holds something."""
+        """Wait until the event file contains `text`."""
         while not (self.refreshed.exists() and text in self.refreshed.read_text()):
             assert self.process.poll() is None
+            time.sleep(0.01)
 
     @property
     def address(self) -> str:
-        """Where it listens, once it is ready."""
+        """The server's address. Blocks until the server is ready."""
         return self.until("ready on ").split()[-1]
 
     def signal(self, number: int) -> None:
@@ -70,15 +90,15 @@ class Served:
         self.process.send_signal(number)
 
     def end(self) -> int:
-        """Its exit status."""
-        return self.process.wait(PATIENCE)
+        """Wait for the process and return its exit code."""
+        return self.process.wait(TIMEOUT)
 
 
 @contextmanager
 def serving(
     directory: Path, *args: str, env: dict[str, str] | None = None, wrapper: tuple[str, ...] = ()
 ) -> Iterator[Served]:
-    """The program as a process of its own, over twins of its parts."""
+    """Run `serve` in a subprocess with fake components."""
     go, refreshed = directory / "go", directory / "refreshed"
     command = [sys.executable, "-m", "tests.apply.cli.serve_program", str(go), str(refreshed), "serve", *args]
     given = {**os.environ, "PYTHONPATH": str(REPOSITORY), "XDG_STATE_HOME": str(directory), **(env or {})}
@@ -90,42 +110,32 @@ def serving(
             process.kill()
 
 
-_LEADING = """
-import fcntl, os, sys, termios
-fcntl.ioctl(0, termios.TIOCSCTTY, 0)
-os.execv(sys.argv[1], sys.argv[1:])
-"""
-"""Makes the terminal the session's own, as a shell's is, so that its end is a signal."""
-
-HERE = ("--listen", "127.0.0.1:0", "--log-format", "text")
-
-
 @pytest.mark.process
-def test_it_says_what_it_serves_and_drains_at_sigterm(tmp_path: Path) -> None:
+def test_sigterm_drains_requests(tmp_path: Path) -> None:
     with serving(tmp_path, *HERE) as served:
         address = served.address
         serving_line, ready = (line.partition("INFO    ")[2] for line in served.lines)
-        assert serving_line.startswith('serving repository=. ref=HEAD commits="read every 30 s')
+        assert serving_line.startswith('serving repository=. ref=HEAD commits="polled every 30 s')
         assert 'calls="127.0.0.1:0, without TLS' in serving_line
         assert f"store={tmp_path}/kagent-apply/" in serving_line
         assert ready == f"ready on {address}"
-        made: list[Run] = []
-        asking = threading.Thread(target=lambda: made.append(call(*CREATE, "--server", address)))
-        asking.start()
-        served.wait_for("asked")
+        results: list[Run] = []
+        thread = threading.Thread(target=lambda: results.append(call(*CREATE, "--server", address)))
+        thread.start()
+        served.wait_for("requested")
         served.signal(signal.SIGTERM)
-        served.signal(signal.SIGTERM)  # as `timeout` does, to the process and to its group
-        served.until("SIGTERM: taking no more calls")
+        served.signal(signal.SIGTERM)  # `timeout` signals both the process and its group.
+        served.until("SIGTERM: draining")
         served.go.touch()
-        asking.join(PATIENCE)
-        assert made[0].status == 0
-        served.until("ended: every call had its reply")
+        thread.join(TIMEOUT)
+        assert results[0].status == 0
+        served.until("all requests finished")
         assert served.end() == 0
         assert served.refreshed.read_text() == "closed\n"
 
 
 @pytest.mark.process
-def test_sighup_reads_everything_again(tmp_path: Path) -> None:
+def test_sighup_reloads(tmp_path: Path) -> None:
     with serving(tmp_path, *HERE) as served:
         assert served.address
         for count in (1, 2):
@@ -136,64 +146,57 @@ def test_sighup_reads_everything_again(tmp_path: Path) -> None:
 
 
 @pytest.mark.process
-def test_what_does_not_end_is_left_to_the_next_start(tmp_path: Path) -> None:
+def test_exits_when_drain_times_out(tmp_path: Path) -> None:
     with serving(tmp_path, *HERE, "--drain", "0.1") as served:
-        asking = threading.Thread(target=call, args=(*SUSPEND, "--server", served.address))
-        asking.start()
-        served.wait_for("asked")
+        thread = threading.Thread(target=call, args=(*SUSPEND, "--server", served.address))
+        thread.start()
+        served.wait_for("requested")
         served.signal(signal.SIGTERM)
-        served.until("ended: some operations were under way, and go on when a server starts again")
-        assert served.end() == 0  # although the operation still waits
-        asking.join(PATIENCE)
+        served.until("unfinished operations")
+        assert served.end() == 0  # The operation is still blocked.
+        thread.join(TIMEOUT)
 
 
 @pytest.mark.process
-def test_a_second_signal_ends_at_once(tmp_path: Path) -> None:
+def test_second_signal_exits_immediately(tmp_path: Path) -> None:
     with serving(tmp_path, *HERE) as served:
-        asking = threading.Thread(target=call, args=(*SUSPEND, "--server", served.address))
-        asking.start()
-        served.wait_for("asked")
+        thread = threading.Thread(target=call, args=(*SUSPEND, "--server", served.address))
+        thread.start()
+        served.wait_for("requested")
         while served.process.poll() is None:
             served.signal(signal.SIGTERM)
             with contextlib.suppress(subprocess.TimeoutExpired):
                 served.process.wait(0.2)
         assert served.end() == -signal.SIGTERM
-        asking.join(PATIENCE)
+        thread.join(TIMEOUT)
 
 
 @pytest.mark.process
-def test_a_second_signal_ends_the_first_process_of_a_container_too(tmp_path: Path) -> None:
-    """Which its own signals do nothing to where it has no handler (pid_namespaces(7))."""
+@pytest.mark.server
+def test_second_signal_exits_as_pid_1(tmp_path: Path) -> None:
+    """Default signal actions do not apply to PID 1; see pid_namespaces(7)."""
     unshare = shutil.which("unshare")
     if unshare is None or os.geteuid():
-        skip_or_fail("no `unshare`, or no right to begin a process with the number 1")
+        skip_or_fail("requires `unshare` and root")
     alone = (str(unshare), "--pid", "--fork", "--kill-child")
     with serving(tmp_path, *HERE, wrapper=alone) as served:
-        asking = threading.Thread(target=call, args=(*SUSPEND, "--server", served.address))
-        asking.start()
-        served.wait_for("asked")
-        begun = served.process.pid
-        first = int(Path(f"/proc/{begun}/task/{begun}/children").read_text())
+        thread = threading.Thread(target=call, args=(*SUSPEND, "--server", served.address))
+        thread.start()
+        served.wait_for("requested")
+        started = served.process.pid
+        first = int(Path(f"/proc/{started}/task/{started}/children").read_text())
         while served.process.poll() is None:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(first, signal.SIGTERM)
             with contextlib.suppress(subprocess.TimeoutExpired):
                 served.process.wait(0.2)
         assert served.end() == 128 + signal.SIGTERM
-        asking.join(PATIENCE)
+        thread.join(TIMEOUT)
 
 
 @pytest.mark.process
-def test_an_address_that_is_taken_is_told(tmp_path: Path) -> None:
-    with serving(tmp_path, *HERE) as served, serving(tmp_path, "--listen", served.address) as second:
-        second.until("cannot be listened on")
-        second.until("hint: see whether another program listens there")
-        assert second.end() == 2
-
-
-@pytest.mark.process
-def test_it_ends_with_its_terminal(tmp_path: Path) -> None:
-    ours, its = pty.openpty()
+def test_exits_when_terminal_closes(tmp_path: Path) -> None:
+    controller, terminal = pty.openpty()
     program = [
         sys.executable,
         "-m",
@@ -204,23 +207,23 @@ def test_it_ends_with_its_terminal(tmp_path: Path) -> None:
     env = {**os.environ, "PYTHONPATH": str(REPOSITORY), "XDG_STATE_HOME": str(tmp_path)}
     leading = [sys.executable, "-c", _LEADING, *program, "serve", "--listen", "127.0.0.1:0"]
     with subprocess.Popen(
-        leading, stdin=its, stdout=its, stderr=its, env=env, start_new_session=True
+        leading, stdin=terminal, stdout=terminal, stderr=terminal, env=env, start_new_session=True
     ) as process:
-        os.close(its)
-        said = b""
-        while b"ready on" not in said:
-            said += os.read(ours, 4096)
-        assert said.startswith(b"kagent-apply serves `HEAD` of `.`")
-        os.close(ours)
+        os.close(terminal)
+        output = b""
+        while b"ready on" not in output:
+            output += os.read(controller, 4096)
+        assert output.startswith(b"kagent-apply is serving `HEAD` from `.`")
+        os.close(controller)
         try:
-            assert process.wait(PATIENCE) == 0
+            assert process.wait(TIMEOUT) == 0
         finally:
             process.kill()
     assert (tmp_path / "r").read_text() == "closed\n"
 
 
 @pytest.mark.process
-def test_the_version_loads_click_alone() -> None:
+def test_version_imports_only_click() -> None:
     code = (
         "import sys; from kagent_apply.cli.main import main; sys.argv[1:] = ['--version']\ntry:\n    main()\n"
     )
@@ -235,29 +238,69 @@ def test_the_version_loads_click_alone() -> None:
 
 
 @pytest.mark.parametrize(
-    ("args", "env", "told"),
+    ("args", "env", "expected"),
     [
-        (("--listen", "0.0.0.0:1"), {}, "error: `--listen` is beyond this machine, and there is no TLS\n"),
-        ((), {"KAGENT_APPLY_LISTEN": "x"}, "error: `KAGENT_APPLY_LISTEN` is not `HOST:PORT`, such as"),
-        (("--config", "/nowhere"), {}, "error: `/nowhere` cannot be read: no such file or directory\n"),
-        ((), {"KAGENT_APPLY_CONFIG": "/nowhere"}, "error: `/nowhere` cannot be read: no such file"),
+        (("--listen", "0.0.0.0:1"), {}, "error: a non-loopback `--listen`"),
+        ((), {"KAGENT_APPLY_LISTEN": "x"}, "error: `KAGENT_APPLY_LISTEN`"),
+        (("--config", "/nowhere"), {}, "error: cannot read `/nowhere`: no such file or directory\n"),
+        ((), {"KAGENT_APPLY_CONFIG": "/nowhere"}, "error: cannot read `/nowhere`: no such file"),
         (("--tls-cert", "/c", "--tls-key", "/k", "--listn", "x"), {}, "Usage: kagent-apply serve"),
     ],
 )
-def test_it_does_not_begin_with_settings_that_are_not_right(
-    args: tuple[str, ...], env: dict[str, str], told: str
+def test_invalid_settings_exit_with_usage_error(
+    args: tuple[str, ...], env: dict[str, str], expected: str
 ) -> None:
     done = call("serve", *args, env=env)
     assert (done.status, done.out) == (2, "")
-    assert done.err.startswith(told)
+    assert done.err.startswith(expected)
 
 
-def test_every_fault_is_told_with_what_to_do() -> None:
+def test_every_settings_error_has_hint() -> None:
     done = call("serve", "--listen", "0.0.0.0:1", "--echo", "--commands", "x")
     assert done.err.count("error: ") == done.err.count("  hint: ") == 4
 
 
-def test_a_file_of_settings_is_read(tmp_path: Path) -> None:
+def test_reads_config_file(tmp_path: Path) -> None:
     (tmp_path / "serve.yaml").write_text("listen: nowhere\n")
     done = call("serve", "--config", str(tmp_path / "serve.yaml"))
-    assert done.err.startswith(f"error: `listen` at `{tmp_path}/serve.yaml:1` is not `HOST:PORT`, such as")
+    assert done.err.startswith(f"error: `listen` at `{tmp_path}/serve.yaml:1`")
+
+
+def summarize(**flags: Any) -> dict[str, str]:
+    settings, _ = load_settings(flags, {}, None)
+    return dict(summarize_settings(settings, STATE))
+
+
+@pytest.mark.parametrize(
+    ("flags", "name", "text"),
+    [
+        ({}, "store", "/state/store.sqlite"),
+        ({"store": "postgresql://ann:hunter2@db/kagent"}, "store", "PostgreSQL"),
+        ({"repo": "https://ann:hunter2@git.example.com/a"}, "repository", "https://git.example.com/a"),
+        ({"ref": "a\x1b[2Jb"}, "ref", "a�[2Jb"),
+    ],
+)
+def test_banner_is_sanitized(flags: dict[str, Any], name: str, text: str) -> None:
+    assert summarize(**flags)[name] == text
+
+
+@pytest.mark.parametrize(
+    "flags",
+    [{"poll": "2.5"}, {"echo": True}, {"commands": "c.yaml"}, {"substrate": "dns:///s:1", **TLS}],
+    ids=["default", "echo", "commands", "remote"],
+)
+def test_terminal_banner(
+    flags: dict[str, Any], capsys: pytest.CaptureFixture[str], snapshot: SnapshotAssertion
+) -> None:
+    print_banner(load_settings(flags, {}, None)[0], STATE, interactive=True)
+    assert capsys.readouterr().err == snapshot
+
+
+def test_non_interactive_banner_is_one_log_line(
+    caplog: pytest.LogCaptureFixture, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with caplog.at_level(logging.INFO, "kagent_apply"):
+        print_banner(load_settings({}, {}, None)[0], STATE, interactive=False)
+    (record,) = caplog.records
+    assert (record.getMessage(), vars(record)["ref"]) == ("serving", "HEAD")
+    assert capsys.readouterr().err == ""

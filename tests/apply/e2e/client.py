@@ -1,4 +1,4 @@
-"""A client that outlives servers, and what it expects of an instance."""
+"""A test client that reconnects quickly after server restarts."""
 
 from __future__ import annotations
 
@@ -10,20 +10,17 @@ from typing import Any
 import grpc
 
 from kagent_apply.api.v1alpha1 import agent_instances_pb2 as api
-from tests.apply.e2e.actors import Seen
+from tests.apply.e2e.actors import ActorStatus
 from tests.apply.e2e.agents import agent
 from tests.apply.revisions.harness import NAMESPACE
 from tests.apply.server.serving import Client as Calls
 from tests.apply.server.serving import Reply
 
-PATIENCE = 60.0
-"""Seconds within which anything happens on a busy machine."""
+TIMEOUT = 60.0
+"""A timeout in seconds that is generous enough for a busy machine."""
 
-AGAIN = {"UNAVAILABLE", "DEADLINE_EXCEEDED", "INTERNAL", "CANCELLED"}
-"""What says that the same call may be made again.
-
-INTERNAL where the store did not answer, CANCELLED where the call came in while gRPC ended.
-"""
+RETRYABLE = {"UNAVAILABLE", "DEADLINE_EXCEEDED", "INTERNAL", "CANCELLED"}
+"""Statuses worth retrying. INTERNAL occurs in store outages, and CANCELLED during shutdown."""
 
 _OPTIONS = [
     ("grpc.initial_reconnect_backoff_ms", 20),
@@ -33,17 +30,17 @@ _OPTIONS = [
 ]
 
 
-def until(condition: Callable[[], object], seconds: float = PATIENCE) -> None:
-    """Wait for what other processes do."""
+def until(condition: Callable[[], object], seconds: float = TIMEOUT) -> None:
+    """Poll until `condition` is true."""
     end = time.monotonic() + seconds
     while not condition():
-        assert time.monotonic() < end, "it never happens"
+        assert time.monotonic() < end, "timed out"
         time.sleep(0.01)
 
 
 @dataclass
 class Client:
-    """A caller with a token, or nobody."""
+    """A client with an optional bearer token."""
 
     address: str
     token: str | None = None
@@ -53,46 +50,46 @@ class Client:
         self.move(self.address)
 
     def move(self, address: str) -> None:
-        """Ask another server from now on."""
+        """Connect to another server."""
         self.address = address
         self._channel = grpc.insecure_channel(address, _OPTIONS)
         self._calls = Calls(self._channel)
 
     def close(self) -> None:
-        """Let go of the connection."""
+        """Close the connection."""
         self._channel.close()
 
-    def call(self, name: str, timeout: float = PATIENCE, **fields: Any) -> Reply:
-        """One call."""
+    def call(self, name: str, timeout: float = TIMEOUT, **fields: Any) -> Reply:
+        """Call a method by name."""
         return self._calls.call(name, token=self.token, timeout=timeout, **fields)
 
-    def create(self, name: str, request_id: str, timeout: float = PATIENCE) -> Reply:
+    def create(self, name: str, request_id: str, timeout: float = TIMEOUT) -> Reply:
         """Create an instance of an agent of the example."""
         return self.call("CreateAgentInstance", timeout, request_id=request_id, **agent(name))
 
-    def about(self, verb: str, number: str, timeout: float = PATIENCE) -> Reply:
+    def act(self, verb: str, instance_id: str, timeout: float = TIMEOUT) -> Reply:
         """Get, Suspend, Resume or Delete an instance."""
-        return self.call(f"{verb}AgentInstance", timeout, **named(number))
+        return self.call(f"{verb}AgentInstance", timeout, **instance_fields(instance_id))
 
-    def made(self, name: str, request_id: str) -> api.AgentInstance:
-        """An instance that is created."""
-        return given(self.create(name, request_id))
+    def create_ok(self, name: str, request_id: str) -> api.AgentInstance:
+        """Create an instance, asserting success."""
+        return instance_of(self.create(name, request_id))
 
-    def done(self, verb: str, number: str) -> api.AgentInstance:
-        """An instance after something that has to succeed."""
-        return given(self.about(verb, number))
+    def act_ok(self, verb: str, instance_id: str) -> api.AgentInstance:
+        """Apply a verb to an instance, asserting success."""
+        return instance_of(self.act(verb, instance_id))
 
     def listed(self, limit: int = 100, **fields: Any) -> list[api.AgentInstance]:
-        """All of the caller's instances, page by page."""
+        """Return all the caller's instances, using pages of `limit` items."""
         return list(self._pages(limit, fields))
 
     def settled(self) -> Mapping[str, api.AgentInstance]:
-        """The caller's instances by id, once nothing is under way any more."""
-        until(lambda: not any(found.operation for found in self._listed_at_last()))
+        """Wait until no operation is in progress, and return the caller's instances by ID."""
+        until(lambda: not any(found.operation for found in self._list_with_retry()))
         return {found.id: found for found in self.listed()}
 
-    def _listed_at_last(self) -> list[api.AgentInstance]:
-        for reply in answers(lambda: self.call("ListAgentInstances", namespace=NAMESPACE)):
+    def _list_with_retry(self) -> list[api.AgentInstance]:
+        for reply in retrying(lambda: self.call("ListAgentInstances", namespace=NAMESPACE)):
             assert reply.code == "OK", reply
         return self.listed()
 
@@ -108,44 +105,44 @@ class Client:
                 return
 
 
-def named(number: str) -> dict[str, Any]:
-    """The fields of a request that name an instance."""
-    return {"namespace": NAMESPACE, "agent_instance_id": number}
+def instance_fields(instance_id: str) -> dict[str, Any]:
+    """Return the request fields that identify an instance."""
+    return {"namespace": NAMESPACE, "agent_instance_id": instance_id}
 
 
-def given(reply: Reply) -> api.AgentInstance:
-    """The instance of a reply, which has to have one."""
+def instance_of(reply: Reply) -> api.AgentInstance:
+    """Assert that an RPC succeeded and return its instance."""
     assert reply.code == "OK", reply
     found: api.AgentInstance = reply.message.agent_instance
     return found
 
 
-def answers(ask: Callable[[], Reply]) -> Iterator[Reply]:
-    """The one answer that a call ends with, asked for again while that may help."""
-    end = time.monotonic() + PATIENCE
-    while (reply := ask()).code in AGAIN:
+def retrying(send: Callable[[], Reply]) -> Iterator[Reply]:
+    """Retry a call while its error is transient, and yield the final reply."""
+    end = time.monotonic() + TIMEOUT
+    while (reply := send()).code in RETRYABLE:
         assert time.monotonic() < end, reply
         time.sleep(0.02)
     yield reply
 
 
 def state(found: api.AgentInstance) -> str:
-    """The state of an instance in one word, with the operation that is under way, if any."""
+    """Return an instance's state, followed by its current operation if it has one."""
     named = api.AgentInstanceState.Name(found.state).removeprefix("AGENT_INSTANCE_STATE_")
     if not found.operation:
         return named
     return f"{named} {api.AgentInstanceOperation.Name(found.operation).rpartition('_')[2]}"
 
 
-ACTORS = {"READY": "RUNNING", "SUSPENDED": "SUSPENDED"}
-"""What the Actors of an instance do in a state of its life."""
+ACTOR_STATES = {"READY": "RUNNING", "SUSPENDED": "SUSPENDED"}
+"""The expected actor state for each instance state."""
 
 
-def names(number: str, members: int) -> list[str]:
-    """The names of an instance's Actors."""
-    return [f"ai-{number}" + (f"-{place}" if place else "") for place in range(members)]
+def actor_names(instance_id: str, members: int) -> list[str]:
+    """Return the expected names of an instance's actors."""
+    return [f"ai-{instance_id}" + (f"-{place}" if place else "") for place in range(members)]
 
 
-def of(number: str, seen: Mapping[str, Seen]) -> list[Seen]:
-    """The Actors of an instance that there are, root first."""
-    return [seen[name] for name in sorted(seen) if name.startswith(f"ai-{number}")]
+def actors_of(instance_id: str, seen: Mapping[str, ActorStatus]) -> list[ActorStatus]:
+    """Return an instance's existing actors, root first."""
+    return [seen[name] for name in sorted(seen) if name.startswith(f"ai-{instance_id}")]

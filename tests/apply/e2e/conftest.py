@@ -1,4 +1,4 @@
-"""Servers over every store and every way to Substrate, that all tests of a session share."""
+"""Session-wide servers for each combination of store and Substrate connection."""
 
 from __future__ import annotations
 
@@ -13,29 +13,29 @@ from pathlib import Path
 import pytest
 
 from tests.apply.e2e import actors, agents
-from tests.apply.e2e.client import Client, answers, until
+from tests.apply.e2e.client import Client, retrying, until
 from tests.apply.e2e.processes import control, serving
 from tests.apply.revisions.harness import Upstream, edition, revision
 
-WAYS = [
+CONFIGURATIONS = [
     ("sqlite", "embedded", "substrate-v0.4"),
     ("sqlite", "socket", "substrate-v0.4"),
     ("postgresql", "embedded", "substrate-v0.4"),
     ("postgresql", "socket", "substrate-v0.4"),
     ("sqlite", "embedded", "incident"),
 ]
-"""Store, way to Substrate, and example; that of June runs embedded alone."""
+"""The store, Substrate connection and example. The v1alpha1 example needs the local backend."""
 
 _CALLERS = 100
 
 
 def token(number: int) -> str:
-    """What a caller shows."""
+    """Return the bearer token of a numbered caller."""
     return f"{number:032}-only-for-tests"
 
 
 def tokens_file(place: Path, callers: int = _CALLERS) -> Path:
-    """A file with the tokens of many callers."""
+    """Write a TokenList for the numbered callers."""
     listed = [
         {"subject": f"caller-{number}", "sha256": hashlib.sha256(token(number).encode()).hexdigest()}
         for number in range(callers)
@@ -47,48 +47,57 @@ def tokens_file(place: Path, callers: int = _CALLERS) -> Path:
 
 
 @dataclass
-class Whole:
-    """A server of a way: its address, its repository, and what Substrate itself says."""
+class Deployment:
+    """A running server with its repository and direct access to its actors."""
 
-    way: tuple[str, str, str]
+    configuration: tuple[str, str, str]
     address: str
     upstream: Upstream
     page: actors.Page
     _callers: Iterator[int] = field(default_factory=itertools.count)
 
     def caller(self) -> Client:
-        """A caller who has nothing yet."""
+        """Return a client for a new caller."""
         return Client(self.address, token(next(self._callers)))
 
-    def actors(self) -> dict[str, actors.Seen]:
-        """Every Actor that there is."""
-        return dict(actors.seen(self.page))
+    def actors(self) -> dict[str, actors.ActorStatus]:
+        """Return all actors in Substrate."""
+        return dict(actors.list_actors(self.page))
 
     @property
     def example(self) -> str:
-        """Which example the repository has."""
-        return self.way[2]
+        """The name of the committed example."""
+        return self.configuration[2]
 
     def serves(self, caller: Client) -> dict[str, str]:
-        """Which revision serves, by the agents' short names."""
-        (reply,) = answers(lambda: caller.call("ListRevisions"))
+        """Return the serving revision of each agent."""
+        (reply,) = retrying(lambda: caller.call("ListRevisions"))
         assert reply.code == "OK", reply
         pairs = reply.message.pairs
         return {pair.agent_template.removeprefix("incident-"): pair.serving for pair in pairs}
 
     def until_serving(self, files: Mapping[str, bytes], *removed: str) -> None:
-        """Wait until all agents of an edition serve, but for those that were removed."""
+        """Wait until the server serves the revisions in `files`, except for the removed agents."""
         wanted = {name: revision(name, files) for name in agents.BOUNDARIES if name not in removed}
         caller = Client(self.address, token(_CALLERS - 1))
         until(lambda: self.serves(caller) == wanted)
         caller.close()
 
 
-@pytest.fixture(scope="session", params=WAYS, ids="-".join)
-def whole(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Whole]:
-    """One server for each way."""
-    store, substrate, example = way = request.param
-    place = tmp_path_factory.mktemp("whole")
+@pytest.fixture(
+    scope="session",
+    params=[
+        pytest.param(configuration, marks=[pytest.mark.server] if "postgresql" in configuration else [])
+        for configuration in CONFIGURATIONS
+    ],
+    ids="-".join,
+)
+def deployment(
+    request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Deployment]:
+    """Run one server for each configuration."""
+    store, substrate, example = configuration = request.param
+    place = tmp_path_factory.mktemp("deployment")
     state = place / "state"
     upstream = agents.upstream(place / "repository", example)
     arguments = ["--repo", str(upstream.directory), "--ref", "main", "--poll", "0.1"]
@@ -96,15 +105,15 @@ def whole(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFacto
     if store == "postgresql":
         arguments += ["--store", request.getfixturevalue("postgresql_server").fresh_database()]
     with ExitStack() as closing:
-        address, page = "", actors.kept_in(state / "substrate")
+        address, page = "", actors.from_database(state / "substrate")
         if substrate == "socket":
             address = closing.enter_context(control(place / "control")).address
-            page = actors.served_at(address)
+            page = actors.from_server(address)
             arguments += ["--substrate", f"dns:///{address}", "--substrate-plaintext"]
         else:
             arguments += ["--echo"]
         process = closing.enter_context(serving(state, *arguments))
-        made = Whole(way, process.address, upstream, page)
-        made.until_serving(edition(1, example))
-        yield made
+        created = Deployment(configuration, process.address, upstream, page)
+        created.until_serving(edition(1, example))
+        yield created
         process.end()

@@ -1,4 +1,4 @@
-"""One server for the tests of a module, its parts as at first for each."""
+"""A server over fake dependencies, shared by the tests of a module."""
 
 from __future__ import annotations
 
@@ -6,26 +6,24 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.apply.server.parts import World
+from tests.apply.server.fakes import Fakes
 from tests.apply.server.serving import Client, serving
 
 
 @pytest.fixture(scope="module")
-def shared() -> Iterator[tuple[World, Client]]:
-    """A server that lives as long as the module's tests."""
-    world = World()
-    with serving(world) as (_, client):
-        yield world, client
+def shared() -> Iterator[tuple[Fakes, Client]]:
+    fakes = Fakes()
+    with serving(fakes) as (_, client):
+        yield fakes, client
 
 
 @pytest.fixture
-def world(shared: tuple[World, Client]) -> World:
-    """What stands behind the server."""
+def fakes(shared: tuple[Fakes, Client]) -> Fakes:
+    """Reset and return the server's fakes."""
     shared[0].reset()
     return shared[0]
 
 
 @pytest.fixture
-def client(shared: tuple[World, Client]) -> Client:
-    """A client of the server."""
+def client(shared: tuple[Fakes, Client]) -> Client:
     return shared[1]

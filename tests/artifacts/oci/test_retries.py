@@ -1,0 +1,211 @@
+"""Test retries and timeouts against failing, slow and unreachable registries."""
+
+from __future__ import annotations
+
+import socket
+import threading
+import time
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from kagent_render.api.hub import OciSource
+from kagent_render.artifacts.errors import ArtifactError
+from kagent_render.artifacts.oci.fetcher import OciFetcher, OciSettings
+from kagent_render.diagnostics.reasons import Reason
+from kagent_render.net import FetchContext, Timeouts
+from tests.artifacts.oci.documents import QUICK, Library, fetch, fetch_error, origin_at, simple_image
+from tests.servers import Answer, Request, drip, serving, stall
+
+pytestmark = pytest.mark.process
+
+FAILED, MISMATCH, NOT_FOUND = (
+    Reason.ARTIFACT_FETCH_FAILED,
+    Reason.ARTIFACT_DIGEST_MISMATCH,
+    Reason.ARTIFACT_NOT_FOUND,
+)
+
+
+def replying(status: int, body: bytes = b"secret-of-the-server", **headers: Any) -> Answer:
+    return lambda request: request.reply(body, status, **headers)
+
+
+def in_turn(*answers: Answer) -> Answer:
+    """Use each handler once, then keep using the last one."""
+    waiting = list(answers)
+    return lambda request: (waiting.pop(0) if len(waiting) > 1 else waiting[0])(request)
+
+
+STATUSES: dict[str, tuple[Answer, Reason, str]] = {
+    "401": (replying(401), FAILED, "unsupported authentication challenge"),
+    "401-strange": (
+        replying(401, WWW_Authenticate="Negotiate"), FAILED, "unsupported authentication challenge"
+    ),
+    "401-basic": (replying(401, WWW_Authenticate='Basic realm="x"'), FAILED, "access was denied by"),
+    "403": (replying(403), FAILED, "access was denied by"),
+    "404": (replying(404), NOT_FOUND, "does not have `sha256:"),
+    "410": (replying(410), NOT_FOUND, "does not have `sha256:"),
+    "418": (replying(418), FAILED, "HTTP 418"),
+    "204": (replying(204, b""), FAILED, "HTTP 204"),
+    "206": (replying(206), FAILED, "HTTP 206"),
+}  # fmt: skip
+
+
+@pytest.mark.parametrize(("answer", "reason", "text"), STATUSES.values(), ids=STATUSES.keys())
+def test_does_not_retry_permanent_errors(answer: Answer, reason: Reason, text: str) -> None:
+    _, image = simple_image()
+    with serving(answer) as server:
+        failure = fetch_error(origin_at(server, image), server)
+        assert len(server.requests) == 1
+    assert (failure.reason, text in failure.message) == (reason, True), failure.message
+    assert f"`{server.host}`" in failure.message
+
+
+def hang_up(request: Request) -> None:
+    request.close_connection = True
+
+
+def rubbish(request: Request) -> None:
+    request.wfile.write(b"gone fishing\r\n\r\n")
+    request.close_connection = True
+
+
+def truncating(library: Library) -> Answer:
+    def answer(request: Request) -> None:
+        data = library.contents[request.path.rpartition("/")[2]][0]
+        request.reply(data, length=len(data) + 9)
+
+    return answer
+
+
+TRANSIENT: dict[str, Callable[[Library], Answer]] = {
+    "500": lambda library: replying(500),
+    "503": lambda library: replying(503),
+    "429": lambda library: replying(429),
+    "hangs-up": lambda library: hang_up,
+    "rubbish": lambda library: rubbish,
+    "breaks-off": truncating,
+}
+
+
+@pytest.mark.parametrize("broken", TRANSIENT.values(), ids=TRANSIENT.keys())
+def test_retries_transient_errors(broken: Callable[[Library], Answer]) -> None:
+    library, image = simple_image()
+    with serving(in_turn(broken(library), library.answer)) as server:
+        assert fetch(origin_at(server, image), server).files
+        assert len(server.requests) == 4
+
+
+@pytest.mark.parametrize(
+    ("name", "text"),
+    [
+        ("500", "HTTP 500"),
+        ("429", "is rate limiting requests"),
+        ("hangs-up", "the connection to"),
+        ("rubbish", "the connection to"),
+        ("breaks-off", "the connection to"),
+    ],
+)
+def test_stops_retrying_after_retry_window(name: str, text: str) -> None:
+    library, image = simple_image()
+    with serving(TRANSIENT[name](library)) as server:
+        failure = fetch_error(origin_at(server, image), server)
+        assert 1 < len(server.requests) < 9
+    assert (failure.reason, text in failure.message) == (FAILED, True), failure.message
+
+
+def test_short_content_length_is_a_mismatch() -> None:
+    library, image = simple_image()
+
+    def answer(request: Request) -> None:
+        data = library.contents[request.path.rpartition("/")[2]][0]
+        request.reply(data, length=len(data) - 1)
+
+    with serving(answer) as server:
+        assert fetch_error(origin_at(server, image), server).reason is MISMATCH
+
+
+HEAD = b"HTTP/1.1 200 OK\r\nContent-Length: 1000\r\n\r\n"
+DEAD: dict[str, Answer] = {
+    "stalls": stall(30),
+    "drips-head": drip(b"HTTP/1.1 200 OK\r\nX: ", b"a", 0.05, 600),
+    "drips-body": drip(HEAD, b"a", 0.05, 600),
+    "stalls-in-body": drip(HEAD, b"", 30, 1),
+}
+
+
+@pytest.mark.parametrize("answer", DEAD.values(), ids=DEAD.keys())
+def test_slow_registry_times_out(answer: Answer) -> None:
+    _, image = simple_image()
+    timeouts = replace(QUICK, headers=0.6, body=0.6, read=0.3)
+    with serving(answer) as server:
+        started = time.monotonic()
+        failure = fetch_error(origin_at(server, image), server, context=FetchContext(timeouts=timeouts))
+        assert time.monotonic() - started < 3 * (timeouts.headers + timeouts.body)
+    assert failure.reason is FAILED
+    assert f"`{server.host}` timed out" in failure.message
+
+
+def test_timeout_covers_whole_artifact() -> None:
+    library = Library()
+    image = library.image(*(library.blob(bytes([number])) for number in range(100)))
+
+    def slow(request: Request) -> None:
+        threading.Event().wait(0.1)
+        library.answer(request)
+
+    timeouts = replace(QUICK, headers=0.5, body=0.5)
+    with serving(slow) as server:
+        failure = fetch_error(origin_at(server, image), server, context=FetchContext(timeouts=timeouts))
+        assert len(server.requests) < 30
+    assert "timed out" in failure.message
+
+
+@contextmanager
+def black_hole() -> Iterator[str]:
+    """Yield a host whose listen backlog is full, so that connection attempts hang."""
+    with ExitStack() as held:
+        listener = held.enter_context(socket.socket())
+        listener.bind(("127.0.0.1", 0))
+        listener.listen(0)
+        for _ in range(4):
+            client = held.enter_context(socket.socket())
+            client.setblocking(False)
+            client.connect_ex(listener.getsockname())
+        yield f"127.0.0.1:{listener.getsockname()[1]}"
+
+
+@contextmanager
+def refusing() -> Iterator[str]:
+    with socket.socket() as holder:
+        holder.bind(("127.0.0.1", 0))
+        yield f"127.0.0.1:{holder.getsockname()[1]}"
+
+
+def elapsed(work: Callable[[], object]) -> float:
+    started = time.monotonic()
+    with pytest.raises(ArtifactError):
+        work()
+    return time.monotonic() - started
+
+
+@pytest.mark.parametrize("dead", [black_hole, refusing])
+@pytest.mark.parametrize("mirrored", [False, True], ids=["alone", "with-mirror"])
+def test_unreachable_registry_fails_within_timeout(dead: Callable[[], Any], mirrored: bool) -> None:
+    with dead() as host, dead() as mirror:
+        fetcher = OciFetcher(OciSettings(insecure=(host, mirror), mirrors={host: mirror} if mirrored else {}))
+        context = FetchContext(
+            timeouts=Timeouts(connect=0.3, read=0.3, headers=0.8, retry_window=0.4, retry_delay=0.05)
+        )
+        origin = OciSource(f"{host}/a@sha256:{'a' * 64}")
+        assert elapsed(lambda: fetcher.fetch(origin, [""], context)) < 3 * 0.8
+
+
+def test_default_timeouts_cover_registry_and_mirror() -> None:
+    with black_hole() as host, serving(stall(60)) as mirror:
+        fetcher = OciFetcher(OciSettings(insecure=(host, mirror.host), mirrors={host: mirror.host}))
+        origin = OciSource(f"{host}/a@sha256:{'a' * 64}")
+        assert elapsed(lambda: fetcher.fetch(origin, [""], FetchContext())) < 3 * 15
