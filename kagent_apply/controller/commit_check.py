@@ -9,9 +9,10 @@ import os
 import shutil
 import time
 from collections import defaultdict
+from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from dataclasses import asdict
-from typing import TYPE_CHECKING
+from pathlib import Path
 
 from kagent_apply.controller.commit_status import (
     CommitStatus,
@@ -23,23 +24,15 @@ from kagent_apply.controller.commit_status import (
 from kagent_apply.local.database import ControlError
 from kagent_apply.local.directories import lock_directory
 from kagent_apply.model.instance import AgentName
+from kagent_render import CheckResult, Options, Project
+from kagent_render.diagnostics.model import PairRef
 from kagent_render.errors import RenderError
 from kagent_render.fs import OutputError, ReadError
 from kagent_render.git.errors import RefError
 from kagent_render.git.local import LocalRepository
 from kagent_render.git.remote import copy_commit
 from kagent_render.git.repository import RepositoryError
-from kagent_render.net import Backoff
-from kagent_render.pipeline.check import CheckResult
-from kagent_render.pipeline.options import Options
-from kagent_render.project import Project
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-    from pathlib import Path
-
-    from kagent_render.diagnostics.model import PairRef
-    from kagent_render.net import FetchContext
+from kagent_render.net import Backoff, FetchContext
 
 
 class CommitCheck:

@@ -2,16 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 from kagent_apply.errors import ApplyError
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from kagent_apply.model.instance import AgentName
-
+from kagent_apply.model.instance import AgentName
 
 ObjectName = tuple[str, str, str]
 """Kind, namespace and name."""

@@ -4,18 +4,13 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Final
+from pathlib import Path
+from typing import Any, Final
 
 from kagent_apply.errors import ApplyError
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
-    from pathlib import Path
-
-    from kagent_render.target.messages.ateapi_pb2 import ActorTemplate, Container
-
+from kagent_render.target.messages.ateapi_pb2 import ActorTemplate, Container
 
 _SPEC_KEY: Final = "spec"
 """`ate.dev/v1alpha1` manifests nest their containers under this key."""

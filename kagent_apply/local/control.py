@@ -6,23 +6,18 @@ import contextlib
 import os
 import threading
 import time
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from collections.abc import Callable, Iterator, Mapping
+from pathlib import Path
+from typing import Any, Final, TypeVar
+
+from google.protobuf.message import Message
 
 from kagent_apply.local.commands import list_images
 from kagent_apply.local.database import ControlError, Key, ResourceDatabase
 from kagent_apply.local.directories import ActorDirectories, lock_directory
-from kagent_apply.local.lifecycle import ActorLifecycle, ActorLocks, Endpoint
+from kagent_apply.local.lifecycle import ActorLifecycle, ActorLocks, Endpoint, Runner, RunSpec
 from kagent_apply.local.resources import Actors, ActorTemplates, Atespaces, EgressPolicies
 from kagent_render.target.messages import ateapi_pb2
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping
-    from pathlib import Path
-
-    from google.protobuf.message import Message
-
-    from kagent_apply.local.lifecycle import Runner, RunSpec
-
 
 _AUTHORITY_SUFFIX: Final = "actors.resources.substrate.ate.dev"
 _PAGE_SIZE: Final = 500

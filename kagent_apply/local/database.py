@@ -5,19 +5,13 @@ from __future__ import annotations
 import contextlib
 import sqlite3
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final, Literal, TypeVar, cast
+from pathlib import Path
+from typing import Any, Final, Literal, TypeVar, cast
 
-from kagent_apply.store.batching import Batcher
+from kagent_apply.store.database import Batcher, BatchItem
 from kagent_apply.substrate.transport import StatusError
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping, Sequence
-    from pathlib import Path
-
-    from kagent_apply.store.batching import BatchItem
-
 
 Code = Literal[
     "ABORTED",

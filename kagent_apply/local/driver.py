@@ -1,14 +1,16 @@
 """Open the local backend and adapt it to the `ActorDriver` protocol."""
 
 from __future__ import annotations
-import yaml
 
 import logging
 import os
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from pathlib import Path
+from typing import Any, Final
 
+import yaml
 from google.protobuf import json_format
 
 from kagent_apply.errors import ApplyError
@@ -16,24 +18,16 @@ from kagent_apply.local.commands import Commands, InvalidCommandsError, parse_co
 from kagent_apply.local.control import LocalControl
 from kagent_apply.local.database import ControlError
 from kagent_apply.local.echo import EchoListener, EchoRunner
-from kagent_apply.local.processes import GRACE_SECONDS, ProcessRunner
+from kagent_apply.local.processes import GRACE_SECONDS, Crash, ProcessRunner
 from kagent_apply.model.errors import DriverRejectedError
-from kagent_apply.revisions.status import NotServed
+from kagent_apply.model.instance import AgentName, PreparedMember, PreparedRevision
+from kagent_apply.revisions.status import NotServed, PairStatus, Revisions
+from kagent_apply.settings.model import Settings
 from kagent_apply.substrate.templates import committed_document, committed_template
+from kagent_apply.substrate.transport import Transport
 from kagent_apply.substrate.v0_4 import IdentityCache, V04Driver
 from kagent_render.target.ateapi_v0_4 import PLACEHOLDER
 from kagent_render.target.messages import ateapi_pb2
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
-    from pathlib import Path
-
-    from kagent_apply.local.processes import Crash
-    from kagent_apply.model.instance import AgentName, PreparedMember, PreparedRevision
-    from kagent_apply.revisions.status import PairStatus, Revisions
-    from kagent_apply.settings.model import Settings
-    from kagent_apply.substrate.transport import Transport
-
 
 _LOGGER: Final = logging.getLogger(__name__)
 

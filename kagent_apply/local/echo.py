@@ -5,23 +5,19 @@ from __future__ import annotations
 import os
 import tempfile
 import threading
+from collections.abc import Callable, Iterable
 from concurrent import futures
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import grpc
 from a2a.types import a2a_pb2_grpc
 
+from kagent_apply.local.control import LocalControl
 from kagent_apply.local.database import ControlError
+from kagent_apply.local.lifecycle import RunSpec
 from kagent_apply.runtime.echo import EchoAgent, EchoService, TaskStore
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
-
-    from kagent_apply.local.control import LocalControl
-    from kagent_apply.local.lifecycle import RunSpec
-    from kagent_render.target.messages.ateapi_pb2 import ActorTemplate
-
+from kagent_render.target.messages.ateapi_pb2 import ActorTemplate
 
 _MAX_SOCKET_DIRECTORY_BYTES: Final = 90
 """Leaves room for the file name within the Unix socket path limit on Linux and macOS."""

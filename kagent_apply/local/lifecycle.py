@@ -8,11 +8,13 @@ from __future__ import annotations
 import contextlib
 import threading
 import time
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import Final, Protocol
 
 from kagent_apply.local import resources
-from kagent_apply.local.database import ControlError
+from kagent_apply.local.database import Change, ControlError, Key, ResourceDatabase, View
+from kagent_apply.local.directories import ActorDirectories
 from kagent_apply.local.resources import (
     actor_key,
     parse_actor_ref,
@@ -34,15 +36,8 @@ from kagent_render.target.messages.ateapi_pb2 import (
     SNAPSHOT_CONTENT_SCOPE_FULL,
     Actor,
     ActorState,
+    ActorTemplate,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator
-
-    from kagent_apply.local.database import Change, Key, ResourceDatabase, View
-    from kagent_apply.local.directories import ActorDirectories
-    from kagent_render.target.messages.ateapi_pb2 import ActorTemplate
-
 
 _RESUMABLE: Final = (ACTOR_STATE_SUSPENDED, ACTOR_STATE_PAUSED, ACTOR_STATE_RESUMING, ACTOR_STATE_RUNNING)
 _DELETABLE: Final = (ACTOR_STATE_SUSPENDED, ACTOR_STATE_CRASHED, ACTOR_STATE_DELETING)

@@ -11,10 +11,14 @@ import sys
 import threading
 import time
 import uuid
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Final
+from pathlib import Path
+from typing import Any, Final
 
 from kagent_apply.local.commands import (
+    Command,
+    Commands,
     Ports,
     Workspace,
     build_arguments,
@@ -22,17 +26,10 @@ from kagent_apply.local.commands import (
     find_unsafe_variables,
 )
 from kagent_apply.local.database import ControlError
+from kagent_apply.local.directories import ActorDirectories
+from kagent_apply.local.lifecycle import RunSpec
 from kagent_apply.local.supervisor import LOG_NAME
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterable, Mapping
-    from pathlib import Path
-
-    from kagent_apply.local.commands import Command, Commands
-    from kagent_apply.local.directories import ActorDirectories
-    from kagent_apply.local.lifecycle import RunSpec
-    from kagent_render.target.messages.ateapi_pb2 import ActorTemplate, Container
-
+from kagent_render.target.messages.ateapi_pb2 import ActorTemplate, Container
 
 GRACE_SECONDS: Final = 5.0
 """Time between SIGTERM and SIGKILL."""

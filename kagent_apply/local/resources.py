@@ -6,23 +6,18 @@ import base64
 import binascii
 import datetime
 import uuid
+from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import Any, Final, TypeVar
 
-from kagent_apply.local.database import ControlError, Key
+from google.protobuf.message import Message
+
+from kagent_apply.local.database import Change, ControlError, Key, Kind, ResourceDatabase, View
 from kagent_render.api.syntax import is_dns_label
 from kagent_render.target.ateapi_rules import RELEASED, RULES, UNCONSTRAINED, FieldRule, Release
 from kagent_render.target.ateapi_validation import check_limits
 from kagent_render.target.messages import ateapi_pb2
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from google.protobuf.message import Message
-
-    from kagent_apply.local.database import Change, Kind, ResourceDatabase, View
-    from kagent_render.target.messages.ateapi_pb2 import DeleteOptions, ObjectRef, ResourceMetadata
-
+from kagent_render.target.messages.ateapi_pb2 import DeleteOptions, ObjectRef, ResourceMetadata
 
 DEFAULT_PROBE_SECONDS: Final = 30
 """Substrate's default readiness timeout."""

@@ -25,13 +25,10 @@ import socket
 import subprocess
 import sys
 import time
+from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterator, Mapping
-
+from typing import Any, Final
 
 MAX_LOG_BYTES: Final = 1 << 20
 """Size at which a log is rotated. One older file is kept."""

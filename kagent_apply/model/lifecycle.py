@@ -11,14 +11,18 @@ docs/design/instance-lifecycle.md.
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Final, Literal
+from typing import Final, Literal
 
 from kagent_apply.model.errors import Reason, StatusCode
-from kagent_apply.model.instance import FailureReason, LifecycleStatus, Operation, State
-
-if TYPE_CHECKING:
-    from kagent_apply.model.instance import AgentName, Failure, Reservation
-
+from kagent_apply.model.instance import (
+    AgentName,
+    Failure,
+    FailureReason,
+    LifecycleStatus,
+    Operation,
+    Reservation,
+    State,
+)
 
 ChangeOperation = Literal[Operation.SUSPEND, Operation.RESUME, Operation.DELETE]
 """An operation on an existing instance."""

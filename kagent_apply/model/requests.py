@@ -9,16 +9,13 @@ from __future__ import annotations
 import base64
 import binascii
 import re
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kagent_apply.model.errors import FieldViolation
 from kagent_apply.model.instance import AgentName, InstanceName, Permission
 from kagent_render.api.syntax import is_dns_label, is_dns_subdomain, is_label_key, is_label_value
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
 
 _HYPHENATED_UUID: Final = r"[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}"
 _MAX_UUID_LENGTH: Final = len("urn:uuid:") + 36

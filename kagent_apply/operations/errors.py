@@ -2,19 +2,14 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kagent_apply.errors import ApplyError
-from kagent_apply.model.errors import DriverDeniedError, DriverRejectedError, Reason, StatusCode
-from kagent_apply.model.instance import FailureReason
-
-if TYPE_CHECKING:
-    from kagent_apply.model.errors import DriverError
-    from kagent_apply.model.instance import Failure
-    from kagent_apply.model.lifecycle import Rejected
-    from kagent_apply.revisions.status import NotServed
-    from kagent_apply.store.interface import StoreError
-
+from kagent_apply.model.errors import DriverDeniedError, DriverError, DriverRejectedError, Reason, StatusCode
+from kagent_apply.model.instance import Failure, FailureReason
+from kagent_apply.model.lifecycle import Rejected
+from kagent_apply.revisions.status import NotServed
+from kagent_apply.store.interface import StoreError
 
 _RETRY_HINT: Final = "retry the request"
 

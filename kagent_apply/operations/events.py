@@ -6,10 +6,8 @@ import contextlib
 from collections.abc import Callable
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from kagent_apply.model.instance import InstanceName, Operation
+from kagent_apply.model.instance import InstanceName, Operation
 
 
 class Phase(StrEnum):

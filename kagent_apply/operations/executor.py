@@ -3,13 +3,20 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
 from threading import Event, Lock, Thread
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kagent_apply.model.errors import DriverError, DriverRejectedError
-from kagent_apply.model.instance import Failure, FailureReason, Operation
+from kagent_apply.model.instance import (
+    Failure,
+    FailureReason,
+    Instance,
+    InstanceName,
+    Operation,
+    PreparedRevision,
+)
 from kagent_apply.operations.errors import (
     OperationError,
     from_driver_error,
@@ -18,28 +25,25 @@ from kagent_apply.operations.errors import (
     server_stopping_error,
     too_many_operations_error,
 )
-from kagent_apply.operations.events import OperationEvent, Phase, PhaseResult, emit_event
-from kagent_apply.operations.lease import HeldLease, LeaseLostError, ServerStoppingError
+from kagent_apply.operations.events import OnEvent, OperationEvent, Phase, PhaseResult, emit_event
+from kagent_apply.operations.lease import (
+    Clock,
+    HeldLease,
+    LeaseLostError,
+    OperationLimits,
+    ServerStoppingError,
+)
 from kagent_apply.operations.steps import (
     ERROR_RESULTS,
     STEPS,
+    DriverLookup,
     MemberFailedError,
     StepContext,
     instance_name,
     leased_operation,
 )
-from kagent_apply.store.interface import LeaseRequest, StoreError
+from kagent_apply.store.interface import LeaseRequest, Store, StoreError
 from kagent_render.net import Backoff
-
-if TYPE_CHECKING:
-    from collections.abc import Collection
-
-    from kagent_apply.model.instance import Instance, InstanceName, PreparedRevision
-    from kagent_apply.operations.events import OnEvent
-    from kagent_apply.operations.lease import Clock, OperationLimits
-    from kagent_apply.operations.steps import DriverLookup
-    from kagent_apply.store.interface import Store
-
 
 Submit = Callable[[Callable[[], None]], object]
 """Schedules a function on a worker thread."""

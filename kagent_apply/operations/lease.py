@@ -10,16 +10,12 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from threading import Event, Lock
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kagent_apply.errors import ApplyError
-from kagent_apply.store.interface import StoreError
+from kagent_apply.model.instance import Instance, LifecycleStatus, Member
+from kagent_apply.store.interface import LeaseRequest, Store, StoreError
 from kagent_apply.substrate.calls import SystemClock
-
-if TYPE_CHECKING:
-    from kagent_apply.model.instance import Instance, LifecycleStatus, Member
-    from kagent_apply.store.interface import LeaseRequest, Store
-
 
 _RENEW_FRACTION: Final = 0.7
 """A lease is renewed when less than this fraction of it remains."""

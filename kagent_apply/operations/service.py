@@ -5,25 +5,39 @@ from __future__ import annotations
 import copy
 import secrets
 import uuid
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from contextvars import copy_context
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Final
+from datetime import datetime
+from threading import Event
+from typing import Final
 
 from kagent_apply.model.errors import DriverError
-from kagent_apply.model.instance import Instance, LifecycleStatus, Operation, Reservation, plan_members
+from kagent_apply.model.instance import (
+    Instance,
+    InstanceName,
+    LifecycleStatus,
+    Operation,
+    PreparedRevision,
+    Reservation,
+    plan_members,
+)
 from kagent_apply.model.lifecycle import (
     INITIAL_STATUS,
     AlreadyDone,
+    ChangeOperation,
     Claimed,
     Joined,
+    Outcome,
     Rejected,
     begin,
     begin_creation,
     finish,
     is_in_progress,
 )
+from kagent_apply.model.requests import CreateRequest
 from kagent_apply.operations.errors import (
     OperationError,
     abandoned_error,
@@ -35,29 +49,21 @@ from kagent_apply.operations.errors import (
     from_store_error,
     server_stopping_error,
 )
-from kagent_apply.operations.events import ignore_event
-from kagent_apply.operations.executor import BackgroundLoops, OperationExecutor, RetrySchedule, RunRegistry
+from kagent_apply.operations.events import OnEvent, ignore_event
+from kagent_apply.operations.executor import (
+    BackgroundLoops,
+    OperationExecutor,
+    RetrySchedule,
+    Run,
+    RunRegistry,
+    Submit,
+)
 from kagent_apply.operations.lease import Clock, OperationLimits, system_clock
-from kagent_apply.operations.steps import instance_name
-from kagent_apply.revisions.status import NotServed
-from kagent_apply.store.interface import StoreError
+from kagent_apply.operations.steps import DriverLookup, instance_name
+from kagent_apply.revisions.status import NotServed, Revisions
+from kagent_apply.store.interface import LeaseRequest, Store, StoreError
 from kagent_apply.substrate.driver import RevisionCheck
 from kagent_render.net import Backoff, Deadline
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-    from datetime import datetime
-    from threading import Event
-
-    from kagent_apply.model.instance import InstanceName, PreparedRevision
-    from kagent_apply.model.lifecycle import ChangeOperation, Outcome
-    from kagent_apply.model.requests import CreateRequest
-    from kagent_apply.operations.events import OnEvent
-    from kagent_apply.operations.executor import Run, Submit
-    from kagent_apply.operations.steps import DriverLookup
-    from kagent_apply.revisions.status import Revisions
-    from kagent_apply.store.interface import LeaseRequest, Store
-
 
 _ReserveError = OperationError | DriverError
 

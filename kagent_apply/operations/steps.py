@@ -6,10 +6,10 @@ Every step is idempotent, and an interrupted operation restarts from the beginni
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import Final, TypeVar
 
 from kagent_apply.errors import ApplyError
 from kagent_apply.model import lifecycle
@@ -26,24 +26,18 @@ from kagent_apply.model.instance import (
     Instance,
     InstanceName,
     LifecycleStatus,
+    Member,
     MemberProgress,
     Operation,
+    PreparedMember,
+    PreparedRevision,
     State,
 )
+from kagent_apply.model.lifecycle import Rejected
 from kagent_apply.operations.errors import templates_not_ready_error
-from kagent_apply.operations.events import OperationEvent, Phase, PhaseResult, emit_event
-from kagent_apply.operations.lease import LeaseLostError
-from kagent_apply.substrate.driver import ActorName, ActorState
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from kagent_apply.model.instance import Member, PreparedMember, PreparedRevision
-    from kagent_apply.model.lifecycle import Rejected
-    from kagent_apply.operations.events import OnEvent
-    from kagent_apply.operations.lease import Clock, HeldLease, OperationLimits
-    from kagent_apply.substrate.driver import Actor, ActorDriver
-
+from kagent_apply.operations.events import OnEvent, OperationEvent, Phase, PhaseResult, emit_event
+from kagent_apply.operations.lease import Clock, HeldLease, LeaseLostError, OperationLimits
+from kagent_apply.substrate.driver import Actor, ActorDriver, ActorName, ActorState
 
 _STOPPED_STATES: Final = {ActorState.SUSPENDED, ActorState.CRASHED, ActorState.DELETING}
 

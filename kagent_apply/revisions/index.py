@@ -8,12 +8,13 @@ from __future__ import annotations
 import re
 import threading
 import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Final, Protocol
-from urllib.parse import unquote, urlsplit
+from typing import Final, Protocol
+from urllib.parse import SplitResult, unquote, urlsplit
 
 from kagent_apply.model.errors import (
     DriverDeniedError,
@@ -21,6 +22,7 @@ from kagent_apply.model.errors import (
     DriverRejectedError,
     DriverUnavailableError,
 )
+from kagent_apply.model.instance import AgentName, PreparedRevision
 from kagent_apply.revisions.reader import CommitReader, CommitSnapshot, PairEntry
 from kagent_apply.revisions.status import (
     NOT_PREPARED_YET,
@@ -29,22 +31,14 @@ from kagent_apply.revisions.status import (
     NotServed,
     PairStatus,
     PairView,
+    RevisionEvent,
 )
-from kagent_apply.revisions.verified import ServedRevision
+from kagent_apply.revisions.verified import RevisionCache, ServedRevision, VerifiedRevision
 from kagent_render.git.errors import RefError
 from kagent_render.git.local import LocalRepository
+from kagent_render.git.objects import Repository
 from kagent_render.git.remote import RemoteRepository
 from kagent_render.net import Backoff, redact_url
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping, Sequence
-    from urllib.parse import SplitResult
-
-    from kagent_apply.model.instance import AgentName, PreparedRevision
-    from kagent_apply.revisions.status import RevisionEvent
-    from kagent_apply.revisions.verified import RevisionCache, VerifiedRevision
-    from kagent_render.git.objects import Repository
-
 
 PREPARE_SECONDS: Final = 30.0
 """Timeout for one attempt to prepare a revision."""

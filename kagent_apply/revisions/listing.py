@@ -6,9 +6,10 @@ import itertools
 import posixpath
 import stat
 from collections import defaultdict
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
+from typing import Any, Final, Generic, TypeVar
 
 from kagent_apply.model.instance import AgentName
 from kagent_render.api.paths import (
@@ -24,15 +25,8 @@ from kagent_render.diagnostics.model import PairRef
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.fs import CONFIG_FILE
 from kagent_render.git.errors import ObjectError
-from kagent_render.git.objects import TreeEntry, read_tree
+from kagent_render.git.objects import Commit, Repository, TreeEntry, read_tree
 from kagent_render.net import sanitize_text
-from kagent_render.source.config import output_path
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
-
-    from kagent_render.git.objects import Commit, Repository
-
 
 Key = TypeVar("Key")
 Value = TypeVar("Value")
@@ -204,9 +198,9 @@ class PairLister:
             for path, tree in level:
                 with _record_errors(listing, Scope(path)):
                     if output := self._read_output_setting(path, tree):
-                        excluded.add(output_path(path, output))
+                        excluded.add(posixpath.join(path, output))
                         if found := self._trees.directory(tree, output):
-                            yield _Output(path, output_path(path, output), found)
+                            yield _Output(path, posixpath.join(path, output), found)
             below = (child for parent in level for child in self._directories(*parent, excluded, listing))
             level = list(itertools.islice(below, left + 1))
             left -= len(level)

@@ -2,25 +2,26 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-from kagent_apply.revisions.listing import GenerationalCache, PairLister, PairLocation, TreeCache
+from kagent_apply.model.instance import AgentName
+from kagent_apply.revisions.listing import (
+    GenerationalCache,
+    Listing,
+    PairLister,
+    PairLocation,
+    Scope,
+    TreeCache,
+)
 from kagent_apply.revisions.verified import VerifiedRevision, verify_pair
+from kagent_render import InvalidRevisionError
 from kagent_render.api.paths import LOCK
 from kagent_render.git.errors import ObjectError
-from kagent_render.git.objects import MAX_HISTORY_DEPTH
+from kagent_render.git.objects import MAX_HISTORY_DEPTH, Commit, Repository
 from kagent_render.net import sanitize_text
-from kagent_render.pipeline.revision import InvalidRevisionError
 from kagent_render.target.base import manifest_path
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping
-
-    from kagent_apply.model.instance import AgentName
-    from kagent_apply.revisions.listing import Listing, Scope
-    from kagent_render.git.objects import Commit, Repository
-
 
 MAX_SNAPSHOT_BYTES: Final = 512 << 20
 """Maximum total size of a commit's locks and manifests, which are all held in memory."""

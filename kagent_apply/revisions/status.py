@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import astuple, dataclass, field
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import Final, Protocol
 
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping, Sequence
-
-    from kagent_apply.model.instance import AgentName, PreparedRevision
-
+from kagent_apply.model.instance import AgentName, PreparedRevision
 
 NOT_PREPARED_YET: Final = "the ActorTemplates have not been prepared yet"
 """A pair's status between being read and the first prepare attempt. It is not reported as an event."""

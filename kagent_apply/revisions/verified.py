@@ -7,19 +7,16 @@ import hashlib
 import json
 import os
 import tempfile
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final
+from pathlib import Path
+from typing import Any, Final
 
 from kagent_apply.model.instance import AgentName, PreparedMember, PreparedRevision
+from kagent_render import InvalidRevisionError, load_revision
 from kagent_render.api.paths import LOCK, has_valid_path
 from kagent_render.diagnostics.model import PairRef
-from kagent_render.pipeline.revision import InvalidRevisionError, load_revision
 from kagent_render.target.base import manifest_path
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping
-    from pathlib import Path
-
 
 _CACHE_VERSION: Final = 1
 _SUFFIX: Final = ".json"

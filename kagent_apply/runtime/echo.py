@@ -14,19 +14,16 @@ import os
 import signal
 import threading
 import uuid
+from collections.abc import Callable, Iterator, Mapping
 from concurrent import futures
 from dataclasses import dataclass
 from http import HTTPStatus
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, NoReturn
+from typing import Any, Final, NoReturn
 
 import grpc
 from a2a.types import a2a_pb2, a2a_pb2_grpc
 from google.protobuf import json_format
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping
-
 
 _MAX_PAGE_SIZE = 100
 _DEFAULT_PAGE_SIZE = 50

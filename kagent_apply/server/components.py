@@ -34,8 +34,8 @@ from kagent_apply.settings.loader import SettingProblem, SettingsError
 from kagent_apply.settings.model import Settings, store_url
 from kagent_apply.store.interface import Store, StoreError
 from kagent_apply.store.sql import open_store
+from kagent_apply.substrate import v0_4, v1alpha1
 from kagent_apply.substrate.driver import ActorDriver
-from kagent_apply.substrate.targets import open_driver
 from kagent_apply.substrate.transport import ClientTLS, GrpcTransport, Transport
 from kagent_apply.telemetry.events import EventReporter
 from kagent_apply.telemetry.instrumentation import (
@@ -245,6 +245,11 @@ def open_actor_driver(
         tls = ClientTLS(settings.substrate_ca, settings.substrate_cert, settings.substrate_key)
         transport = GrpcTransport(settings.substrate, tls, headers=outgoing_headers)
     return open_driver(settings.target, instrument(transport))
+
+
+def open_driver(target: str, transport: Transport) -> ActorDriver:
+    """Create the Substrate driver for `target`. Closing the driver also closes `transport`."""
+    return v1alpha1.V1Alpha1Driver(transport) if target == v1alpha1.TARGET else v0_4.V04Driver(transport)
 
 
 def _driver_for_target(settings: Settings, driver: ActorDriver, target: str) -> ActorDriver:

@@ -1,22 +1,20 @@
-"""The transaction interface shared by the SQLite and PostgreSQL backends, and error conversion."""
+"""Transaction support for the database backends: their interface, error conversion and write batching."""
 
 from __future__ import annotations
 
 import contextlib
 import sqlite3
-from collections.abc import Callable
-from typing import TYPE_CHECKING, Final, Protocol, TypeVar
+import threading
+from collections import deque
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field
+from typing import Any, Final, Generic, Protocol, TypeVar
 
+from sqlalchemy import Connection
 from sqlalchemy.exc import DBAPIError, InterfaceError, OperationalError, SQLAlchemyError
 from sqlalchemy.exc import TimeoutError as PoolTimeoutError
 
 from kagent_apply.store.interface import StoreError
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from sqlalchemy import Connection
-
 
 T = TypeVar("T")
 
@@ -65,3 +63,87 @@ def to_store_error(error: Exception, *, writing: bool) -> StoreError:
     if isinstance(error, (OperationalError, InterfaceError, sqlite3.Error)):
         return StoreError(WRITE_UNCONFIRMED if writing else "the store is unavailable")
     return StoreError("the store rejected the write" if writing else "the store rejected the query")
+
+
+WorkT = TypeVar("WorkT")
+
+
+def _held_lock() -> threading.Lock:
+    """Return an acquired lock for use as a one-shot signal. It is cheaper than `threading.Event`."""
+    lock = threading.Lock()
+    lock.acquire()
+    return lock
+
+
+@dataclass(slots=True, eq=False)
+class BatchItem(Generic[WorkT]):
+    """One caller's work and, once it is processed, the result or error."""
+
+    work: WorkT
+    result: Any = None
+    error: Exception | None = None
+    done: bool = field(default=False, init=False)
+    wakeup: threading.Lock = field(default_factory=_held_lock, init=False)
+
+    def outcome(self) -> Any:
+        """Return the result, or raise the error."""
+        if self.error is not None:
+            raise self.error
+        return self.result
+
+
+class Batcher(Generic[WorkT]):
+    """Processes work in FIFO batches of up to `max_size` items.
+
+    A thread that finds no batch running becomes the leader. It passes the queued items to `process`, wakes
+    their threads and hands leadership to the next waiting thread. `process` must set `result` or `error` on
+    each item instead of raising.
+    """
+
+    def __init__(self, process: Callable[[Sequence[BatchItem[WorkT]]], None], max_size: int) -> None:
+        self._process = process
+        self._max_size = max_size
+        self._lock = threading.Lock()
+        self._waiting: deque[BatchItem[WorkT]] = deque()
+        self._has_leader = False
+
+    @property
+    def waiting(self) -> int:
+        """The number of items queued for later batches."""
+        return len(self._waiting)
+
+    def run(self, work: WorkT) -> Any:
+        """Queue `work`, wait for its batch, and return its result or raise its error."""
+        item = BatchItem(work)
+        with self._lock:
+            self._waiting.append(item)
+            is_follower, self._has_leader = self._has_leader, True
+        if is_follower:
+            item.wakeup.acquire()
+        if not item.done:
+            self._lead()
+        return item.outcome()
+
+    def _lead(self) -> None:
+        with self._lock:
+            items = [self._waiting.popleft() for _ in range(min(len(self._waiting), self._max_size))]
+        try:
+            self._process(items)
+        except BaseException:
+            for item in items:
+                item.error = RuntimeError("the thread processing the batch was interrupted")
+            raise
+        finally:
+            self._wake_waiters(items)
+
+    def _wake_waiters(self, items: Sequence[BatchItem[WorkT]]) -> None:
+        """Wake the next leader and the finished items' threads. The first item is the current thread's."""
+        with self._lock:
+            next_leader = self._waiting[0] if self._waiting else None
+            self._has_leader = next_leader is not None
+        if next_leader is not None:
+            next_leader.wakeup.release()
+        items[0].done = True
+        for item in items[1:]:
+            item.done = True
+            item.wakeup.release()

@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from kagent_apply.errors import ApplyError
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from kagent_apply.model.instance import AgentName, Instance, InstanceName, PreparedRevision, Share
-    from kagent_apply.model.requests import Page, ShareName
+from kagent_apply.model.instance import AgentName, Instance, InstanceName, PreparedRevision, Share
+from kagent_apply.model.requests import Page, ShareName
 
 
 class StoreError(ApplyError):

@@ -3,25 +3,18 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Generator
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import Any, Final, TypeVar
 
 import psycopg
-from sqlalchemy import create_engine, event, make_url, text
+from sqlalchemy import URL, Connection, Engine, create_engine, event, make_url, text
 from sqlalchemy.exc import ArgumentError, DBAPIError, SQLAlchemyError
 
-from kagent_apply.store.database import convert_database_errors
+from kagent_apply.store.database import Work, convert_database_errors
 from kagent_apply.store.interface import StoreOpenError
 from kagent_apply.store.migrations import migrate
-
-if TYPE_CHECKING:
-    from collections.abc import Generator
-
-    from sqlalchemy import URL, Connection, Engine
-
-    from kagent_apply.store.database import Work
-
 
 T = TypeVar("T")
 

@@ -7,13 +7,40 @@ label. A page of results is a range scan over one list.
 from __future__ import annotations
 
 import dataclasses
+from collections.abc import Mapping, Sequence
 from functools import cache
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
-from sqlalchemy import bindparam, delete, exists, func, insert, or_, select, text, update
+from sqlalchemy import (
+    Column,
+    ColumnElement,
+    Connection,
+    Select,
+    Table,
+    TextClause,
+    bindparam,
+    delete,
+    exists,
+    func,
+    insert,
+    or_,
+    select,
+    text,
+    update,
+)
 from sqlalchemy.dialects import postgresql, sqlite
 
-from kagent_apply.model.instance import InstanceName, Lease, State
+from kagent_apply.model.instance import (
+    AgentName,
+    Instance,
+    InstanceName,
+    Lease,
+    PreparedRevision,
+    Share,
+    State,
+)
+from kagent_apply.model.requests import Page, ShareName
+from kagent_apply.store.interface import LeaseRequest
 from kagent_apply.store.schema import (
     INSTANCE,
     LISTING,
@@ -37,15 +64,6 @@ from kagent_apply.store.schema import (
     revision_values,
     share_values,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from sqlalchemy import Column, ColumnElement, Connection, Select, Table, TextClause
-
-    from kagent_apply.model.instance import AgentName, Instance, PreparedRevision, Share
-    from kagent_apply.model.requests import Page, ShareName
-    from kagent_apply.store.interface import LeaseRequest
 
 
 class InsertIfAbsent:

@@ -10,9 +10,10 @@ import dataclasses
 import hashlib
 import json
 import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import UTC, datetime
 from functools import lru_cache
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from sqlalchemy import (
     JSON,
@@ -20,18 +21,21 @@ from sqlalchemy import (
     Boolean,
     Column,
     DateTime,
+    Dialect,
     Double,
     ForeignKey,
     Index,
     Integer,
     LargeBinary,
     MetaData,
+    RowMapping,
     SmallInteger,
     Table,
     Text,
     text,
 )
 from sqlalchemy.ext.compiler import compiles
+from sqlalchemy.sql.compiler import SQLCompiler
 from sqlalchemy.sql.functions import FunctionElement
 from sqlalchemy.types import TypeDecorator
 
@@ -52,13 +56,6 @@ from kagent_apply.model.instance import (
     State,
 )
 from kagent_apply.store.interface import StoreError
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping, Sequence
-
-    from sqlalchemy import Dialect, RowMapping
-    from sqlalchemy.sql.compiler import SQLCompiler
-
 
 _UNSTORABLE: Final = re.compile("[\0\ud800-\udfff]")
 

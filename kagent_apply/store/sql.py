@@ -2,27 +2,19 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-from sqlalchemy import select
+from sqlalchemy import Connection, select
 
-from kagent_apply.model.instance import State
+from kagent_apply.model.instance import AgentName, Instance, InstanceName, PreparedRevision, Share, State
+from kagent_apply.model.requests import Page, ShareName
 from kagent_apply.store import queries
-from kagent_apply.store.interface import StoreOpenError
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from sqlalchemy import Connection
-
-    from kagent_apply.model.instance import AgentName, Instance, InstanceName, PreparedRevision, Share
-    from kagent_apply.model.requests import Page, ShareName
-    from kagent_apply.store.database import Database
-    from kagent_apply.store.interface import LeaseRequest
-
+from kagent_apply.store.database import Database
+from kagent_apply.store.interface import LeaseRequest, StoreOpenError
 
 _SQLITE: Final = "sqlite:///"
 _POSTGRESQL: Final = "postgresql://"

@@ -6,25 +6,19 @@ import fcntl
 import os
 import sqlite3
 import stat
+from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
+from typing import Any, Final, TypeVar, cast
 
-from sqlalchemy import URL, create_engine, event
+from sqlalchemy import URL, Connection, Engine, create_engine, event
 from sqlalchemy.exc import SQLAlchemyError
 
-from kagent_apply.store.batching import Batcher
-from kagent_apply.store.database import convert_database_errors, to_store_error
+from kagent_apply.store.database import Batcher, BatchItem, Work, convert_database_errors, to_store_error
 from kagent_apply.store.interface import StoreOpenError
 from kagent_apply.store.migrations import migrate
 from kagent_apply.store.queries import release_all_leases
-
-if TYPE_CHECKING:
-    from sqlalchemy import Connection, Engine
-
-    from kagent_apply.store.database import Work
-
 
 T = TypeVar("T")
 
@@ -45,15 +39,8 @@ _PRAGMAS: Final = (
 The log is checkpointed at 16 MB, so frequently changed pages are copied less often.
 """
 
-if TYPE_CHECKING:
-    from collections.abc import Sequence
 
-    from sqlalchemy import Connection
-
-    from kagent_apply.store.batching import BatchItem
-    from kagent_apply.store.database import Work
-
-    Turns = Sequence[BatchItem[Work[Any]]]
+_Batch = Sequence[BatchItem[Work[Any]]]
 
 _MAX_BATCH_SIZE: Final = 128
 """Maximum number of writes per commit, which limits the latency of the first write."""
@@ -79,7 +66,7 @@ class GroupCommit:
         """Run a write and return its result once it is committed."""
         return cast("T", self._batcher.run(work))
 
-    def _commit(self, items: Turns) -> None:
+    def _commit(self, items: _Batch) -> None:
         driver, done = self._driver(), False
         try:
             driver.execute("BEGIN IMMEDIATE")
@@ -91,7 +78,7 @@ class GroupCommit:
             driver.rollback()  # A failed COMMIT leaves the transaction open.
             self._handle_failure(items, error, committing=done)
 
-    def _handle_failure(self, items: Turns, error: Exception, *, committing: bool) -> None:
+    def _handle_failure(self, items: _Batch, error: Exception, *, committing: bool) -> None:
         if not committing and len(items) > 1:
             for item in items:
                 self._commit([item])

@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import Any, Final, Protocol
 
-from kagent_apply.model.errors import ActorGoneError, DriverDeniedError, DriverUnavailableError
+from kagent_apply.model.errors import ActorGoneError, DriverDeniedError, DriverError, DriverUnavailableError
+from kagent_apply.model.instance import PreparedMember
 from kagent_apply.substrate.calls import (
     AMBIGUOUS_CODES,
     Call,
+    DriverClock,
     RetryBudget,
     SystemClock,
     call_once,
@@ -20,19 +23,9 @@ from kagent_apply.substrate.calls import (
     to_driver_error,
     unconfirmed_error,
 )
-from kagent_apply.substrate.driver import Actor, ActorState
-from kagent_apply.substrate.transport import StatusError
+from kagent_apply.substrate.driver import Actor, ActorName, ActorState
+from kagent_apply.substrate.transport import StatusError, Transport
 from kagent_render.target.messages import ateapi_pb2
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
-    from kagent_apply.model.errors import DriverError
-    from kagent_apply.model.instance import PreparedMember
-    from kagent_apply.substrate.calls import DriverClock
-    from kagent_apply.substrate.driver import ActorName
-    from kagent_apply.substrate.transport import Transport
-
 
 _WAIT_ONLY_STATES: Final = frozenset({ActorState.PAUSING, ActorState.REVERTING})
 

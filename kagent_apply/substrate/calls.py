@@ -10,22 +10,21 @@ import json
 import random
 import re
 import time
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final, Generic, Protocol
+from typing import Final, Generic, Protocol
 
-from kagent_apply.model.errors import DriverDeniedError, DriverRejectedError, DriverUnavailableError
-from kagent_apply.substrate.transport import ReplyT, StatusError
+from google.protobuf.message import Message
+
+from kagent_apply.model.errors import (
+    DriverDeniedError,
+    DriverError,
+    DriverRejectedError,
+    DriverUnavailableError,
+)
+from kagent_apply.substrate.transport import ReplyT, StatusError, Transport
 from kagent_render.api.credentials import looks_like_credential
 from kagent_render.net import Backoff, Deadline
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
-
-    from google.protobuf.message import Message
-
-    from kagent_apply.model.errors import DriverError
-    from kagent_apply.substrate.transport import Transport
-
 
 _MIN_REMAINING_SECONDS: Final = 0.02
 _INITIAL_DELAY_SECONDS: Final = 0.05

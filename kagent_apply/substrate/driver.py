@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import TYPE_CHECKING, Protocol, runtime_checkable
+from typing import Protocol, runtime_checkable
 
-if TYPE_CHECKING:
-    from kagent_apply.model.instance import PreparedMember, PreparedRevision
+from kagent_apply.model.instance import PreparedMember, PreparedRevision
 
 
 class ActorState(StrEnum):

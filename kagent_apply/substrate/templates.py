@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 import dataclasses
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final, NoReturn
+from typing import Any, Final, NoReturn
 
+from google.protobuf.message import Message
 from google.protobuf.unknown_fields import UnknownFieldSet
 
 from kagent_apply.model.errors import DriverRejectedError
+from kagent_apply.model.instance import PreparedMember, PreparedRevision
 from kagent_apply.substrate.actors import invalid_response_error
 from kagent_apply.substrate.calls import (
     AMBIGUOUS_CODES,
     Call,
+    RetryBudget,
     call_once,
     is_safe_name,
     read_resource,
@@ -21,23 +25,11 @@ from kagent_apply.substrate.calls import (
     unconfirmed_error,
 )
 from kagent_apply.substrate.driver import ActorName
-from kagent_apply.substrate.transport import StatusError
-from kagent_render.diagnostics.model import format_field
+from kagent_apply.substrate.transport import StatusError, Transport
+from kagent_render.diagnostics.model import FieldPath, format_field
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
-from kagent_render.target.ateapi_rules import RELEASED
 from kagent_render.target.ateapi_validation import read_rules, read_template
 from kagent_render.target.messages import ateapi_pb2
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping, Sequence
-
-    from google.protobuf.message import Message
-
-    from kagent_apply.model.instance import PreparedMember, PreparedRevision
-    from kagent_apply.substrate.calls import RetryBudget
-    from kagent_apply.substrate.transport import Transport
-    from kagent_render.diagnostics.model import FieldPath
-
 
 TARGET: Final = "ateapi/v0.4"
 
@@ -245,7 +237,9 @@ class TemplateMatcher:
     """Compares live ActorTemplates with a committed one and caches the last match."""
 
     committed: ateapi_pb2.ActorTemplate
-    _last_match: bytes = dataclasses.field(default=b"", init=False)  # Any match is valid, so no lock is needed.
+    _last_match: bytes = dataclasses.field(
+        default=b"", init=False
+    )  # Any match is valid, so no lock is needed.
 
     def difference(self, live: ateapi_pb2.ActorTemplate) -> str | None:
         """Return the path of the first field that differs, or None if the templates match."""

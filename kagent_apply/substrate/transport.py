@@ -4,20 +4,18 @@ from __future__ import annotations
 
 import re
 import threading
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
+from typing import Any, Final, Protocol, TypeVar
 
 import grpc
+from google.protobuf.message import Message
 
 from kagent_apply.errors import ApplyError
 from kagent_apply.model.errors import DriverRejectedError
 from kagent_apply.settings.loopback import is_loopback_host
 from kagent_render.target.messages import call_path
-
-if TYPE_CHECKING:
-    from google.protobuf.message import Message
-
 
 ReplyT = TypeVar("ReplyT", bound="Message")
 
@@ -32,13 +30,9 @@ _MAX_PEM_BYTES: Final = 1 << 20
 FileStamp = tuple[tuple[int, int, int], ...]
 """The modification time, size and inode of each file, used to detect changes."""
 
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
 
-    from google.protobuf.message import Message
-
-    Headers = Callable[[], Sequence[tuple[str, str]]]
-    """Returns the gRPC metadata for a call, such as trace context."""
+Headers = Callable[[], Sequence[tuple[str, str]]]
+"""Returns the gRPC metadata for a call, such as trace context."""
 
 MAX_MESSAGE_BYTES: Final = 4 << 20
 """Maximum size of a request or response. The largest valid ActorTemplate fits."""

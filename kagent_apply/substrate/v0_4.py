@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Hashable, Iterable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
+from typing import Any, Final, Generic, TypeVar
 
 from kagent_apply.model.errors import DriverError, DriverRejectedError
+from kagent_apply.model.instance import PreparedMember, PreparedRevision
 from kagent_apply.substrate.actors import ControlDriver, Goal, describe_actor, parse_state, validate_actor
 from kagent_apply.substrate.calls import (
     AMBIGUOUS_CODES,
     Call,
+    DriverClock,
+    RetryBudget,
     call_once,
     read_resource,
     to_driver_error,
@@ -26,27 +30,11 @@ from kagent_apply.substrate.templates import (
     list_templates,
     object_ref,
 )
-from kagent_apply.substrate.transport import StatusError
+from kagent_apply.substrate.transport import StatusError, Transport
 from kagent_render.target.messages import ateapi_pb2
 
-if TYPE_CHECKING:
-    from collections.abc import Callable, Hashable, Iterable
-
-    from kagent_apply.substrate.calls import RetryBudget
-    from kagent_apply.substrate.transport import Transport
-
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
-    from kagent_apply.model.instance import PreparedMember, PreparedRevision
-    from kagent_apply.substrate.calls import DriverClock, RetryBudget
-    from kagent_apply.substrate.driver import Actor
-    from kagent_apply.substrate.transport import Transport
-    from kagent_render.target.messages import ateapi_pb2
-
-    TemplateReader = Callable[[PreparedRevision, PreparedMember], ateapi_pb2.ActorTemplate]
-    """Returns the ActorTemplate for a member, or raises DriverRejectedError."""
+TemplateReader = Callable[[PreparedRevision, PreparedMember], ateapi_pb2.ActorTemplate]
+"""Returns the ActorTemplate for a member, or raises DriverRejectedError."""
 
 POLICY_NAME: Final = "default"
 """Substrate allows one egress policy per actor, always with this name."""

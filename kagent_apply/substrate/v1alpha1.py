@@ -2,19 +2,15 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kagent_apply.model.errors import DriverRejectedError
+from kagent_apply.model.instance import PreparedMember, PreparedRevision
 from kagent_apply.substrate.actors import ControlDriver, Goal, describe_actor, parse_state, validate_actor
-from kagent_apply.substrate.calls import Call
+from kagent_apply.substrate.calls import Call, DriverClock
 from kagent_apply.substrate.driver import Actor, ActorName
+from kagent_apply.substrate.transport import Transport
 from kagent_render.target.messages import ateapi_june_pb2
-
-if TYPE_CHECKING:
-    from kagent_apply.model.instance import PreparedMember, PreparedRevision
-    from kagent_apply.substrate.calls import DriverClock
-    from kagent_apply.substrate.transport import Transport
-
 
 TARGET: Final = "ate.dev/v1alpha1"
 

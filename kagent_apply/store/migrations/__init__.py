@@ -3,17 +3,14 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from alembic import command
 from alembic.config import Config
 from alembic.runtime.migration import MigrationContext
 from alembic.script import ScriptDirectory
+from sqlalchemy import Connection
 
 from kagent_apply.store.interface import StoreOpenError
-
-if TYPE_CHECKING:
-    from sqlalchemy import Connection
 
 
 def migrate(connection: Connection) -> None:

@@ -17,7 +17,7 @@ from kagent_apply.local.database import (
     _prefetch_statement,
     _Work,
 )
-from kagent_apply.store.batching import BatchItem
+from kagent_apply.store.database import BatchItem
 
 
 @pytest.fixture

@@ -42,7 +42,7 @@ def _nothing(_: Path) -> None:
 
 @pytest.mark.parametrize("make", [_deep, _locked, _linked, _nothing])
 def test_removes_only_given_tree(tmp_path: Path, make: Callable[[Path], None]) -> None:
-    directory, kept = tmp_path / "folder", tmp_path / "kept"
+    directory, kept = tmp_path / "actor", tmp_path / "kept"
     directory.mkdir()
     kept.mkdir()
     (kept / "file").touch()

@@ -205,7 +205,7 @@ def test_finish_sets_end_state_and_keeps_claim_number(status: str) -> None:
 
 
 @pytest.mark.parametrize("status", IN_PROGRESS)
-def test_what_was_not_issued_is_expected_up_but_for_a_creation(status: str) -> None:
+def test_unissued_operation_can_be_abandoned_except_create(status: str) -> None:
     claimed = IN_PROGRESS[status]
     before = STATUSES[STATUS_AFTER_ABANDON.get(status, status)]
     assert before is not None

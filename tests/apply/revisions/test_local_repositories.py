@@ -69,7 +69,7 @@ def test_resolves_ref(case: str, object_format: str, tmp_path: Path) -> None:
     "ref", ["", "a b", "..", "a..b", "refs/", "@{1}", "-x", "/x", "a\nb", "a~1", "x:y", ".", "a/"]
 )
 def test_rejects_invalid_ref_name(ref: str) -> None:
-    with pytest.raises(ValueError, match="the ref is not the name"):
+    with pytest.raises(ValueError, match="the ref must be"):
         LocalRepository(Path(), ref)
 
 
@@ -83,7 +83,7 @@ def test_rejects_invalid_ref_name(ref: str) -> None:
         ("git@example.com:x/y", "neither a local directory"),
         ("example.com:x", "neither a local directory"),
         ("https://reader:secret@example.com/x", "without credentials"),
-        ("https://", "no URL"),
+        ("https://", "HTTPS URL"),
     ],
 )
 def test_rejects_unsupported_location(location: str, expected_text: str) -> None:
@@ -122,7 +122,7 @@ def test_missing_directory_does_not_fall_back_to_parent_repository(tmp_path: Pat
     upstream.commit(edition(1))
     git(upstream.directory, "clone", "-q", ".", str(tmp_path / "clone"))
     served = IndexHarness(LocalRepository(tmp_path / "clone/nothing", "main"), tmp_path / "cache").refresh()
-    assert served.index.problem().startswith("there is no folder")
+    assert served.index.problem().endswith("nothing` does not exist")
     assert not served.index.pairs()
 
 
@@ -252,7 +252,7 @@ def test_keeps_serving_when_pack_is_corrupt(tmp_path: Path) -> None:
     location.chmod(0o644)
     location.write_bytes(data)
     assert running.refresh().serving(edition(1)) == EVERY
-    assert "damaged" in running.index.problem()
+    assert "corrupt" in running.index.problem()
 
 
 def test_tree_bomb_hits_directory_limit(tmp_path: Path) -> None:

@@ -133,7 +133,7 @@ def test_recovers_after_server_outage(tmp_path: Path) -> None:
         upstream.commit(edition(2))
         server.answer = lambda request: request.reply(b"down", 503)
         assert running.refresh().serving(edition(1)) == dict.fromkeys(PAIRS, 0)
-        assert "the server answered 503" in running.index.problem()
+        assert "HTTP 503" in running.index.problem()
         restarted = remote(server.url, tmp_path / "cache").refresh()
         assert restarted.serving(edition(1)) == dict.fromkeys(PAIRS, 0)
         server.answer = honest
@@ -199,9 +199,9 @@ def test_uses_git_credential_helper_without_leaking_secrets(tmp_path: Path) -> N
     upstream.commit(edition(1))
     with served_by(upstream, login=LOGIN) as server:
         running = remote(server.url, tmp_path / "cache").refresh()
-        assert "asks for credentials" in running.index.problem()
+        assert "requires credentials" in running.index.problem()
         helper(tmp_path, answering("reader:wrong-secret"))
-        assert "refused the credentials" in running.refresh().index.problem()
+        assert "rejected the credentials" in running.refresh().index.problem()
         helper(tmp_path, answering(LOGIN))
         assert running.refresh().serving(edition(1)) == dict.fromkeys(PAIRS, 0)
         assert running.index.problem() == ""

@@ -6,10 +6,12 @@ import shutil
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
+import psycopg
 import pytest
 
 from kagent_apply.store.interface import Store
 from kagent_apply.store.sql import open_store
+from tests.postgresql import PostgreSQL
 
 BOTH = ["sqlite", pytest.param("postgresql", marks=pytest.mark.server)]
 
@@ -22,13 +24,22 @@ def empty_file(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return path
 
 
+@pytest.fixture(scope="session")
+def shared_database(postgresql_server: PostgreSQL) -> str:
+    """Create one database for all tests, because resetting its schema is faster than replacing it."""
+    return postgresql_server.fresh_database()
+
+
 @pytest.fixture(params=BOTH)
 def url(request: pytest.FixtureRequest, tmp_path: Path, empty_file: Path) -> str:
     """Return the URL of an empty database."""
     if request.param == "sqlite":
         shutil.copy(empty_file, tmp_path / "store.db")
         return f"sqlite:///{tmp_path / 'store.db'}"
-    return str(request.getfixturevalue("postgresql_server").fresh_database())
+    database_url: str = request.getfixturevalue("shared_database")
+    with psycopg.connect(database_url) as connection:
+        connection.execute("DROP SCHEMA public CASCADE; CREATE SCHEMA public")
+    return database_url
 
 
 @pytest.fixture

@@ -8,7 +8,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 
 import pytest
 
-from kagent_apply.store.batching import Batcher, BatchItem
+from kagent_apply.store.database import Batcher, BatchItem
 
 WAIT_SECONDS = 60
 

@@ -20,7 +20,7 @@ pytestmark = pytest.mark.process
 PROGRAM = """
 import sys
 from kagent_apply.store.sql import open_store
-from tests.apply.store.values import insert_creating
+from tests.apply.store.builders import insert_creating
 store = open_store(sys.argv[1])
 while True:
     print(insert_creating(store).id, flush=True)
@@ -38,7 +38,7 @@ def writing(url: str) -> Iterator[subprocess.Popen[str]]:
             process.kill()
 
 
-def test_a_file_has_one_process_and_a_killed_one_has_kept_what_it_acknowledged(tmp_path: Path) -> None:
+def test_killed_writer_releases_lock_and_keeps_acknowledged_writes(tmp_path: Path) -> None:
     url, acknowledged = f"sqlite:///{tmp_path}/store.db", []
     for _ in range(2):
         with writing(url) as process:

@@ -59,12 +59,12 @@ def mode(path: Path) -> int:
 def test_new_files_are_private(tmp_path: Path) -> None:
     before = os.umask(0)
     try:
-        store = open_store(f"sqlite:///{tmp_path}/new/folder/store.db")
+        store = open_store(f"sqlite:///{tmp_path}/new/state/store.db")
         insert_creating(store)
-        files = sorted((tmp_path / "new" / "folder").iterdir())
+        files = sorted((tmp_path / "new" / "state").iterdir())
         assert [path.name for path in files] == ["store.db", "store.db-shm", "store.db-wal", "store.db.lock"]
         assert {mode(path) for path in files} == {0o600}
-        assert mode(tmp_path / "new" / "folder") == 0o700
+        assert mode(tmp_path / "new" / "state") == 0o700
         store.close()
     finally:
         os.umask(before)

@@ -133,7 +133,7 @@ def until(condition: Callable[[], bool]) -> None:
         time.sleep(0.01)
 
 
-def test_a_server_that_is_killed_under_load_has_kept_what_it_acknowledged() -> None:
+def test_acknowledged_writes_survive_server_kill() -> None:
     stop = threading.Event()
     with postgresql.running(fsync=True) as server, ThreadPoolExecutor(8) as pool:
         store = open_store(server.fresh_database())

@@ -13,7 +13,7 @@ from kagent_render.target.messages import ateapi_pb2 as api
 from tests.apply.substrate.fake_control import FakeControl
 
 Key = tuple[str, str]
-Resource = TypeVar("Kept", bound=Message)
+Resource = TypeVar("Resource", bound=Message)
 RUNNING, SUSPENDED, PAUSED = api.ACTOR_STATE_RUNNING, api.ACTOR_STATE_SUSPENDED, api.ACTOR_STATE_PAUSED
 DELETING = api.ACTOR_STATE_DELETING
 SUSPENDING, RESUMING, CRASHED = (

@@ -18,7 +18,7 @@ from tests.apply.substrate.fake_v0_4 import V04Control
 from tests.apply.substrate.fake_v1alpha1 import V1Alpha1Control
 from tests.apply.substrate.harness import KEY, NAME, RULES, DriverHarness, make_harness, member, revision
 
-Result = TypeVar("Gave")
+Result = TypeVar("Result")
 
 CODES = (
     "UNAVAILABLE",

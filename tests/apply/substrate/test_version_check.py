@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from kagent_apply.model.errors import DriverDeniedError, DriverRejectedError, DriverUnavailableError
+from kagent_apply.server.components import open_driver
 from kagent_apply.substrate.driver import ActorDriver
-from kagent_apply.substrate.targets import open_driver
 from kagent_apply.substrate.v0_4 import V04Driver
 from kagent_apply.substrate.v1alpha1 import V1Alpha1Driver
 from kagent_render.source.config import TARGETS
