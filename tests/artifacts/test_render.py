@@ -8,6 +8,7 @@ from collections import Counter
 from pathlib import Path
 
 import pytest
+from syrupy.assertion import SnapshotAssertion
 
 from tests.artifacts.archive.archives import ordinary_zip
 from tests.running import run, tree
@@ -107,7 +108,9 @@ def test_failure_is_reported_at_every_referencing_field(tmp_path: Path) -> None:
     ]
 
 
-def test_interrupt_during_download_changes_nothing(tmp_path: Path, fresh_cache: Path) -> None:
+def test_interrupt_during_download_changes_nothing(
+    tmp_path: Path, fresh_cache: Path, snapshot: SnapshotAssertion
+) -> None:
     with serving(stall(60)) as server:
         root = write_repository(tmp_path / "root", server.url, 8, 8)
         before = tree(root)
@@ -118,6 +121,7 @@ def test_interrupt_during_download_changes_nothing(tmp_path: Path, fresh_cache: 
             assert process.poll() is None
         process.send_signal(signal.SIGINT)
         _, stderr = process.communicate(timeout=30)
-    assert (process.returncode, stderr.startswith("interrupted")) == (130, True)
+    assert process.returncode == 130
+    assert stderr.strip() == snapshot
     assert tree(root) == before
     assert not [path for path in tree(fresh_cache) if "artifacts" in path]

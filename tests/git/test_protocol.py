@@ -107,7 +107,7 @@ def test_reads_v0_advertisement(granted: bytes, any_commit: bool) -> None:
     )
 
 
-def test_the_format_is_advertisement_by_the_length_of_an_id() -> None:
+def test_infers_format_from_id_length() -> None:
     assert (format_of_id("1" * 40), format_of_id("1" * 64)) == (SHA1, SHA256)
 
 

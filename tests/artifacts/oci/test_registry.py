@@ -283,7 +283,7 @@ def mirrored(mirror: ScriptedServer, server: ScriptedServer) -> Json:
     return {"mirrors": {server.host: f"{mirror.host}/hub"}}
 
 
-def test_a_mirror_is_request_count_below_its_path_and_its_registry_not_at_all() -> None:
+def test_mirror_hit_skips_registry() -> None:
     library, image = simple_image()
     with serving(library.answer) as mirror, serving(library.answer) as server:
         assert fetch(origin_at(server, image), server, mirror, **mirrored(mirror, server)).files
