@@ -2,28 +2,26 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Iterable, Iterator, Mapping
 
-from kagent_render.api.hub import AgentBinding, Isolation
+from kagent_render.api.hub import AgentBinding, Harness, Isolation
 from kagent_render.compile.adapters import get_adapter
-from kagent_render.compile.adapters.base import CARD_VARIABLE, CONFIG_VARIABLE, FILES_VARIABLE
+from kagent_render.compile.adapters.base import (
+    CARD_VARIABLE,
+    CONFIG_VARIABLE,
+    FILES_VARIABLE,
+    Adapter,
+    ModelVariable,
+)
 from kagent_render.compile.bundle import AgentConfiguration, Bundle, DedicatedTool, McpTool
 from kagent_render.compile.env import EnvVar, Provenance, deduplicate
 from kagent_render.compile.origins import artifact_origin, url_origin
+from kagent_render.compile.policy import Policy
 from kagent_render.compile.requirements import derive_requirements
-from kagent_render.diagnostics.model import Severity, format_field
+from kagent_render.compile.resolve import ResolvedTemplate
+from kagent_render.diagnostics.model import Diagnostic, PairRef, Severity, format_field
 from kagent_render.diagnostics.reasons import Reason
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping
-
-    from kagent_render.api.hub import Harness
-    from kagent_render.compile.adapters.base import Adapter, ModelVariable
-    from kagent_render.compile.policy import Policy
-    from kagent_render.compile.resolve import ResolvedTemplate
-    from kagent_render.diagnostics.model import Diagnostic, PairRef
-    from kagent_render.graph.tree import AgentNode
-
+from kagent_render.graph.tree import AgentNode
 
 TOOLS_URL = "KAGENT_TOOLS_URL"
 FIXED_NAMES = (

@@ -9,36 +9,26 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kagent_render.api.hub import SecretKeyRef
 from kagent_render.api.syntax import is_dns_label, is_dns_subdomain
+from kagent_render.compile.adapters.base import Adapter
 from kagent_render.compile.adapters.checks import is_header_name
-from kagent_render.compile.bundle import McpTool
+from kagent_render.compile.bundle import Bundle, McpTool
 from kagent_render.compile.egress import describe_object, egress_uses, model_uses, server_uses
 from kagent_render.compile.env import EnvVar, Provenance
-from kagent_render.compile.mcp import credential_env
-from kagent_render.compile.origins import host_problem, parse_destination, url_origin
-from kagent_render.compile.providers import key_variable
-from kagent_render.diagnostics.model import Severity, deduplicate
+from kagent_render.compile.mcp import ResolvedServer, credential_env
+from kagent_render.compile.origins import Destination, host_problem, parse_destination, url_origin
+from kagent_render.compile.policy import Policy
+from kagent_render.compile.providers import Provider, key_variable
+from kagent_render.diagnostics.model import Diagnostic, Severity, deduplicate
 from kagent_render.diagnostics.reasons import Reason
 
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping
-
-    from kagent_render.api.hub import SecretKeyRef
-    from kagent_render.compile.adapters.base import Adapter
-    from kagent_render.compile.bundle import Bundle
-    from kagent_render.compile.env import EnvVar, Provenance
-    from kagent_render.compile.mcp import ResolvedServer
-    from kagent_render.compile.origins import Destination
-    from kagent_render.compile.policy import Policy
-    from kagent_render.compile.providers import Provider
-    from kagent_render.diagnostics.model import Diagnostic
-
-    Environment = Mapping[str, EnvVar]
-    BoundHeaders = Mapping[tuple[str, str], "SecretHeader"]
+Environment = Mapping[str, EnvVar]
+BoundHeaders = Mapping[tuple[str, str], "SecretHeader"]
 
 MAX_HEADERS: Final = 16
 """The maximum number of headers that one Substrate egress rule can replace."""

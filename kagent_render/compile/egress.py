@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-from kagent_render.api.hub import GitSource, OciSource
-from kagent_render.compile.bundle import DedicatedTool
+from kagent_render.api.hub import GitSource, McpServer, OciSource
+from kagent_render.compile.adapters.base import Adapter
+from kagent_render.compile.bundle import AgentConfiguration, Bundle, DedicatedTool, ResolvedSkill
 from kagent_render.compile.env import Provenance
 from kagent_render.compile.origins import (
     Destination,
@@ -15,20 +17,10 @@ from kagent_render.compile.origins import (
     parse_destination,
     url_origin,
 )
-from kagent_render.compile.providers import endpoint_field
-from kagent_render.diagnostics.model import deduplicate
+from kagent_render.compile.policy import Policy
+from kagent_render.compile.providers import Provider, endpoint_field
+from kagent_render.diagnostics.model import Diagnostic, FieldPath, deduplicate
 from kagent_render.diagnostics.reasons import Reason
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-
-    from kagent_render.api.hub import McpServer
-    from kagent_render.compile.adapters.base import Adapter
-    from kagent_render.compile.bundle import AgentConfiguration, Bundle, ResolvedSkill
-    from kagent_render.compile.policy import Policy
-    from kagent_render.compile.providers import Provider
-    from kagent_render.diagnostics.model import Diagnostic, FieldPath
-
 
 MAX_RULES: Final = 256
 """The maximum number of rules in a Substrate egress policy."""

@@ -3,17 +3,12 @@
 from __future__ import annotations
 
 import dataclasses
+from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from kagent_render.api.hub import SecretKeyRef
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from kagent_render.diagnostics.model import FieldPath, SourcePosition
-    from kagent_render.formats.document import Document
-
+from kagent_render.diagnostics.model import FieldPath, SourcePosition
+from kagent_render.formats.document import Document
 
 EnvValue = str | SecretKeyRef
 

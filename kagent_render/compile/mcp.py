@@ -3,20 +3,15 @@
 from __future__ import annotations
 
 import hashlib
+from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from kagent_render.api.credentials import looks_like_credential
 from kagent_render.api.hub import ConfigMapKeyRef, McpServer, SecretKeyRef
 from kagent_render.compile.env import EnvVar, Provenance
 from kagent_render.compile.origins import url_origin
-from kagent_render.diagnostics.model import Severity
+from kagent_render.diagnostics.model import Diagnostic, Severity
 from kagent_render.diagnostics.reasons import Reason
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from kagent_render.diagnostics.model import Diagnostic
 
 
 @dataclass(frozen=True, slots=True)

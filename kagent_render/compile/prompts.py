@@ -4,16 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kagent_render.api.hub import AgentTemplate, ConfigMap, ConfigMapKeyRef, McpBinding, PromptSource
+from kagent_render.diagnostics.model import Diagnostic, FieldPath
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import suggest_sorted_name
 from kagent_render.gotemplate.errors import TemplateError, TemplateExecutionError, TemplateSyntaxError
-
-if TYPE_CHECKING:
-    from kagent_render.diagnostics.model import Diagnostic, FieldPath
-
 
 ConfigMapLookup = Callable[[str], ConfigMap | None]
 """Finds a ConfigMap in the template's namespace by name."""
@@ -111,7 +108,7 @@ def _render(text: str, template: AgentTemplate, sources: dict[str, str]) -> tupl
     from kagent_render.gotemplate.exec import TemplateContext, parse_template
 
     context = TemplateContext(template.name, template.namespace, template.description, tool_names(template))
-    rendering = parse_template(text).render_with_uses(context, sources)
+    rendering = parse_template(text).render(context, sources)
     return rendering.text, rendering.included
 
 

@@ -2,22 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from kagent_render.api.hub import PROVIDER_BLOCKS, ConfigMapKeyRef, ModelConfig, SecretKeyRef
+from kagent_render.api.hub import PROVIDER_BLOCKS, ConfigMapKeyRef, ModelConfig, Secret, SecretKeyRef
 from kagent_render.api.syntax import has_userinfo, is_dns_label
 from kagent_render.compile.env import EnvVar, Provenance
 from kagent_render.compile.origins import url_origin
-from kagent_render.diagnostics.model import Severity
+from kagent_render.diagnostics.model import Diagnostic, FieldPath, Severity
 from kagent_render.diagnostics.reasons import Reason
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping
-
-    from kagent_render.api.hub import Secret
-    from kagent_render.diagnostics.model import Diagnostic, FieldPath
-
 
 _OPTIONAL_BLOCKS = frozenset({"OpenAI", "Anthropic", "Gemini"})
 _DEFAULT_ENDPOINTS: Mapping[str, str] = {

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Mapping
-from typing import TYPE_CHECKING
+from collections.abc import Iterable, Iterator, Mapping
 
 from kagent_render.api.hub import McpProtocol
+from kagent_render.compile.adapters.base import Adapter
 from kagent_render.compile.bundle import (
     AgentConfiguration,
     DedicatedTool,
@@ -14,18 +14,11 @@ from kagent_render.compile.bundle import (
     Requirement,
     tool_protocol,
 )
+from kagent_render.compile.capabilities import CapabilityRecord
 from kagent_render.compile.env import Provenance
 from kagent_render.compile.providers import model_options
-from kagent_render.diagnostics.model import Severity
+from kagent_render.diagnostics.model import Diagnostic, FieldPath, Severity
 from kagent_render.diagnostics.reasons import Reason
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-
-    from kagent_render.compile.adapters.base import Adapter
-    from kagent_render.compile.capabilities import CapabilityRecord
-    from kagent_render.diagnostics.model import Diagnostic, FieldPath
-
 
 _TRANSPORTS = {McpProtocol.STREAMABLE_HTTP: "streamable-http", McpProtocol.SSE: "sse"}
 

@@ -2,33 +2,29 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from kagent_render.api.hub import ConfigMapKeyRef, McpBinding
+from kagent_render.api.hub import (
+    AgentTemplate,
+    ConfigMap,
+    ConfigMapKeyRef,
+    Inventory,
+    ManifestObject,
+    McpBinding,
+    McpServer,
+    ModelConfig,
+    Secret,
+)
+from kagent_render.compile.bundle import ResolvedSkill
 from kagent_render.compile.mcp import ResolvedServer, resolve_server
 from kagent_render.compile.prompts import Prompt, compose_prompt
 from kagent_render.compile.providers import Provider, resolve_provider
-from kagent_render.compile.skills import PinnedArtifact, pin_artifacts
+from kagent_render.compile.skills import Packages, PinnedArtifact, pin_artifacts
+from kagent_render.diagnostics.model import Diagnostic, FieldPath, ObjectRef
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import suggest_sorted_name
 from kagent_render.formats.json import json_digest, text_digest
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-
-    from kagent_render.api.hub import (
-        AgentTemplate,
-        ConfigMap,
-        Inventory,
-        ManifestObject,
-        McpServer,
-        ModelConfig,
-        Secret,
-    )
-    from kagent_render.compile.bundle import ResolvedSkill
-    from kagent_render.compile.skills import Packages
-    from kagent_render.diagnostics.model import Diagnostic, FieldPath, ObjectRef
 
 
 @dataclass(frozen=True, slots=True)
@@ -229,7 +225,7 @@ class _Resolver:
         if (kind, namespace, name) in self._inventory.broken:
             self.blocked = True
             return
-        near = suggest_sorted_name(name, sorted(other for own, other in known if own == namespace))
+        near = suggest_sorted_name(name, sorted(other for scope, other in known if scope == namespace))
         hint = f"did you mean `{near}`?" if near else f"commit the manifest of {kind} `{name}`"
         self.diagnostics.append(
             self._template.document.diagnostic(

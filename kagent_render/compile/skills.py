@@ -3,26 +3,23 @@
 from __future__ import annotations
 
 import unicodedata
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
-from kagent_render.api.hub import ArtifactSource
+from kagent_render.api.hub import AgentTemplate, ArtifactSource
 from kagent_render.api.source_identity import format_source, source_identity
 from kagent_render.artifacts.errors import ArtifactError
 from kagent_render.artifacts.package import LockedContent, Package, PinnedSelection
 from kagent_render.compile.bundle import ResolvedSkill
 from kagent_render.compile.env import Provenance
-from kagent_render.diagnostics.model import Severity
+from kagent_render.diagnostics.model import Diagnostic, FieldPath, Severity
 from kagent_render.diagnostics.reasons import Reason
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping
-
-    from kagent_render.api.hub import AgentTemplate
     from kagent_render.artifacts.skills.skill import ContentFinding
-    from kagent_render.diagnostics.model import Diagnostic, FieldPath
 
-    Packages = Mapping[ArtifactSource, Package | LockedContent | ArtifactError]
+Packages = Mapping[ArtifactSource, Package | LockedContent | ArtifactError]
 
 _SEVERITY_ORDER: Final = (Severity.ERROR, Severity.WARNING, Severity.INFO)
 

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import codecs
 import io
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kagent_render.diagnostics.wording import find_similar, plural
 from kagent_render.gotemplate.errors import (
@@ -36,6 +37,7 @@ from kagent_render.gotemplate.parse import (
     Node,
     Operand,
     Pipeline,
+    Step,
     Text,
     Variable,
     parse_definitions,
@@ -54,12 +56,6 @@ from kagent_render.gotemplate.values import (
     get_field,
     is_true,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
-
-    from kagent_render.gotemplate.parse import Step
-
 
 _ROOT_TEMPLATE: Final = b"systemPrompt"
 _FUNCTIONS: Final = SHORT_CIRCUITS | frozenset(BUILTINS) | {"include"}
@@ -96,12 +92,6 @@ class Template:
     definitions: Mapping[bytes, tuple[Node, ...]]
 
     def render(
-        self, context: TemplateContext, include: Mapping[str, str], limits: TemplateLimits = DEFAULT_LIMITS
-    ) -> str:
-        """Render the template and return only the text. See `render_with_uses`."""
-        return self.render_with_uses(context, include, limits).text
-
-    def render_with_uses(
         self, context: TemplateContext, include: Mapping[str, str], limits: TemplateLimits = DEFAULT_LIMITS
     ) -> RenderedTemplate:
         """Render the template and record which keys of `include` it reads.

@@ -3,19 +3,14 @@
 from __future__ import annotations
 
 import dataclasses
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kagent_render.gotemplate import runes, strconv
-from kagent_render.gotemplate.errors import EvaluationError
+from kagent_render.gotemplate.errors import Budget, EvaluationError
 from kagent_render.gotemplate.strconv import format_float
 from kagent_render.gotemplate.values import Byte, Strings, Struct, Value, type_name
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from kagent_render.gotemplate.errors import Budget
-
 
 _NIL: Final = b"<nil>"
 _INTEGER_BASES: Final = {"v": 10, "d": 10, "b": 2, "o": 8, "O": 8, "x": 16, "X": 16}

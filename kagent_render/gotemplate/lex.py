@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from enum import Enum
-from typing import TYPE_CHECKING, Final, NamedTuple, NoReturn
+from typing import Final, NamedTuple, NoReturn
 
 from kagent_render.gotemplate.errors import TemplateSyntaxError, line_and_column, quote_snippet
 from kagent_render.gotemplate.runes import is_alphanumeric, is_printable
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
 
 _SPACES: Final = " \t\r\n"
 _TERMINATORS: Final = frozenset(" \t\r\n.,|:)(")

@@ -6,19 +6,15 @@ generators: each yields a nested call, and `run_steps` sends back the result.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Collection, Generator, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypeVar
+from typing import Any, Final, TypeAlias, TypeVar
 
 from kagent_render.gotemplate.errors import EvaluationError, TemplateSyntaxError, quote_snippet
 from kagent_render.gotemplate.lex import Token, TokenKind, TokenStream
 from kagent_render.gotemplate.runes import SPACES
 from kagent_render.gotemplate.strconv import Overflow, parse_number, unquote
 from kagent_render.gotemplate.values import Scope, Value
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping
-
 
 T = TypeVar("T")
 

@@ -4,10 +4,14 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any, Final
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any, Final
 
+from kagent_render.api.hub import AgentTemplate, Harness
 from kagent_render.api.syntax import is_dns_label, is_label_key, is_label_value
+from kagent_render.compile.env import EnvVar
+from kagent_render.compile.policy import Policy
+from kagent_render.diagnostics.model import Diagnostic, FieldPath
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.json import canonical_json
 from kagent_render.formats.yaml_writer import dump_yaml
@@ -24,15 +28,7 @@ from kagent_render.target.base import (
     is_safe_field_name,
 )
 
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from kagent_render.api.hub import AgentTemplate, Harness
-    from kagent_render.compile.env import EnvVar
-    from kagent_render.compile.policy import Policy
-    from kagent_render.diagnostics.model import Diagnostic, FieldPath
-
-    Check = Callable[[Any, FieldPath], Iterator[SchemaViolation]]
+Check = Callable[[Any, FieldPath], Iterator[SchemaViolation]]
 
 TARGET = "ate.dev/v1alpha1"
 IS_RESOURCE = True

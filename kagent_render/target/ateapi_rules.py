@@ -3,17 +3,13 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kagent_render.api.syntax import has_userinfo, is_dns_label, is_dns_subdomain
+from kagent_render.diagnostics.model import FieldPath
 from kagent_render.target.base import SchemaViolation
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping
-
-    from kagent_render.diagnostics.model import FieldPath
-
 
 _PINNED: Final = re.compile(r"[A-Za-z0-9._:/\[\]-]+@sha256:[0-9a-f]{64}")
 _URI: Final = re.compile(r"[A-Za-z][A-Za-z0-9+.-]*://[!-~]+")
@@ -209,10 +205,10 @@ FORMER_NAMES: Final = {
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Release:
-    """A set of validation rules. `refused` has the format of FORMER_NAMES, and `rules` that of RULES."""
+    """A set of validation rules. `obsolete` has the format of FORMER_NAMES, and `rules` that of RULES."""
 
     name: str
-    refused: Mapping[str, tuple[str, str]]
+    obsolete: Mapping[str, tuple[str, str]]
     rules: Mapping[str, FieldRule]
 
 

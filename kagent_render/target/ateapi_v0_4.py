@@ -6,10 +6,14 @@ import functools
 import hashlib
 import json
 import re
-from typing import TYPE_CHECKING, Any
+from collections.abc import Iterator, Mapping
+from typing import Any
 
+from kagent_render.api.hub import AgentTemplate, Harness
 from kagent_render.api.syntax import has_userinfo, is_dns_label, is_label_value
 from kagent_render.compile.env import EnvVar
+from kagent_render.compile.policy import Policy
+from kagent_render.diagnostics.model import Diagnostic
 from kagent_render.formats.json import canonical_json
 from kagent_render.formats.yaml_writer import dump_yaml
 from kagent_render.target.ateapi_rules import is_pinned_image
@@ -22,14 +26,6 @@ from kagent_render.target.base import (
     check_env_limits,
     identity_hash,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
-    from kagent_render.api.hub import AgentTemplate, Harness
-    from kagent_render.compile.policy import Policy
-    from kagent_render.diagnostics.model import Diagnostic
-
 
 TARGET = "ateapi/v0.4"
 

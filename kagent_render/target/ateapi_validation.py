@@ -8,28 +8,21 @@ from __future__ import annotations
 
 import dataclasses
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import chain
-from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
+from typing import Any, Final, TypeVar, cast
 
 from google.protobuf import json_format
+from google.protobuf.descriptor import Descriptor, EnumDescriptor, FieldDescriptor
+from google.protobuf.message import Message
 from google.protobuf.timestamp_pb2 import Timestamp
 
 from kagent_render.api.syntax import is_label_key, is_label_value
+from kagent_render.diagnostics.model import FieldPath
 from kagent_render.diagnostics.wording import suggest_field
-from kagent_render.target.ateapi_rules import RELEASED, UNCONSTRAINED, FieldRule, check_count
+from kagent_render.target.ateapi_rules import RELEASED, UNCONSTRAINED, FieldRule, Release, check_count
 from kagent_render.target.base import SchemaViolation, is_safe_field_name
 from kagent_render.target.messages import ateapi_pb2
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Sequence
-
-    from google.protobuf.descriptor import Descriptor, EnumDescriptor, FieldDescriptor
-    from google.protobuf.message import Message
-
-    from kagent_render.diagnostics.model import FieldPath
-    from kagent_render.target.ateapi_rules import Release
-
 
 _Read = TypeVar("_Read", bound="Message")
 
@@ -112,7 +105,7 @@ def check_shape(
         fields = {field.json_name: field for field in message.fields}
         for key, inner in value.items():
             known = fields.get(key) if isinstance(key, str) else None
-            if known is None or f"{message.name}.{key}" in release.refused:
+            if known is None or f"{message.name}.{key}" in release.obsolete:
                 yield _unknown_field(key, message, release, path)
             else:
                 yield from _check_field_shape(inner, known, release, (*path, key))
@@ -123,12 +116,12 @@ def _unknown_field(key: object, message: Descriptor, release: Release, path: Fie
         return SchemaViolation(path, f"invalid field name in `{message.name}`", "remove it")
     at = (*path, key)
     name = _WORD_BREAK.sub(lambda letter: letter[1].upper(), key)
-    if former := release.refused.get(f"{message.name}.{name}"):
+    if former := release.obsolete.get(f"{message.name}.{name}"):
         return SchemaViolation(at, f"unknown field `{key}` in `{message.name}`: {former[0]}", former[1])
     current = [
         field.json_name
         for field in message.fields
-        if f"{message.name}.{field.json_name}" not in release.refused
+        if f"{message.name}.{field.json_name}" not in release.obsolete
     ]
     if name in current:
         return SchemaViolation(at, f"`{key}` must be written in camelCase", f"write `{name}`")

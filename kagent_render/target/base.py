@@ -5,26 +5,21 @@ from __future__ import annotations
 import dataclasses
 import hashlib
 import re
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import Any, Final, Protocol
 
 from kagent_render.api.credentials import looks_like_credential
+from kagent_render.api.hub import AgentTemplate, Harness
 from kagent_render.api.syntax import is_dns_subdomain
 from kagent_render.compile.env import EnvVar, Provenance
-from kagent_render.diagnostics.model import format_field
+from kagent_render.compile.policy import Policy
+from kagent_render.diagnostics.model import Diagnostic, FieldPath, format_field
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.json import canonical_json
 from kagent_render.formats.yaml_writer import dump_yaml
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Mapping
-
-    from kagent_render.api.hub import AgentTemplate, Harness
-    from kagent_render.compile.policy import Policy
-    from kagent_render.diagnostics.model import Diagnostic, FieldPath
-
 
 _NAME_LENGTH = 50
 _HASH_LENGTH = 12
@@ -177,12 +172,8 @@ def actor_template_name(actor: ActorTemplate, spec: bytes) -> str:
     `spec` is the manifest's spec as canonical JSON (RFC 8785).
     """
     readable = base_name(actor.template, actor.harness, actor.path).lower().replace("_", "-")
-    return f"{readable[:_NAME_LENGTH].rstrip('-.')}-{name_hash(actor, spec)}"
-
-
-def name_hash(actor: ActorTemplate, spec: bytes) -> str:
-    """Return the hash suffix of an ActorTemplate's name."""
-    return identity_hash(actor.namespace, actor.harness, actor.template, actor.path, spec)
+    suffix = identity_hash(actor.namespace, actor.harness, actor.template, actor.path, spec)
+    return f"{readable[:_NAME_LENGTH].rstrip('-.')}-{suffix}"
 
 
 def identity_hash(namespace: str, harness: str, template: str, path: str, spec: bytes) -> str:

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from kagent_render.compile.adapters import get_adapter
+from kagent_render.compile.adapters.base import Adapter, AdapterOutput
 from kagent_render.compile.assemble import (
     check_collisions,
     check_harness_env,
@@ -13,23 +14,17 @@ from kagent_render.compile.assemble import (
     harness_variables,
     order_environment,
 )
-from kagent_render.compile.credentials import bind_credentials
+from kagent_render.compile.bundle import Bundle, ResolvedSkill
+from kagent_render.compile.capabilities import CapabilityRecord
+from kagent_render.compile.credentials import CredentialBinding, bind_credentials
 from kagent_render.compile.egress import check_egress
 from kagent_render.compile.env import EnvVar
+from kagent_render.compile.policy import Policy
 from kagent_render.compile.requirements import check_requirements
+from kagent_render.diagnostics.model import Diagnostic
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.target.base import base_name
 from kagent_render.target.registry import get_target
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-
-    from kagent_render.compile.adapters.base import Adapter, AdapterOutput
-    from kagent_render.compile.bundle import Bundle, ResolvedSkill
-    from kagent_render.compile.capabilities import CapabilityRecord
-    from kagent_render.compile.credentials import CredentialBinding
-    from kagent_render.compile.policy import Policy
-    from kagent_render.diagnostics.model import Diagnostic
 
 
 @dataclass(frozen=True, slots=True)

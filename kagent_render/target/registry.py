@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from collections.abc import Iterable, Mapping
+from typing import Any
 
 from kagent_render.target import ate_v1alpha1, ateapi_v0_4
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-
-    from kagent_render.target.base import Target
+from kagent_render.target.base import Target
 
 
 def get_target(target: str) -> Target:

@@ -35,7 +35,7 @@ def try_render(
     text: str, context: TemplateContext = CONTEXT, limits: TemplateLimits = DEFAULT_LIMITS
 ) -> RenderResult:
     try:
-        return RenderResult("ok", parse_template(text).render(context, SOURCES, limits))
+        return RenderResult("ok", parse_template(text).render(context, SOURCES, limits).text)
     except TemplateSyntaxError as error:
         return RenderResult("parse", "", error.message, error.line, error.column)
     except TemplateExecutionError as error:

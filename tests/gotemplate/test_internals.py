@@ -110,10 +110,10 @@ def test_struct_type_name_is_unsupported() -> None:
 
 def test_records_only_included_keys() -> None:
     template = parse_template('{{$x := include "q/b"}}{{if false}}{{include "p/a"}}{{end}}{{include "q/b"}}')
-    rendering = template.render_with_uses(CONTEXT, SOURCES)
+    rendering = template.render(CONTEXT, SOURCES)
     assert (rendering.text, rendering.included) == ("é", ("q/b",))
 
 
 def test_template_is_reusable() -> None:
     template = parse_template("{{$n := 0}}{{range .ToolNames}}{{$n = len .}}{{end}}{{$n}}")
-    assert [template.render(CONTEXT, SOURCES) for _ in range(2)] == ["5", "5"]
+    assert [template.render(CONTEXT, SOURCES).text for _ in range(2)] == ["5", "5"]

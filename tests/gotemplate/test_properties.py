@@ -60,13 +60,15 @@ def test_values_are_not_escaped(name: str, namespace: str, description: str, too
     template = parse_template(names + "{{range .ToolNames}}{{.}};{{end}}")
     listed = "".join(f"{tool};" for tool in tools)
     context = TemplateContext(name, namespace, description, tuple(tools))
-    assert template.render(context, {}) == f"{name}|{namespace}|{description}|{listed}"
+    assert template.render(context, {}).text == f"{name}|{namespace}|{description}|{listed}"
 
 
 @given(TEXT)
 def test_included_text_is_not_evaluated(text: str) -> None:
     key = "a/b"
-    assert parse_template('{{include "a/b"}}').render(TemplateContext("", "", "", ()), {key: text}) == text
+    assert (
+        parse_template('{{include "a/b"}}').render(TemplateContext("", "", "", ()), {key: text}).text == text
+    )
 
 
 @given(st.binary())

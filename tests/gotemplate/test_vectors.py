@@ -26,7 +26,7 @@ def test_every_vector_is_tested() -> None:
 @pytest.mark.parametrize("vector", RENDERED, ids=name)
 def test_output_matches_go(vector: dict[str, Any]) -> None:
     template = parse_template(vector["template"])
-    assert template.render(parse_context(vector["context"]), vector["sources"]) == vector["want"]
+    assert template.render(parse_context(vector["context"]), vector["sources"]).text == vector["want"]
 
 
 @pytest.mark.parametrize("vector", UNPARSED, ids=name)

@@ -2,29 +2,30 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
-from kagent_render.api.hub import ConfigMapKeyRef, GitSource, OciSource, Variant
-from kagent_render.compile.bundle import AgentConfiguration, DedicatedTool, McpTool
+from kagent_render.api.hub import ArtifactSource, ConfigMapKeyRef, GitSource, ModelConfig, OciSource, Variant
+from kagent_render.compile.bundle import (
+    AgentConfiguration,
+    Bundle,
+    DedicatedTool,
+    McpTool,
+    Requirement,
+    ResolvedSkill,
+)
+from kagent_render.compile.capabilities import CapabilityRecord
 from kagent_render.compile.env import EnvVar, Provenance
-from kagent_render.compile.mcp import credential_env
+from kagent_render.compile.mcp import ResolvedServer, credential_env
 from kagent_render.compile.origins import s3_endpoint
+from kagent_render.compile.policy import Policy
+from kagent_render.compile.providers import Provider
+from kagent_render.diagnostics.model import Diagnostic
 from kagent_render.formats.json import compact_json
 
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
-    from kagent_render.api.hub import ArtifactSource, ModelConfig
-    from kagent_render.compile.bundle import Bundle, Requirement, ResolvedSkill
-    from kagent_render.compile.capabilities import CapabilityRecord
-    from kagent_render.compile.mcp import ResolvedServer
-    from kagent_render.compile.policy import Policy
-    from kagent_render.compile.providers import Provider
-    from kagent_render.diagnostics.model import Diagnostic
-
-    KeyHeaders = Mapping[str, tuple[tuple[str, str], ...]]
-    """Maps an API key variable to the (header, value prefix) pairs that a client may send it in."""
+KeyHeaders = Mapping[str, tuple[tuple[str, str], ...]]
+"""Maps an API key variable to the (header, value prefix) pairs that a client may send it in."""
 
 CONFIG_VARIABLE = "KAGENT_CONFIG_JSON"
 CARD_VARIABLE = "KAGENT_AGENT_CARD_JSON"

@@ -3,23 +3,21 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Collection, Iterator
 
-from kagent_render.api.hub import PROVIDER_BLOCKS, McpProtocol, SecretKeyRef
+from kagent_render.api.hub import (
+    PROVIDER_BLOCKS,
+    ManifestObject,
+    McpProtocol,
+    McpServer,
+    ModelConfig,
+    SecretKeyRef,
+)
 from kagent_render.compile.adapters.base import all_tools, server_name
-from kagent_render.compile.bundle import DedicatedTool, McpTool
-from kagent_render.diagnostics.model import Severity
+from kagent_render.compile.bundle import AgentConfiguration, DedicatedTool, McpTool
+from kagent_render.compile.providers import Provider
+from kagent_render.diagnostics.model import Diagnostic, FieldPath, Severity
 from kagent_render.diagnostics.reasons import Reason
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
-    from kagent_render.api.hub import ManifestObject, McpServer, ModelConfig
-    from kagent_render.compile.bundle import AgentConfiguration
-    from kagent_render.compile.providers import Provider
-    from kagent_render.diagnostics.model import Diagnostic, FieldPath
-
 
 _HEADER_NAME = re.compile(r"[!#$%&'*+.^_`|~0-9A-Za-z-]+")
 _CONTROL_CHARACTER = re.compile(r"[\x00-\x08\x0a-\x1f\x7f]")

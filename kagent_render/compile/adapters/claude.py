@@ -8,15 +8,17 @@ generated files.
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING, Any
+from collections.abc import Collection, Iterator, Mapping
+from typing import Any
 
-from kagent_render.api.hub import ConfigMapKeyRef
+from kagent_render.api.hub import ConfigMapKeyRef, McpServer, ModelConfig
 from kagent_render.compile.adapters.base import (
     CARD_VARIABLE,
     CONFIG_VARIABLE,
     FILES_VARIABLE,
     AdapterOutput,
     ConfigPaths,
+    KeyHeaders,
     agent_card,
     document_variables,
     named_servers,
@@ -46,25 +48,23 @@ from kagent_render.compile.adapters.claude_config import (
     server_entries,
     tool_name,
 )
-from kagent_render.compile.bundle import DedicatedTool
-from kagent_render.diagnostics.model import Severity
+from kagent_render.compile.bundle import (
+    AgentConfiguration,
+    Bundle,
+    DedicatedTool,
+    McpTool,
+    Requirement,
+    ResolvedSkill,
+)
+from kagent_render.compile.capabilities import CapabilityRecord
+from kagent_render.compile.mcp import ResolvedServer
+from kagent_render.compile.policy import Policy
+from kagent_render.compile.providers import Provider
+from kagent_render.diagnostics.model import Diagnostic, FieldPath, Severity
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import format_choices
 from kagent_render.formats.json import compact_json
 from kagent_render.graph.boundaries import fold_name
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Mapping
-
-    from kagent_render.api.hub import McpServer, ModelConfig
-    from kagent_render.compile.adapters.base import KeyHeaders
-    from kagent_render.compile.bundle import AgentConfiguration, Bundle, McpTool, Requirement, ResolvedSkill
-    from kagent_render.compile.capabilities import CapabilityRecord
-    from kagent_render.compile.mcp import ResolvedServer
-    from kagent_render.compile.policy import Policy
-    from kagent_render.compile.providers import Provider
-    from kagent_render.diagnostics.model import Diagnostic, FieldPath
-
 
 __all__ = [
     "CREDENTIAL_PREFIX",

@@ -6,28 +6,22 @@ can see and call. `docs/reference/runtimes.md` gives the command line that these
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from collections.abc import Iterator, Mapping
+from typing import Any
 
-from kagent_render.api.hub import PROVIDER_BLOCKS, McpProtocol
+from kagent_render.api.hub import PROVIDER_BLOCKS, McpProtocol, McpServer
 from kagent_render.compile.adapters.base import (
     INVOKE_TIMEOUT,
     ModelVariable,
+    NamedServer,
     invoke_url,
     named_servers,
     selected_tools,
 )
-from kagent_render.compile.bundle import DedicatedTool
+from kagent_render.compile.bundle import AgentConfiguration, DedicatedTool
 from kagent_render.compile.env import EnvVar, Provenance
 from kagent_render.compile.mcp import format_headers
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
-    from kagent_render.api.hub import McpServer
-    from kagent_render.compile.adapters.base import NamedServer
-    from kagent_render.compile.bundle import AgentConfiguration
-    from kagent_render.compile.providers import Provider
-
+from kagent_render.compile.providers import Provider
 
 AGENTS_FILE = "agents.json"
 MCP_FILE = "mcp.json"

@@ -8,15 +8,17 @@ files.
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING, Any
+from collections.abc import Iterator
+from typing import Any
 
-from kagent_render.api.hub import ConfigMapKeyRef
+from kagent_render.api.hub import ConfigMapKeyRef, McpServer
 from kagent_render.compile.adapters.base import (
     CARD_VARIABLE,
     CONFIG_VARIABLE,
     FILES_VARIABLE,
     AdapterOutput,
     ConfigPaths,
+    KeyHeaders,
     ModelVariable,
     agent_card,
     document_variables,
@@ -41,23 +43,14 @@ from kagent_render.compile.adapters.codex_config import (
     reasoning_effort,
     server_entries,
 )
-from kagent_render.compile.bundle import McpTool
+from kagent_render.compile.bundle import AgentConfiguration, Bundle, McpTool, Requirement, ResolvedSkill
+from kagent_render.compile.capabilities import CapabilityRecord
 from kagent_render.compile.env import Provenance
-from kagent_render.diagnostics.model import Severity
+from kagent_render.compile.mcp import ResolvedServer
+from kagent_render.compile.policy import Policy
+from kagent_render.compile.providers import Provider
+from kagent_render.diagnostics.model import Diagnostic, FieldPath, Severity
 from kagent_render.diagnostics.reasons import Reason
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from kagent_render.api.hub import McpServer
-    from kagent_render.compile.adapters.base import KeyHeaders
-    from kagent_render.compile.bundle import AgentConfiguration, Bundle, Requirement, ResolvedSkill
-    from kagent_render.compile.capabilities import CapabilityRecord
-    from kagent_render.compile.mcp import ResolvedServer
-    from kagent_render.compile.policy import Policy
-    from kagent_render.compile.providers import Provider
-    from kagent_render.diagnostics.model import Diagnostic, FieldPath
-
 
 __all__ = [
     "CREDENTIAL_PREFIX",

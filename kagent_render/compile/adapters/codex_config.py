@@ -7,22 +7,16 @@ The files enable a boundary's agents and tools and disable Codex's built-in ones
 from __future__ import annotations
 
 import re
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from kagent_render.api.hub import SecretKeyRef
-from kagent_render.compile.adapters.base import INVOKE_TIMEOUT, invoke_url, named_servers
-from kagent_render.compile.bundle import DedicatedTool
+from kagent_render.compile.adapters.base import INVOKE_TIMEOUT, NamedServer, invoke_url, named_servers
+from kagent_render.compile.bundle import AgentConfiguration, DedicatedTool
 from kagent_render.compile.mcp import credential_name
+from kagent_render.compile.providers import Provider
 from kagent_render.formats.json import compact_json
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Iterator, Mapping
-
-    from kagent_render.compile.adapters.base import NamedServer
-    from kagent_render.compile.bundle import AgentConfiguration
-    from kagent_render.compile.providers import Provider
-
 
 _MODEL_CATALOG_FILE = "models.json"
 _FEATURES_OFF = (

@@ -5,7 +5,8 @@ Key names and their order match the output of the kagent controller.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from collections.abc import Iterator, Mapping
+from typing import Any
 
 from kagent_render.api.hub import PROVIDER_BLOCKS, McpProtocol
 from kagent_render.compile.adapters.base import (
@@ -15,6 +16,7 @@ from kagent_render.compile.adapters.base import (
     INVOKE_TIMEOUT,
     AdapterOutput,
     ConfigPaths,
+    KeyHeaders,
     ModelVariable,
     agent_card,
     document_variables,
@@ -23,21 +25,21 @@ from kagent_render.compile.adapters.base import (
     skill_resource,
 )
 from kagent_render.compile.adapters.checks import check_ignored_model_fields, check_ignored_server_fields
-from kagent_render.compile.bundle import AgentConfiguration, DedicatedTool, McpTool, tool_protocol
+from kagent_render.compile.bundle import (
+    AgentConfiguration,
+    Bundle,
+    DedicatedTool,
+    McpTool,
+    Requirement,
+    tool_protocol,
+)
+from kagent_render.compile.capabilities import CapabilityRecord
 from kagent_render.compile.env import EnvVar, Provenance
 from kagent_render.compile.mcp import CREDENTIAL_PREFIX, ResolvedServer, credential_env, format_headers
+from kagent_render.compile.policy import Policy
 from kagent_render.compile.providers import Provider
+from kagent_render.diagnostics.model import Diagnostic
 from kagent_render.diagnostics.reasons import Reason
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
-    from kagent_render.compile.adapters.base import KeyHeaders
-    from kagent_render.compile.bundle import Bundle, Requirement
-    from kagent_render.compile.capabilities import CapabilityRecord
-    from kagent_render.compile.policy import Policy
-    from kagent_render.diagnostics.model import Diagnostic
-
 
 __all__ = [
     "CREDENTIAL_PREFIX",

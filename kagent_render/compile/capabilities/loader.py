@@ -9,8 +9,9 @@ from __future__ import annotations
 import dataclasses
 import hashlib
 import re
+from collections.abc import Mapping
 from importlib.resources import files
-from typing import TYPE_CHECKING, Annotated, Any, Literal, TypeVar, get_args
+from typing import Annotated, Any, Literal, TypeVar, get_args
 
 from pydantic import Field, ValidationError
 
@@ -27,15 +28,11 @@ from kagent_render.compile.capabilities import (
     describe_members,
     is_member,
 )
+from kagent_render.diagnostics.model import FieldPath
 from kagent_render.diagnostics.wording import format_choices, unknown_field_hint
 from kagent_render.errors import RenderError
 from kagent_render.formats.json import json_digest
 from kagent_render.formats.yaml_reader import read_yaml
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from kagent_render.diagnostics.model import FieldPath
 
 RECORD_API_VERSION = "render.kagent.dev/v1alpha1"
 RECORD_KIND = "CapabilityRecord"

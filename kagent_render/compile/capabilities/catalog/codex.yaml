@@ -42,7 +42,7 @@ spec:
     childTools:
       value: false
       evidence: a spawned agent has the MCP servers and tools of its parent whatever its own file says
-    # A spawned agent sees them; the runtime's endpoint is told in each call which thread makes it.
+    # A spawned agent can see these tools. Each call identifies its thread, so a launcher could reject it.
     privateDedicatedTools: {value: unproven}
     childModels:
       value: true

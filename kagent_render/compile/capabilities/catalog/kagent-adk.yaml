@@ -9,7 +9,7 @@ spec:
     name: kagent-adk
     version: 0.10.4
   images: []
-  # It does not start on the private card, which A2A before 1.0 wants with a `url`: an image has to add that.
+  # A2A before 1.0 requires a `url` in the agent card, so the image must add one.
   capabilities:
     nativeAgentTools:
       value: false

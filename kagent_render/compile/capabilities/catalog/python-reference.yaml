@@ -10,7 +10,7 @@ spec:
     version: 0.1.0
   images: []
   default: true
-  # What is proven was seen of google-adk 1.39.1, loaded from the configuration by a reference loader.
+  # The evidence comes from google-adk 1.39.1, configured by tests/runtimes/adk/loader.py.
   capabilities:
     nativeAgentTools:
       value: true
