@@ -135,7 +135,7 @@ def test_requires_kubeconfig_outside_pod(monkeypatch: pytest.MonkeyPatch) -> Non
     assert "--kubeconfig" in caught.value.hint
 
 
-def test_a_server_that_is_not_there_does_not_respond(tmp_path: Path) -> None:
+def test_reports_unreachable_server(tmp_path: Path) -> None:
     (tmp_path / "kubeconfig").write_text(_kubeconfig("https://127.0.0.1:1"))
     api = connect(tmp_path / "kubeconfig")
     with pytest.raises(KubernetesError) as caught:
@@ -144,25 +144,21 @@ def test_a_server_that_is_not_there_does_not_respond(tmp_path: Path) -> None:
     assert TOKEN not in str(caught.value)
 
 
-def test_the_token_is_sent_and_the_respond_read(tmp_path: Path) -> None:
+def test_sends_token_and_parses_response(tmp_path: Path) -> None:
     with _api(_send(200, b'{"kind": "X"}'), tmp_path) as (api, credentials):
         assert api.request("GET", "/apis", {"a": "b c"}) == ApiResponse(200, {"kind": "X"})
     assert credentials == [f"Bearer {TOKEN}"]
 
 
 @pytest.mark.parametrize("body", [b"", b"x", b"[]", b"5", b"\xff", b"[" * 100_000, b"<html>"])
-def test_an_respond_that_is_no_object_is_an_error_and_a_refusal_stays_one(
-    body: bytes, tmp_path: Path
-) -> None:
+def test_non_object_body_is_an_error_only_on_success_status(body: bytes, tmp_path: Path) -> None:
     with _api(_send(200, body), tmp_path) as (api, _), pytest.raises(KubernetesError):
         api.request("GET", "/apis", {})
     with _api(_send(503, body), tmp_path) as (api, _):
         assert api.request("GET", "/apis", {}) == ApiResponse(503)
 
 
-def test_an_respond_without_end_is_not_read_to_its_end(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_limits_response_size(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("kagent_apply.controller.client._MAX_RESPONSE_BYTES", 1000)
     long = _send(200, b'{"a": "' + b"x" * 5000 + b'"}')
     with _api(long, tmp_path) as (api, _), pytest.raises(KubernetesError, match="exceeds 1000 bytes"):

@@ -127,7 +127,7 @@ class RunningInformer:
         _line("ERROR", {"code": "410"}),
     ],
 )
-def test_a_line_that_ends_the_watch_ends_no_informer(line: bytes) -> None:
+def test_restarts_watch_after_invalid_or_error_event(line: bytes) -> None:
     api = ScriptedApi([_list(_pool("a"))], [[line], [_line("ADDED", _pool("b", "6"))]])
     with RunningInformer(api) as watched:
         eventually(lambda: watched.has("b"))
