@@ -272,7 +272,7 @@ class BranchTip:
             return None
         commit = repository[ObjectID(self.commit.encode("ascii"))]
         assert isinstance(commit, Commit)
-        return commit.tree
+        return ObjectID(commit.tree)
 
 
 def open_tip(repository: Path, commit: str | None) -> BranchTip:

@@ -58,7 +58,7 @@ def test_source_that_differs_from_lock_is_detected(incident: Path, monkeypatch: 
     result = run("verify", "-o", "json", cwd=incident)
     (error,) = result.errors
     assert error["reason"] == "ArtifactDigestMismatch"
-    assert "than the lock pins" in error["message"]
+    assert "does not match the lock" in error["message"]
 
 
 def test_vendored_content_edited_with_its_index_is_detected(
@@ -68,7 +68,7 @@ def test_vendored_content_edited_with_its_index_is_detected(
     tamper_with_store(incident)
     result = run("verify", "-o", "json", cwd=incident)
     assert [error["reason"] for error in result.errors] == ["ArtifactDigestMismatch"]
-    assert "or the vendored content and its index were" in result.errors[0]["hint"]
+    assert "vendored copy was tampered with" in result.errors[0]["hint"]
 
 
 def test_edited_vendored_content_is_detected(incident: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -114,7 +114,7 @@ def test_rejects_invalid_kubeconfig_without_leaking_token(text: str, tmp_path: P
         connect(path)
     assert str(path) in caught.value.message
     assert TOKEN not in caught.value.message
-    assert "kubectl" in caught.value.hint
+    assert "kubectl" in (caught.value.hint or "")
 
 
 def test_rejects_missing_kubeconfig(tmp_path: Path) -> None:
@@ -132,7 +132,7 @@ def test_requires_kubeconfig_outside_pod(monkeypatch: pytest.MonkeyPatch) -> Non
     monkeypatch.delenv("KUBERNETES_SERVICE_HOST", raising=False)
     with pytest.raises(KubeconfigError) as caught:
         connect(None)
-    assert "--kubeconfig" in caught.value.hint
+    assert "--kubeconfig" in (caught.value.hint or "")
 
 
 def test_reports_unreachable_server(tmp_path: Path) -> None:
