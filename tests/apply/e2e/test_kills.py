@@ -182,7 +182,16 @@ class KillSweep:
         ), context
 
 
-@pytest.mark.parametrize("name", ["reviewer", "coordinator"])
+@pytest.mark.parametrize(
+    ("name", "configuration"),
+    [
+        ("reviewer", "sqlite-embedded"),  # One actor. The coordinator has two, so it covers more steps.
+        ("coordinator", "sqlite-embedded"),
+        ("coordinator", "sqlite-socket"),
+        pytest.param("coordinator", "postgresql-embedded", marks=pytest.mark.server),
+        pytest.param("coordinator", "postgresql-socket", marks=pytest.mark.server),
+    ],
+)
 def test_operation_survives_kill_at_every_step(name: str, configuration: str, start_server: Any) -> None:
     stride = 2 if configuration.startswith("postgresql") else 1  # Each kill waits for a lease to expire.
     sweeps = [KillSweep(start_server(operation), operation, name, stride) for operation in BEFORE]

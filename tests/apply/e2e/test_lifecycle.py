@@ -163,9 +163,9 @@ def test_accepts_all_uuid_forms(caller: Client) -> None:
 def test_share_lifecycle(deployment: Deployment, caller: Client) -> None:
     created = caller.create_ok("reviewer", "first")
     about = instance_fields(created.id)
-    created = [caller.call("CreateAgentInstanceShare", permission=1 + n % 2, **about) for n in range(3)]
-    assert len({reply.message.token for reply in created}) == 3
-    shares = sorted((reply.message.share for reply in created), key=lambda share: share.id)
+    replies = [caller.call("CreateAgentInstanceShare", permission=1 + n % 2, **about) for n in range(3)]
+    assert len({reply.message.token for reply in replies}) == 3
+    shares = sorted((reply.message.share for reply in replies), key=lambda share: share.id)
 
     def listed(**page: Any) -> Any:
         return caller.call("ListAgentInstanceShares", page=page, **about).message
