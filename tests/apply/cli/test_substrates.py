@@ -140,7 +140,7 @@ def test_detects_wrong_api_version(tmp_path: Path) -> None:
     with serve(control) as (_, port):
         flags = ("--substrate", f"dns:///127.0.0.1:{port}", "--substrate-plaintext")
         with running(tmp_path / "run", "--repo", str(repository), *flags) as server:
-            server.until("not up to date.*ateapi/v0.4")
+            server.until("does not implement the API")
             assert not [pair for pair in server.pairs().values() if pair.get("serving")]
             assert server.call("create", *AGENT).status == 1
     assert not control.atespaces
