@@ -1,0 +1,228 @@
+"""The protocol between the gateway and an actor: A2A v1 over gRPC, with event replay and skill upload.
+
+See docs/reference/runtimes.md. A task's first event is the Task, and its last is a terminal status update.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator, Mapping, Sequence
+from dataclasses import asdict, dataclass, fields
+from typing import Any, Final, Literal, TypeVar
+from uuid import uuid4
+
+import grpc
+from a2a.types import a2a_pb2, a2a_pb2_grpc
+from google.protobuf import json_format
+
+ACTOR_HEADER: Final = "ate-target-actor"
+"""Selects the actor behind a shared listener, as `ATESPACE/NAME`."""
+TOKEN_HEADER: Final = "x-kagent-member-token"  # noqa: S105
+AFTER_HEADER: Final = "x-kagent-after-event"
+DIGEST_HEADER: Final = "x-kagent-skill-digest"
+
+NUMBER_KEY: Final = "kagent.dev/event"
+"""The event metadata key for the event's position in its task, starting at 1."""
+CALL_ID_KEY: Final = "kagent.dev/call-id"
+"""The MCP `_meta` key that identifies a Dedicated call across retries."""
+REPLY_ARTIFACT: Final = "reply"
+SKILL_SERVICE: Final = "kagent.runtime.v1alpha1.Skills"
+
+TERMINAL_STATES: Final = frozenset(
+    {
+        a2a_pb2.TASK_STATE_COMPLETED,
+        a2a_pb2.TASK_STATE_FAILED,
+        a2a_pb2.TASK_STATE_CANCELED,
+        a2a_pb2.TASK_STATE_REJECTED,
+    }
+)
+
+_ACTIVITY_KEY: Final = "kagent.dev/activity"
+_FAILURE_KEY: Final = "kagent.dev/failure"
+_CHUNK_BYTES: Final = 1 << 20
+_RPC_SECONDS: Final = 30.0
+
+
+@dataclass(frozen=True, slots=True)
+class Activity:
+    """The start or end of a call to a tool, skill or sub-agent.
+
+    Attributes:
+        id: The same for the start and the end of one call.
+        detail: A shortened copy of the arguments (at the start) or the result (at the end).
+        agent: The Shared agent that made the call. Empty for the actor's main agent.
+    """
+
+    id: str
+    kind: Literal["tool", "skill", "shared", "dedicated"]
+    name: str
+    phase: Literal["started", "completed", "failed"]
+    detail: str = ""
+    agent: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Failure:
+    """Why a task failed. `reason` is a code such as `MODEL_RATE_LIMITED`."""
+
+    reason: str
+    message: str
+    hint: str = ""
+
+
+_Record = TypeVar("_Record", Activity, Failure)
+
+
+def status_event(
+    task_id: str, context_id: str, state: a2a_pb2.TaskState, detail: Activity | Failure | None = None
+) -> a2a_pb2.StreamResponse:
+    """Build a status update. A failure also gets a text part, for clients that ignore data parts."""
+    status = a2a_pb2.TaskStatus(state=state)
+    status.timestamp.GetCurrentTime()
+    if detail is not None:
+        message = status.message
+        message.message_id, message.role = str(uuid4()), a2a_pb2.ROLE_AGENT
+        message.task_id, message.context_id = task_id, context_id
+        if isinstance(detail, Failure):
+            message.parts.add(text=detail.message)
+        key = _FAILURE_KEY if isinstance(detail, Failure) else _ACTIVITY_KEY
+        message.parts.add().data.struct_value.update({key: asdict(detail)})
+    update = a2a_pb2.TaskStatusUpdateEvent(task_id=task_id, context_id=context_id, status=status)
+    return a2a_pb2.StreamResponse(status_update=update)
+
+
+def text_event(task_id: str, context_id: str, text: str, *, append: bool) -> a2a_pb2.StreamResponse:
+    """Build an update that starts or extends the reply."""
+    artifact = a2a_pb2.Artifact(artifact_id=REPLY_ARTIFACT, parts=[a2a_pb2.Part(text=text)])
+    update = a2a_pb2.TaskArtifactUpdateEvent(
+        task_id=task_id, context_id=context_id, artifact=artifact, append=append
+    )
+    return a2a_pb2.StreamResponse(artifact_update=update)
+
+
+def event_number(event: a2a_pb2.StreamResponse) -> int:
+    """Return the event's position in its task, or 0 if the runtime does not number events."""
+    payload = event.WhichOneof("payload")
+    value = getattr(event, payload).metadata.fields.get(NUMBER_KEY) if payload else None
+    return 0 if value is None else int(value.number_value)
+
+
+def set_event_number(event: a2a_pb2.StreamResponse, number: int) -> None:
+    """Record the event's position in its metadata."""
+    getattr(event, event.WhichOneof("payload") or "task").metadata[NUMBER_KEY] = number
+
+
+def is_final(event: a2a_pb2.StreamResponse) -> bool:
+    """Return whether the event ends its task."""
+    return (event.task.status.state or event.status_update.status.state) in TERMINAL_STATES
+
+
+def apply_event(task: a2a_pb2.Task, event: a2a_pb2.StreamResponse) -> None:
+    """Update a task in place. Appended text is joined to the preceding text part."""
+    if event.HasField("task"):
+        task.CopyFrom(event.task)
+    elif event.HasField("status_update"):
+        task.status.CopyFrom(event.status_update.status)
+    elif event.HasField("artifact_update"):
+        new = event.artifact_update.artifact
+        old = next((each for each in task.artifacts if each.artifact_id == new.artifact_id), None)
+        if old is None:
+            task.artifacts.append(new)
+        elif not event.artifact_update.append:
+            old.CopyFrom(new)
+        else:
+            for part in new.parts:
+                if part.HasField("text") and old.parts and old.parts[-1].HasField("text"):
+                    old.parts[-1].text += part.text
+                else:
+                    old.parts.append(part)
+
+
+def reply_text(task: a2a_pb2.Task) -> str:
+    """Return the text of a task's artifacts."""
+    return "".join(part.text for artifact in task.artifacts for part in artifact.parts)
+
+
+def read_activity(status: a2a_pb2.TaskStatus) -> Activity | None:
+    """Return the call that a status describes, if any."""
+    return _read_record(status, _ACTIVITY_KEY, Activity)
+
+
+def read_failure(status: a2a_pb2.TaskStatus) -> Failure | None:
+    """Return the failure that a status describes, if any."""
+    return _read_record(status, _FAILURE_KEY, Failure)
+
+
+def _read_record(status: a2a_pb2.TaskStatus, key: str, record: type[_Record]) -> _Record | None:
+    for part in status.message.parts:
+        if key in part.data.struct_value.fields:
+            data = json_format.MessageToDict(part.data.struct_value.fields[key].struct_value)
+            values: list[Any] = [str(data.get(field.name, "")) for field in fields(record)]
+            return record(*values)
+    return None
+
+
+class ActorClient:
+    """Calls one actor. Methods raise `grpc.aio.AioRpcError`, and the caller closes the channel."""
+
+    def __init__(self, channel: grpc.aio.Channel, metadata: Sequence[tuple[str, str]] = ()) -> None:
+        self._channel = channel
+        self._stub = a2a_pb2_grpc.A2AServiceStub(channel)  # type: ignore[no-untyped-call]
+        self._metadata = tuple(metadata)
+
+    def send(self, message: a2a_pb2.Message, token: str = "") -> AsyncGenerator[a2a_pb2.StreamResponse, None]:
+        """Start the task `message.task_id` and stream its events. Closing the stream does not stop it.
+
+        If the actor already has the task, its events are replayed from the first. Any other task that is
+        still running is canceled, because the gateway has abandoned it.
+        """
+        request = a2a_pb2.SendMessageRequest(message=message)
+        return self._stream(self._stub.SendStreamingMessage, request, {TOKEN_HEADER: token})
+
+    def subscribe(
+        self, task_id: str, after: int = 0, token: str = ""
+    ) -> AsyncGenerator[a2a_pb2.StreamResponse, None]:
+        """Stream the events after number `after`, and replace the task's member token.
+
+        NOT_FOUND means that the actor's data directory has no record of the task.
+        """
+        request = a2a_pb2.SubscribeToTaskRequest(id=task_id)
+        return self._stream(
+            self._stub.SubscribeToTask, request, {TOKEN_HEADER: token, AFTER_HEADER: str(after)}
+        )
+
+    async def cancel(self, task_id: str) -> a2a_pb2.Task:
+        """Stop a task and wait until it has ended. A finished task is returned unchanged."""
+        task: a2a_pb2.Task = await self._stub.CancelTask(
+            a2a_pb2.CancelTaskRequest(id=task_id), metadata=self._metadata, timeout=_RPC_SECONDS
+        )
+        return task
+
+    async def missing_skills(self) -> list[str]:
+        """Return the `sha256:<hex>` digests of the skills that the actor needs and has no intact copy of."""
+        method = self._channel.unary_unary(f"/{SKILL_SERVICE}/ListMissing")
+        try:
+            reply: bytes = await method(b"", metadata=self._metadata, timeout=_RPC_SECONDS)
+        except grpc.aio.AioRpcError as error:
+            if error.code() is grpc.StatusCode.UNIMPLEMENTED:  # another runtime, which fetches its own
+                return []
+            raise
+        return reply.decode().split()
+
+    async def upload_skill(self, digest: str, archive: bytes) -> None:
+        """Send a skill as a ZIP archive, with SKILL.md at the top level and Unix file modes.
+
+        INVALID_ARGUMENT means that the files do not match the digest.
+        """
+        chunks = (archive[start : start + _CHUNK_BYTES] for start in range(0, len(archive), _CHUNK_BYTES))
+        method = self._channel.stream_unary(f"/{SKILL_SERVICE}/Upload")
+        await method(chunks, metadata=(*self._metadata, (DIGEST_HEADER, digest)), timeout=_RPC_SECONDS)
+
+    async def _stream(
+        self, method: Any, request: object, headers: Mapping[str, str]
+    ) -> AsyncGenerator[a2a_pb2.StreamResponse, None]:
+        call = method(request, metadata=(*self._metadata, *headers.items()))
+        try:
+            async for event in call:
+                yield event
+        finally:
+            call.cancel()
