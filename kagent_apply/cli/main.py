@@ -52,6 +52,7 @@ _EXTRA_PACKAGES: Final = (
     "prometheus_client",
     "psycopg",
     "sqlalchemy",
+    "uvicorn",
 )
 
 completion = completion_command("kagent-apply")
