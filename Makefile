@@ -49,7 +49,7 @@ upstream-crds: ## Download the upstream CRDs that the integration tests compare 
 	$(PYTHON) -m scripts.upstream_crds
 
 docs: .venv/.ready ## Build the documentation into build/site; fails on broken links
-	$(BIN)/mkdocs build --strict
+	NO_MKDOCS_2_WARNING=1 $(BIN)/mkdocs build --strict
 
 generate: .venv/.ready ## Regenerate the CLI reference and the README's screenshot
 	$(BIN)/python -m scripts.cli_reference

@@ -25,18 +25,33 @@ nav:
 - concepts.md
 - Guides:
   - guides/getting-started.md
+  - guides/adopting.md
+  - guides/review.md
+  - guides/ci.md
+  - guides/gitops.md
+  - guides/branches.md
+  - guides/skills.md
+  - guides/agent-plugins.md
+  - guides/inspecting.md
   - guides/schemas.md
+  - guides/local-backend.md
   - guides/operating.md
   - guides/access-control.md
+  - guides/python-api.md
 - Reference:
   - reference/kagent-render.md
   - reference/kagent-apply.md
   - reference/configuration.md
   - reference/manifests.md
   - reference/instance-api.md
+  - reference/lock.md
   - reference/python-api.md
   - reference/reasons.md
+  - reference/runtimes.md
+  - reference/targets.md
 - Design:
   - design/architecture.md
+  - design/controller.md
   - design/dependencies.md
+  - design/instance-lifecycle.md
   - design/performance.md

@@ -19,7 +19,7 @@ PURE = [
     "kagent_apply/model/*.py",
 ]
 IMPURE_MODULES = {
-    "asyncio", "boto3", "click", "concurrent", "datetime", "dulwich", "fcntl", "glob", "http", "locale",
+    "asyncio", "boto3", "click", "concurrent", "dulwich", "fcntl", "glob", "http", "locale",
     "multiprocessing", "oras", "os", "pathlib", "platform", "random", "requests", "secrets", "shutil",
     "signal", "socket", "sqlite3", "subprocess", "sys", "tempfile", "threading", "time", "urllib.request",
     "urllib3", "uuid", "watchfiles", "kagent_render.git", "kagent_render.output.disk",
@@ -39,6 +39,8 @@ def impure_names(node: ast.AST) -> Iterator[str]:
             modules = [f"{module}.{alias.name}" for alias in names]
         case ast.Call(func=ast.Name(name)) if name in IMPURE_BUILTINS:
             yield name
+        case ast.Attribute(value=ast.Name("datetime"), attr="now" | "today" | "utcnow"):
+            yield "datetime.now"
     yield from (name for name in modules for impure in IMPURE_MODULES if f"{name}.".startswith(f"{impure}."))
     for child in ast.iter_child_nodes(node):
         yield from impure_names(child)

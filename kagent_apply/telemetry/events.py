@@ -53,7 +53,7 @@ class EventReporter:
         """Log a completed RPC. `incident` and `cause` are set only for internal errors."""
         fields: dict[str, object] = {"method": method, "status": status, "seconds": round(seconds, 3)}
         if incident:
-            _RPC_LOG.error("internal error in RPC", extra=fields | {"incident": incident, "fault": cause})
+            _RPC_LOG.error("internal error in RPC", extra=fields | {"incident": incident, "cause": cause})
         else:
             _RPC_LOG.debug("RPC finished", extra=fields)
 
@@ -137,7 +137,7 @@ class EventReporter:
         subject = f"cluster {event.resource} {event.namespace}/{event.name}"
         is_new = self._deduplicator.should_log(subject, problem)
         optional = {"resource": event.resource, "namespace": event.namespace, "object": event.name}
-        fields = {"kind": event.kind, "told": event.message}
+        fields = {"kind": event.kind, "detail": event.message}
         fields |= {key: value for key, value in optional.items() if value}
         _CLUSTER_LOG.log(logging.DEBUG if problem and not is_new else level, message, extra=fields)
 

@@ -105,7 +105,7 @@ def _log_thread_exception(args: threading.ExceptHookArgs) -> None:
     name = args.thread.name if args.thread else ""
     info = (args.exc_type, args.exc_value, args.exc_traceback)
     logging.getLogger(APP_LOGGER).error(
-        "uncaught exception in thread", exc_info=info, extra={"of_thread": name}
+        "uncaught exception in thread", exc_info=info, extra={"thread_name": name}
     )
 
 

@@ -223,9 +223,7 @@ def _rules(rules: list[Any]) -> set[tuple[str, str, str]]:
 
 def test_component_grants_only_the_documented_permissions(cluster: list[Any]) -> None:
     text = (REPOSITORY / "docs/design/controller.md").read_text()
-    role = yaml.safe_load(
-        text.partition("## What the service account")[2].split("```yaml\n")[1].split("```")[0]
-    )
+    role = yaml.safe_load(text.partition("## Permissions")[2].split("```yaml\n")[1].split("```")[0])
     roles = [item for item in cluster if item["kind"] in ("ClusterRole", "Role")]
     assert _rules([rule for item in roles for rule in item["rules"]]) == _rules(role["rules"])
     assert {group for group, *_ in _rules(_one(cluster, "Role")["rules"])} == {"coordination.k8s.io"}

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from kagent_render.review.facts import FIXED_FIELD_GROUPS
+from kagent_render.review.topics import EGRESS_ENFORCED
 from kagent_render.source.config import TARGETS
 from kagent_render.target.registry import get_target
 from tests.golden.both_targets import copy_for_target, directory, pairs, read_lock, read_manifests
@@ -129,7 +130,7 @@ def test_egress_enforcement_is_reported_for_every_boundary(review: dict[str, Any
     changes = {it["place"]: it for it in pair_changes(review, pair) if it["topic"] == "egress"}
     for egress in read_lock(directory("incident", NEW), pair)["spec"]["egress"]:
         row = changes.pop(egress["boundary"])
-        assert (row["effect"], row["after"]) == ("narrows", "held to by a policy")
+        assert (row["effect"], row["after"]) == ("narrows", EGRESS_ENFORCED)
         assert row["detail"] == ", ".join(egress["origins"])
     assert changes == {}
 
@@ -162,11 +163,11 @@ def test_switching_back_widens_credentials_and_egress(
 def test_every_format_includes_the_main_changes(repository: Path, form: str) -> None:
     shown = run("diff", "HEAD~", "HEAD", "-o", form, cwd=repository).out
     for text in (
-        "behind a placeholder",
+        "placeholder",
         "authorization of api.openai.com",
-        "held to by a policy",
+        EGRESS_ENFORCED,
         "https://s3.eu-central-1.amazonaws.com:443",
-        "put in by the egress gateway",
+        "injected by the egress gateway",
         "snapshotConfig.storageLocation",
     ):
         assert text in shown.replace("\\", ""), text

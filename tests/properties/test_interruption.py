@@ -130,7 +130,7 @@ def test_render_recovers_from_a_crash_at_every_step(
 def render_with_crash(root: Path, moment: int, monkeypatch: pytest.MonkeyPatch) -> bool:
     """Run `render` with a crash at step `moment`. Return False if it finishes before that step."""
     with monkeypatch.context() as patch:
-        patch.setattr(disk, "DiskOutput", CrashingOutput)
+        patch.setattr("kagent_render.pipeline.render.DiskOutput", CrashingOutput)
         CrashingOutput.left = moment
         try:
             run("render", "--offline", cwd=root)
@@ -141,12 +141,12 @@ def render_with_crash(root: Path, moment: int, monkeypatch: pytest.MonkeyPatch) 
 
 KILLED = """
 import os, signal, sys
-from kagent_render.output import disk
+from kagent_render.pipeline import render
 from tests.properties.test_interruption import CrashingOutput
 
 CrashingOutput.left = int(sys.argv.pop(1))
 CrashingOutput.die = lambda self: os.kill(os.getpid(), signal.SIGKILL)
-disk.DiskOutput = CrashingOutput
+render.DiskOutput = CrashingOutput
 from kagent_render.cli.main import main
 main()
 """

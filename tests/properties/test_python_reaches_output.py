@@ -124,7 +124,7 @@ SERVER: Final[Fields] = {
 DEPLOYED_SERVER: Final[Fields] = {
     "deployment": st.fixed_dictionaries({"port": POSITIVE}),
     "timeout": DURATION,
-    "httpTransport": st.fixed_dictionaries({"path": st.sampled_from(["/mcp", "/a", "/b"])}),
+    "httpTransport": st.fixed_dictionaries({"path": st.sampled_from(["/a", "/b"])}),  # /mcp is the default
 }
 
 NOT_FOR_AGENTS: Final = {

@@ -89,7 +89,7 @@ def test_only_internal_rpc_errors_are_logged_as_errors(
     reporter.on_rpc("S/M", "UNAVAILABLE", 1.0)
     reporter.on_rpc("S/M", "INTERNAL", 1.0, "id", "KeyError at x:1")
     assert _levels(caplog) == "DEBUG DEBUG ERROR"
-    assert vars(caplog.records[2]).items() >= {"incident": "id", "fault": "KeyError at x:1"}.items()
+    assert vars(caplog.records[2]).items() >= {"incident": "id", "cause": "KeyError at x:1"}.items()
 
 
 def test_only_failed_operations_log_a_problem(

@@ -221,7 +221,7 @@ def test_uncaught_thread_exception_is_logged(capsys: pytest.CaptureFixture[str])
         thread.join()
         found = json.loads(text())
     assert (found["level"], found["message"]) == ("error", "uncaught exception in thread")
-    assert found["fields"]["of_thread"] == "loader"
+    assert found["fields"]["thread_name"] == "loader"
     assert "hunter2" not in str(found)
     assert capsys.readouterr().err == ""
 
