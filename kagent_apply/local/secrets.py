@@ -1,0 +1,87 @@
+"""Read the Kubernetes Secret manifests that `--secrets` supplies to local actors."""
+
+from __future__ import annotations
+
+import base64
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any, Final
+
+from kagent_apply.errors import describe_os_error
+from kagent_apply.model.errors import DriverRejectedError
+from kagent_apply.model.instance import Credential
+from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
+
+_HINT: Final = "use the output of `kubectl create secret generic NAME --from-literal KEY=VALUE --dry-run=client -o yaml`"
+
+
+@dataclass(frozen=True, slots=True)
+class Secrets:
+    """Secret values by namespace, name and key. A Secret without a namespace applies to all namespaces."""
+
+    values: Mapping[tuple[str, str, str], bytes] = field(default_factory=dict, repr=False)
+
+    def get(self, namespace: str, credential: Credential) -> str | None:
+        """Return a credential's value, or None. Raise DriverRejectedError if it is binary."""
+        name = credential.secret, credential.key
+        value = self.values.get((namespace, *name), self.values.get(("", *name)))
+        if value is None:
+            return None
+        text = value.decode(errors="replace")
+        if "\0" in text or text.encode() != value:
+            raise DriverRejectedError(
+                f"the key `{credential.key}` of the Secret `{credential.secret}` is not text",
+                "encode values under `data` as base64, or use `stringData`",
+            )
+        return text
+
+
+def read_secrets(path: Path) -> Secrets:
+    """Read a YAML stream of Secrets or lists of Secrets.
+
+    Raises:
+        DriverRejectedError: The file is unreadable or invalid. The message never quotes its content.
+    """
+    try:
+        documents = read_yaml(path.read_bytes())
+    except OSError as error:
+        message = f"`--secrets`: cannot read `{path}`: {describe_os_error(error)}"
+        raise DriverRejectedError(message, "check its path and permissions") from None
+    except YAMLInvalidError as error:
+        raise DriverRejectedError(f"`{path}:{error.line}`: invalid YAML", _HINT) from None
+    values: dict[tuple[str, str, str], bytes] = {}
+    for document in documents:
+        try:
+            values.update(_parse(document.value))
+        except ValueError as error:
+            raise DriverRejectedError(f"`{path}:{document.locator.locate(())[0]}`: {error}", _HINT) from None
+    return Secrets(values)
+
+
+def _parse(document: Any) -> Iterator[tuple[tuple[str, str, str], bytes]]:
+    match document:
+        case None:
+            pass
+        case {"kind": "List" | "SecretList", "items": list(items)}:
+            for item in items:
+                yield from _parse(item)
+        case {"sops": _}:
+            raise ValueError("the Secret is encrypted with SOPS and must be decrypted first")
+        case {"kind": "Secret", "metadata": {"name": str(name), **metadata}}:
+            for key, value in _parse_values(document).items():
+                yield (str(metadata.get("namespace") or ""), name, key), value
+        case _:
+            raise ValueError("expected `kind: Secret` with a `metadata.name`")
+
+
+def _parse_values(secret: Mapping[str, Any]) -> dict[str, bytes]:
+    data, strings = secret.get("data") or {}, secret.get("stringData") or {}
+    for entries in (data, strings):
+        if not isinstance(entries, dict) or not all(isinstance(value, str) for value in entries.values()):
+            raise ValueError("`data` and `stringData` must map keys to strings")
+    try:
+        values = {key: base64.b64decode(text.replace("\n", ""), validate=True) for key, text in data.items()}
+    except ValueError:
+        raise ValueError("a value under `data` is not valid base64") from None
+    return values | {key: text.encode() for key, text in strings.items()}

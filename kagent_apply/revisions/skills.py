@@ -1,0 +1,112 @@
+"""Attach the content of its pinned skills to a committed revision."""
+
+from __future__ import annotations
+
+import io
+import stat
+import tarfile
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, replace
+from functools import partial
+
+import kagent_render
+from kagent_apply.revisions.listing import MAX_DIRECTORIES, GenerationalCache, TreeCache
+from kagent_apply.revisions.verified import VerifiedRevision
+from kagent_render.api.paths import LOCK
+from kagent_render.errors import RenderError
+from kagent_render.fs import CONFIG_FILE, MAX_READ_BYTES, Listing, MemoryFiles, ReadError, check_size, is_listed
+from kagent_render.lock.io import read_lock
+from kagent_render.lock.model import Lock
+
+
+def pack_skills(skills: Mapping[str, MemoryFiles]) -> dict[str, bytes]:
+    """Convert each skill to the tar archive that is stored and sent to actors."""
+    return {digest: _pack(files) for digest, files in skills.items()}
+
+
+def _pack(files: MemoryFiles) -> bytes:
+    buffer = io.BytesIO()
+    with tarfile.open(fileobj=buffer, mode="w") as archive:
+        for path, data in files.contents.items():
+            entry = tarfile.TarInfo(path)
+            entry.size, entry.mode = len(data), 0o755 if path in files.executable else 0o644
+            archive.addfile(entry, io.BytesIO(data))
+    return buffer.getvalue()
+
+
+class SkillLoader:
+    """Loads skills from a commit or their source. Revisions that use the same skill share one copy."""
+
+    def __init__(self, trees: TreeCache) -> None:
+        self._trees = trees
+        self._archives: GenerationalCache[str, bytes] = GenerationalCache()
+        self._failures: dict[object, RenderError] = {}
+
+    def attach(self, verified: VerifiedRevision, project_tree: str) -> VerifiedRevision:
+        """Return the revision with its skills. Raise RenderError if one is unavailable or was modified."""
+        digests = frozenset(digest for member in verified.revision.members for digest in member.skills)
+        if not digests:
+            return verified
+        archives = verified.revision.skills
+        if any(digest not in archives and digest not in self._archives for digest in digests):
+            archives = self._load(verified, digests, project_tree)
+        skills = {it: self._archives.get(it, partial(archives.__getitem__, it)) for it in sorted(digests)}
+        return replace(verified, revision=replace(verified.revision, skills=skills))
+
+    def evict_unused(self) -> None:
+        """Drop the skills that were not used since the previous call, and allow failed ones to be retried."""
+        self._archives.evict_unused()
+        self._failures.clear()
+
+    def _load(self, verified: VerifiedRevision, digests: frozenset[str], tree: str) -> dict[str, bytes]:
+        lock = read_lock(verified.lock, LOCK)
+        assert isinstance(lock, Lock)
+        # Without this, the search for a fallback revision would repeat a failed download for every commit.
+        sources = str([artifact.source for artifact in lock.artifacts])
+        key = digests, sources, self._trees.entry(tree, ".kagent"), self._trees.entry(tree, CONFIG_FILE)
+        if key not in self._failures:
+            try:
+                return pack_skills(kagent_render.load_skills(lock, _TreeFiles(self._trees, tree)))
+            except RenderError as error:
+                self._failures[key] = error
+        raise self._failures[key]
+
+
+@dataclass(frozen=True, slots=True)
+class _TreeFiles:
+    """A `Reader` for a Git tree."""
+
+    trees: TreeCache
+    tree: str
+
+    def files(self, directory: str = "", *, hidden: bool = False, without: Collection[str] = ()) -> Listing:
+        blobs = {}
+        top = self.trees.directory(self.tree, directory)
+        directories = [(directory, top)] if top else []
+        for parent, tree in directories:
+            for name, entry in self.trees.entries(tree).items():
+                path = f"{parent}/{name}" if parent else name
+                if entry.is_directory:
+                    directories.append((path, entry.id))
+                elif entry.is_file and is_listed(path, directory, hidden=hidden, without=without):
+                    blobs[path] = entry.id
+            if len(directories) + len(blobs) > MAX_DIRECTORIES:
+                raise ReadError(directory, "contains too many files")
+        self.trees.prefetch(set(blobs.values()))
+        return Listing(tuple(sorted(blobs)))
+
+    def read(self, path: str, limit: int = MAX_READ_BYTES) -> bytes:
+        entry = self.trees.entry(self.tree, path)
+        if entry is None or not entry.is_file:
+            raise ReadError(path, "does not exist")
+        self.trees.prefetch([entry.id])
+        return check_size(path, self.trees.blob(entry.id), limit)
+
+    def exists(self, path: str) -> bool:
+        return self.mode(path) is not None
+
+    def mode(self, path: str) -> int | None:
+        entry = self.trees.entry(self.tree, path)
+        if entry is None or not entry.is_file:
+            return None
+        return 0o755 if entry.mode & stat.S_IXUSR else 0o644

@@ -1,0 +1,60 @@
+"""Read the files of the skills that a lock pins."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path
+
+from kagent_render.api.renderconfig import read_config
+from kagent_render.api.source_identity import parse_safe_identity
+from kagent_render.artifacts.errors import ArtifactError
+from kagent_render.artifacts.package import tree_digest
+from kagent_render.artifacts.skills.plugin import skill_directory
+from kagent_render.errors import RenderError
+from kagent_render.fs import MemoryFiles, Reader
+from kagent_render.lock.model import Lock
+from kagent_render.pipeline.fetch import digest_mismatch_error, fetch_artifacts
+from kagent_render.pipeline.options import RunOptions, no_progress
+from kagent_render.pipeline.roots import Root
+from kagent_render.source.readers import WorkTree
+
+
+def load_skills(lock: Lock, project: Path | Reader) -> Mapping[str, MemoryFiles]:
+    """Return the verified files of each skill in a lock, by digest.
+
+    Skills are read from the vendored store, the cache or their source, with the same credentials as `render`.
+
+    Args:
+        lock: The lock of a revision from `load_revision`.
+        project: The directory that contains `kagent-render.yaml`, or a reader for it.
+
+    Raises:
+        RenderError: A skill is unavailable or does not match the lock.
+    """
+    if not lock.artifacts:
+        return {}
+    files = WorkTree(project) if isinstance(project, Path) else project
+    config, diagnostics = read_config(files)
+    if config is None:
+        raise RenderError(diagnostics[0].message, diagnostics[0].hint)
+    sources = [source for it in lock.artifacts if (source := parse_safe_identity(dict(it.source)))]
+    if len(sources) != len(lock.artifacts):
+        raise RenderError("the lock contains an invalid artifact source", "render the agent again")
+    directory = project if isinstance(project, Path) else Path()
+    root = Root(directory, "", files, files, files, files, None, "", config, ())
+    packages = fetch_artifacts(root, config, RunOptions(directory), sources, no_progress)
+
+    skills = {}
+    for artifact, source in zip(lock.artifacts, sources, strict=True):
+        package = packages[source]
+        if isinstance(package, ArtifactError):
+            raise package
+        for skill in artifact.skills:
+            content = package.directory(skill_directory(skill.name)) if artifact.manifest else package
+            if (actual := tree_digest(content)) != skill.digest:
+                raise digest_mismatch_error(source, skill.digest, actual, package.location, skill.name)
+            skills[skill.digest] = MemoryFiles(
+                {path: file.data for path, file in content.files.items()},
+                frozenset(path for path, file in content.files.items() if file.executable),
+            )
+    return skills
