@@ -163,8 +163,8 @@ def _describe_actors(settings: Settings) -> str:
     if settings.echo:
         return "built-in echo agents"
     if settings.commands is None:
-        return "none; set `--commands` or `--echo` to run agents"
-    return f"local processes, configured in `{settings.commands}`"
+        return "kagent-runtime in local processes (not a sandbox)"
+    return f"local processes (not a sandbox), configured in `{settings.commands}`"
 
 
 def _describe_store(settings: Settings, directory: Path) -> str:

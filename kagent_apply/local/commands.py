@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+import sys
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -39,6 +40,14 @@ _UNSAFE_VARIABLES: Final = re.compile(
 )
 """Variables that would let a repository make a local process load or run arbitrary code."""
 
+_NETWORK_VARIABLES: Final = re.compile(r"(HTTPS?|ALL|NO)_PROXY|SSL_CERT_(FILE|DIR)|(AWS|REQUESTS)_CA_BUNDLE")
+"""Proxy and trust settings. kagent-runtime takes them from the server, never from the repository."""
+
+_ENDPOINT_VARIABLES: Final = re.compile(r"(?!KAGENT_).*_BASE_URL|AWS_ENDPOINT_URL.*")
+"""Variables with which a provider's SDK would send its key to a host that the ModelConfig does not name."""
+
+_RUNTIME: Final = (sys.executable, "-P", "-m", "kagent_apply.runtime")
+
 _SAFE_VARIABLES: Final = frozenset(
     {
         "GIT_SSL_CAINFO",
@@ -65,17 +74,40 @@ class Command:
 
 @dataclass(frozen=True, slots=True)
 class Commands:
-    """Commands keyed by full image reference or by `sha256:` digest."""
+    """Commands keyed by full image reference or by `sha256:` digest. `default` runs all other images."""
 
     entries: Mapping[str, Command]
+    default: Command | None = None
 
     def for_image(self, image: str) -> Command | None:
         """Return the command for an image, preferring the full reference over the digest."""
-        return self.entries.get(image) or self.entries.get(image.rpartition("@")[2])
+        return self.entries.get(image) or self.entries.get(image.rpartition("@")[2]) or self.default
 
     def missing(self, images: Iterable[str]) -> tuple[str, ...]:
-        """Return the distinct images that have no command."""
-        return tuple(dict.fromkeys(image for image in images if self.for_image(image) is None))
+        """Return the distinct images that have no command of their own."""
+        return tuple(dict.fromkeys(image for image in images if self.for_image(image) is self.default))
+
+
+def runtime_command(inherited: Mapping[str, str]) -> Command:
+    """Return the command that runs kagent-runtime with the server's proxy and trust settings."""
+    network = {name: value for name, value in inherited.items() if _NETWORK_VARIABLES.fullmatch(name.upper())}
+    if network:
+        direct = network.get("no_proxy") or network.get("NO_PROXY") or ""
+        network["no_proxy"] = direct if direct == "*" else f"127.0.0.1,localhost,{direct}".rstrip(",")
+    return Command(_RUNTIME, network)
+
+
+def override_variables(template: ActorTemplate, overrides: Mapping[str, str | None]) -> ActorTemplate:
+    """Return a copy of a template with other variables. A value of None removes the variable."""
+    result = ActorTemplate()
+    result.CopyFrom(template)
+    entries = result.containers[0].env
+    variables = {entry.name: entry.value for entry in entries} | dict(overrides)
+    del entries[:]
+    for name, value in variables.items():
+        if value is not None:
+            entries.add(name=name, value=value)
+    return result
 
 
 def parse_commands(value: Any) -> Commands:
@@ -140,14 +172,17 @@ class Workspace:
 
 
 def find_unsafe_variables(template: ActorTemplate, command: Command) -> tuple[str, ...]:
-    """Return the template's code-loading variables that the command does not override."""
+    """Return the template's variables that must not be applied and that the command does not override."""
+    patterns = [_UNSAFE_VARIABLES]
+    if command.arguments == _RUNTIME:
+        patterns += [_NETWORK_VARIABLES, _ENDPOINT_VARIABLES]
     return tuple(
         entry.name
         for container in template.containers
         for entry in container.env
         if entry.name not in command.environment
         and entry.name.upper() not in _SAFE_VARIABLES
-        and _UNSAFE_VARIABLES.fullmatch(entry.name.upper())
+        and any(pattern.fullmatch(entry.name.upper()) for pattern in patterns)
     )
 
 
@@ -155,12 +190,14 @@ def build_environment(
     template: ActorTemplate, command: Command, workspace: Workspace, inherited: Mapping[str, str]
 ) -> dict[str, str]:
     """Merge the template, command, inherited and workspace variables. Later sources take precedence."""
-    variables = dict(_template_variables(template, workspace.ports))
+    unsafe = find_unsafe_variables(template, command)
+    variables = {name: value for name, value in _template_variables(template, workspace.ports) if name not in unsafe}
     variables.update(command.environment)
     variables.update({name: inherited[name] for name in _INHERITED if name in inherited})
     return {
         **variables,
         "HOME": str(workspace.data),
+        "KAGENT_DATA_DIR": str(workspace.data),
         "TMPDIR": str(workspace.scratch),
         READYZ_PORT: str(workspace.ports.ready),
     }

@@ -37,6 +37,8 @@ class LocalControl:
         self, directory: Path, runner_for: Callable[[LocalControl, int], Runner], lock_timeout: float = 10.0
     ) -> None:
         """Open or create `directory`. Raise ControlError if it is locked or inaccessible."""
+        self.variables: dict[str, Mapping[str, str | None]] = {}
+        """Overrides for each actor's template variables, by UID. They include secrets and are never stored."""
         self._closing = threading.Lock()
         self._lock = _create_and_lock(directory, lock_timeout)
         try:
@@ -123,6 +125,7 @@ class LocalControl:
             **{method: _without_deadline(handler) for method, handler in immediate.items()},
             "ResumeActor": lifecycle.resume,
             "SuspendActor": lifecycle.suspend,
+            "RevertActor": lifecycle.revert,
             "PauseActor": lifecycle.pause,
             "DeleteActor": lifecycle.delete,
         }

@@ -4,6 +4,7 @@
     actors/UID/live/scratch   temporary files
     actors/UID/snapshot/      the `live` directory of a suspended actor
     actors/UID/log/           process output
+    logs/NAME.log             a link to the current log of the actor with that name
 
 Suspending and resuming rename the directory atomically, so a crash never leaves a partial snapshot.
 """
@@ -53,6 +54,17 @@ class ActorDirectories:
     def log(self, uid: str) -> Path:
         """Return the directory for an actor's process output."""
         return self._actor_root(uid) / "log"
+
+    def log_link(self, name: str) -> Path:
+        """Return the path at which users find the log of the actor called `name`."""
+        return self.root.parent / "logs" / f"{name}.log"
+
+    def link_log(self, name: str, log: Path) -> None:
+        """Point an actor's `log_link` at its log file."""
+        link = self.log_link(name)
+        link.parent.mkdir(mode=0o700, exist_ok=True)
+        link.unlink(missing_ok=True)
+        link.symlink_to(os.path.relpath(log, link.parent))
 
     def restore(self, uid: str) -> None:
         """Rename the snapshot, if any, to the live directory."""

@@ -5,7 +5,8 @@ from __future__ import annotations
 import logging
 import os
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
+from importlib.util import find_spec
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
@@ -14,16 +15,18 @@ import yaml
 from google.protobuf import json_format
 
 from kagent_apply.errors import ApplyError
-from kagent_apply.local.commands import Commands, InvalidCommandsError, parse_commands
+from kagent_apply.local.commands import Commands, InvalidCommandsError, parse_commands, runtime_command
 from kagent_apply.local.control import LocalControl
 from kagent_apply.local.database import ControlError
 from kagent_apply.local.echo import EchoListener, EchoRunner
 from kagent_apply.local.processes import GRACE_SECONDS, Crash, ProcessRunner
-from kagent_apply.model.errors import DriverRejectedError
+from kagent_apply.local.secrets import Secrets
+from kagent_apply.substrate.driver import Actor, ActorState, Route
+from kagent_apply.model.errors import DriverRejectedError, DriverUnavailableError
 from kagent_apply.model.instance import AgentName, PreparedMember, PreparedRevision
 from kagent_apply.revisions.status import NotServed, PairStatus, Revisions
 from kagent_apply.settings.model import Settings
-from kagent_apply.substrate.templates import committed_document, committed_template
+from kagent_apply.substrate.templates import committed_document, committed_template, template_variables
 from kagent_apply.substrate.transport import Transport
 from kagent_apply.substrate.v0_4 import IdentityCache, V04Driver
 from kagent_render.target.ateapi_v0_4 import PLACEHOLDER
@@ -31,9 +34,14 @@ from kagent_render.target.messages import ateapi_pb2
 
 _LOGGER: Final = logging.getLogger(__name__)
 
-ECHO_LABELS: Final = {"kagent.dev/runtime": "echo"}
-"""Marks instances that run the echo agent instead of their image."""
+RUNTIME_LABEL: Final = "kagent.dev/runtime"
+"""Marks instances that run `echo` or the `local` kagent-runtime instead of their image."""
 
+Overrides = Callable[[PreparedMember, Mapping[str, str]], Mapping[str, str]]
+"""Returns the variables to set for a member, given its literal variables and the credentials found so far."""
+
+_RUNTIME_ADAPTERS: Final = frozenset({"python"})
+_TOOLS_URL: Final = "KAGENT_TOOLS_URL"
 _V1ALPHA1: Final = "ate.dev/v1alpha1"
 
 _SANDBOX_CLASSES: Final = {
@@ -53,9 +61,8 @@ def open_control(settings: Settings, directory: Path) -> LocalControl:
         if settings.echo:
             return open_echo(directory)
         entries = {} if settings.commands is None else _read_commands_file(settings.commands)
-        return open_processes(
-            directory, parse_commands(entries) if entries else Commands({}), os.environ, on_crash=_log_crash
-        )
+        commands = replace(parse_commands(entries or {}), default=runtime_command(os.environ))
+        return open_processes(directory.absolute(), commands, os.environ, on_crash=_log_crash)
     except ControlError as error:
         raise ApplyError(
             error.text, "stop any other server that uses this directory, or change `--state`"
@@ -69,39 +76,104 @@ def _log_crash(crash: Crash) -> None:
     _LOGGER.warning("actor process exited unexpectedly or failed its readiness probe", extra=fields)
 
 
+@dataclass(frozen=True, slots=True)
+class LocalOptions:
+    """What the local backend supplies to its actors in place of a cluster."""
+
+    secrets: Secrets = field(default_factory=Secrets)
+    tools_url: str = ""
+    overrides: Overrides | None = None
+
+
 class LocalDriver(V04Driver):
     """An `ActorDriver` for the local backend. It accepts revisions of every target."""
 
-    def __init__(self, control: LocalControl, transport: Transport) -> None:
+    def __init__(self, control: LocalControl, transport: Transport, options: LocalOptions) -> None:
         super().__init__(transport, template_of=_member_template)
         self._control = control
+        self._options = options
         self._missing: IdentityCache[tuple[str, ...]] = IdentityCache()
+        self._literals: IdentityCache[Mapping[str, str]] = IdentityCache()
 
     def check(self, revision: PreparedRevision) -> None:
-        """Reject a revision if one of its images has no configured command."""
+        """Reject a revision if a member cannot run on this machine or lacks a credential."""
         for member in revision.members:
-            if missing := self._missing.get(member, None, partial(self._missing_commands, member)):
-                raise DriverRejectedError(
-                    f"no command is configured for the image `{missing[0]}`",
-                    "add the image to the `--commands` file, or use `--echo`",
-                )
+            if images := self.replaced_images(member):
+                if member.adapter not in _RUNTIME_ADAPTERS:
+                    raise DriverRejectedError(
+                        f"kagent-runtime cannot run `{member.adapter}` agents, "
+                        f"and no command is configured for the image `{images[0]}`",
+                        "add the image to the `--commands` file, or use `--echo`",
+                    )
+                if find_spec("pydantic_ai") is None:
+                    raise DriverRejectedError(
+                        "kagent-runtime is not installed", "install `kagent-gitops[runtime]`, or use `--echo`"
+                    )
+            self._variables(revision.agent.namespace, member)
 
-    def _missing_commands(self, member: PreparedMember) -> tuple[str, ...]:
-        return self._control.missing_commands(committed_document(member))
+    def replaced_images(self, member: PreparedMember) -> tuple[str, ...]:
+        """Return the member's images that have no command, and for which kagent-runtime runs instead."""
+        return self._missing.get(member, None, lambda: self._control.missing_commands(committed_document(member)))
+
+    def restrict(self, actor: Actor, member: PreparedMember, timeout: float) -> Actor:
+        """Store the egress policy and supply the credentials, which Substrate would inject by that policy."""
+        self._control.variables[actor.uid] = self._variables(actor.name.atespace, member)
+        return super().restrict(actor, member, timeout)
+
+    def wake(self, actor: Actor, member: PreparedMember, timeout: float) -> tuple[Route, bool]:
+        """Start an actor from its data directory if it is not running. A crash loses no saved state."""
+        if actor.uid not in self._control.variables:  # The server was restarted.
+            self.restrict(actor, member, timeout)
+        hint = f"read `{self._control.directories.log_link(actor.name.name)}` on the server"
+        if not self._start(actor, member, timeout):
+            raise DriverRejectedError("the agent's process failed to start", hint)
+        try:
+            return Route(self._control.endpoint(actor.name.atespace, actor.name.name, timeout).target), False
+        except ControlError:
+            raise DriverUnavailableError("the agent's process is not running", hint) from None
+
+    def delete(self, actor: Actor, timeout: float, *, any_state: bool = False) -> None:
+        """Delete an actor and discard its credentials."""
+        super().delete(actor, timeout, any_state=any_state)
+        self._control.variables.pop(actor.uid, None)
+
+    def _variables(self, namespace: str, member: PreparedMember) -> dict[str, str | None]:
+        """Return the overrides for a member's variables. Raise DriverRejectedError for a missing key."""
+        options = self._options
+        variables = {
+            credential.env: value
+            for credential in member.credentials
+            if (value := options.secrets.get(namespace, credential)) is not None
+        }
+        if options.overrides is not None:
+            literals = self._literals.get(member, None, partial(template_variables, member))
+            variables |= options.overrides(member, {**literals, **variables})
+        if options.tools_url:
+            variables[_TOOLS_URL] = options.tools_url
+        missing = [credential for credential in member.credentials if credential.env not in variables]
+        # The echo agent needs no credentials, and a custom command can have its own.
+        if (required := [it for it in missing if not it.optional]) and self.replaced_images(member):
+            raise DriverRejectedError(
+                f"the key `{required[0].key}` of the Secret `{namespace}/{required[0].secret}` is missing",
+                "pass a file that contains this Secret with `--secrets`",
+            )
+        return {**variables, **{credential.env: None for credential in missing if credential.optional}}
 
 
 @dataclass(frozen=True, slots=True)
-class EchoRevisions:
-    """A `Revisions` wrapper that adds `ECHO_LABELS` to new instances."""
+class LocalRevisions:
+    """A `Revisions` wrapper that adds `RUNTIME_LABEL` to new instances."""
 
     revisions: Revisions
+    driver: LocalDriver
+    echo: bool
 
     def serving(self, agent: AgentName) -> PreparedRevision | NotServed:
-        """Return the served revision with the echo label added."""
+        """Return the served revision, labelled if a built-in runtime replaces its image."""
         found = self.revisions.serving(agent)
-        if isinstance(found, NotServed):
+        if isinstance(found, NotServed) or not (self.echo or self.driver.replaced_images(found.members[0])):
             return found
-        return replace(found, labels={**found.labels, **ECHO_LABELS})
+        return replace(found, labels={**found.labels, RUNTIME_LABEL: "echo" if self.echo else "local"})
 
     def pairs(self, namespace: str | None = None) -> Sequence[PairStatus]:
         """Return the pair statuses of the wrapped index."""
@@ -153,7 +225,7 @@ def open_processes(
     """
     return LocalControl(
         directory,
-        lambda control, lock: ProcessRunner(commands, control.directories, lock, inherited, grace, on_crash),
+        lambda control, lock: ProcessRunner(commands, control.directories, lock, inherited, grace, on_crash, variables=control.variables.get),
         lock_timeout,
     )
 

@@ -155,6 +155,15 @@ class ActorLifecycle:
                 actor = self._update(self._stop(actor, ACTOR_STATE_PAUSING, deadline), _set_paused)
             return ateapi_pb2.PauseActorResponse(actor=actor)
 
+    def revert(self, request: ateapi_pb2.RevertActorRequest, deadline: float) -> ateapi_pb2.RevertActorResponse:
+        """Make a crashed actor SUSPENDED. Unlike Substrate, this keeps the data from before the crash."""
+        with self._lock_actor(request.actor, deadline) as key:
+            actor = self._require_state(key, (ACTOR_STATE_CRASHED,), "reverted")
+            self.runner.forget(actor.metadata.uid)
+            actor.status.state = ACTOR_STATE_SUSPENDING
+            self.database.change(lambda change: put_actor(change, actor))
+            return ateapi_pb2.RevertActorResponse(actor=self._suspend(actor))
+
     def delete(self, request: ateapi_pb2.DeleteActorRequest, deadline: float) -> Actor:
         """Delete an actor, its policy and its files. Deleting an active actor requires `any_state`."""
         with self._lock_actor(request.actor, deadline) as key:
@@ -294,6 +303,7 @@ class ActorLifecycle:
         gone = self.database.change(drop)
         self.runner.forget(gone.metadata.uid)
         self.directories.remove(gone.metadata.uid)
+        self.directories.log_link(key.name).unlink(missing_ok=True)
         return gone
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+import logging
 import re
 import socket
 import subprocess
@@ -12,7 +13,7 @@ import threading
 import time
 import uuid
 from collections.abc import Callable, Collection, Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Final
 
@@ -24,6 +25,7 @@ from kagent_apply.local.commands import (
     build_arguments,
     build_environment,
     find_unsafe_variables,
+    override_variables,
 )
 from kagent_apply.local.database import ControlError
 from kagent_apply.local.directories import ActorDirectories
@@ -31,12 +33,14 @@ from kagent_apply.local.lifecycle import RunSpec
 from kagent_apply.local.supervisor import LOG_NAME
 from kagent_render.target.messages.ateapi_pb2 import ActorTemplate, Container
 
+_LOGGER: Final = logging.getLogger(__name__)
+
 GRACE_SECONDS: Final = 5.0
 """Time between SIGTERM and SIGKILL."""
 
 _SUPERVISOR_EXITED: Final = "the process supervisor exited"
 _MIN_SECRET_LENGTH: Final = 8
-_PROBE_DELAYS: Final = (0.02, 0.04, 0.08, 0.16)
+_PROBE_DELAYS: Final = (0.02, 0.04)
 """Seconds between readiness probes. The last value repeats."""
 
 _CLOSE_TIMEOUT_SECONDS: Final = 5.0
@@ -143,7 +147,8 @@ class _Run:
 class ProcessRunner:
     """A `Runner` that starts each actor's configured command in a separate process group.
 
-    `lock` is the descriptor of the directory lock, which the supervisor inherits.
+    `lock` is the descriptor of the directory lock, which the supervisor inherits. `variables` returns the
+    overrides for the template variables of the actor with a given UID.
     """
 
     is_instant = False
@@ -156,7 +161,10 @@ class ProcessRunner:
         inherited: Mapping[str, str],
         grace: float = GRACE_SECONDS,
         on_crash: Callable[[Crash], None] = _ignore_crash,
+        *,
+        variables: Callable[[str], Mapping[str, str | None] | None] = lambda _uid: None,
     ) -> None:
+        self._variables = variables
         self._commands, self._directories, self._lock = commands, directories, lock
         self._inherited, self._grace, self._on_crash = inherited, grace, on_crash
         self._guard = threading.Lock()
@@ -177,8 +185,6 @@ class ProcessRunner:
         command = self._commands.for_image(image)
         if command is None:
             return f"no command is configured for the image `{image.rpartition('@')[2]}`"
-        if names := find_unsafe_variables(template, command):
-            return f"the template sets `{names[0]}`, which can make a local process run arbitrary code"
         return ""
 
     def run(self, spec: RunSpec, deadline: float) -> str:
@@ -223,7 +229,10 @@ class ProcessRunner:
 
     def target(self, uid: str) -> str:
         """Return the loopback address on which the process serves A2A."""
-        return f"127.0.0.1:{self._runs[uid].ports.agent}"
+        run = self._runs.get(uid)
+        if run is None:
+            raise ControlError("UNAVAILABLE", "the actor has stopped")
+        return f"127.0.0.1:{run.ports.agent}"
 
     def watch(self, ended: Callable[[RunSpec, str], None]) -> None:
         """Register a callback for processes that exit unexpectedly after becoming ready."""
@@ -247,11 +256,20 @@ class ProcessRunner:
         command = self._commands.for_image(container.image)
         if command is None:
             raise AssertionError(spec)
+        overrides = self._variables(spec.uid) or {}
+        spec = replace(spec, template=override_variables(spec.template, overrides))
+        if names := find_unsafe_variables(spec.template, command):
+            _LOGGER.warning(
+                "ignoring Harness variables that could run code on this host or redirect credentials: %s",
+                ", ".join(names),
+            )
+        secrets = _secrets([*command.environment.values(), *overrides.values()])
         self._directories.create(spec.uid)
+        self._directories.link_log(spec.name, self._directories.log(spec.uid) / LOG_NAME)
         with self._guard:
             taken = {port for run in self._runs.values() for port in (run.ports.agent, run.ports.ready)}
             until = time.monotonic() + (container.wakeup_probe.timeout_seconds or 30)
-            run = _Run(spec, self._supervisor(), Ports(*find_free_ports(2, taken)), _secrets(command), until)
+            run = _Run(spec, self._supervisor(), Ports(*find_free_ports(2, taken)), secrets, until)
             self._runs[spec.uid] = run
         if not run.link.send(self._start_request(run, command)):
             self._end_run(run, _SUPERVISOR_EXITED)
@@ -333,9 +351,9 @@ def _passes_probe(container: Container, run: _Run) -> bool:
     return is_ready(run.ports.ready, container.wakeup_probe.http_get.path or "/readyz")
 
 
-def _secrets(command: Command) -> tuple[str, ...]:
+def _secrets(configured: Iterable[str | None]) -> tuple[str, ...]:
     """Return the configured environment values to redact, longest first."""
-    values = {value for value in command.environment.values() if len(value) >= _MIN_SECRET_LENGTH}
+    values = {value for value in configured if value and len(value) >= _MIN_SECRET_LENGTH}
     return tuple(sorted(values, key=len, reverse=True))
 
 

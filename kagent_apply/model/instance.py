@@ -111,12 +111,23 @@ def admits_messages(status: LifecycleStatus) -> bool:
 
 
 @dataclass(frozen=True, slots=True)
+class Credential:
+    """A reference to the Secret key that supplies the environment variable `env`."""
+
+    env: str
+    secret: str
+    key: str
+    optional: bool = False
+
+
+@dataclass(frozen=True, slots=True)
 class PreparedMember:
     """The ActorTemplate and egress rules for one runtime boundary.
 
     `path` is the binding path, which is empty for the root. `actor_template` is the template's name and
     `manifest` is its committed file. `spec_digest` comes from the lock. `egress` contains protojson rules, or
-    None if the target has no egress policies.
+    None if the target has no egress policies. `adapter` names the format of the runtime's configuration.
+    `skills` maps the digest of each skill used in the boundary to its name.
     """
 
     path: str
@@ -124,6 +135,9 @@ class PreparedMember:
     spec_digest: str
     manifest: bytes
     egress: tuple[Mapping[str, Any], ...] | None = None
+    adapter: str = ""
+    credentials: tuple[Credential, ...] = ()
+    skills: Mapping[str, str] = field(default_factory=dict, hash=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,7 +145,8 @@ class PreparedRevision:
     """The data from a pair's lock and manifests that is needed to create an instance.
 
     `revision` is the lock digest, `sha256:<hex>`. `labels` come from the root AgentTemplate and do not affect
-    the digest. `members` are sorted by path, so the root is first.
+    the digest. `members` are sorted by path, so the root is first. `skills` contains an archive for each skill
+    digest. It is empty in a revision read from the store, which loads skills on demand.
     """
 
     agent: AgentName
@@ -139,6 +154,7 @@ class PreparedRevision:
     target: str
     labels: Mapping[str, str]
     members: tuple[PreparedMember, ...]
+    skills: Mapping[str, bytes] = field(default_factory=dict, repr=False)
 
 
 class MemberProgress(StrEnum):
@@ -195,7 +211,12 @@ class Instance:
     @property
     def authority(self) -> str:
         """The gRPC `:authority` that routes a request to the root actor."""
-        return f"{self.members[0].actor}.{self.agent.namespace}.{_AUTHORITY_SUFFIX}"
+        return actor_authority(self.agent.namespace, self.members[0].actor)
+
+
+def actor_authority(atespace: str, name: str) -> str:
+    """Return the gRPC `:authority` that routes a request to an actor."""
+    return f"{name}.{atespace}.{_AUTHORITY_SUFFIX}"
 
 
 @dataclass(frozen=True, slots=True)

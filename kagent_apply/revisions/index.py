@@ -67,7 +67,8 @@ class RevisionIndex:
     """A `Revisions` implementation that serves each pair's latest valid and ready revision.
 
     Cached revisions are served from startup. Queries are thread-safe, but only one thread may call `refresh`
-    or `run` at a time. `on_event` runs on that thread and must not raise.
+    or `run` at a time. `on_event` runs on that thread and must not raise. With `load_skills`, a revision is
+    served only after its skills have been read.
     """
 
     def __init__(
@@ -79,9 +80,10 @@ class RevisionIndex:
         *,
         clock: Callable[[], float] = time.monotonic,
         prepare_seconds: float = PREPARE_SECONDS,
+        load_skills: bool = False,
     ) -> None:
         self._repository = repository
-        self._reader = CommitReader(repository)
+        self._reader = CommitReader(repository, load_skills=load_skills)
         self._readiness = ReadinessTracker(driver, clock, prepare_seconds)
         self._cache = cache
         self._reporter = EventReporter(on_event)

@@ -139,9 +139,10 @@ class Scope:
 class Listing:
     """The locations of a commit's pairs, and an error for each scope that could not be listed.
 
-    `transient` is true if a Git object was unreadable, in which case a retry may succeed.
+    `tree` is the commit's tree. `transient` is true if a Git object was unreadable, so a retry may succeed.
     """
 
+    tree: str
     locations: dict[AgentName, list[PairLocation]] = field(default_factory=lambda: defaultdict(list))
     broken: dict[Scope, str] = field(default_factory=dict)
     transient: bool = False
@@ -175,7 +176,7 @@ class PairLister:
 
     def list_pairs(self, commit: Commit) -> Listing:
         """List the pairs in a commit. Raise RefError if the repository is unreachable."""
-        listing = Listing()
+        listing = Listing(commit.tree)
         outputs = list(self._find_outputs(commit, listing))
         self._prefetch((output.tree, KUSTOMIZATION) for output in outputs)
         namespaces = [found for output in outputs for found in self._namespaces(output, listing)]

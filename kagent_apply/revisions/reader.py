@@ -15,8 +15,9 @@ from kagent_apply.revisions.listing import (
     Scope,
     TreeCache,
 )
+from kagent_apply.revisions.skills import SkillLoader
 from kagent_apply.revisions.verified import VerifiedRevision, verify_pair
-from kagent_render import InvalidRevisionError
+from kagent_render import InvalidRevisionError, RenderError
 from kagent_render.api.paths import LOCK
 from kagent_render.git.errors import ObjectError
 from kagent_render.git.objects import MAX_HISTORY_DEPTH, Commit, Repository
@@ -31,7 +32,7 @@ _MANIFESTS: Final = "actortemplates"
 
 @dataclass(frozen=True, slots=True)
 class InvalidPair:
-    """The reason a pair's files are unusable. `transient` is true if a Git object was unreadable."""
+    """The reason a pair's files are unusable. `transient` is true if a retry may help."""
 
     problem: str
     transient: bool = False
@@ -70,9 +71,10 @@ class CommitSnapshot:
 class CommitReader:
     """Reads commits from one repository, reusing the results for unchanged pairs."""
 
-    def __init__(self, repository: Repository) -> None:
+    def __init__(self, repository: Repository, *, load_skills: bool = False) -> None:
         self._repository = repository
         self._trees = TreeCache(repository)
+        self._skills = SkillLoader(self._trees) if load_skills else None
         self._lister = PairLister(self._trees)
         self._pairs: GenerationalCache[tuple[AgentName, str], VerifiedRevision | InvalidPair | None] = (
             GenerationalCache()
@@ -128,7 +130,17 @@ class CommitReader:
                 yield agent, (locations[0].root, InvalidPair(_duplicate_pair_message(locations)))
         self._prefetch(single)
         for location in single:
-            yield location.agent, (location.root, self._state(location))
+            yield location.agent, (location.root, self._state_with_skills(listing, location))
+
+    def _state_with_skills(self, listing: Listing, location: PairLocation) -> VerifiedRevision | InvalidPair | None:
+        state = self._state(location)
+        if self._skills is None or not isinstance(state, VerifiedRevision):
+            return state
+        try:
+            return self._skills.attach(state, self._trees.directory(listing.tree, location.root) or listing.tree)
+        except RenderError as error:
+            hint = f"; {error.hint}" if error.hint else ""
+            return InvalidPair(f"cannot load a skill: {error.message}{hint}", transient=True)
 
     def _state(self, location: PairLocation) -> VerifiedRevision | InvalidPair | None:
         tree = location.tree
@@ -201,6 +213,8 @@ class CommitReader:
     def _evict_unused(self) -> None:
         for memo in (self._trees, self._lister, self._pairs):
             memo.evict_unused()
+        if self._skills is not None:
+            self._skills.evict_unused()
 
 
 class _HistorySearch:

@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
+import base64
 import contextlib
 import hashlib
 import json
 import os
 import tempfile
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final
 
-from kagent_apply.model.instance import AgentName, PreparedMember, PreparedRevision
+from kagent_apply.model.instance import AgentName, Credential, PreparedMember, PreparedRevision
 from kagent_render import InvalidRevisionError, load_revision
 from kagent_render.api.paths import LOCK, has_valid_path
 from kagent_render.diagnostics.model import PairRef
@@ -51,6 +52,8 @@ def verify_pair(agent: AgentName, lock: bytes, manifest: Callable[[str], bytes |
 
     loaded = load_revision(read, pair)
     egress = {entry.boundary: entry.rules for entry in loaded.lock.egress}
+    boundary_of = {binding.path: binding.boundary for binding in loaded.lock.bindings}
+    skills = [skill for artifact in loaded.lock.artifacts for skill in artifact.skills]
     members = tuple(
         PreparedMember(
             boundary.path,
@@ -58,6 +61,13 @@ def verify_pair(agent: AgentName, lock: bytes, manifest: Callable[[str], bytes |
             boundary.spec_digest,
             loaded.manifests[boundary.actor_template],
             egress.get(boundary.path),
+            boundary.adapter.name,
+            tuple(
+                Credential(entry.env, entry.name, entry.key, entry.optional)
+                for entry in loaded.lock.credentials
+                if entry.boundary == boundary.path
+            ),
+            {skill.digest: skill.name for skill in skills if boundary_of.get(skill.path, "") == boundary.path},
         )
         for boundary in sorted(loaded.lock.boundaries, key=lambda boundary: boundary.path)
     )
@@ -122,6 +132,7 @@ def _encode_entry(agent: AgentName, served: ServedRevision) -> bytes:
         "pair": [agent.namespace, agent.harness, agent.agent_template],
         "root": served.root,
         "lock": committed.lock.decode(),
+        "skills": {digest: base64.b64encode(data).decode() for digest, data in committed.revision.skills.items()},
         "manifests": {
             manifest_path(member.actor_template): member.manifest.decode()
             for member in committed.revision.members
@@ -143,6 +154,8 @@ def _load_entry(path: Path) -> tuple[AgentName, ServedRevision] | None:
             return None
         manifests = {str(name): text.encode() for name, text in document["manifests"].items()}
         committed = verify_pair(agent, document["lock"].encode(), manifests.get)
+        skills = {digest: base64.b64decode(text) for digest, text in document["skills"].items()}
+        committed = replace(committed, revision=replace(committed.revision, skills=skills))
         return agent, ServedRevision(str(document["root"]), committed)
     except (OSError, ValueError, KeyError, TypeError, AttributeError, RecursionError, InvalidRevisionError):
         return None

@@ -19,7 +19,8 @@ from kagent_apply.auth.files import InvalidFileError
 from kagent_apply.auth.limits import LimitSettings, Rate
 from kagent_apply.auth.oidc import Issuer
 from kagent_apply.errors import ConfigError, describe_os_error
-from kagent_apply.local.driver import EchoRevisions, LocalDriver, open_control
+from kagent_apply.local.driver import LocalDriver, LocalOptions, LocalRevisions, Overrides, open_control
+from kagent_apply.local.secrets import Secrets, read_secrets
 from kagent_apply.model.errors import DriverError, DriverRejectedError
 from kagent_apply.model.instance import PreparedRevision
 from kagent_apply.operations.service import Operations
@@ -35,7 +36,7 @@ from kagent_apply.settings.model import Settings, store_url
 from kagent_apply.store.interface import Store, StoreError
 from kagent_apply.store.sql import open_store
 from kagent_apply.substrate import v0_4, v1alpha1
-from kagent_apply.substrate.driver import ActorDriver
+from kagent_apply.substrate.driver import ActorDriver, Route
 from kagent_apply.substrate.transport import ClientTLS, GrpcTransport, Transport
 from kagent_apply.telemetry.events import EventReporter
 from kagent_apply.telemetry.instrumentation import (
@@ -118,7 +119,7 @@ def _build_components(settings: Settings, directory: Path, stack: ExitStack) -> 
 
     cluster = _open_cluster(settings, reporter, stack)
     index = _open_index(settings, directory, drivers, reporter, cluster)
-    revisions: Revisions = EchoRevisions(index) if settings.echo else index
+    revisions: Revisions = LocalRevisions(index, driver, settings.echo) if isinstance(driver, LocalDriver) else index
     operations = Operations(store, revisions, drivers, on_event=reporter.on_operation)
 
     metrics.registry.register(InstanceMetrics(store.counts))
@@ -233,23 +234,26 @@ def _record_rpc(audit: AuditSink, reporter: EventReporter, record: RpcRecord) ->
 
 
 def open_actor_driver(
-    settings: Settings, directory: Path, instrument: Callable[[Transport], Transport]
+    settings: Settings, directory: Path, instrument: Callable[[Transport], Transport], *, tools_url: str = "", overrides: Overrides | None = None
 ) -> ActorDriver:
     """Open the driver for the local backend or an external Substrate. `instrument` wraps its transport."""
     if settings.embedded:
+        secrets = read_secrets(settings.secrets) if settings.secrets else Secrets()
         control = open_control(settings, directory)
-        return LocalDriver(control, instrument(control))
+        return LocalDriver(control, instrument(control), LocalOptions(secrets, tools_url, overrides))
+    tls = None
     if settings.substrate_plaintext:
         transport = GrpcTransport(settings.substrate, insecure=True, headers=outgoing_headers)
     else:
         tls = ClientTLS(settings.substrate_ca, settings.substrate_cert, settings.substrate_key)
         transport = GrpcTransport(settings.substrate, tls, headers=outgoing_headers)
-    return open_driver(settings.target, instrument(transport))
+    router = Route(f"dns:///{settings.substrate_router}", tls) if settings.substrate_router else None
+    return open_driver(settings.target, instrument(transport), router)
 
 
-def open_driver(target: str, transport: Transport) -> ActorDriver:
+def open_driver(target: str, transport: Transport, router: Route | None = None) -> ActorDriver:
     """Create the Substrate driver for `target`. Closing the driver also closes `transport`."""
-    return v1alpha1.V1Alpha1Driver(transport) if target == v1alpha1.TARGET else v0_4.V04Driver(transport)
+    return v1alpha1.V1Alpha1Driver(transport) if target == v1alpha1.TARGET else v0_4.V04Driver(transport, router=router)
 
 
 def _driver_for_target(settings: Settings, driver: ActorDriver, target: str) -> ActorDriver:
@@ -292,6 +296,7 @@ def _open_index(
         _TemplatePreparer(drivers if cluster is None else cluster.wrap_drivers(drivers)),
         RevisionCache(directory / "served"),
         reporter.on_revision if cluster is None else cluster.wrap_revision_handler(reporter.on_revision),
+        load_skills=not settings.echo,
     )
     if settings.embedded and is_local(settings.repo):
         # No network is involved, so load the revisions before the first request arrives.

@@ -118,12 +118,12 @@ def _check_combinations(settings: Settings) -> Iterator[SettingProblem]:
             yield SettingProblem(
                 f"`{flag_name(name)}` requires `{flag_name(other)}`", f"also set `{flag_name(other)}`"
             )
-    for name in ("substrate_ca", "substrate_cert", "substrate_plaintext"):
+    for name in ("substrate_ca", "substrate_cert", "substrate_plaintext", "substrate_router"):
         if getattr(settings, name) and settings.embedded:
             yield SettingProblem(
                 f"`{flag_name(name)}` requires an external Substrate", "set `--substrate` to its address"
             )
-    for name in ("commands", "echo"):
+    for name in ("commands", "echo", "secrets"):
         if getattr(settings, name) and not settings.embedded:
             yield SettingProblem(
                 f"`{flag_name(name)}` requires `--substrate embedded`", f"remove `{flag_name(name)}`"

@@ -122,6 +122,12 @@ class Settings(BaseModel):
         None, "FILE", "Private key for --substrate-cert, if it is in a separate file."
     )
     substrate_plaintext: bool = _setting(False, "", "Connect to Substrate without TLS.")
+    substrate_router: OptionalListen = _setting(
+        "", "HOST:PORT", "Address of Substrate's router, which conversations need. Uses Substrate's TLS settings."
+    )
+    secrets: Path | None = _setting(
+        None, "FILE", "Kubernetes Secret manifests with the agents' credentials. Local backend only."
+    )
     commands: Path | None = _setting(
         None, "FILE", "YAML file that maps images to local commands. Local backend only."
     )

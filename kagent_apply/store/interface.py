@@ -94,6 +94,10 @@ class Store(Protocol):
         """Look up a revision. Revisions are kept until their last instance is deleted."""
         ...
 
+    def skill(self, agent: AgentName, revision: str, digest: str) -> bytes | None:
+        """Look up the archive of one of a revision's skills."""
+        ...
+
     def actor_templates(self) -> Mapping[str, Sequence[str]]:
         """Return the names of the ActorTemplates used by non-deleted instances, by namespace."""
         ...

@@ -47,6 +47,7 @@ from kagent_apply.store.schema import (
     MUTABLE_COLUMNS,
     PREPARED_MEMBER,
     PREPARED_REVISION,
+    PREPARED_SKILL,
     SECONDS,
     SHARE,
     Now,
@@ -341,6 +342,9 @@ _LOCK_REVISION: Final = select(PREPARED_REVISION.c.key).where(_REVISION_BY_KEY).
 _DELETE_UNUSED_REVISION: Final = delete(PREPARED_REVISION).where(
     _REVISION_BY_KEY, ~exists().where(INSTANCE.c.revision_key == bindparam("target_key"))
 )
+_INSERT_SKILL: Final = InsertIfAbsent(PREPARED_SKILL, PREPARED_SKILL.c.revision_key, PREPARED_SKILL.c.digest)
+_SKILLS_OF_REVISION: Final = PREPARED_SKILL.c.revision_key == bindparam("target_key")
+_LIST_SKILLS: Final = select(PREPARED_SKILL.c.digest).where(_SKILLS_OF_REVISION)
 _FIND_REVISION: Final = (
     select(PREPARED_REVISION, PREPARED_MEMBER)
     .join(PREPARED_MEMBER)
@@ -360,6 +364,23 @@ def ensure_revision(connection: Connection, revision: PreparedRevision) -> None:
         if _INSERT_REVISION.execute(connection, revision_values(revision)):
             connection.execute(_INSERT_MEMBERS, prepared_member_values(revision))
             return
+
+
+def ensure_skills(connection: Connection, revision: PreparedRevision) -> None:
+    """Insert the skills that a stored revision does not have yet."""
+    if not revision.skills:
+        return
+    key = revision_key(revision.agent, revision.revision)
+    for digest in sorted(revision.skills.keys() - set(connection.scalars(_LIST_SKILLS, {"target_key": key}))):
+        row = {"revision_key": key, "digest": digest, "archive": revision.skills[digest]}
+        _INSERT_SKILL.execute(connection, row)
+
+
+def find_skill(connection: Connection, agent: AgentName, revision: str, digest: str) -> bytes | None:
+    """Load the archive of one skill."""
+    query = select(PREPARED_SKILL.c.archive).where(_SKILLS_OF_REVISION, PREPARED_SKILL.c.digest == digest)
+    archive: bytes | None = connection.scalar(query, {"target_key": revision_key(agent, revision)})
+    return archive
 
 
 def delete_revision_if_unused(connection: Connection, agent: AgentName, revision: str) -> None:

@@ -41,6 +41,7 @@ from sqlalchemy.types import TypeDecorator
 
 from kagent_apply.model.instance import (
     AgentName,
+    Credential,
     Failure,
     FailureReason,
     Instance,
@@ -170,8 +171,18 @@ PREPARED_MEMBER: Final = Table(
     Column("spec_digest", PlainText, nullable=False),
     Column("manifest", LargeBinary, nullable=False),
     Column("egress", JSON_VALUE),
+    Column("runtime", JSON_VALUE),
 )
 """The members of each revision. `place` is the member's index."""
+
+PREPARED_SKILL: Final = Table(
+    "prepared_skill",
+    METADATA,
+    Column("revision_key", ForeignKey("prepared_revision.key", ondelete="CASCADE"), primary_key=True),
+    Column("digest", PlainText, primary_key=True),
+    Column("archive", LargeBinary, nullable=False),
+)
+"""The skills of each revision, so that instances do not depend on Git or the skills' sources."""
 
 INSTANCE: Final = Table(
     "instance",
@@ -360,6 +371,11 @@ def prepared_member_values(revision: PreparedRevision) -> list[Values]:
             "spec_digest": member.spec_digest,
             "manifest": member.manifest,
             "egress": None if member.egress is None else [dict(rule) for rule in member.egress],
+            "runtime": {
+                "adapter": member.adapter,
+                "credentials": [dataclasses.asdict(credential) for credential in member.credentials],
+                "skills": dict(member.skills),
+            },
         }
         for index, member in enumerate(revision.members)
     ]
@@ -416,11 +432,14 @@ def _read_member(value: Mapping[str, Any]) -> Member:
 
 
 def _read_prepared_member(row: RowMapping) -> PreparedMember:
-    egress = row["egress"]
+    egress, runtime = row["egress"], row["runtime"] or {}
     return PreparedMember(
         row["path"],
         row["actor_template"],
         row["spec_digest"],
         row["manifest"],
         None if egress is None else tuple(egress),
+        runtime.get("adapter", ""),
+        tuple(Credential(**credential) for credential in runtime.get("credentials", ())),
+        runtime.get("skills", {}),
     )

@@ -109,6 +109,10 @@ class SqlStore:
         """Look up a stored revision."""
         return self.database.read(partial(queries.find_revision, agent=agent, revision=revision))
 
+    def skill(self, agent: AgentName, revision: str, digest: str) -> bytes | None:
+        """Look up the archive of one of a revision's skills."""
+        return self.database.read(partial(queries.find_skill, agent=agent, revision=revision, digest=digest))
+
     def actor_templates(self) -> Mapping[str, Sequence[str]]:
         """Return the names of the ActorTemplates in use, by namespace."""
         return self.database.read(queries.list_actor_templates)
@@ -149,6 +153,7 @@ def _reserve(
         return False
     queries.index_instance(connection, instance)
     queries.ensure_revision(connection, revision)
+    queries.ensure_skills(connection, revision)
     return True
 
 

@@ -4,9 +4,12 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import Protocol, runtime_checkable
+from typing import TYPE_CHECKING, Protocol, runtime_checkable
 
 from kagent_apply.model.instance import PreparedMember, PreparedRevision
+
+if TYPE_CHECKING:
+    from kagent_apply.substrate.transport import ClientTLS
 
 
 class ActorState(StrEnum):
@@ -103,4 +106,22 @@ class RevisionCheck(Protocol):
 
     def check(self, revision: PreparedRevision) -> None:
         """Raise DriverRejectedError if the driver cannot run the revision. Must not block."""
+        ...
+
+
+@dataclass(frozen=True, slots=True)
+class Route:
+    """How to reach an actor: a gRPC target, its TLS settings, and an `:authority` if routing needs one."""
+
+    target: str
+    tls: ClientTLS | None = None
+    authority: str = ""
+
+
+@runtime_checkable
+class ActorWaker(Protocol):
+    """An optional driver capability that conversations require."""
+
+    def wake(self, actor: Actor, member: PreparedMember, timeout: float) -> tuple[Route, bool]:
+        """Start a suspended or crashed actor. Return its route and whether it lost state in a crash."""
         ...

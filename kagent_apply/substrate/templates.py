@@ -118,6 +118,14 @@ def committed_document(member: PreparedMember) -> Mapping[str, Any]:
     return value
 
 
+def template_variables(member: PreparedMember) -> dict[str, str]:
+    """Return the environment variables of a member's container on any target, except for credentials."""
+    document = committed_document(member)
+    entries = document.get("spec", document)["containers"][0].get("env", ())
+    credentials = {credential.env for credential in member.credentials}
+    return {entry["name"]: entry.get("value", "") for entry in entries if entry["name"] not in credentials}
+
+
 def _reject_template(member: PreparedMember, reason: str) -> NoReturn:
     raise DriverRejectedError(
         f"the committed ActorTemplate `{member.actor_template}` is invalid: {reason}", _RENDER_HINT

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import Any, Final, Generic, TypeVar
 
 from kagent_apply.model.errors import DriverError, DriverRejectedError
-from kagent_apply.model.instance import PreparedMember, PreparedRevision
+from kagent_apply.model.instance import PreparedMember, PreparedRevision, actor_authority
 from kagent_apply.substrate.actors import ControlDriver, Goal, describe_actor, parse_state, validate_actor
 from kagent_apply.substrate.calls import (
     AMBIGUOUS_CODES,
@@ -19,7 +20,7 @@ from kagent_apply.substrate.calls import (
     to_driver_error,
     unconfirmed_error,
 )
-from kagent_apply.substrate.driver import Actor, ActorName
+from kagent_apply.substrate.driver import Actor, ActorName, ActorState, Route
 from kagent_apply.substrate.templates import (
     API_NAME,
     TemplateMatcher,
@@ -62,9 +63,11 @@ class V04Driver(ControlDriver):
         transport: Transport,
         clock: DriverClock | None = None,
         template_of: TemplateReader = committed_template,
+        router: Route | None = None,
     ) -> None:
         super().__init__(transport, V04Messages(), has_templates=True, clock=clock)
         self._template_of = template_of
+        self._router = router
         self._templates: IdentityCache[TemplateMatcher] = IdentityCache()
         self._rules: IdentityCache[ateapi_pb2.EgressPolicyTemplate] = IdentityCache()
         self._atespaces: set[str] = set()
@@ -93,6 +96,39 @@ class V04Driver(ControlDriver):
         read_back = partial(self._require_actor, found, deadline)
         write_policy(self._transport, found.name, read_back, rules, deadline)
         return read_back()
+
+    def wake(self, actor: Actor, member: PreparedMember, timeout: float) -> tuple[Route, bool]:
+        """Start an actor and return the route through Substrate's router.
+
+        A crashed actor is reverted to its last snapshot, which loses everything since it was last suspended.
+        """
+        if self._router is None:
+            raise DriverRejectedError(
+                "the address of Substrate's router is not configured", "start the server with `--substrate-router`"
+            )
+        if not self._start(actor, member, timeout):
+            raise DriverRejectedError("the agent crashed while starting", "check the Actor's log in Substrate")
+        # Older routers select the actor by authority. With TLS, it must match the router's certificate.
+        authority = "" if self._router.tls else actor_authority(actor.name.atespace, actor.name.name)
+        return replace(self._router, authority=authority), actor.state in {ActorState.CRASHED, ActorState.REVERTING}
+
+    def _start(self, actor: Actor, member: PreparedMember, timeout: float) -> bool:
+        """Revert and resume an actor as needed, and return whether it is running."""
+        if actor.state is ActorState.CRASHED:
+            actor = self._revert(actor, self._begin(timeout))
+        if actor.state is not ActorState.RUNNING:
+            actor = self.resume(self.restrict(actor, member, timeout), timeout)
+        return actor.state is ActorState.RUNNING
+
+    def _revert(self, actor: Actor, deadline: RetryBudget) -> Actor:
+        """Call RevertActor once. It also accepts running actors, so a blind retry could discard new state."""
+        request = ateapi_pb2.RevertActorRequest(actor=object_ref(actor.name))
+        call = Call("RevertActor", describe_actor(actor.name), request, ateapi_pb2.RevertActorResponse)
+        reply = call_once(self._transport, call, deadline)
+        found = self._require_actor(actor, deadline)
+        if isinstance(reply, StatusError) and found.state is ActorState.CRASHED:
+            raise to_driver_error(call.method, call.subject, reply)
+        return found
 
     def templates(self, namespace: str, timeout: float) -> Sequence[str]:
         """List the ActorTemplate names in an atespace. The list is empty if the atespace is missing."""
