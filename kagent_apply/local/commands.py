@@ -191,7 +191,9 @@ def build_environment(
 ) -> dict[str, str]:
     """Merge the template, command, inherited and workspace variables. Later sources take precedence."""
     unsafe = find_unsafe_variables(template, command)
-    variables = {name: value for name, value in _template_variables(template, workspace.ports) if name not in unsafe}
+    variables = {
+        name: value for name, value in _template_variables(template, workspace.ports) if name not in unsafe
+    }
     variables.update(command.environment)
     variables.update({name: inherited[name] for name in _INHERITED if name in inherited})
     return {

@@ -38,7 +38,7 @@ class LocalControl:
     ) -> None:
         """Open or create `directory`. Raise ControlError if it is locked or inaccessible."""
         self.variables: dict[str, Mapping[str, str | None]] = {}
-        """Overrides for each actor's template variables, by UID. They include secrets and are never stored."""
+        """Overrides for template variables, by actor UID. They include secrets, so are not stored."""
         self._closing = threading.Lock()
         self._lock = _create_and_lock(directory, lock_timeout)
         try:

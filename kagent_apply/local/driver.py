@@ -6,8 +6,8 @@ import logging
 import os
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from importlib.util import find_spec
 from functools import partial
+from importlib.util import find_spec
 from pathlib import Path
 from typing import Any, Final
 
@@ -21,11 +21,11 @@ from kagent_apply.local.database import ControlError
 from kagent_apply.local.echo import EchoListener, EchoRunner
 from kagent_apply.local.processes import GRACE_SECONDS, Crash, ProcessRunner
 from kagent_apply.local.secrets import Secrets
-from kagent_apply.substrate.driver import Actor, ActorState, Route
 from kagent_apply.model.errors import DriverRejectedError, DriverUnavailableError
 from kagent_apply.model.instance import AgentName, PreparedMember, PreparedRevision
 from kagent_apply.revisions.status import NotServed, PairStatus, Revisions
 from kagent_apply.settings.model import Settings
+from kagent_apply.substrate.driver import Actor, Route
 from kagent_apply.substrate.templates import committed_document, committed_template, template_variables
 from kagent_apply.substrate.transport import Transport
 from kagent_apply.substrate.v0_4 import IdentityCache, V04Driver
@@ -113,7 +113,9 @@ class LocalDriver(V04Driver):
 
     def replaced_images(self, member: PreparedMember) -> tuple[str, ...]:
         """Return the member's images that have no command, and for which kagent-runtime runs instead."""
-        return self._missing.get(member, None, lambda: self._control.missing_commands(committed_document(member)))
+        return self._missing.get(
+            member, None, lambda: self._control.missing_commands(committed_document(member))
+        )
 
     def restrict(self, actor: Actor, member: PreparedMember, timeout: float) -> Actor:
         """Store the egress policy and supply the credentials, which Substrate would inject by that policy."""
@@ -225,7 +227,9 @@ def open_processes(
     """
     return LocalControl(
         directory,
-        lambda control, lock: ProcessRunner(commands, control.directories, lock, inherited, grace, on_crash, variables=control.variables.get),
+        lambda control, lock: ProcessRunner(
+            commands, control.directories, lock, inherited, grace, on_crash, variables=control.variables.get
+        ),
         lock_timeout,
     )
 

@@ -155,7 +155,9 @@ class ActorLifecycle:
                 actor = self._update(self._stop(actor, ACTOR_STATE_PAUSING, deadline), _set_paused)
             return ateapi_pb2.PauseActorResponse(actor=actor)
 
-    def revert(self, request: ateapi_pb2.RevertActorRequest, deadline: float) -> ateapi_pb2.RevertActorResponse:
+    def revert(
+        self, request: ateapi_pb2.RevertActorRequest, deadline: float
+    ) -> ateapi_pb2.RevertActorResponse:
         """Make a crashed actor SUSPENDED. Unlike Substrate, this keeps the data from before the crash."""
         with self._lock_actor(request.actor, deadline) as key:
             actor = self._require_state(key, (ACTOR_STATE_CRASHED,), "reverted")

@@ -13,7 +13,7 @@ from kagent_apply.model.errors import DriverRejectedError
 from kagent_apply.model.instance import Credential
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
 
-_HINT: Final = "use the output of `kubectl create secret generic NAME --from-literal KEY=VALUE --dry-run=client -o yaml`"
+_HINT: Final = "generate it with `kubectl create secret generic NAME ... --dry-run=client -o yaml`"
 
 
 @dataclass(frozen=True, slots=True)

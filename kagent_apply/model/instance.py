@@ -145,7 +145,7 @@ class PreparedRevision:
     """The data from a pair's lock and manifests that is needed to create an instance.
 
     `revision` is the lock digest, `sha256:<hex>`. `labels` come from the root AgentTemplate and do not affect
-    the digest. `members` are sorted by path, so the root is first. `skills` contains an archive for each skill
+    the digest. `members` are sorted by path, so the root is first. `skills` has an archive for each skill
     digest. It is empty in a revision read from the store, which loads skills on demand.
     """
 

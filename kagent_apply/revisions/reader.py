@@ -19,7 +19,7 @@ from kagent_apply.revisions.skills import SkillLoader
 from kagent_apply.revisions.verified import VerifiedRevision, verify_pair
 from kagent_render import InvalidRevisionError, RenderError
 from kagent_render.api.paths import LOCK
-from kagent_render.git.errors import ObjectError
+from kagent_render.git.errors import ObjectError, RefError
 from kagent_render.git.objects import MAX_HISTORY_DEPTH, Commit, Repository
 from kagent_render.net import sanitize_text
 from kagent_render.target.base import manifest_path
@@ -132,12 +132,18 @@ class CommitReader:
         for location in single:
             yield location.agent, (location.root, self._state_with_skills(listing, location))
 
-    def _state_with_skills(self, listing: Listing, location: PairLocation) -> VerifiedRevision | InvalidPair | None:
+    def _state_with_skills(
+        self, listing: Listing, location: PairLocation
+    ) -> VerifiedRevision | InvalidPair | None:
         state = self._state(location)
         if self._skills is None or not isinstance(state, VerifiedRevision):
             return state
         try:
-            return self._skills.attach(state, self._trees.directory(listing.tree, location.root) or listing.tree)
+            return self._skills.attach(
+                state, self._trees.directory(listing.tree, location.root) or listing.tree
+            )
+        except RefError:
+            raise
         except RenderError as error:
             hint = f"; {error.hint}" if error.hint else ""
             return InvalidPair(f"cannot load a skill: {error.message}{hint}", transient=True)

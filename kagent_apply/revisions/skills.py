@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import io
 import stat
-import tarfile
+import zipfile
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 from functools import partial
@@ -14,23 +14,31 @@ from kagent_apply.revisions.listing import MAX_DIRECTORIES, GenerationalCache, T
 from kagent_apply.revisions.verified import VerifiedRevision
 from kagent_render.api.paths import LOCK
 from kagent_render.errors import RenderError
-from kagent_render.fs import CONFIG_FILE, MAX_READ_BYTES, Listing, MemoryFiles, ReadError, check_size, is_listed
+from kagent_render.fs import (
+    CONFIG_FILE,
+    MAX_READ_BYTES,
+    Listing,
+    MemoryFiles,
+    ReadError,
+    check_size,
+    is_listed,
+)
 from kagent_render.lock.io import read_lock
 from kagent_render.lock.model import Lock
 
 
 def pack_skills(skills: Mapping[str, MemoryFiles]) -> dict[str, bytes]:
-    """Convert each skill to the tar archive that is stored and sent to actors."""
+    """Convert each skill to the ZIP archive that is stored and sent to actors."""
     return {digest: _pack(files) for digest, files in skills.items()}
 
 
 def _pack(files: MemoryFiles) -> bytes:
     buffer = io.BytesIO()
-    with tarfile.open(fileobj=buffer, mode="w") as archive:
+    with zipfile.ZipFile(buffer, "w") as archive:
         for path, data in files.contents.items():
-            entry = tarfile.TarInfo(path)
-            entry.size, entry.mode = len(data), 0o755 if path in files.executable else 0o644
-            archive.addfile(entry, io.BytesIO(data))
+            entry = zipfile.ZipInfo(path)
+            entry.external_attr = (stat.S_IFREG | (0o755 if path in files.executable else 0o644)) << 16
+            archive.writestr(entry, data, zipfile.ZIP_DEFLATED)
     return buffer.getvalue()
 
 

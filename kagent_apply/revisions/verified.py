@@ -67,7 +67,11 @@ def verify_pair(agent: AgentName, lock: bytes, manifest: Callable[[str], bytes |
                 for entry in loaded.lock.credentials
                 if entry.boundary == boundary.path
             ),
-            {skill.digest: skill.name for skill in skills if boundary_of.get(skill.path, "") == boundary.path},
+            {
+                skill.digest: skill.name
+                for skill in skills
+                if boundary_of.get(skill.path, "") == boundary.path
+            },
         )
         for boundary in sorted(loaded.lock.boundaries, key=lambda boundary: boundary.path)
     )
@@ -132,7 +136,9 @@ def _encode_entry(agent: AgentName, served: ServedRevision) -> bytes:
         "pair": [agent.namespace, agent.harness, agent.agent_template],
         "root": served.root,
         "lock": committed.lock.decode(),
-        "skills": {digest: base64.b64encode(data).decode() for digest, data in committed.revision.skills.items()},
+        "skills": {
+            digest: base64.b64encode(data).decode() for digest, data in committed.revision.skills.items()
+        },
         "manifests": {
             manifest_path(member.actor_template): member.manifest.decode()
             for member in committed.revision.members

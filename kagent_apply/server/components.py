@@ -119,7 +119,9 @@ def _build_components(settings: Settings, directory: Path, stack: ExitStack) -> 
 
     cluster = _open_cluster(settings, reporter, stack)
     index = _open_index(settings, directory, drivers, reporter, cluster)
-    revisions: Revisions = LocalRevisions(index, driver, settings.echo) if isinstance(driver, LocalDriver) else index
+    revisions: Revisions = (
+        LocalRevisions(index, driver, settings.echo) if isinstance(driver, LocalDriver) else index
+    )
     operations = Operations(store, revisions, drivers, on_event=reporter.on_operation)
 
     metrics.registry.register(InstanceMetrics(store.counts))
@@ -234,7 +236,12 @@ def _record_rpc(audit: AuditSink, reporter: EventReporter, record: RpcRecord) ->
 
 
 def open_actor_driver(
-    settings: Settings, directory: Path, instrument: Callable[[Transport], Transport], *, tools_url: str = "", overrides: Overrides | None = None
+    settings: Settings,
+    directory: Path,
+    instrument: Callable[[Transport], Transport],
+    *,
+    tools_url: str = "",
+    overrides: Overrides | None = None,
 ) -> ActorDriver:
     """Open the driver for the local backend or an external Substrate. `instrument` wraps its transport."""
     if settings.embedded:
@@ -253,7 +260,11 @@ def open_actor_driver(
 
 def open_driver(target: str, transport: Transport, router: Route | None = None) -> ActorDriver:
     """Create the Substrate driver for `target`. Closing the driver also closes `transport`."""
-    return v1alpha1.V1Alpha1Driver(transport) if target == v1alpha1.TARGET else v0_4.V04Driver(transport, router=router)
+    return (
+        v1alpha1.V1Alpha1Driver(transport)
+        if target == v1alpha1.TARGET
+        else v0_4.V04Driver(transport, router=router)
+    )
 
 
 def _driver_for_target(settings: Settings, driver: ActorDriver, target: str) -> ActorDriver:

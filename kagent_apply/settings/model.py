@@ -123,7 +123,9 @@ class Settings(BaseModel):
     )
     substrate_plaintext: bool = _setting(False, "", "Connect to Substrate without TLS.")
     substrate_router: OptionalListen = _setting(
-        "", "HOST:PORT", "Address of Substrate's router, which conversations need. Uses Substrate's TLS settings."
+        "",
+        "HOST:PORT",
+        "Address of Substrate's router, which conversations need. Uses Substrate's TLS settings.",
     )
     secrets: Path | None = _setting(
         None, "FILE", "Kubernetes Secret manifests with the agents' credentials. Local backend only."

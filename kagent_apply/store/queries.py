@@ -73,15 +73,13 @@ class InsertIfAbsent:
     `computed` maps column names to SQL expressions.
     """
 
-    def __init__(
-        self, table: Table, unique: Column[bytes], computed: Mapping[str, Any] | None = None
-    ) -> None:
+    def __init__(self, table: Table, *unique: Column[Any], computed: Mapping[str, Any] | None = None) -> None:
         values = dict(computed or {})
-        for_postgresql = postgresql.insert(table).on_conflict_do_nothing(index_elements=[unique])
-        for_sqlite = sqlite.insert(table).on_conflict_do_nothing(index_elements=[unique])
+        for_postgresql = postgresql.insert(table).on_conflict_do_nothing(index_elements=unique)
+        for_sqlite = sqlite.insert(table).on_conflict_do_nothing(index_elements=unique)
         self._statements = {
-            "postgresql": (for_postgresql.values(values) if values else for_postgresql).returning(unique),
-            "sqlite": (for_sqlite.values(values) if values else for_sqlite).returning(unique),
+            "postgresql": (for_postgresql.values(values) if values else for_postgresql).returning(*unique),
+            "sqlite": (for_sqlite.values(values) if values else for_sqlite).returning(*unique),
         }
 
     def execute(self, connection: Connection, values: dict[str, Any]) -> bool:
@@ -121,7 +119,7 @@ SELECT_INSTANCE: Final = select(INSTANCE, (INSTANCE.c.held_until <= Now()).label
 """Selects the columns that `read_instance` expects."""
 
 
-_INSERT_INSTANCE: Final = InsertIfAbsent(INSTANCE, INSTANCE.c.request_key, _LEASE_COLUMNS)
+_INSERT_INSTANCE: Final = InsertIfAbsent(INSTANCE, INSTANCE.c.request_key, computed=_LEASE_COLUMNS)
 _REPLACE: Final = (
     update(INSTANCE)
     .where(*_SAME_VERSION)
@@ -342,7 +340,7 @@ _LOCK_REVISION: Final = select(PREPARED_REVISION.c.key).where(_REVISION_BY_KEY).
 _DELETE_UNUSED_REVISION: Final = delete(PREPARED_REVISION).where(
     _REVISION_BY_KEY, ~exists().where(INSTANCE.c.revision_key == bindparam("target_key"))
 )
-_INSERT_SKILL: Final = InsertIfAbsent(PREPARED_SKILL, PREPARED_SKILL.c.revision_key, PREPARED_SKILL.c.digest)
+_INSERT_SKILL: Final = InsertIfAbsent(PREPARED_SKILL, *PREPARED_SKILL.primary_key)
 _SKILLS_OF_REVISION: Final = PREPARED_SKILL.c.revision_key == bindparam("target_key")
 _LIST_SKILLS: Final = select(PREPARED_SKILL.c.digest).where(_SKILLS_OF_REVISION)
 _FIND_REVISION: Final = (

@@ -182,7 +182,7 @@ class GrpcTransport:
                 "configure Substrate's CA bundle, or explicitly allow an insecure connection",
             )
         self._lock = threading.Lock()
-        self._stamp = _stamp(tls)
+        self._stamp = tls_stamp(tls)
         self._connection = _Connection(_open_channel(self._address, tls))
 
     def call(self, method: str, request: Message, reply_type: type[ReplyT], timeout: float) -> ReplyT:
@@ -209,7 +209,7 @@ class GrpcTransport:
             self._connection.channel.close()
 
     def _acquire(self) -> _Connection:
-        stamp = _stamp(self._tls)
+        stamp = tls_stamp(self._tls)
         with self._lock:
             if stamp is not None and stamp != self._stamp:
                 self._reconnect(stamp)
@@ -253,7 +253,21 @@ def _open_channel(address: Address, tls: ClientTLS | None) -> Any:
     return grpc.secure_channel(str(address), read_credentials(tls), options=options)
 
 
-def _stamp(tls: ClientTLS | None) -> FileStamp | None:
+def open_async_channel(target: str, tls: ClientTLS | None, authority: str) -> grpc.aio.Channel:
+    """Open a channel to an actor or the router. Raise DriverRejectedError for invalid TLS files."""
+    options: dict[str, int | str] = dict(_CHANNEL_OPTIONS)
+    # A task can be silent for a long time, and gRPC servers drop clients that ping more often than this.
+    options["grpc.keepalive_time_ms"] = 360_000
+    options["grpc.max_send_message_length"] = options["grpc.max_receive_message_length"] = 64 << 20
+    if authority:
+        options["grpc.default_authority"] = authority
+    if tls is None:
+        return grpc.aio.insecure_channel(target, tuple(options.items()))
+    return grpc.aio.secure_channel(target, read_credentials(tls), tuple(options.items()))
+
+
+def tls_stamp(tls: ClientTLS | None) -> FileStamp | None:
+    """Return the stamp of the TLS files, or None if there are none or one is missing."""
     try:
         return stat_files(tls) if tls else None
     except OSError:  # A file may be missing briefly during rotation.

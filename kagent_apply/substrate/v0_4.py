@@ -104,13 +104,19 @@ class V04Driver(ControlDriver):
         """
         if self._router is None:
             raise DriverRejectedError(
-                "the address of Substrate's router is not configured", "start the server with `--substrate-router`"
+                "the address of Substrate's router is not configured",
+                "start the server with `--substrate-router`",
             )
         if not self._start(actor, member, timeout):
-            raise DriverRejectedError("the agent crashed while starting", "check the Actor's log in Substrate")
+            raise DriverRejectedError(
+                "the agent crashed while starting", "check the Actor's log in Substrate"
+            )
         # Older routers select the actor by authority. With TLS, it must match the router's certificate.
         authority = "" if self._router.tls else actor_authority(actor.name.atespace, actor.name.name)
-        return replace(self._router, authority=authority), actor.state in {ActorState.CRASHED, ActorState.REVERTING}
+        return replace(self._router, authority=authority), actor.state in {
+            ActorState.CRASHED,
+            ActorState.REVERTING,
+        }
 
     def _start(self, actor: Actor, member: PreparedMember, timeout: float) -> bool:
         """Revert and resume an actor as needed, and return whether it is running."""

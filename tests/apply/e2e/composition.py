@@ -47,8 +47,10 @@ def run_in_process(
 ) -> Iterator[tuple[Server, Components]]:
     """Start a server whose store, transport and local backend are wrapped by the given functions."""
 
-    def open_driver(settings: Settings, path: Path, instrument: Callable[[Transport], Transport]) -> Any:
-        return open_actor_driver(settings, path, lambda inner: transport(instrument(inner)))
+    def open_driver(
+        settings: Settings, path: Path, instrument: Callable[[Transport], Transport], **options: Any
+    ) -> Any:
+        return open_actor_driver(settings, path, lambda inner: transport(instrument(inner)), **options)
 
     with (
         patch.object(components, "open_store", lambda url: store(open_store(url))),

@@ -1,0 +1,152 @@
+"""Connect to the actor of an instance's member: wake it, dial it and deliver its skills."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from collections.abc import AsyncIterator, Callable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import asynccontextmanager
+from dataclasses import dataclass
+from functools import lru_cache, partial
+from typing import Final, TypeVar
+from weakref import WeakValueDictionary
+
+import grpc
+
+from kagent_apply.model.errors import ActorGoneError, DriverRejectedError, DriverUnavailableError
+from kagent_apply.model.instance import AgentName, Instance, PreparedMember, PreparedRevision
+from kagent_apply.operations.steps import DriverLookup
+from kagent_apply.runtime.protocol import ACTOR_HEADER, ActorClient
+from kagent_apply.store.interface import Store
+from kagent_apply.substrate.driver import Actor, ActorDriver, ActorName, ActorState, ActorWaker, Route
+from kagent_apply.substrate.transport import FileStamp, open_async_channel, tls_stamp
+
+T = TypeVar("T")
+
+_THREADS: Final = 32
+_DRIVER_SECONDS: Final = 60.0
+_CACHED_REVISIONS: Final = 256
+_RECREATE_HINT: Final = "create a new instance"
+
+_ChannelKey = tuple[Route, FileStamp | None]
+
+
+@dataclass(frozen=True, slots=True)
+class ActorConnection:
+    """A client for a running actor. `reverted` is true if a crash lost its turns since the last snapshot."""
+
+    client: ActorClient
+    reverted: bool = False
+
+
+class Actors:
+    """Gives one event loop access to actors. Members are identified by instance and binding path.
+
+    Methods raise StoreError or DriverError. Only DriverUnavailableError is transient.
+    """
+
+    def __init__(self, store: Store, drivers: DriverLookup) -> None:
+        self._store = store
+        self._drivers = drivers
+        self._executor = ThreadPoolExecutor(_THREADS, thread_name_prefix="actors")
+        self._revision = lru_cache(_CACHED_REVISIONS)(self._read_revision)
+        self._locks: WeakValueDictionary[tuple[str, str], asyncio.Lock] = WeakValueDictionary()
+        self._channels: dict[_ChannelKey, grpc.aio.Channel] = {}
+        self._users: Counter[_ChannelKey] = Counter()
+
+    @asynccontextmanager
+    async def connect(self, instance: Instance, path: str) -> AsyncIterator[ActorConnection]:
+        """Yield a connection to an actor that is ready for a task, resuming or restarting it if needed."""
+        async with self._lock(instance, path):
+            name, member, route, reverted = await self._run(partial(self._wake, instance, path))
+        async with self._channel(route) as channel:
+            client = ActorClient(channel, [(ACTOR_HEADER, f"{name.atespace}/{name.name}")])
+            if member.skills:
+                await self._deliver_skills(client, instance, member)
+            yield ActorConnection(client, reverted)
+
+    async def suspend(self, instance: Instance, path: str) -> None:
+        """Suspend an idle actor. The next `connect` resumes it."""
+        async with self._lock(instance, path):
+            await self._run(partial(self._suspend, instance, path))
+
+    async def close(self) -> None:
+        """Stop accepting calls. Actors keep running."""
+        self._executor.shutdown(wait=False, cancel_futures=True)
+
+    def _lock(self, instance: Instance, path: str) -> asyncio.Lock:
+        return self._locks.setdefault((instance.id, path), asyncio.Lock())
+
+    async def _run(self, call: Callable[[], T]) -> T:
+        return await asyncio.get_running_loop().run_in_executor(self._executor, call)
+
+    def _read_revision(self, agent: AgentName, digest: str) -> PreparedRevision:
+        revision = self._store.revision(agent, digest)
+        if revision is None:
+            raise ActorGoneError("the instance was deleted", _RECREATE_HINT)
+        return revision
+
+    def _wake(self, instance: Instance, path: str) -> tuple[ActorName, PreparedMember, Route, bool]:
+        revision = self._revision(instance.agent, instance.revision)
+        driver = self._drivers(revision.target)
+        actor = _find_actor(driver, instance, path)
+        if not isinstance(driver, ActorWaker):
+            raise DriverRejectedError(
+                f"Substrate `{revision.target}` cannot route gRPC to its actors, which conversations require",
+                "use a newer Substrate and render target, or the local backend",
+            )
+        member = next(member for member in revision.members if member.path == path)
+        return actor.name, member, *driver.wake(actor, member, _DRIVER_SECONDS)
+
+    def _suspend(self, instance: Instance, path: str) -> None:
+        driver = self._drivers(self._revision(instance.agent, instance.revision).target)
+        driver.suspend(_find_actor(driver, instance, path), _DRIVER_SECONDS)
+
+    @asynccontextmanager
+    async def _channel(self, route: Route) -> AsyncIterator[grpc.aio.Channel]:
+        """Share one channel among the current users of a route, until its certificates change."""
+        key = route, tls_stamp(route.tls)
+        if key not in self._channels:
+            self._channels[key] = open_async_channel(route.target, route.tls, route.authority)
+        self._users[key] += 1
+        try:
+            yield self._channels[key]
+        finally:
+            self._users[key] -= 1
+            if not self._users[key]:
+                del self._users[key]
+                await self._channels.pop(key).close()
+
+    async def _deliver_skills(self, client: ActorClient, instance: Instance, member: PreparedMember) -> None:
+        name = ""
+        try:
+            # An actor gets only its own skills, even if it asks for those of another member.
+            for digest in sorted(member.skills.keys() & await client.missing_skills()):
+                name = member.skills[digest]
+                archive = await self._run(
+                    partial(self._store.skill, instance.agent, instance.revision, digest)
+                )
+                if archive is None:
+                    raise DriverRejectedError(
+                        f"the skill `{name}` is not stored for this instance", _RECREATE_HINT
+                    )
+                await client.upload_skill(digest, archive)
+        except grpc.aio.AioRpcError as error:
+            if error.code() is grpc.StatusCode.INVALID_ARGUMENT:
+                raise DriverRejectedError(
+                    f"the stored copy of the skill `{name}` does not match its pinned digest",
+                    "check the store for tampering, then delete and recreate the instances of this revision",
+                ) from None
+            message = f"cannot send skills to the agent: {error.code().name}"
+            raise DriverUnavailableError(
+                message, "retry; if the error persists, check the Actor's log"
+            ) from None
+
+
+def _find_actor(driver: ActorDriver, instance: Instance, path: str) -> Actor:
+    member = next(member for member in instance.members if member.path == path)
+    actor = driver.actor(ActorName(instance.agent.namespace, member.actor), _DRIVER_SECONDS)
+    if actor is None or actor.uid != member.uid or actor.state is ActorState.DELETING:
+        raise ActorGoneError("the agent's Actor was deleted or replaced", _RECREATE_HINT)
+    return actor
