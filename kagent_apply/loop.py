@@ -1,0 +1,36 @@
+"""The event loop thread on which the listeners and the gateway run.
+
+All servers in a process share one loop, because `grpc.aio` has a single completion queue per process and
+logs errors when several loops poll it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+from collections.abc import Coroutine
+from concurrent.futures import ThreadPoolExecutor
+from functools import cache
+from typing import Any, Final, TypeVar
+
+T = TypeVar("T")
+
+_MAX_THREADS: Final = 32
+"""The number of `asyncio.to_thread` calls that run at once. They wait for I/O, so CPUs do not limit it."""
+
+_START_LOCK: Final = threading.Lock()
+
+
+def run_on_loop(coroutine: Coroutine[Any, Any, T]) -> T:
+    """Run a coroutine on the shared loop and wait for its result. Must not be called from that loop."""
+    with _START_LOCK:
+        loop = _start_loop()
+    return asyncio.run_coroutine_threadsafe(coroutine, loop).result()
+
+
+@cache
+def _start_loop() -> asyncio.AbstractEventLoop:
+    loop = asyncio.new_event_loop()
+    loop.set_default_executor(ThreadPoolExecutor(_MAX_THREADS, thread_name_prefix="blocking"))
+    threading.Thread(target=loop.run_forever, name="event-loop", daemon=True).start()
+    return loop

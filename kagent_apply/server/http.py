@@ -1,0 +1,139 @@
+"""An HTTP listener that hosts an ASGI application with uvicorn on the server's event loop."""
+
+from __future__ import annotations
+
+import asyncio
+import resource
+import socket
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Any, Final
+
+import h11
+import uvicorn
+from starlette.types import ASGIApp
+from uvicorn.protocols.http.h11_impl import H11Protocol
+
+from kagent_apply.errors import ConfigError
+from kagent_apply.server.tls import ServerTls
+
+PEER_CERTIFICATE: Final = "peer_certificate"
+"""The key in the ASGI scope's `state` for the result of `SSLSocket.getpeercert()`."""
+
+_REQUEST_TIMEOUT_SECONDS: Final = 30.0
+_BACKLOG: Final = 2048
+_MAX_OPEN_FILES: Final = 1 << 20
+"""The file descriptor limit to assume if the process has none."""
+
+
+class ListenError(ConfigError):
+    """The server cannot bind to the address that `flag` sets."""
+
+    def __init__(self, listen: str, flag: str) -> None:
+        super().__init__(f"cannot listen on `{listen}`", f"check whether the port is in use, or change `{flag}`")
+
+
+def max_connections() -> int:
+    """Give each of the three listeners a quarter of the file descriptors. The store and Git need the rest."""
+    files = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
+    return (files if 0 < files < _MAX_OPEN_FILES else _MAX_OPEN_FILES) // 4
+
+
+class HttpListener:
+    """Binds an address immediately, so that `url` is known before the application exists.
+
+    Raises:
+        ListenError: The address is unavailable.
+        CertificateError: The TLS files are invalid.
+    """
+
+    def __init__(self, listen: str, flag: str, tls: ServerTls | None) -> None:
+        self._ssl = tls.ssl_context() if tls else None
+        host, _, port = listen.rpartition(":")
+        ipv6 = host.startswith("[")
+        try:
+            self._socket = socket.create_server(
+                (host.strip("[]"), int(port)),
+                family=socket.AF_INET6 if ipv6 else socket.AF_INET,
+                backlog=_BACKLOG,
+                dualstack_ipv6=ipv6 and socket.has_dualstack_ipv6(),
+            )
+        except OSError:
+            raise ListenError(listen, flag) from None
+        self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self.url = f"{'https' if tls else 'http'}://{host}:{self._socket.getsockname()[1]}"
+        self._running: tuple[_Server, asyncio.Task[None]] | None = None
+
+    async def start(self, app: ASGIApp) -> None:
+        """Start serving `app`."""
+        config = uvicorn.Config(
+            app,
+            interface="asgi3",
+            http=_Protocol,
+            ws="none",
+            lifespan="off",
+            log_config=None,
+            log_level="error",
+            access_log=False,
+            proxy_headers=False,  # Otherwise `X-Forwarded-For` would replace the peer's address.
+            server_header=False,
+            backlog=_BACKLOG,
+        )
+        config.load()
+        config.ssl = self._ssl
+        server = _Server(config)
+        self._running = server, asyncio.create_task(server.serve([self._socket]))
+
+    async def stop(self, grace: float = 0) -> None:
+        """Stop accepting connections, and close the remaining ones after `grace` seconds."""
+        if self._running is None:
+            return
+        (server, task), self._running = self._running, None
+        task.cancel()  # Uvicorn's own shutdown polls, which would delay every exit.
+        await asyncio.wait([task])
+        for listener in getattr(server, "servers", ()):
+            listener.close()
+        state = server.server_state
+        for connection in list(state.connections):
+            connection.shutdown()
+        if state.tasks:
+            await asyncio.wait(state.tasks, timeout=grace)
+        for connection in list(state.connections):
+            connection.transport.abort()
+
+    def close(self) -> None:
+        """Release the address."""
+        self._socket.close()
+
+
+class _Server(uvicorn.Server):
+    @contextmanager
+    def capture_signals(self) -> Iterator[None]:
+        yield
+
+
+class _Protocol(H11Protocol):
+    """Adds what uvicorn lacks: a connection limit, a timeout for slow requests, and client certificates."""
+
+    def connection_made(self, transport: Any) -> None:
+        super().connection_made(transport)
+        self.app_state = {PEER_CERTIFICATE: transport.get_extra_info("peercert")}
+        self._start_timer()
+        if len(self.connections) > max_connections():
+            transport.abort()
+
+    def on_response_complete(self) -> None:
+        self._timer.cancel()
+        self._start_timer()
+        super().on_response_complete()
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self._timer.cancel()
+        super().connection_lost(exc)
+
+    def _start_timer(self) -> None:
+        self._timer: asyncio.TimerHandle = self.loop.call_later(_REQUEST_TIMEOUT_SECONDS, self._close_if_waiting)
+
+    def _close_if_waiting(self) -> None:
+        if self.conn.their_state in (h11.IDLE, h11.SEND_BODY):
+            self.transport.abort()
