@@ -21,6 +21,7 @@ from kagent_apply.auth.oidc import Issuer
 from kagent_apply.errors import ConfigError, describe_os_error
 from kagent_apply.local.driver import LocalDriver, LocalOptions, LocalRevisions, Overrides, open_control
 from kagent_apply.local.secrets import Secrets, read_secrets
+from kagent_apply.loop import run_on_loop
 from kagent_apply.model.errors import DriverError, DriverRejectedError
 from kagent_apply.model.instance import PreparedRevision
 from kagent_apply.operations.service import Operations
@@ -29,8 +30,10 @@ from kagent_apply.revisions.index import RevisionIndex, is_local, open_repositor
 from kagent_apply.revisions.status import Revisions
 from kagent_apply.revisions.verified import RevisionCache
 from kagent_apply.server.health import REFLECTION_SERVICES
+from kagent_apply.server.http import HttpListener
 from kagent_apply.server.listener import INSTANCES, REVISIONS, ServerExtensions
 from kagent_apply.server.rpc import Dependencies, RpcRecord
+from kagent_apply.server.tls import ServerTls
 from kagent_apply.settings.loader import SettingProblem, SettingsError
 from kagent_apply.settings.model import Settings, store_url
 from kagent_apply.store.interface import Store, StoreError
@@ -112,6 +115,9 @@ def _build_components(settings: Settings, directory: Path, stack: ExitStack) -> 
     stack.callback(database.close)
     store = instrument_store(database, metrics, tracer)
 
+    tools = _bind_tools_listener(settings)
+    stack.callback(tools.close)
+
     instrument = partial(InstrumentedTransport, metrics=metrics, tracer=tracer)
     driver = open_actor_driver(settings, directory / "substrate", instrument)
     stack.callback(driver.close)
@@ -138,7 +144,16 @@ def _build_components(settings: Settings, directory: Path, stack: ExitStack) -> 
         workers.append(cluster.create_notifier(index))
     stack.callback(index.stop)
 
+    async def start_gateway() -> None:
+        pass
+
+    async def stop_gateway() -> None:
+        await tools.stop()
+
+    stack.callback(lambda: run_on_loop(stop_gateway()))
+
     def start() -> None:
+        run_on_loop(start_gateway())
         threading.Thread(target=index.run, args=(settings.poll,), name="revisions", daemon=True).start()
         operations.start()
         for worker in workers:
@@ -159,6 +174,12 @@ def _build_components(settings: Settings, directory: Path, stack: ExitStack) -> 
     )
     extensions = ServerExtensions(interceptors=(RpcInterceptor(metrics, tracer, _KNOWN_METHODS),))
     return Components(dependencies, extensions, start, reload, partial(_drain, operations, workers))
+
+
+def _bind_tools_listener(settings: Settings) -> HttpListener:
+    """Bind the port for Dedicated tools. Actors present member tokens, never client certificates."""
+    tls = None if settings.embedded or settings.tools_plaintext else ServerTls.from_settings(settings)
+    return HttpListener(settings.tools_listen, "--tools-listen", tls and ServerTls(tls.certificate, tls.key))
 
 
 def _drain(operations: Operations, workers: list[Controller | TemplateNotifier], timeout: float) -> bool:

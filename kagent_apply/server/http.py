@@ -5,8 +5,6 @@ from __future__ import annotations
 import asyncio
 import resource
 import socket
-from collections.abc import Iterator
-from contextlib import contextmanager
 from typing import Any, Final
 
 import h11
@@ -30,7 +28,9 @@ class ListenError(ConfigError):
     """The server cannot bind to the address that `flag` sets."""
 
     def __init__(self, listen: str, flag: str) -> None:
-        super().__init__(f"cannot listen on `{listen}`", f"check whether the port is in use, or change `{flag}`")
+        super().__init__(
+            f"cannot listen on `{listen}`", f"check whether the port is in use, or change `{flag}`"
+        )
 
 
 def max_connections() -> int:
@@ -62,7 +62,7 @@ class HttpListener:
             raise ListenError(listen, flag) from None
         self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.url = f"{'https' if tls else 'http'}://{host}:{self._socket.getsockname()[1]}"
-        self._running: tuple[_Server, asyncio.Task[None]] | None = None
+        self._running: tuple[uvicorn.Server, asyncio.Task[None]] | None = None
 
     async def start(self, app: ASGIApp) -> None:
         """Start serving `app`."""
@@ -81,7 +81,7 @@ class HttpListener:
         )
         config.load()
         config.ssl = self._ssl
-        server = _Server(config)
+        server = uvicorn.Server(config)
         self._running = server, asyncio.create_task(server.serve([self._socket]))
 
     async def stop(self, grace: float = 0) -> None:
@@ -106,12 +106,6 @@ class HttpListener:
         self._socket.close()
 
 
-class _Server(uvicorn.Server):
-    @contextmanager
-    def capture_signals(self) -> Iterator[None]:
-        yield
-
-
 class _Protocol(H11Protocol):
     """Adds what uvicorn lacks: a connection limit, a timeout for slow requests, and client certificates."""
 
@@ -132,7 +126,9 @@ class _Protocol(H11Protocol):
         super().connection_lost(exc)
 
     def _start_timer(self) -> None:
-        self._timer: asyncio.TimerHandle = self.loop.call_later(_REQUEST_TIMEOUT_SECONDS, self._close_if_waiting)
+        self._timer: asyncio.TimerHandle = self.loop.call_later(
+            _REQUEST_TIMEOUT_SECONDS, self._close_if_waiting
+        )
 
     def _close_if_waiting(self) -> None:
         if self.conn.their_state in (h11.IDLE, h11.SEND_BODY):

@@ -93,6 +93,15 @@ class Settings(BaseModel):
 
     # Listener
     listen: Listen = _setting(DEFAULT_LISTEN, "HOST:PORT", "Address of the gRPC API.")
+    http_listen: Listen = _setting(
+        "127.0.0.1:0", "HOST:PORT", "Address for A2A over JSON-RPC and REST. Port 0 picks a free port."
+    )
+    tools_listen: Listen = _setting(
+        "127.0.0.1:0", "HOST:PORT", "Address at which actors call their Dedicated sub-agents."
+    )
+    tools_plaintext: bool = _setting(
+        False, "", "Serve --tools-listen without TLS, even if --tls-cert is set."
+    )
     tls_cert: Path | None = _setting(None, "FILE", "Server certificate chain. Reloaded when it changes.")
     tls_key: Path | None = _setting(None, "FILE", "Private key for --tls-cert.")
     tls_client_ca: Path | None = _setting(
