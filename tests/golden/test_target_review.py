@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from kagent_render.review.facts import FIXED_FIELD_GROUPS
-from kagent_render.review.topics import EGRESS_ENFORCED
+from kagent_render.review.topics import EGRESS_ENFORCED, PLACEHOLDER_SUFFIX
 from kagent_render.source.config import TARGETS
 from kagent_render.target.registry import get_target
 from tests.golden.both_targets import copy_for_target, directory, pairs, read_lock, read_manifests
@@ -163,7 +163,7 @@ def test_switching_back_widens_credentials_and_egress(
 def test_every_format_includes_the_main_changes(repository: Path, form: str) -> None:
     shown = run("diff", "HEAD~", "HEAD", "-o", form, cwd=repository).out
     for text in (
-        "placeholder",
+        PLACEHOLDER_SUFFIX,
         "authorization of api.openai.com",
         EGRESS_ENFORCED,
         "https://s3.eu-central-1.amazonaws.com:443",
