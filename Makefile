@@ -17,7 +17,7 @@ help: ## List the targets
 .venv/.ready: requirements.lock pyproject.toml
 	@echo "Installing dependencies into .venv"
 	$(PYTHON) -m venv .venv
-	$(PIP) --no-compile --require-hashes --requirement requirements.lock
+	$(PIP) --no-compile --no-deps --require-hashes --requirement requirements.lock
 	$(PIP) --no-deps --no-build-isolation --editable .
 	touch $@
 
