@@ -83,9 +83,11 @@ class LocalControl:
             raise ControlError("UNAVAILABLE", "cannot access the local backend's directory") from error
         return Endpoint(self._runner.target(actor.metadata.uid), authority(atespace, name))
 
-    def get_running_actor(self, host: str) -> tuple[ateapi_pb2.Actor, ateapi_pb2.ActorTemplate]:
-        """Return the actor and template for an `:authority`. Raise ControlError unless it is RUNNING."""
-        ref = parse_authority(host)
+    def get_running_actor(
+        self, atespace: str, name: str
+    ) -> tuple[ateapi_pb2.Actor, ateapi_pb2.ActorTemplate]:
+        """Return an actor and its template. Raise ControlError unless it is RUNNING."""
+        ref = ateapi_pb2.ObjectRef(atespace=atespace, name=name)
         actor = self.call("GetActor", ateapi_pb2.GetActorRequest(actor=ref), ateapi_pb2.Actor, 0)
         if actor.status.state != ateapi_pb2.ACTOR_STATE_RUNNING:
             raise ControlError("UNAVAILABLE", f"actor `{ref.name}` is not running")
@@ -163,12 +165,6 @@ def _create_and_lock(directory: Path, lock_timeout: float) -> int:
 def authority(atespace: str, name: str) -> str:
     """Return the gRPC `:authority` that routes a request to an actor."""
     return f"{name}.{atespace}.{_AUTHORITY_SUFFIX}"
-
-
-def parse_authority(host: str) -> ateapi_pb2.ObjectRef:
-    """Extract the actor name and atespace from an `:authority`, ignoring any port."""
-    name, _, rest = host.partition(":")[0].removesuffix(f".{_AUTHORITY_SUFFIX}").partition(".")
-    return ateapi_pb2.ObjectRef(atespace=rest, name=name)
 
 
 def _without_deadline(handler: Callable[[Any], Message]) -> Callable[[Any, float], Message]:

@@ -2,28 +2,29 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import tempfile
 import threading
 from collections.abc import Callable, Iterable
-from concurrent import futures
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
+from weakref import WeakValueDictionary
 
 import grpc
-from a2a.types import a2a_pb2_grpc
 
 from kagent_apply.local.control import LocalControl
 from kagent_apply.local.database import ControlError
 from kagent_apply.local.lifecycle import RunSpec
-from kagent_apply.runtime.echo import EchoAgent, EchoService, TaskStore
+from kagent_apply.loop import run_on_loop
+from kagent_apply.runtime.engine import EchoEngine
+from kagent_apply.runtime.protocol import ACTOR_HEADER
+from kagent_apply.runtime.server import CARD_VARIABLE, abort, create_server, read_header
+from kagent_apply.runtime.tasks import Actor
 from kagent_render.target.messages.ateapi_pb2 import ActorTemplate
 
 _MAX_SOCKET_DIRECTORY_BYTES: Final = 90
 """Leaves room for the file name within the Unix socket path limit on Linux and macOS."""
-
-_THREADS: Final = 8
-_CARD_VARIABLE: Final = "KAGENT_AGENT_CARD_JSON"
 
 
 class EchoRunner:
@@ -69,7 +70,7 @@ class EchoRunner:
 
 
 class EchoListener:
-    """An A2A server on a private Unix socket that routes calls to actors by `:authority`.
+    """An A2A server on a private Unix socket that routes calls to actors as Substrate's router does.
 
     The socket is in the backend's directory, or in a temporary directory if that path is too long.
     """
@@ -77,7 +78,9 @@ class EchoListener:
     def __init__(self, control: LocalControl) -> None:
         self._control = control
         self._guard = threading.Lock()
-        self._server: grpc.Server | None = None
+        self._server: grpc.aio.Server | None = None
+        # An actor stays in memory only while a call or a running task refers to it.
+        self._actors: WeakValueDictionary[str, Actor] = WeakValueDictionary()
         self._socket = Path()
         self._temporary: tempfile.TemporaryDirectory[str] | None = None
 
@@ -86,14 +89,14 @@ class EchoListener:
         with self._guard:
             if self._server is None:
                 self._socket = self._socket_directory() / "a2a.sock"
-                self._server = self._start_server(f"unix:{self._socket}")
+                self._server = run_on_loop(self._start_server(f"unix:{self._socket}"))
             return f"unix:{self._socket}"
 
     def close(self) -> None:
         """Stop the server and remove its socket."""
         with self._guard:
             if self._server is not None:
-                self._server.stop(None).wait()
+                run_on_loop(self._server.stop(None))
                 self._socket.unlink(missing_ok=True)
             if self._temporary is not None:
                 self._temporary.cleanup()
@@ -106,37 +109,22 @@ class EchoListener:
         self._temporary = tempfile.TemporaryDirectory(prefix="kagent-echo-")
         return Path(self._temporary.name)
 
-    def _start_server(self, target: str) -> grpc.Server:
-        server = grpc.server(futures.ThreadPoolExecutor(_THREADS))
-        a2a_pb2_grpc.add_A2AServiceServicer_to_server(  # type: ignore[no-untyped-call]
-            EchoService(self._agent), _GenericHandlersOnly(server)
-        )
+    async def _start_server(self, target: str) -> grpc.aio.Server:
+        server = create_server(self._resolve)
         server.add_insecure_port(target)
-        server.start()
+        await server.start()
         return server
 
-    def _agent(self, context: grpc.ServicerContext) -> EchoAgent:
+    async def _resolve(self, context: grpc.aio.ServicerContext) -> Actor:
+        atespace, _, name = read_header(context, ACTOR_HEADER).partition("/")
         try:
-            actor, template = self._control.get_running_actor(_read_authority(context))
+            actor, template = await asyncio.to_thread(self._control.get_running_actor, atespace, name)
         except ControlError as error:
-            context.abort(grpc.StatusCode[error.code], error.text)
-            raise AssertionError from error
-        data = self._control.directories.data(actor.metadata.uid)
-        cards = [entry.value for entry in template.containers[0].env if entry.name == _CARD_VARIABLE]
-        return EchoAgent(TaskStore(Path(data) / "tasks"), cards[0] if cards else "{}")
-
-
-class _GenericHandlersOnly:
-    """Forces generic handlers, because grpcio does not expose the authority for registered methods."""
-
-    def __init__(self, server: grpc.Server) -> None:
-        self.add_generic_rpc_handlers = server.add_generic_rpc_handlers
-
-    def add_registered_method_handlers(self, service: str, handlers: object) -> None:
-        """Skip the registration."""
-
-
-def _read_authority(context: Any) -> str:
-    """Return the call's `:authority`, for which grpcio has no public API."""
-    host: bytes = context._rpc_event.call_details.host
-    return host.decode(errors="replace")
+            await abort(context, error.code, error.text)
+        uid = actor.metadata.uid
+        card = next(
+            (entry.value for entry in template.containers[0].env if entry.name == CARD_VARIABLE), "{}"
+        )
+        return self._actors.setdefault(
+            uid, Actor(EchoEngine(), Path(self._control.directories.data(uid)), card)
+        )

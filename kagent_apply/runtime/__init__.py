@@ -1,1 +1,1 @@
-"""Agent runtimes that run inside an actor."""
+"""kagent-runtime, which runs one boundary inside an actor. See docs/reference/runtimes.md."""

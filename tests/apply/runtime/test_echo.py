@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import sys
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import grpc
@@ -14,11 +17,9 @@ from a2a.types import a2a_pb2, a2a_pb2_grpc
 
 from kagent_apply.local.commands import parse_commands
 from kagent_apply.local.driver import open_echo, open_processes
-from kagent_apply.local.lifecycle import Endpoint
+from kagent_apply.runtime.protocol import ACTOR_HEADER
 from tests.apply.local.calls import IMAGE, TEAM, Client, template
 from tests.support import REPOSITORY
-
-pytestmark = pytest.mark.server
 
 _CARD = (
     '{"name":"agent","version":"v1","supportedInterfaces":'
@@ -33,12 +34,12 @@ _VARIABLES = {
 
 
 def _processes(directory: Path) -> Client:
-    command = [sys.executable, "-m", "kagent_apply.runtime.echo"]
+    command = [sys.executable, "-m", "kagent_apply.runtime", "--engine", "echo"]
     entry = {"command": command, "env": {"PYTHONPATH": str(REPOSITORY)}}
     return Client(open_processes(directory, parse_commands({IMAGE: entry}), {"PATH": os.environ["PATH"]}))
 
 
-@pytest.fixture(params=["process", "echo"])
+@pytest.fixture(params=[pytest.param("process", marks=pytest.mark.process), "echo"])
 def client(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Client]:
     opened = _processes(tmp_path) if request.param == "process" else Client(open_echo(tmp_path))
     opened.begin(template(**_VARIABLES))
@@ -49,20 +50,17 @@ def client(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Client]:
     opened.control.close()
 
 
-class _Agent:
-    def __init__(self, at: Endpoint) -> None:
-        self._channel = grpc.insecure_channel(at.target, options=[("grpc.default_authority", at.authority)])
-        self.stub: Any = a2a_pb2_grpc.A2AServiceStub(self._channel)  # type: ignore[no-untyped-call]
-
-    def __enter__(self) -> Any:
-        return self.stub
-
-    def __exit__(self, *_: object) -> None:
-        self._channel.close()
+@contextlib.contextmanager
+def _connect(target: str, actor: str) -> Iterator[Any]:
+    with grpc.insecure_channel(target) as channel:
+        methods = vars(a2a_pb2_grpc.A2AServiceStub(channel))  # type: ignore[no-untyped-call]
+        yield SimpleNamespace(
+            **{name: partial(method, metadata=[(ACTOR_HEADER, actor)]) for name, method in methods.items()}
+        )
 
 
-def _agent(client: Client, name: str) -> _Agent:
-    return _Agent(client.control.endpoint(TEAM, name, 30))
+def _agent(client: Client, name: str) -> contextlib.AbstractContextManager[Any]:
+    return _connect(client.control.endpoint(TEAM, name, 30).target, f"{TEAM}/{name}")
 
 
 def _send(
@@ -91,43 +89,34 @@ def test_tasks_survive_suspend_and_are_isolated_per_actor(client: Client) -> Non
     client.resume("a")
     with _agent(client, "a") as agent:
         assert agent.GetTask(a2a_pb2.GetTaskRequest(id=task.id), timeout=10) == task
-        assert [event.task.id for event in agent.SubscribeToTask(a2a_pb2.SubscribeToTaskRequest(id="t"))] == [
-            "t"
-        ]
-        listed = agent.ListTasks(a2a_pb2.ListTasksRequest(page_size=1), timeout=10)
-        assert (listed.tasks[0].id, listed.total_size, listed.next_page_token) == ("t", 2, "1")
-        following = a2a_pb2.ListTasksRequest(page_size=1, page_token=listed.next_page_token)
-        assert [found.id for found in agent.ListTasks(following, timeout=10).tasks] == [task.id]
-        of_context = agent.ListTasks(a2a_pb2.ListTasksRequest(context_id="c"), timeout=10)
-        assert [found.id for found in of_context.tasks] == ["t"]
+        assert list(agent.SubscribeToTask(a2a_pb2.SubscribeToTaskRequest(id="t"))) == streamed
         card = agent.GetExtendedAgentCard(a2a_pb2.GetExtendedAgentCardRequest(), timeout=10)
         assert card.name == "agent"
-        assert _code(agent.CancelTask, a2a_pb2.CancelTaskRequest(id="t")) == "FAILED_PRECONDITION"
+        assert agent.CancelTask(a2a_pb2.CancelTaskRequest(id=task.id)) == task
         assert _code(agent.SendMessage, _send("x", "other", task_id="t")) == "FAILED_PRECONDITION"
         assert _code(agent.SendMessage, _send("x", "")) == "INVALID_ARGUMENT"
     with _agent(client, "b") as agent:
         assert _code(agent.GetTask, a2a_pb2.GetTaskRequest(id=task.id)) == "NOT_FOUND"
-        assert agent.ListTasks(a2a_pb2.ListTasksRequest(), timeout=10).total_size == 0
 
 
 @pytest.mark.parametrize(
-    ("authority", "code"),
+    ("header", "code"),
     [
-        ("gone.agent-team.actors.resources.substrate.ate.dev", "NOT_FOUND"),
-        ("a.other.actors.resources.substrate.ate.dev", "NOT_FOUND"),
-        ("b.agent-team.actors.resources.substrate.ate.dev", "UNAVAILABLE"),
-        ("localhost", "INVALID_ARGUMENT"),
+        ("agent-team/gone", "NOT_FOUND"),
+        ("other/a", "NOT_FOUND"),
+        ("agent-team/b", "UNAVAILABLE"),
+        ("", "INVALID_ARGUMENT"),
         ("a", "INVALID_ARGUMENT"),
         ("..", "INVALID_ARGUMENT"),
     ],
 )
-def test_rejects_authority_without_running_actor(tmp_path: Path, authority: str, code: str) -> None:
+def test_rejects_header_without_running_actor(tmp_path: Path, header: str, code: str) -> None:
     client = Client(open_echo(tmp_path)).begin(template(**_VARIABLES))
     for name in ("a", "b"):
         client.create(name)
     client.resume("a")
     target = client.control.endpoint(TEAM, "a", 1).target
-    with _Agent(Endpoint(target, authority)) as agent:
+    with _connect(target, header) as agent:
         assert _code(agent.SendMessage, _send("x")) == code
     client.control.close()
     assert not Path(target.removeprefix("unix:")).exists()

@@ -1,0 +1,106 @@
+"""The interface between the runtime's server and the engines that produce replies."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Final, Protocol
+
+from kagent_apply.errors import ApplyError
+from kagent_apply.runtime.protocol import Activity, Failure
+
+_SECRET_NAME: Final = re.compile(r"KEY|TOKEN|SECRET|PASSWORD|CREDENTIAL")
+_MIN_SECRET_LENGTH: Final = 8
+"""Shorter values, such as the dummy key `ollama`, also occur in ordinary text."""
+
+
+class TurnError(ApplyError):
+    """A turn failed for a reason that can be shown to the user."""
+
+    def __init__(self, reason: str, message: str, hint: str) -> None:
+        super().__init__(message, hint)
+        self.failure = Failure(reason, message, hint)
+
+
+@dataclass(slots=True)
+class Turn:
+    """One user message, and the callbacks for answering it.
+
+    Attributes:
+        directory: The data directory. It holds one conversation, and a copy of it must work at any path.
+        write: Appends text to the reply.
+        report: Records the start or end of a call.
+        token: The member token for Dedicated calls. It changes when the gateway reattaches.
+    """
+
+    text: str
+    directory: Path
+    write: Callable[[str], None]
+    report: Callable[[Activity], None]
+    token: str = field(default="", repr=False)
+
+
+class Engine(Protocol):
+    """Produces replies.
+
+    A constructor may only import and parse: Substrate boots the runtime once, without egress, and copies
+    its memory to every actor.
+    """
+
+    @property
+    def skills(self) -> Mapping[str, str]:
+        """The name of each required skill, by digest."""
+
+    async def run(self, turn: Turn) -> None:
+        """Answer a message and save the conversation. Canceling the coroutine cancels the turn.
+
+        Raises:
+            TurnError: The turn failed. The engine must still accept the next one.
+        """
+
+
+class EchoEngine:
+    """Replies with the text of each message. It needs no model and starts quickly."""
+
+    def __init__(self) -> None:
+        self.skills: Mapping[str, str] = {}
+
+    async def run(self, turn: Turn) -> None:
+        """Repeat the message."""
+        turn.write(turn.text)
+
+
+def redact(text: str) -> str:
+    """Remove the process's credentials from text, because servers sometimes quote request headers."""
+    values = (value.strip() for name, value in os.environ.items() if _SECRET_NAME.search(name))
+    secrets = {value.removeprefix("Bearer ") for value in values}
+    for secret in sorted(secrets, key=len, reverse=True):
+        if len(secret) >= _MIN_SECRET_LENGTH:
+            text = text.replace(secret, "[redacted]").replace(repr(secret)[1:-1], "[redacted]")
+    return text
+
+
+def root_cause(error: BaseException) -> BaseException:
+    """Return the first exception in nested exception groups."""
+    while isinstance(error, BaseExceptionGroup):
+        error = error.exceptions[0]
+    return error
+
+
+def write_durably(path: Path, data: bytes) -> None:
+    """Replace a file atomically and flush it to disk."""
+    path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+    partial = path.with_suffix(".partial")
+    with open(partial, "wb") as file:
+        file.write(data)
+        file.flush()
+        os.fsync(file.fileno())
+    partial.replace(path)
+    directory = os.open(path.parent, os.O_RDONLY)
+    try:
+        os.fsync(directory)
+    finally:
+        os.close(directory)

@@ -1,0 +1,84 @@
+"""Run one actor as a process that is configured by its environment."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import os
+import signal
+from pathlib import Path
+
+from kagent_apply.errors import ConfigError
+from kagent_apply.runtime.engine import EchoEngine, Engine, redact
+from kagent_apply.runtime.server import CARD_VARIABLE, create_server
+from kagent_apply.runtime.tasks import Actor
+
+_logger = logging.getLogger(__name__)
+
+
+def run(engine_name: str) -> None:
+    """Serve A2A and the readiness probe until the process is stopped.
+
+    Raises:
+        ConfigError: The configuration is invalid, or a port is unavailable.
+    """
+    handler = logging.StreamHandler()
+    handler.setFormatter(_LogFormatter())
+    logging.basicConfig(handlers=[handler])
+    logging.captureWarnings(True)
+    logging.getLogger(__package__).setLevel(logging.DEBUG)
+    directory = Path(os.environ.get("KAGENT_DATA_DIR", "/data"))
+    asyncio.run(_serve(Actor(_load_engine(engine_name), directory, os.environ.get(CARD_VARIABLE, "{}"))))
+
+
+def _load_engine(name: str) -> Engine:
+    if name == "echo":
+        return EchoEngine()
+    from kagent_apply.runtime.python.config import parse_config
+
+    config = parse_config(os.environ)  # report mistakes before the slow import
+    from kagent_apply.runtime.python.agent import PythonEngine
+
+    return PythonEngine(config)
+
+
+async def _serve(actor: Actor) -> None:
+    async def resolve(_context: object) -> Actor:
+        return actor
+
+    for number in (signal.SIGTERM, signal.SIGINT):
+        # Everything is already on disk, so a shutdown is handled like a crash.
+        asyncio.get_running_loop().add_signal_handler(number, os._exit, 0)
+    address = os.environ.get("KAGENT_A2A_GRPC_ADDRESS") or f"[::]:{os.environ.get('PORT', '80')}"
+    host = address.rpartition(":")[0].strip("[]")
+    probe_port = os.environ.get("KAGENT_READYZ_PORT", "8081")
+    server = create_server(resolve)
+    try:
+        server.add_insecure_port(address)
+        await server.start()
+        probe = await asyncio.start_server(_answer_probe, None if host == "::" else host, int(probe_port))
+    except (OSError, OverflowError, RuntimeError, ValueError) as error:
+        await server.stop(None)
+        raise ConfigError(
+            f"cannot listen on {address} and probe port {probe_port}",
+            "set KAGENT_A2A_GRPC_ADDRESS and KAGENT_READYZ_PORT to free ports",
+        ) from error
+    _logger.info("listening on %s", address)
+    await probe.serve_forever()
+
+
+async def _answer_probe(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    with contextlib.closing(writer), contextlib.suppress(OSError, EOFError, asyncio.LimitOverrunError):
+        request = await asyncio.wait_for(reader.readuntil(b"\r\n\r\n"), 10)
+        status = "200 OK" if request.startswith(b"GET /readyz ") else "404 Not Found"
+        writer.write(f"HTTP/1.1 {status}\r\nContent-Length: 0\r\nConnection: close\r\n\r\n".encode())
+        await writer.drain()
+
+
+class _LogFormatter(logging.Formatter):
+    """Omits credentials and tracebacks, including those that libraries log."""
+
+    def format(self, record: logging.LogRecord) -> str:
+        cause = f": {record.exc_info[1]!r}" if record.exc_info else ""
+        return redact(f"{self.formatTime(record)} {record.levelname} {record.getMessage()}{cause}")

@@ -1,0 +1,1 @@
+"""The engine for the `python` variant, built on pydantic-ai."""

@@ -1,0 +1,146 @@
+"""Parse the configuration that the `python` adapter renders. Unsupported settings are errors."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Any, Final, Literal
+
+from pydantic import BaseModel, ConfigDict, Field, ValidationError
+
+from kagent_apply.errors import ConfigError
+
+CONFIG_VARIABLE: Final = "KAGENT_CONFIG_JSON"
+
+
+class _Strict(BaseModel):
+    model_config = ConfigDict(extra="forbid", frozen=True)
+
+
+class _Connection(_Strict):
+    headers: dict[str, str] = {}
+    timeout: float | None = None
+    tls_insecure_skip_verify: bool = False
+    tls_ca_cert_path: Literal[""] = ""
+    tls_disable_system_cas: Literal[False] = False
+
+
+class OllamaOptions(_Strict):
+    """The options that Ollama's OpenAI-compatible API accepts."""
+
+    temperature: float | None = None
+    top_p: float | None = None
+    seed: int | None = None
+    frequency_penalty: float | None = None
+    presence_penalty: float | None = None
+    max_tokens: int | None = Field(default=None, alias="num_predict")
+    stop: str | None = None
+
+
+class ModelConfig(_Connection):
+    """A model and its options. The adapter writes only the fields that apply to `type`."""
+
+    type: Literal[
+        "openai",
+        "azure_openai",
+        "foundry",
+        "ollama",
+        "anthropic",
+        "gemini_anthropic",
+        "gemini",
+        "gemini_vertex_ai",
+        "bedrock",
+    ]
+    model: str
+    base_url: str = ""
+    api_format: Literal["chatCompletions", "responses"] | None = None
+    endpoint: str = ""
+    deployment: str = ""
+    api_version: str = ""
+    region: str = ""
+    temperature: float | None = None
+    top_p: float | None = None
+    top_k: int | None = None
+    seed: int | None = None
+    frequency_penalty: float | None = None
+    presence_penalty: float | None = None
+    n: Literal[1] | None = None
+    max_tokens: int | None = None
+    max_completion_tokens: int | None = None
+    max_output_tokens: int | None = None
+    reasoning_effort: str | None = None
+    options: OllamaOptions = OllamaOptions()
+    additional_model_request_fields: dict[str, Any] | None = None
+    prompt_caching: bool = False
+    cache_ttl: Literal["5m", "1h"] = "5m"
+    guardrail: dict[str, str] = {}
+    read_timeout: float | None = None
+    connect_timeout: float | None = None
+
+
+class ServerParams(_Connection):
+    """How to connect to an MCP server. Timeouts are in seconds."""
+
+    url: str
+    sse_read_timeout: float | None = None
+    terminate_on_close: bool = True
+
+
+class ServerConfig(_Strict):
+    """An MCP server and the tools that an agent may call on it."""
+
+    params: ServerParams
+    tools: list[str]
+
+
+class SkillConfig(_Strict):
+    """A pinned skill. `source` is not used, because the gateway uploads the files."""
+
+    name: str
+    sha256: str = Field(pattern="^[0-9a-f]{64}$")
+    source: Any = None
+
+    @property
+    def digest(self) -> str:
+        """The tree digest, with its algorithm."""
+        return f"sha256:{self.sha256}"
+
+
+class _Plugins(_Strict):
+    skills: list[SkillConfig] = []
+
+
+class AgentConfig(_Strict):
+    """An agent and its Shared agents. `stream` and `session_db_url` are constants for ADK runtimes."""
+
+    name: str = Field(pattern=r"^\w+$")
+    model: ModelConfig
+    description: str = ""
+    instruction: str = ""
+    http_tools: list[ServerConfig] = []
+    sse_tools: list[ServerConfig] = []
+    agent_plugins: _Plugins = _Plugins()
+    sub_agents: list[AgentConfig] = []
+    stream: Literal[True] = True
+    session_db_url: str = ""
+
+    def members(self) -> Iterator[AgentConfig]:
+        """Yield this agent and all Shared agents below it."""
+        yield self
+        for child in self.sub_agents:
+            yield from child.members()
+
+
+def parse_config(variables: Mapping[str, str]) -> AgentConfig:
+    """Read the configuration from the environment. Raises ConfigError without quoting any value."""
+    hint = (
+        "use an ActorTemplate that was rendered for the `python` variant and this version of kagent-runtime"
+    )
+    if CONFIG_VARIABLE not in variables:
+        raise ConfigError(f"{CONFIG_VARIABLE} is not set", hint)
+    try:
+        return AgentConfig.model_validate_json(variables[CONFIG_VARIABLE])
+    except ValidationError as error:
+        first = error.errors()[0]
+        field = ".".join(map(str, (CONFIG_VARIABLE, *first["loc"])))
+        problem = "this setting is not supported" if first["type"] == "extra_forbidden" else first["msg"]
+        raise ConfigError(f"{field}: {problem}", hint) from None

@@ -1,0 +1,279 @@
+"""Create a pydantic-ai model for each provider, and explain the errors that models return.
+
+Provider SDKs are slow to import, so only those in the configuration are loaded.
+
+pydantic-ai drops sampling options if it expects a model to reject them. We pass them in `extra_body`
+instead, so that an option either takes effect or causes an error from the provider.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Mapping
+from importlib import import_module
+from typing import Any, Final, cast
+from urllib.parse import urlsplit
+
+import httpx2
+from pydantic_ai import exceptions
+from pydantic_ai.models import Model
+from pydantic_ai.settings import ModelSettings
+
+from kagent_apply.runtime.engine import TurnError
+from kagent_apply.runtime.python.config import ModelConfig
+
+_SAMPLING: Final = {"temperature", "top_p", "top_k", "seed", "frequency_penalty", "presence_penalty"}
+_DEFAULT_TIMEOUT: Final = 600.0
+_NO_KEY: Final = "none"
+"""Sent to custom endpoints that need no key, because the SDKs require one."""
+
+
+def import_provider(config: ModelConfig) -> None:
+    """Import a provider's SDK, so that the first task does not have to."""
+    import_module(f"pydantic_ai.models.{_PROVIDERS[config.type][0]}")
+
+
+def create_model(config: ModelConfig) -> Model:
+    """Create a model client. Raises TurnError if its key is missing."""
+    return _PROVIDERS[config.type][1](config)
+
+
+def _key(config: ModelConfig, variable: str) -> str:
+    key = os.environ.get(variable, "").strip()
+    if not key and not config.base_url:
+        raise TurnError(
+            "MODEL_KEY_MISSING",
+            f"model `{config.model}` needs an API key, but {variable} is not set",
+            "set `apiKeySecret` and `apiKeySecretKey` in the ModelConfig, and provide that Secret",
+        )
+    return key or _NO_KEY
+
+
+def _http_client(config: ModelConfig) -> httpx2.AsyncClient:
+    timeout = httpx2.Timeout(config.timeout or _DEFAULT_TIMEOUT, connect=10)
+    return httpx2.AsyncClient(verify=not config.tls_insecure_skip_verify, timeout=timeout)
+
+
+def _sampling(config: ModelConfig) -> dict[str, Any]:
+    return config.model_dump(include=_SAMPLING, exclude_none=True)
+
+
+def _settings(config: ModelConfig, **specific: object) -> ModelSettings:
+    settings = {
+        "max_tokens": config.max_completion_tokens or config.max_tokens or config.max_output_tokens,
+        "extra_headers": dict(config.headers),
+        "timeout": config.timeout,
+        **specific,
+    }
+    return cast(ModelSettings, {name: value for name, value in settings.items() if value})
+
+
+def _openai(config: ModelConfig) -> Model:
+    from openai import AsyncOpenAI
+    from pydantic_ai.models.openai import OpenAIChatModel, OpenAIResponsesModel
+    from pydantic_ai.profiles.openai import OpenAIModelProfile
+    from pydantic_ai.providers.openai import OpenAIProvider
+
+    client = AsyncOpenAI(
+        base_url=config.base_url or None,
+        api_key=_key(config, "OPENAI_API_KEY"),
+        organization=os.environ.get("OPENAI_ORGANIZATION"),
+        http_client=_http_client(config),
+    )
+    provider, sampling = OpenAIProvider(openai_client=client), _sampling(config)
+    settings = _settings(config, extra_body=sampling, openai_reasoning_effort=config.reasoning_effort)
+    # OpenAI's current models reject tools in Chat Completions, but other servers often have only that API.
+    prefer_responses = client.base_url.host == "api.openai.com" and sampling.keys() <= {
+        "temperature",
+        "top_p",
+    }
+    if config.api_format == "responses" or (config.api_format is None and prefer_responses):
+        return OpenAIResponsesModel(
+            config.model, provider=provider, settings=cast(ModelSettings, {**settings, "openai_store": False})
+        )
+    profile = OpenAIModelProfile(
+        openai_chat_function_tools_require_reasoning_off=False,  # let the server decide
+        openai_chat_streaming_requires_finish_reason=True,  # a truncated reply is an error
+    )
+    return OpenAIChatModel(config.model, provider=provider, settings=settings, profile=profile)
+
+
+def _azure(config: ModelConfig) -> Model:
+    from openai import AsyncAzureOpenAI
+    from pydantic_ai.models.openai import OpenAIChatModel
+    from pydantic_ai.providers.azure import AzureProvider
+
+    client = AsyncAzureOpenAI(
+        azure_endpoint=config.endpoint,
+        api_version=config.api_version,
+        api_key=_key(config, "FOUNDRY_API_KEY" if config.type == "foundry" else "AZURE_OPENAI_API_KEY"),
+        http_client=_http_client(config),
+    )
+    settings = _settings(config, extra_body=_sampling(config))
+    return OpenAIChatModel(
+        config.deployment or config.model, provider=AzureProvider(openai_client=client), settings=settings
+    )
+
+
+def _ollama(config: ModelConfig) -> Model:
+    from pydantic_ai.models.openai import OpenAIChatModel
+    from pydantic_ai.providers.ollama import OllamaProvider
+
+    host = os.environ["OLLAMA_API_BASE"].rstrip("/").removesuffix("/v1")
+    provider = OllamaProvider(f"{host}/v1", _NO_KEY, http_client=_http_client(config))
+    settings = _settings(config, extra_body=config.options.model_dump(exclude_none=True))
+    return OpenAIChatModel(config.model, provider=provider, settings=settings)
+
+
+def _anthropic(config: ModelConfig) -> Model:
+    from pydantic_ai.models.anthropic import AnthropicModel
+    from pydantic_ai.providers.anthropic import AnthropicProvider
+
+    provider = AnthropicProvider(
+        api_key=_key(config, "ANTHROPIC_API_KEY"),
+        base_url=config.base_url or None,
+        http_client=_http_client(config),
+    )
+    sampling = _sampling(config)
+    version = (
+        {"anthropic-version": "2023-06-01"} if sampling else {}
+    )  # later versions reject sampling options
+    settings = _settings(config, extra_body=sampling, extra_headers=version | config.headers)
+    return AnthropicModel(config.model, provider=provider, settings=settings)
+
+
+def _anthropic_vertex(config: ModelConfig) -> Model:
+    from anthropic import AsyncAnthropicVertex
+    from pydantic_ai.models.anthropic import AnthropicModel
+    from pydantic_ai.providers.anthropic import AnthropicProvider
+
+    client = AsyncAnthropicVertex(
+        project_id=os.environ["GOOGLE_CLOUD_PROJECT"],
+        region=os.environ["GOOGLE_CLOUD_LOCATION"],
+        http_client=_http_client(config),
+    )
+    return AnthropicModel(
+        config.model, provider=AnthropicProvider(anthropic_client=client), settings=_settings(config)
+    )
+
+
+def _gemini(config: ModelConfig) -> Model:
+    from pydantic_ai.models.google import GoogleModel
+    from pydantic_ai.providers.google import GoogleProvider
+
+    provider = GoogleProvider(api_key=_key(config, "GOOGLE_API_KEY"), http_client=_http_client(config))
+    return GoogleModel(config.model, provider=provider, settings=_settings(config))
+
+
+def _gemini_vertex(config: ModelConfig) -> Model:
+    from pydantic_ai.models.google import GoogleModel
+    from pydantic_ai.providers.google_cloud import GoogleCloudProvider
+
+    provider = GoogleCloudProvider(
+        project=os.environ["GOOGLE_CLOUD_PROJECT"],
+        location=os.environ["GOOGLE_CLOUD_LOCATION"],
+        http_client=_http_client(config),
+    )
+    return GoogleModel(config.model, provider=provider, settings=_settings(config))
+
+
+def _bedrock(config: ModelConfig) -> Model:
+    from pydantic_ai.models.bedrock import BedrockConverseModel
+    from pydantic_ai.providers.bedrock import BedrockProvider
+
+    provider = BedrockProvider(
+        region_name=config.region,
+        aws_read_timeout=config.read_timeout,
+        aws_connect_timeout=config.connect_timeout,
+    )
+    names = {"identifier": "guardrailIdentifier", "version": "guardrailVersion", "trace": "trace"}
+    cache = config.prompt_caching and (
+        config.cache_ttl == "5m" or config.cache_ttl
+    )  # some models reject a TTL
+    settings = _settings(
+        config,
+        bedrock_additional_model_requests_fields=config.additional_model_request_fields,
+        bedrock_guardrail_config={names[name]: value for name, value in config.guardrail.items()},
+        bedrock_cache_instructions=cache,
+        bedrock_cache_tool_definitions=cache,
+    )
+    return BedrockConverseModel(config.model, provider=provider, settings=settings)
+
+
+_PROVIDERS: Final[Mapping[str, tuple[str, Callable[[ModelConfig], Model]]]] = {
+    "openai": ("openai", _openai),
+    "azure_openai": ("openai", _azure),
+    "foundry": ("openai", _azure),
+    "ollama": ("openai", _ollama),
+    "anthropic": ("anthropic", _anthropic),
+    "gemini_anthropic": ("anthropic", _anthropic_vertex),
+    "gemini": ("google", _gemini),
+    "gemini_vertex_ai": ("google", _gemini_vertex),
+    "bedrock": ("bedrock", _bedrock),
+}
+
+_PROBLEMS: Final = {
+    "MODEL_AUTHENTICATION_FAILED": ("rejected the credentials", "check the API key and its permissions"),
+    "MODEL_KEY_MISSING": ("has no usable credentials", "give the actor a key or a cloud identity"),
+    "MODEL_RATE_LIMITED": ("is over its rate limit or quota", "try again later, or raise the limit"),
+    "MODEL_CONTEXT_EXCEEDED": ("cannot read this much text", "send less text, or start a new conversation"),
+    "MODEL_REQUEST_REJECTED": ("rejected the request", "check the model's name, URL and options"),
+    "MODEL_UNAVAILABLE": ("is unavailable", "check the URL and the network, or try again later"),
+    "MODEL_TOOL_CALL_INVALID": ("kept making invalid tool calls", "use a model that supports tools"),
+    "MODEL_OUTPUT_LIMIT": ("ran out of output tokens", "raise the limit in the ModelConfig"),
+    "MODEL_RESPONSE_INVALID": ("sent an invalid response", "check that the URL serves the provider's API"),
+}
+
+
+def explain_error(error: BaseException, model: Model) -> TurnError:
+    """Convert an exception from a model request to an error that names the model and the cause."""
+    status = error.status_code if isinstance(error, exceptions.ModelHTTPError) else 0
+    reason = _classify(error, status)
+    problem, hint = _PROBLEMS[reason]
+    message = (
+        f"model `{model.model_name}` at {urlsplit(model.base_url or '').netloc.rpartition('@')[2]} {problem}"
+    )
+    if status:
+        message += f" (HTTP {status})"
+    # Providers quote parts of a rejected key, which `redact` would not find.
+    if reason != "MODEL_AUTHENTICATION_FAILED" and (detail := _detail(error)):
+        message += f": {detail}"
+    return TurnError(reason, message, hint)
+
+
+def _classify(error: BaseException, status: int) -> str:
+    if status in (401, 403) or isinstance(error, exceptions.ModelAuthenticationError):
+        return "MODEL_AUTHENTICATION_FAILED"
+    if any("Credential" in type(each).__name__ for each in (error, error.__cause__)):  # botocore, google-auth
+        return "MODEL_KEY_MISSING"
+    if status == 429 or isinstance(
+        error, exceptions.ModelRateLimitError | exceptions.ModelQuotaExceededError
+    ):
+        return "MODEL_RATE_LIMITED"
+    if status == 413 or isinstance(error, exceptions.ModelContextWindowExceededError):
+        return "MODEL_CONTEXT_EXCEEDED"
+    if 400 <= status < 500 or isinstance(error, exceptions.UserError | exceptions.ContentFilterError):
+        return "MODEL_REQUEST_REJECTED"
+    if isinstance(error, exceptions.OutputTokenLimitExceeded):
+        return "MODEL_OUTPUT_LIMIT"
+    if isinstance(error, exceptions.ToolRetriesExceeded):
+        return "MODEL_TOOL_CALL_INVALID"
+    if status >= 500 or isinstance(error, exceptions.ModelConnectionError | httpx2.TransportError):
+        return "MODEL_UNAVAILABLE"
+    return "MODEL_RESPONSE_INVALID"
+
+
+def _detail(error: BaseException) -> str:
+    """Return the first line of the provider's explanation."""
+    if isinstance(error, exceptions.ToolRetriesExceeded):
+        return error.message.partition(". ")[0]  # the rest is advice for pydantic-ai's users
+    if isinstance(error, exceptions.OutputRetriesExceeded):
+        return "it has no text or tool calls"
+    if isinstance(error, TypeError | AttributeError | LookupError):  # the SDKs do not validate responses
+        return "it has an unexpected structure"
+    detail = error.body if isinstance(error, exceptions.ModelHTTPError) else error
+    while isinstance(detail, Mapping):
+        detail = next(
+            (value for key, value in detail.items() if key.lower() in ("error", "message", "detail")), ""
+        )
+    return str(detail or "").strip().partition("\n")[0]

@@ -1,0 +1,123 @@
+"""The tools that an agent offers to its model, including the one that reads skills."""
+
+from __future__ import annotations
+
+import json
+import posixpath
+import re
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any, Final, Literal
+from uuid import uuid4
+
+import yaml
+from pydantic_ai import Tool
+from pydantic_ai.exceptions import ToolFailed
+
+from kagent_apply.runtime.engine import Turn, TurnError, redact
+from kagent_apply.runtime.protocol import Activity
+from kagent_apply.runtime.python.config import SkillConfig
+from kagent_apply.runtime.skills import read_skill
+
+TASK_SCHEMA: Final = {
+    "type": "object",
+    "properties": {
+        "task": {"type": "string", "description": "The task, with all the context that it needs."}
+    },
+    "required": ["task"],
+}
+
+_SKILL_FILE: Final = "SKILL.md"
+
+
+@dataclass(frozen=True, slots=True)
+class AgentTool:
+    """A tool. `call` raises ToolFailed to tell the model about a problem, or TurnError to end the turn."""
+
+    kind: Literal["tool", "skill", "shared", "dedicated"]
+    name: str
+    description: str
+    schema: dict[str, Any]
+    call: Callable[[dict[str, Any]], Awaitable[str]]
+
+    def bind(self, turn: Turn, agent: str) -> Tool[None]:
+        """Return a pydantic-ai tool that reports the start and end of each call."""
+
+        async def call(**arguments: Any) -> str:
+            name, detail = self._describe_call(arguments)
+            activity = Activity(str(uuid4()), self.kind, name, "started", detail, agent)
+            turn.report(activity)
+            try:
+                result = redact(await self.call(arguments))
+            except (ToolFailed, TurnError) as error:
+                error.message = redact(error.message)
+                turn.report(replace(activity, phase="failed", detail=error.message))
+                raise
+            turn.report(replace(activity, phase="completed", detail=result))
+            return result
+
+        return Tool.from_schema(call, self.name, self.description, self.schema)
+
+    def _describe_call(self, arguments: Mapping[str, Any]) -> tuple[str, str]:
+        if self.kind == "tool":
+            return self.name, json.dumps(arguments, ensure_ascii=False)
+        if self.kind == "skill":
+            return str(arguments.get("name")), str(arguments.get("path") or "")
+        return self.name, str(arguments.get("task", ""))
+
+
+def task_argument(arguments: Mapping[str, Any]) -> str:
+    """Return the task that the model gave to a sub-agent."""
+    task = arguments.get("task")
+    if not isinstance(task, str) or not task.strip():
+        raise ToolFailed("`task` must be a non-empty string.")
+    return task
+
+
+def skill_tool(configs: Sequence[SkillConfig], directory: Path) -> AgentTool:
+    """Build `load_skill`, which serves verified files from memory and cannot reach the file system."""
+    skills = {config.name: _read_verified(config, directory) for config in configs}
+
+    async def load(arguments: dict[str, Any]) -> str:
+        files = skills.get(str(arguments.get("name")))
+        if files is None:
+            raise ToolFailed(f"No such skill. Available skills: {', '.join(skills)}")
+        path = posixpath.normpath(str(arguments.get("path") or _SKILL_FILE))
+        listing = f"Files in this skill: {', '.join(files)}"
+        if path not in files:
+            raise ToolFailed(f"No such file. {listing}")
+        try:
+            text = files[path].decode()
+        except UnicodeDecodeError:
+            raise ToolFailed("This is not a text file.") from None
+        return f"{text}\n\n{listing}" if path == _SKILL_FILE and len(files) > 1 else text
+
+    catalog = "".join(f"\n- {name}: {_skill_description(files)}" for name, files in skills.items())
+    schema = {
+        "type": "object",
+        "properties": {
+            "name": {"type": "string", "enum": list(skills)},
+            "path": {"type": "string", "description": f"A file in the skill. The default is {_SKILL_FILE}."},
+        },
+        "required": ["name"],
+    }
+    description = f"Read a skill's instructions before starting a task that it covers. Skills:{catalog}"
+    return AgentTool("skill", "load_skill", description, schema, load)
+
+
+def _read_verified(config: SkillConfig, directory: Path) -> dict[str, bytes]:
+    files = read_skill(directory, config.digest)
+    if files is None:
+        raise TurnError(
+            "SKILL_INVALID",
+            f"skill `{config.name}` is missing or does not match its pinned digest",
+            "send the message again, so that the server delivers a new copy",
+        )
+    return files
+
+
+def _skill_description(files: Mapping[str, bytes]) -> str:
+    """Read the front matter, which the renderer validated before it pinned the skill."""
+    front_matter = re.split(rb"(?m)^---[ \t]*$", b"\n".join(files[_SKILL_FILE].splitlines()), maxsplit=2)[1]
+    return " ".join(yaml.load(front_matter, yaml.BaseLoader)["description"].split())  # noqa: S506 - only strings

@@ -1,0 +1,53 @@
+"""Store uploaded skills in the data directory, and verify them on every read."""
+
+from __future__ import annotations
+
+import hashlib
+import io
+import zipfile
+import zlib
+from pathlib import Path
+from typing import Final
+
+from kagent_apply.runtime.engine import write_durably
+
+MAX_SKILL_BYTES: Final = 256 << 20
+
+
+def save_skill(directory: Path, digest: str, archive: bytes) -> bool:
+    """Store a ZIP archive if its files match the digest, and return whether they do."""
+    if _unpack(archive, digest) is None:
+        return False
+    write_durably(_path(directory, digest), archive)
+    return True
+
+
+def read_skill(directory: Path, digest: str) -> dict[str, bytes] | None:
+    """Return a skill's files by path, or None if it is missing or was modified."""
+    try:
+        return _unpack(_path(directory, digest).read_bytes(), digest)
+    except FileNotFoundError:
+        return None
+
+
+def _path(directory: Path, digest: str) -> Path:
+    return directory / "skills" / f"{digest.removeprefix('sha256:')}.zip"
+
+
+def _unpack(archive: bytes, digest: str) -> dict[str, bytes] | None:
+    """Unpack in memory and compare with the tree digest, as `kagent_render.artifacts.package` defines it."""
+    files, tree = {}, hashlib.sha256()
+    try:
+        with zipfile.ZipFile(io.BytesIO(archive)) as source:
+            entries = sorted(source.infolist(), key=lambda entry: entry.filename)
+            if sum(entry.file_size for entry in entries) > MAX_SKILL_BYTES:
+                return None
+            for entry in entries:
+                data = files[entry.filename] = source.read(entry)
+                mode = "755" if entry.external_attr >> 16 & 0o100 else "644"
+                tree.update(
+                    f"{mode} {entry.filename}\0{len(data)}\0{hashlib.sha256(data).hexdigest()}\n".encode()
+                )
+    except (zipfile.BadZipFile, zlib.error, EOFError, RuntimeError, ValueError):
+        return None
+    return files if f"sha256:{tree.hexdigest()}" == digest else None

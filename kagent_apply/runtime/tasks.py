@@ -1,0 +1,255 @@
+"""Run an actor's tasks one at a time, and write each event to disk before anyone can read it."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import hashlib
+import logging
+import os
+from collections.abc import AsyncIterator
+from dataclasses import replace
+from pathlib import Path
+from typing import Final
+
+from a2a.types import a2a_pb2
+
+from kagent_apply.runtime import protocol
+from kagent_apply.runtime.engine import Engine, Turn, TurnError, redact, root_cause, write_durably
+from kagent_apply.runtime.protocol import Activity, Failure
+
+MAX_INPUT_BYTES: Final = 1 << 20
+MAX_REPLY_BYTES: Final = 2 << 20
+"""Together with the input, a task stays below gRPC's default limit of 4 MiB per message."""
+
+_MERGE_SECONDS: Final = 0.05
+_MAX_DETAIL_LENGTH: Final = 500
+_INTERRUPTED: Final = Failure(
+    "ACTOR_RESTARTED",
+    "the actor stopped before the task finished",
+    "check which tool calls took effect, then send the message again",
+)
+
+_logger = logging.getLogger(__name__)
+
+
+class EventLog:
+    """A task's events, in a file with one base64-encoded event per line."""
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        self._changed = asyncio.Event()
+        data = path.read_bytes() if path.exists() else b""
+        self._size = data.rfind(b"\n") + 1  # a crash can leave an incomplete line, which nobody has seen
+        self.events = [
+            a2a_pb2.StreamResponse.FromString(base64.b64decode(line)) for line in data[: self._size].split()
+        ]
+
+    @property
+    def ids(self) -> tuple[str, str]:
+        """The task id and the context id."""
+        return self.events[0].task.id, self.events[0].task.context_id
+
+    @property
+    def finished(self) -> bool:
+        """Whether the task has ended."""
+        return protocol.is_final(self.events[-1])
+
+    def task(self) -> a2a_pb2.Task:
+        """Return the current state of the task."""
+        task = a2a_pb2.Task()
+        for event in self.events:
+            protocol.apply_event(task, event)
+        return task
+
+    def append(self, event: a2a_pb2.StreamResponse) -> None:
+        """Assign the next number to an event, store it and wake the readers."""
+        protocol.set_event_number(event, len(self.events) + 1)
+        line = base64.b64encode(event.SerializeToString()) + b"\n"
+        if self.events:
+            with open(self._path, "ab") as file:
+                file.truncate(self._size)
+                file.write(line)
+                file.flush()
+                os.fsync(file.fileno())
+        else:
+            write_durably(self._path, line)
+        self._size += len(line)
+        self._publish(event)
+
+    def finish(self, state: a2a_pb2.TaskState, failure: Failure | None = None) -> None:
+        """End the task. If the disk is full, it ends as FAILED, as it would after a restart."""
+        try:
+            self.append(protocol.status_event(*self.ids, state, failure))
+        except OSError as error:
+            event = protocol.status_event(*self.ids, a2a_pb2.TASK_STATE_FAILED, _describe(error))
+            protocol.set_event_number(event, len(self.events) + 1)
+            self._publish(event)
+
+    async def follow(self, after: int = 0) -> AsyncIterator[a2a_pb2.StreamResponse]:
+        """Yield the events after number `after` until the task ends."""
+        while after < len(self.events) or not self.finished:
+            if after < len(self.events):
+                yield self.events[after]
+                after += 1
+            else:
+                await self._changed.wait()
+
+    async def result(self) -> a2a_pb2.Task:
+        """Wait until the task ends, and return it."""
+        while not self.finished:
+            await self._changed.wait()
+        return self.task()
+
+    def _publish(self, event: a2a_pb2.StreamResponse) -> None:
+        self.events.append(event)
+        self._changed.set()
+        self._changed = asyncio.Event()
+
+
+class _Run:
+    """Runs one turn in the background and converts its output to events."""
+
+    def __init__(self, actor: Actor, log: EventLog, message: a2a_pb2.Message, token: str) -> None:
+        self.log = log
+        self._actor = actor
+        text = "\n".join(part.text for part in message.parts)
+        self.turn = Turn(text, actor.directory, self._write, self._report, token)
+        self._pending = ""
+        self._reply_bytes = 0
+        self._has_artifact = False
+        self._task = asyncio.create_task(self._run(message))
+        self._task.add_done_callback(self._finish)  # also runs if the task is canceled before it starts
+
+    async def cancel(self) -> None:
+        if not self._task.cancelling():
+            self._task.cancel()
+        await self.log.result()
+
+    async def _run(self, message: a2a_pb2.Message) -> None:
+        _check_input(message)
+        try:
+            await self._actor.engine.run(self.turn)
+        finally:
+            self._flush()
+
+    def _finish(self, task: asyncio.Task[None]) -> None:
+        self.turn.token = self._pending = ""
+        if task.cancelled():
+            self.log.finish(a2a_pb2.TASK_STATE_CANCELED)
+        elif error := task.exception():
+            failure = _describe(root_cause(error))
+            _logger.error("task %s failed: %s: %s", self.log.ids[0], failure.reason, failure.message)
+            self.log.finish(a2a_pb2.TASK_STATE_FAILED, failure)
+        else:
+            self.log.finish(a2a_pb2.TASK_STATE_COMPLETED)
+
+    def _write(self, text: str) -> None:
+        self._reply_bytes += len(text.encode())
+        if self._reply_bytes > MAX_REPLY_BYTES:
+            raise TurnError(
+                "REPLY_TOO_LARGE",
+                f"the reply is larger than {MAX_REPLY_BYTES >> 20} MiB",
+                "limit the output tokens in the ModelConfig",
+            )
+        if text and not self._pending:
+            asyncio.get_running_loop().call_later(_MERGE_SECONDS if self._has_artifact else 0, self._flush)
+        self._pending += text
+
+    def _flush(self) -> None:
+        if self._pending:
+            self.log.append(protocol.text_event(*self.log.ids, self._pending, append=self._has_artifact))
+            self._pending, self._has_artifact = "", True
+
+    def _report(self, activity: Activity) -> None:
+        if self.log.finished:
+            return
+        self._flush()
+        _logger.info("%s %s %s", activity.kind, activity.name, activity.phase)
+        activity = replace(activity, detail=_shorten(activity.detail))
+        self.log.append(protocol.status_event(*self.log.ids, a2a_pb2.TASK_STATE_WORKING, activity))
+
+
+class Actor:
+    """An engine with its data directory and JSON agent card. The directory is not read until it is needed."""
+
+    def __init__(self, engine: Engine, directory: Path, card: str = "{}") -> None:
+        self.engine = engine
+        self.directory = directory
+        self.card = card
+        self._run: _Run | None = None
+        self._starting = asyncio.Lock()
+
+    async def start(self, message: a2a_pb2.Message, token: str) -> EventLog:
+        """Start the task `message.task_id`, unless it was started before.
+
+        The gateway allows one open task, so it has abandoned any other task that is still running.
+        """
+        async with self._starting:
+            if log := self.attach(message.task_id, token):
+                return log
+            if self._run is not None:
+                await self._run.cancel()
+            task = a2a_pb2.Task(id=message.task_id, context_id=message.context_id)
+            task.status.state = a2a_pb2.TASK_STATE_WORKING
+            task.status.timestamp.GetCurrentTime()
+            if message.ByteSize() <= MAX_INPUT_BYTES:
+                task.history.append(message)
+            log = EventLog(self._path(task.id))
+            log.append(a2a_pb2.StreamResponse(task=task))
+            _logger.debug("task %s started", task.id)
+            self._run = _Run(self, log, message, token)
+            return log
+
+    def attach(self, task_id: str, token: str = "") -> EventLog | None:
+        """Return a task's log, or None if it is unknown. A token replaces that of a running task."""
+        if self._run is not None and self._run.log.ids[0] == task_id:
+            if token and not self._run.log.finished:
+                self._run.turn.token = token
+            return self._run.log
+        log = EventLog(self._path(task_id))
+        if log.events and not log.finished:
+            log.finish(a2a_pb2.TASK_STATE_FAILED, _INTERRUPTED)
+        return log if log.events else None
+
+    async def cancel(self, task_id: str) -> None:
+        """Stop a task if it is running."""
+        if self._run is not None and self._run.log.ids[0] == task_id:
+            await self._run.cancel()
+
+    def _path(self, task_id: str) -> Path:
+        return self.directory / "tasks" / f"{hashlib.sha256(task_id.encode()).hexdigest()}.log"
+
+
+def _check_input(message: a2a_pb2.Message) -> None:
+    if message.ByteSize() > MAX_INPUT_BYTES:
+        raise TurnError(
+            "MESSAGE_TOO_LARGE",
+            f"the message is larger than {MAX_INPUT_BYTES >> 20} MiB",
+            "send a shorter message",
+        )
+    if not all(part.HasField("text") for part in message.parts):
+        raise TurnError(
+            "CONTENT_UNSUPPORTED", "the agent accepts only text parts", "send files and data as text"
+        )
+
+
+def _describe(error: BaseException) -> Failure:
+    if isinstance(error, TurnError):
+        failure = error.failure
+    elif isinstance(error, OSError):
+        failure = Failure(
+            "STORAGE_FAILED",
+            f"cannot use the data directory: {error.strerror}",
+            "check its free space and permissions",
+        )
+    else:
+        failure = Failure(
+            "RUNTIME_ERROR", f"unexpected {type(error).__name__}: {error}", "report this as a bug"
+        )
+    return replace(failure, message=_shorten(failure.message))
+
+
+def _shorten(text: str) -> str:
+    text = redact(text).encode(errors="replace").decode()  # protobuf rejects unpaired surrogates
+    return text if len(text) <= _MAX_DETAIL_LENGTH else f"{text[:_MAX_DETAIL_LENGTH]}…"

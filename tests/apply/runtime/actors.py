@@ -1,0 +1,103 @@
+"""Run kagent-runtime on rendered manifests, and call it as the gateway does."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import uuid
+from collections.abc import AsyncIterator, Iterator, Mapping
+from pathlib import Path
+from unittest import mock
+
+import grpc
+from a2a.types import a2a_pb2
+
+from kagent_apply.loop import run_on_loop
+from kagent_apply.runtime import protocol
+from kagent_apply.runtime.server import create_server
+from kagent_apply.runtime.tasks import Actor
+
+TOKEN = "member-token-1234"
+
+
+def message(text: str, task_id: str = "") -> a2a_pb2.Message:
+    task_id = task_id or str(uuid.uuid4())
+    return a2a_pb2.Message(message_id=task_id, task_id=task_id, parts=[a2a_pb2.Part(text=text)])
+
+
+class Outcome:
+    """Reads a stream to its end."""
+
+    def __init__(self, stream: AsyncIterator[a2a_pb2.StreamResponse]) -> None:
+        async def read() -> list[a2a_pb2.StreamResponse]:
+            return [event async for event in stream]
+
+        self.events = run_on_loop(read())
+        task = a2a_pb2.Task()
+        for event in self.events:
+            protocol.apply_event(task, event)
+        self.text = protocol.reply_text(task)
+        self.failure = protocol.read_failure(task.status) or protocol.Failure("", "")
+        activities = filter(
+            None, (protocol.read_activity(event.status_update.status) for event in self.events)
+        )
+        self.activities = [(each.agent, each.kind, each.name, each.phase) for each in activities]
+
+
+class Caller(protocol.ActorClient):
+    def ask(self, text: str = "Hello", task_id: str = "") -> Outcome:
+        return Outcome(self.send(message(text, task_id), TOKEN))
+
+    def reply(self, text: str = "Hello") -> str:
+        outcome = self.ask(text)
+        assert not outcome.failure.reason, outcome.failure
+        return outcome.text
+
+    def begin(self, text: str, task_id: str, events: int) -> list[a2a_pb2.StreamResponse]:
+        """Start a task, read some of its events and close the stream."""
+
+        async def read() -> list[a2a_pb2.StreamResponse]:
+            async with contextlib.aclosing(self.send(message(text, task_id), TOKEN)) as stream:
+                return [await anext(stream) for _ in range(events)]
+
+        return run_on_loop(read())
+
+
+@contextlib.contextmanager
+def connect(port: int) -> Iterator[Caller]:
+    async def dial() -> grpc.aio.Channel:
+        return grpc.aio.insecure_channel(f"127.0.0.1:{port}", [("grpc.use_local_subchannel_pool", 1)])
+
+    channel = run_on_loop(dial())
+    try:
+        yield Caller(channel)
+    finally:
+        run_on_loop(channel.close())
+
+
+@contextlib.contextmanager
+def running(env: Mapping[str, str], directory: Path) -> Iterator[Caller]:
+    """Serve the python engine in this process, with `env` as its whole environment."""
+    from kagent_apply.runtime.python.agent import PythonEngine
+    from kagent_apply.runtime.python.config import parse_config
+
+    actor = Actor(PythonEngine(parse_config(env)), directory)
+
+    async def resolve(_context: object) -> Actor:
+        return actor
+
+    async def start() -> tuple[grpc.aio.Server, int]:
+        server = create_server(resolve)
+        port = server.add_insecure_port("127.0.0.1:0")
+        await server.start()
+        return server, port
+
+    server, port = run_on_loop(start())
+    try:
+        with (
+            mock.patch.dict(os.environ, {**env, "HOME": str(directory)}, clear=True),
+            connect(port) as caller,
+        ):
+            yield caller
+    finally:
+        run_on_loop(server.stop(None))
