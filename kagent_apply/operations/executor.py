@@ -36,6 +36,7 @@ from kagent_apply.operations.lease import (
 from kagent_apply.operations.steps import (
     ERROR_RESULTS,
     STEPS,
+    DrainTasks,
     DriverLookup,
     MemberFailedError,
     StepContext,
@@ -68,6 +69,7 @@ class OperationExecutor:
     retries: RetrySchedule
     submit: Submit
     on_event: OnEvent
+    drain_tasks: DrainTasks
     stop: Event = field(default_factory=Event)
     """Set during shutdown to stop operations before their next driver call."""
 
@@ -217,6 +219,7 @@ class OperationExecutor:
             self.limits,
             self.on_event,
             run.preempted.is_set,
+            self.drain_tasks,
         )
         try:
             return STEPS[leased_operation(lease)](context)

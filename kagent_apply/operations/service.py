@@ -59,7 +59,7 @@ from kagent_apply.operations.executor import (
     Submit,
 )
 from kagent_apply.operations.lease import Clock, OperationLimits, system_clock
-from kagent_apply.operations.steps import DriverLookup, instance_name
+from kagent_apply.operations.steps import DrainTasks, DriverLookup, instance_name
 from kagent_apply.revisions.status import NotServed, Revisions
 from kagent_apply.store.interface import LeaseRequest, Store, StoreError
 from kagent_apply.substrate.driver import RevisionCheck
@@ -93,6 +93,7 @@ class Operations:
         *,
         limits: OperationLimits | None = None,
         on_event: OnEvent = ignore_event,
+        drain_tasks: DrainTasks = lambda _instance: True,
         clock: Clock | None = None,
         submit: Submit | None = None,
     ) -> None:
@@ -110,6 +111,7 @@ class Operations:
             retries=RetrySchedule(clock, limits.max_backoff),
             submit=submit or self._submit,
             on_event=on_event,
+            drain_tasks=drain_tasks,
         )
         self._loops = BackgroundLoops(self._executor)
 

@@ -46,6 +46,11 @@ T = TypeVar("T")
 DriverLookup = Callable[[str], "ActorDriver"]
 """Returns the driver for a target name, or raises DriverRejectedError if the target is unsupported."""
 
+DrainTasks = Callable[[str], bool]
+"""Asks the open tasks of the instance with this ID to stop, and returns True if there are none."""
+
+_DRAIN_POLL_SECONDS: Final = 0.05
+
 _TIMEOUT_FRACTION: Final = 0.9
 """A failed call counts as timed out if it used at least this fraction of its timeout."""
 
@@ -85,7 +90,8 @@ def create(context: StepContext) -> Instance:
 
 
 def suspend(context: StepContext) -> Instance:
-    """Verify that all actors exist, then fence and suspend them."""
+    """Drain the open tasks, verify that all actors exist and suspend them."""
+    context.drain()
     actors = _require_actors(context)
     context.issue(_with_progress(context, MemberProgress.FENCED, actors))
     for member in context.instance.members:
@@ -105,13 +111,14 @@ def resume(context: StepContext) -> Instance:
 
 
 def delete(context: StepContext) -> Instance:
-    """Verify that the remaining actors belong to the instance, then fence, suspend and delete them.
+    """Drain the open tasks, verify that the actors belong to the instance, then suspend and delete them.
 
     After preempting a creation, this first waits for any in-flight CreateActor call. An actor that cannot be
     suspended within the step timeout is deleted by force.
     """
     if context.instance.status.state is State.CREATING and _has_unconfirmed_actors(context):
         context.wait_for_earlier_calls()
+    context.drain()
     found = {member.path: _get_actor(context, member) for member in context.instance.members}
     actors = {path: actor for path, actor in found.items() if actor is not None}
     context.issue(_with_progress(context, MemberProgress.FENCED, actors))
@@ -157,6 +164,7 @@ class StepContext:
     limits: OperationLimits
     on_event: OnEvent
     is_preempted: Callable[[], bool]
+    drain_tasks: DrainTasks
 
     @property
     def instance(self) -> Instance:
@@ -201,6 +209,15 @@ class StepContext:
         while (left := until - self.clock.monotonic()) > 0:
             self.lease.rpc_timeout(self.limits.rpc_timeout)  # Renews the lease and checks for shutdown.
             self.clock.sleep(min(left, _STOP_POLL_SECONDS))
+
+    def drain(self) -> None:
+        """Cancel the tasks of all members and wait for them. The operation's claim keeps new ones out."""
+        deadline = self.clock.monotonic() + self.limits.step_timeout
+        while not self.drain_tasks(self.instance.id):
+            if self.clock.monotonic() >= deadline:
+                raise DriverUnavailableError("the instance's tasks have not stopped yet", "retry the request")
+            self.lease.rpc_timeout(self.limits.rpc_timeout)  # Renews the lease and checks for shutdown.
+            self.clock.sleep(_DRAIN_POLL_SECONDS)
 
     def record(self, members: tuple[Member, ...]) -> None:
         """Store the members' progress if it changed."""

@@ -12,6 +12,8 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
+from opentelemetry.trace import NoOpTracer
+
 from kagent_apply.auth.access import AccessControl, AccessSettings, open_access_control
 from kagent_apply.auth.audit import AuditRecord, AuditSink, request_digest
 from kagent_apply.auth.authn import CertificateField
@@ -19,6 +21,9 @@ from kagent_apply.auth.files import InvalidFileError
 from kagent_apply.auth.limits import LimitSettings, Rate
 from kagent_apply.auth.oidc import Issuer
 from kagent_apply.errors import ConfigError, describe_os_error
+from kagent_apply.gateway.actors import Actors
+from kagent_apply.gateway.conversations import Conversations
+from kagent_apply.gateway.reader import TaskLimits
 from kagent_apply.local.driver import LocalDriver, LocalOptions, LocalRevisions, Overrides, open_control
 from kagent_apply.local.secrets import Secrets, read_secrets
 from kagent_apply.loop import run_on_loop
@@ -38,6 +43,7 @@ from kagent_apply.settings.loader import SettingProblem, SettingsError
 from kagent_apply.settings.model import Settings, store_url
 from kagent_apply.store.interface import Store, StoreError
 from kagent_apply.store.sql import open_store
+from kagent_apply.store.tasks import TaskStore
 from kagent_apply.substrate import v0_4, v1alpha1
 from kagent_apply.substrate.driver import ActorDriver, Route
 from kagent_apply.substrate.transport import ClientTLS, GrpcTransport, Transport
@@ -128,7 +134,12 @@ def _build_components(settings: Settings, directory: Path, stack: ExitStack) -> 
     revisions: Revisions = (
         LocalRevisions(index, driver, settings.echo) if isinstance(driver, LocalDriver) else index
     )
-    operations = Operations(store, revisions, drivers, on_event=reporter.on_operation)
+    tasks = instrument_store(TaskStore(database.database), metrics, NoOpTracer())  # Polls would flood traces.
+    operations = Operations(
+        store, revisions, drivers, on_event=reporter.on_operation, drain_tasks=tasks.drain
+    )
+    actors = Actors(store, drivers)
+    conversations = Conversations(tasks, store, actors, TaskLimits(idle_timeout=settings.idle_timeout))
 
     metrics.registry.register(InstanceMetrics(store.counts))
     metrics.registry.register(PairMetrics(revisions))
@@ -145,10 +156,12 @@ def _build_components(settings: Settings, directory: Path, stack: ExitStack) -> 
     stack.callback(index.stop)
 
     async def start_gateway() -> None:
-        pass
+        await conversations.start()
 
     async def stop_gateway() -> None:
+        await conversations.close()
         await tools.stop()
+        await actors.close()
 
     stack.callback(lambda: run_on_loop(stop_gateway()))
 

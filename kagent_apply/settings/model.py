@@ -143,6 +143,9 @@ class Settings(BaseModel):
         None, "FILE", "YAML file that maps images to local commands. Local backend only."
     )
     echo: bool = _setting(False, "", "Replace every agent with one that echoes messages. Local backend only.")
+    idle_timeout: Annotated[float, Field(ge=0, le=86_400, allow_inf_nan=False)] = _setting(
+        900.0, "SECONDS", "Suspend an actor after this long without a task; 0 disables. A message wakes it."
+    )
 
     # Controller
     cluster: bool = _setting(

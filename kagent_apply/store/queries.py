@@ -50,6 +50,7 @@ from kagent_apply.store.schema import (
     PREPARED_SKILL,
     SECONDS,
     SHARE,
+    TASK,
     Now,
     immutable_values,
     listing_keys,
@@ -127,6 +128,7 @@ _REPLACE: Final = (
         {
             **{name: bindparam(name) for name in MUTABLE_COLUMNS},
             **_LEASE_COLUMNS,
+            "active_at": Now(),
             "version": INSTANCE.c.version + 1,
         }
     )
@@ -195,6 +197,12 @@ def release_leases(connection: Connection, holder: str) -> int:
 def release_all_leases(connection: Connection) -> None:
     """Release the leases of all holders."""
     connection.execute(_RELEASE_ALL)
+    connection.execute(update(TASK).where(TASK.c.ended_at.is_(None)).values(holder=None, held_until=0))
+
+
+def delete_tasks(connection: Connection, instance: str) -> None:
+    """Delete the conversations of an instance."""
+    connection.execute(delete(TASK).where(TASK.c.instance == instance))
 
 
 def find_instance(connection: Connection, name: InstanceName) -> Instance | None:

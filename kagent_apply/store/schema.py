@@ -211,10 +211,14 @@ INSTANCE: Final = Table(
     Column("version", COUNT, nullable=False),
     Column("created_at", UtcTime, nullable=False),
     Column("updated_at", UtcTime, nullable=False),
+    Column("active_at", SECONDS),
+    Column("suspending_until", SECONDS),
 )
 """All instances. A deleted instance remains as a tombstone with a null `revision_key`.
 
-`held_until` is the time at which the lease expires or was released.
+`held_until` is the time at which the lease expires or was released. Every running member has been in use at
+or after `active_at`, which is null if none is running. `suspending_until` is the lease for suspending idle
+members.
 """
 
 Index(
@@ -253,6 +257,49 @@ SHARE: Final = Table(
 """Shares of non-deleted instances."""
 
 Index("ix_share_instance", SHARE.c.instance, SHARE.c.id)
+
+TASK: Final = Table(
+    "task",
+    METADATA,
+    Column("key", BigInteger().with_variant(Integer(), "sqlite"), primary_key=True),
+    Column("id", PlainText, nullable=False, unique=True),
+    Column("instance", ForeignKey("instance.id", ondelete="CASCADE"), nullable=False),
+    Column("path", PlainText, nullable=False),
+    Column("parent", PlainText, nullable=False),
+    Column("message_key", DIGEST, nullable=False, unique=True),
+    Column("message_digest", DIGEST, nullable=False),
+    Column("state", Integer, nullable=False),
+    Column("status_micros", COUNT, nullable=False),
+    Column("holder", PlainText),
+    Column("held_until", SECONDS, nullable=False),
+    Column("token_digest", DIGEST),
+    Column("deadline", SECONDS),
+    Column("stop", PlainText),
+    Column("lost", Boolean, nullable=False),
+    Column("ended_at", SECONDS),
+    Column("result", LargeBinary),
+    sqlite_autoincrement=True,
+)
+"""The tasks of non-deleted instances. A task is open until `ended_at` and `result` are set."""
+
+_OPEN: Final = text("ended_at IS NULL")
+Index("ix_task_instance", TASK.c.instance, TASK.c.path, TASK.c.key)
+Index("ix_task_open", TASK.c.instance, TASK.c.path, unique=True, sqlite_where=_OPEN, postgresql_where=_OPEN)
+Index("ix_task_token", TASK.c.token_digest, unique=True, sqlite_where=_OPEN, postgresql_where=_OPEN)
+
+TASK_EVENT: Final = Table(
+    "task_event",
+    METADATA,
+    Column("task", ForeignKey("task.key", ondelete="CASCADE"), primary_key=True),
+    Column("number", COUNT, primary_key=True),
+    Column("data", LargeBinary, nullable=False),
+)
+"""Serialized A2A events, numbered from 1 without gaps in each task."""
+
+
+def message_key(instance: str, path: str, parent: str, message_id: str) -> bytes:
+    """Return the key that makes a `message_id` unique per conversation and calling task."""
+    return _digest("message", instance, path, parent, message_id)
 
 
 def request_key(creator: str, namespace: str, request_id: str) -> bytes:

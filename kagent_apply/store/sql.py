@@ -64,7 +64,7 @@ class SqlStore:
     def replace(
         self, before: Instance, after: Instance, lease_request: LeaseRequest | None
     ) -> Instance | None:
-        """Update an instance by compare-and-swap. Deleting it also removes its shares and unused revision."""
+        """Update an instance by compare-and-swap. Deletion removes its shares, tasks and unused revision."""
         _check_replacement(before, after)
         if after.status.state is State.DELETED:
             return self.database.write(
@@ -164,6 +164,7 @@ def _delete(
     if stored is not None:
         queries.unindex_instance(connection, stored)
         queries.delete_shares(connection, stored.id)
+        queries.delete_tasks(connection, stored.id)
         queries.delete_revision_if_unused(connection, stored.agent, stored.revision)
     return stored
 

@@ -1,0 +1,260 @@
+"""Send messages to the members of an instance and read their tasks. See docs/design/conversations.md."""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import re
+import secrets
+from collections.abc import AsyncGenerator
+from contextlib import aclosing
+from typing import Final
+from uuid import uuid4
+
+from a2a.types import a2a_pb2
+from a2a.types.a2a_pb2 import AgentCard, ListTasksRequest, ListTasksResponse, Message, StreamResponse, Task
+from google.protobuf import json_format
+
+from kagent_apply.gateway import errors
+from kagent_apply.gateway.actors import Actors
+from kagent_apply.gateway.errors import ConversationError
+from kagent_apply.gateway.log import EventLog, build_task, status_of
+from kagent_apply.gateway.reader import OpenTask, TaskLimits
+from kagent_apply.gateway.scheduler import Scheduler
+from kagent_apply.model.errors import Reason
+from kagent_apply.model.instance import Instance, LifecycleStatus, share_digest
+from kagent_apply.runtime.protocol import event_number, is_final, set_event_number
+from kagent_apply.store.interface import LeaseRequest, Store
+from kagent_apply.store.tasks import Conflict, MemberTask, NewTask, Status, StoredTask, TaskStore
+from kagent_apply.substrate.templates import template_variables
+
+__all__ = ["LOST_KEY", "Conversations", "MemberTask"]
+
+LOST_KEY: Final = "kagent.dev/lost"
+"""Set in a task's metadata if a crash removed the turn from the agent's memory."""
+
+_TASK_ID: Final = re.compile("[-0-9a-f]{36}")
+_DEFAULT_PAGE_SIZE: Final = 50
+_MAX_PAGE_SIZE: Final = 100
+_MAX_PAGE_BYTES: Final = 3 << 20
+"""By default, gRPC clients reject responses over 4 MiB."""
+
+
+class Conversations:
+    """The conversations of all instances, for use on one event loop. The caller authorizes each request.
+
+    `path` is the binding path of a member, which is empty for the root. Methods raise ConversationError or
+    StoreError.
+    """
+
+    def __init__(
+        self, tasks: TaskStore, store: Store, actors: Actors, limits: TaskLimits | None = None
+    ) -> None:
+        self._tasks, self._store = tasks, store
+        self._limits = limits or TaskLimits()
+        self._log = EventLog(tasks, LeaseRequest(secrets.token_hex(16), self._limits.lease_seconds))
+        self._scheduler = Scheduler(self._log, actors, self._limits)
+
+    async def start(self) -> None:
+        """Start running tasks, including those left open by other replicas."""
+        self._scheduler.start()
+
+    async def close(self) -> None:
+        """End all subscriptions and leave the open tasks to another replica."""
+        await self._scheduler.close()
+
+    async def send(
+        self,
+        instance: Instance,
+        message: Message,
+        *,
+        path: str = "",
+        parent: str = "",
+        timeout: float | None = None,
+    ) -> Task:
+        """Commit a task for the message and run it in the background. A repeated message returns its task.
+
+        A task with a `parent` waits until its member is free, and is canceled when the parent task ends.
+        A task that is still open after `timeout` seconds fails.
+        """
+        _validate_message(instance, message)
+        if message.task_id:
+            continued = await asyncio.to_thread(self._find, instance, path, message.task_id)
+            raise errors.task_in_progress() if continued.result is None else errors.task_finished()
+        first = _first_event(instance, message)
+        digest = hashlib.sha256(Message(parts=message.parts).SerializeToString(deterministic=True)).digest()
+        new = NewTask(
+            id=first.task.id,
+            instance=instance.id,
+            path=path,
+            message_id=message.message_id,
+            message_digest=digest,
+            first_event=first.SerializeToString(),
+            status=status_of(first),
+            parent=parent,
+            timeout=timeout,
+        )
+        while True:
+            # If the client disconnects during the commit, the task must still start.
+            match await asyncio.shield(self._admit(instance, new)):
+                case StoredTask() as stored:
+                    return first.task if stored.id == new.id else await asyncio.to_thread(self._build, stored)
+                case LifecycleStatus() as status:
+                    raise errors.wrong_state(status)
+                case Conflict.BUSY if parent:
+                    await asyncio.sleep(self._limits.poll_interval)
+                case Conflict.BUSY:
+                    raise errors.task_in_progress()
+                case Conflict.PARENT_ENDED:
+                    raise errors.task_finished()
+                case Conflict.MESSAGE_ID_USED:
+                    problem = "`message_id` was already used for a different message"
+                    raise ConversationError(Reason.MESSAGE_ID_USED, problem, "use a new ID for each message")
+
+    async def follow(
+        self, instance: Instance, task_id: str, *, path: str = "", after: int | None = None
+    ) -> AsyncGenerator[StreamResponse, None]:
+        """Yield the events after number `after` until the task ends. They are shared and must not be changed.
+
+        Without `after`, the stream starts with the Task in its current state.
+        """
+        stored = await asyncio.to_thread(self._find, instance, path, task_id)
+        if after is None:
+            current = StreamResponse(task=await asyncio.to_thread(self._build, stored))
+            yield current
+            if is_final(current):
+                return
+            after = event_number(current)
+        async with aclosing(self._log.follow(stored, max(after, 0))) as events:
+            async for event in events:
+                yield event
+
+    async def wait(self, instance: Instance, task_id: str, *, path: str = "") -> Task:
+        """Return a task once it has ended."""
+        async for _ in self.follow(instance, task_id, path=path):
+            pass
+        return await self.get(instance, task_id, path=path)
+
+    async def get(self, instance: Instance, task_id: str, *, path: str = "") -> Task:
+        """Return a task in its current state, without contacting the actor."""
+        return await asyncio.to_thread(lambda: self._build(self._find(instance, path, task_id)))
+
+    async def cancel(self, instance: Instance, task_id: str, *, path: str = "") -> Task:
+        """Stop an open task and return its final state, which is COMPLETED if the agent finished first."""
+        stored = await asyncio.to_thread(self._find, instance, path, task_id)
+        if stored.result is not None:
+            raise errors.task_finished()
+        await asyncio.to_thread(self._tasks.cancel, stored.key)
+        return await self.wait(instance, task_id, path=path)
+
+    async def list_tasks(
+        self, instance: Instance, request: ListTasksRequest, *, path: str = ""
+    ) -> ListTasksResponse:
+        """Return a page of tasks, newest first."""
+        if not 0 <= request.page_size <= _MAX_PAGE_SIZE:
+            raise _invalid("`page_size` is out of range", f"use a value from 1 to {_MAX_PAGE_SIZE}")
+        if request.history_length < 0:
+            raise _invalid("`history_length` is negative", "omit it to get the whole history")
+        if request.page_token and not _TASK_ID.fullmatch(request.page_token):
+            raise _invalid("`page_token` is invalid", "use the `next_page_token` of the previous page")
+        try:
+            matching = Status(request.status, request.status_timestamp_after.ToMicroseconds())
+        except ValueError:
+            raise _invalid("`status_timestamp_after` is out of range", "use a valid timestamp") from None
+        return await asyncio.to_thread(self._list, instance, path, request, matching)
+
+    async def card(self, instance: Instance, *, path: str = "") -> AgentCard:
+        """Return a member's agent card as it was rendered."""
+
+        def read() -> AgentCard:
+            revision = self._store.revision(instance.agent, instance.revision)
+            if revision is None:
+                raise errors.instance_not_found()
+            member = next(member for member in revision.members if member.path == path)
+            text = template_variables(member).get("KAGENT_AGENT_CARD_JSON", "{}")
+            default = AgentCard(name=path or instance.agent.agent_template)
+            return json_format.Parse(text, default, ignore_unknown_fields=True)
+
+        return await asyncio.to_thread(read)
+
+    async def resolve_token(self, token: str) -> MemberTask | None:
+        """Return the open task that a member token belongs to, or None if the token is not valid."""
+        digest = share_digest(token)
+        return None if digest is None else await asyncio.to_thread(self._tasks.find_by_token, digest)
+
+    async def _admit(self, instance: Instance, new: NewTask) -> StoredTask | Conflict | LifecycleStatus:
+        if self._log.closed:
+            raise errors.server_stopping()
+        outcome = await asyncio.to_thread(self._tasks.admit, new, self._log.lease)
+        if isinstance(outcome, StoredTask) and outcome.id == new.id:
+            self._scheduler.run(OpenTask(instance, outcome, [new.first_event]))
+        return outcome
+
+    def _find(self, instance: Instance, path: str, task_id: str) -> StoredTask:
+        stored = self._tasks.find(instance.id, path, task_id) if _TASK_ID.fullmatch(task_id) else None
+        if stored is None:
+            raise ConversationError(
+                Reason.TASK_NOT_FOUND, "task not found", "list the instance's tasks to check the ID"
+            )
+        return stored
+
+    def _build(self, stored: StoredTask) -> Task:
+        if stored.result is not None:
+            task = Task.FromString(stored.result)
+        elif events := self._tasks.events(stored.key):
+            task = build_task(events)
+        else:
+            raise errors.instance_not_found()
+        if stored.lost:
+            task.metadata[LOST_KEY] = True
+        return task
+
+    def _list(
+        self, instance: Instance, path: str, request: ListTasksRequest, matching: Status
+    ) -> ListTasksResponse:
+        page = ListTasksResponse(page_size=request.page_size or _DEFAULT_PAGE_SIZE)
+        if request.context_id not in {"", instance.id}:
+            return page
+        found, page.total_size = self._tasks.page(
+            instance.id, path, page.page_size + 1, before=request.page_token, matching=matching
+        )
+        size = 0
+        for task in map(self._build, found):
+            if not request.include_artifacts:
+                del task.artifacts[:]
+            if request.HasField("history_length"):
+                del task.history[: max(0, len(task.history) - request.history_length)]
+            size += task.ByteSize()
+            if len(page.tasks) == page.page_size or (page.tasks and size > _MAX_PAGE_BYTES):
+                page.next_page_token = page.tasks[-1].id
+                break
+            page.tasks.append(task)
+        return page
+
+
+def _validate_message(instance: Instance, message: Message) -> None:
+    if not message.message_id:
+        raise _invalid("`message.message_id` is required", "use a new UUID for each message")
+    if message.role != a2a_pb2.ROLE_USER:
+        raise _invalid("`message.role` is not `ROLE_USER`", "set it to `ROLE_USER`")
+    if message.context_id not in {"", instance.id}:
+        raise _invalid("`message.context_id` is not the instance's ID", "omit it, or use the instance's ID")
+    if not all(part.HasField("text") for part in message.parts):
+        problem = "`message.parts` contains a part that is not text"
+        raise ConversationError(Reason.UNSUPPORTED_CONTENT, problem, "send only text parts")
+    if not any(part.text.strip() for part in message.parts):
+        raise _invalid("the message is empty", "send some text")
+
+
+def _first_event(instance: Instance, message: Message) -> StreamResponse:
+    task = Task(id=str(uuid4()), context_id=instance.id, history=[message])
+    task.history[0].task_id, task.history[0].context_id = task.id, instance.id
+    task.status.state = a2a_pb2.TASK_STATE_SUBMITTED
+    task.status.timestamp.GetCurrentTime()
+    event = StreamResponse(task=task)
+    set_event_number(event, 1)
+    return event
+
+
+def _invalid(message: str, hint: str) -> ConversationError:
+    return ConversationError(Reason.INVALID_REQUEST, message, hint)

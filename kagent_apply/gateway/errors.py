@@ -1,0 +1,64 @@
+"""Errors that conversations return to clients."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from kagent_apply.errors import ApplyError
+from kagent_apply.model.errors import Reason
+from kagent_apply.model.instance import LifecycleStatus, State
+from kagent_apply.model.lifecycle import INSTANCE_NOT_FOUND
+
+_STATUSES: Final = {
+    Reason.INVALID_REQUEST: "INVALID_ARGUMENT",
+    Reason.UNSUPPORTED_CONTENT: "INVALID_ARGUMENT",
+    Reason.MESSAGE_ID_USED: "INVALID_ARGUMENT",
+    Reason.INSTANCE_NOT_FOUND: "NOT_FOUND",
+    Reason.TASK_NOT_FOUND: "NOT_FOUND",
+    Reason.SERVER_STOPPING: "UNAVAILABLE",
+}
+
+
+class ConversationError(ApplyError):
+    """A rejected request. `status` is the name of a gRPC status code."""
+
+    hint: str
+
+    def __init__(self, reason: Reason, message: str, hint: str) -> None:
+        super().__init__(message, hint)
+        self.reason = reason
+        self.status = _STATUSES.get(reason, "FAILED_PRECONDITION")
+
+
+def instance_not_found() -> ConversationError:
+    """Report a deleted instance."""
+    return ConversationError(Reason.INSTANCE_NOT_FOUND, INSTANCE_NOT_FOUND.message, INSTANCE_NOT_FOUND.hint)
+
+
+def task_in_progress() -> ConversationError:
+    """Report that the conversation already has an open task."""
+    message = "the agent is still working on an earlier message"
+    return ConversationError(Reason.TASK_IN_PROGRESS, message, "wait for that task to finish, or cancel it")
+
+
+def task_finished() -> ConversationError:
+    """Report an attempt to change a finished task."""
+    hint = "to continue the conversation, send a message without `task_id`"
+    return ConversationError(Reason.TASK_FINISHED, "the task has already finished", hint)
+
+
+def server_stopping() -> ConversationError:
+    """Report that this replica is shutting down."""
+    return ConversationError(Reason.SERVER_STOPPING, "the server is shutting down", "retry the request")
+
+
+def wrong_state(status: LifecycleStatus) -> ConversationError:
+    """Explain why an instance does not accept messages."""
+    if status.state is State.DELETED:
+        return instance_not_found()
+    if status.operation is not None:
+        message = f"a `{status.operation.name}` operation is in progress on the AgentInstance"
+        return ConversationError(Reason.WRONG_STATE, message, "wait for the operation to finish")
+    message = f"the AgentInstance is `{status.state.name}` and does not accept messages"
+    hint = "resume the instance" if status.state is State.SUSPENDED else "create a new instance"
+    return ConversationError(Reason.WRONG_STATE, message, hint)

@@ -1,0 +1,418 @@
+"""Store tasks and their events. See docs/design/conversations.md.
+
+Events and results are opaque bytes here. To avoid deadlocks, transactions lock the instance first and then
+tasks in key order.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
+from enum import Enum, StrEnum, auto
+from typing import Any, Final, NamedTuple
+
+from sqlalchemy import (
+    ColumnElement,
+    Connection,
+    Executable,
+    bindparam,
+    func,
+    insert,
+    or_,
+    select,
+    update,
+)
+
+from kagent_apply.model.instance import Instance, LifecycleStatus, State, admits_messages
+from kagent_apply.store.database import Database
+from kagent_apply.store.interface import LeaseRequest
+from kagent_apply.store.queries import SELECT_INSTANCE
+from kagent_apply.store.schema import INSTANCE, SECONDS, TASK, TASK_EVENT, Now, message_key, read_instance
+
+_RENEW_FRACTION: Final = 0.7
+"""A lease is renewed when less than this fraction of it remains."""
+
+
+class Stop(StrEnum):
+    """Why an open task must stop."""
+
+    CANCELED = "canceled"
+    DRAINED = "drained"
+    DEADLINE = "deadline"
+
+
+class Conflict(Enum):
+    """Why a message was not admitted to a READY instance."""
+
+    MESSAGE_ID_USED = auto()
+    BUSY = auto()
+    PARENT_ENDED = auto()
+
+
+class Status(NamedTuple):
+    """The A2A state of a task, and the Unix time of that status in microseconds."""
+
+    state: int
+    status_micros: int
+
+
+class Event(NamedTuple):
+    """A serialized event, identified by its task's key and its position."""
+
+    task: int
+    number: int
+    data: bytes
+
+
+class StoredTask(NamedTuple):
+    """A task's row.
+
+    Attributes:
+        key: Increases with each admitted task.
+        dispatched: Whether the message may have reached the actor.
+        lost: Whether a crash removed this turn from the actor's memory.
+        result: The serialized final Task, or None while the task is open.
+    """
+
+    key: int
+    id: str
+    path: str
+    dispatched: bool = False
+    stop: str | None = None
+    lost: bool = False
+    result: bytes | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class NewTask:
+    """A task to admit. `parent` is the calling task's ID, and `timeout` is in seconds."""
+
+    id: str
+    instance: str
+    path: str
+    message_id: str
+    message_digest: bytes
+    first_event: bytes
+    status: Status
+    parent: str = ""
+    timeout: float | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class MemberTask:
+    """An open task and the member that runs it."""
+
+    instance: Instance
+    path: str
+    task_id: str
+
+
+_OPEN: Final = TASK.c.ended_at.is_(None)
+_HELD: Final = _OPEN & (TASK.c.holder == bindparam("owner"))
+_BY_KEY: Final = TASK.c.key == bindparam("task_key")
+_IN_KEYS: Final = TASK.c.key.in_(bindparam("keys", expanding=True))
+_OF_INSTANCE: Final = TASK.c.instance == bindparam("instance_id")
+_OF_MEMBER: Final = _OF_INSTANCE & (TASK.c.path == bindparam("member"))
+_THE_INSTANCE: Final = INSTANCE.c.id == bindparam("instance_id")
+_LEASE_END: Final = Now() + bindparam("seconds", type_=SECONDS)
+_SUSPENDING: Final = func.coalesce(INSTANCE.c.suspending_until, 0) > Now()
+
+_SELECT: Final = select(
+    *TASK.c["key", "id", "path"], TASK.c.token_digest.is_not(None), *TASK.c["stop", "lost", "result"]
+)
+_FIND: Final = _SELECT.where(_OF_MEMBER, TASK.c.id == bindparam("task_id"))
+_FIND_MESSAGE: Final = _SELECT.add_columns(TASK.c.message_digest).where(
+    TASK.c.message_key == bindparam("message_key")
+)
+_FIND_OPEN: Final = select(TASK.c.key).where(_OPEN, _OF_MEMBER)
+_LOCK_INSTANCE: Final = SELECT_INSTANCE.where(_THE_INSTANCE).with_for_update()
+_LOCK_PARENT: Final = (
+    select(TASK.c.key)
+    .where(_OPEN, _OF_INSTANCE, TASK.c.id == bindparam("parent"), TASK.c.stop.is_(None))
+    .with_for_update(read=True)
+)
+_LOCK_HELD: Final = select(TASK.c.key).where(_IN_KEYS, _HELD).order_by(TASK.c.key).with_for_update()
+_INSERT: Final = (
+    insert(TASK)
+    .values(held_until=_LEASE_END, deadline=Now() + bindparam("timeout", type_=SECONDS), lost=False)
+    .returning(TASK.c.key)
+)
+_MARK_ACTIVE: Final = update(INSTANCE).where(_THE_INSTANCE).values(active_at=Now())
+_UPDATE_HELD: Final = update(TASK).where(_BY_KEY, _HELD)
+_DISPATCH: Final = _UPDATE_HELD.values(held_until=_LEASE_END)
+_FINISH: Final = _UPDATE_HELD.values(ended_at=Now()).returning(TASK.c.instance, TASK.c.id)
+_LOCK_RUNNING: Final = (
+    select(TASK.c.key)
+    .where(_OPEN, _OF_INSTANCE, TASK.c.stop.is_(None))
+    .order_by(TASK.c.key)
+    .with_for_update()
+)
+_LOCK_CHILDREN: Final = _LOCK_RUNNING.where(TASK.c.parent == bindparam("parent"))
+_EVENTS: Final = (
+    select(TASK_EVENT.c.data)
+    .where(TASK_EVENT.c.task == bindparam("task_key"), TASK_EVENT.c.number > bindparam("after"))
+    .order_by(TASK_EVENT.c.number)
+    .limit(bindparam("limit"))
+)
+_LAST_NUMBERS: Final = select(
+    TASK.c.key, select(func.max(TASK_EVENT.c.number)).where(TASK_EVENT.c.task == TASK.c.key).scalar_subquery()
+).where(_IN_KEYS)
+_STOPPING: Final = select(TASK.c.key, TASK.c.stop).where(
+    _HELD, or_(TASK.c.stop.is_not(None), TASK.c.deadline <= Now())
+)
+_LEASE_DUE: Final = select(TASK.c.key).where(
+    _OPEN,
+    or_(
+        TASK.c.held_until <= Now(),
+        _HELD & (TASK.c.held_until <= Now() + bindparam("remaining", type_=SECONDS)),
+    ),
+)
+_IS_SUSPENDING: Final = select(INSTANCE.c.id).where(_THE_INSTANCE, _SUSPENDING)
+
+
+@dataclass(frozen=True, slots=True)
+class TaskStore:
+    """Thread-safe storage for conversations. Writes are durable on return. Methods may raise StoreError."""
+
+    database: Database
+
+    def admit(self, new: NewTask, lease: LeaseRequest) -> StoredTask | Conflict | LifecycleStatus:
+        """Insert a task and its first event, or return the existing task for the same message.
+
+        Returns the instance's status if it does not accept messages.
+        """
+        return self.database.write(lambda connection: _admit(connection, new, lease))
+
+    def find(self, instance_id: str, path: str, task_id: str) -> StoredTask | None:
+        """Look up a task in a member's conversation."""
+        rows = self._read(_FIND, instance_id=instance_id, member=path, task_id=task_id)
+        return StoredTask(*rows[0]) if rows else None
+
+    def find_open(self, key: int) -> MemberTask | None:
+        """Look up an open task by key."""
+        return self._find_open(TASK.c.key == key)
+
+    def find_by_token(self, digest: bytes) -> MemberTask | None:
+        """Look up an open task by the digest of its member token."""
+        return self._find_open(TASK.c.token_digest == digest)
+
+    def page(
+        self, instance_id: str, path: str, limit: int, *, before: str = "", matching: Status | None = None
+    ) -> tuple[list[StoredTask], int]:
+        """Return the tasks older than the task `before`, newest first, and the total on all pages.
+
+        `matching` gives the required state (0 for any) and the earliest status time.
+        """
+        filters = [TASK.c.instance == instance_id, TASK.c.path == path]
+        if matching is not None:
+            filters.append(TASK.c.status_micros >= matching.status_micros)
+            if matching.state:
+                filters.append(TASK.c.state == matching.state)
+        query = _SELECT.where(*filters).order_by(TASK.c.key.desc()).limit(limit)
+        if before:
+            position = select(TASK.c.key).where(TASK.c.id == before).correlate(None)
+            query = query.where(TASK.c.key < position.scalar_subquery())
+        tasks = [StoredTask(*row) for row in self._read(query)]
+        return tasks, self._read(select(func.count()).where(*filters))[0][0]
+
+    def events(self, key: int, after: int = 0, limit: int = 2**31 - 1) -> list[bytes]:
+        """Return a task's events in order, starting with number `after + 1`."""
+        return [data for (data,) in self._read(_EVENTS, task_key=key, after=after, limit=limit)]
+
+    def last_numbers(self, keys: Sequence[int]) -> dict[int, int]:
+        """Return the number of each task's last event. Deleted tasks are omitted."""
+        return {row[0]: row[1] for row in self._read(_LAST_NUMBERS, keys=keys)}
+
+    def dispatch(self, key: int, lease: LeaseRequest, token_digest: bytes) -> bool:
+        """Mark a task as dispatched and replace its member token. Return False if the lease was lost."""
+        values = {"owner": lease.holder, "seconds": lease.seconds, "token_digest": token_digest}
+        return self._write(_DISPATCH, task_key=key, **values)
+
+    def append(self, holder: str, events: Sequence[Event], statuses: Mapping[int, Status]) -> set[int]:
+        """Commit events of many tasks, skipping tasks that `holder` has lost. Return the others' keys."""
+
+        def write(connection: Connection) -> set[int]:
+            keys = list({event.task for event in events})
+            held = set(connection.scalars(_LOCK_HELD, {"keys": keys, "owner": holder}).all())
+            if held:
+                _insert_events(connection, [event for event in events if event.task in held])
+            if statuses:
+                rows = [{"task_key": key, "owner": holder, **new._asdict()} for key, new in statuses.items()]
+                connection.execute(_UPDATE_HELD, rows)
+            return held
+
+        return self.database.write(write)
+
+    def finish(self, holder: str, event: Event, status: Status, result: bytes) -> bool:
+        """Commit a task's last event and ask its children to stop. Return False if the lease was lost."""
+
+        def write(connection: Connection) -> bool:
+            values = {"task_key": event.task, "owner": holder, "result": result, **status._asdict()}
+            row = connection.execute(_FINISH, values).first()
+            if row is None:
+                return False
+            _insert_events(connection, [event])
+            children = connection.scalars(_LOCK_CHILDREN, {"instance_id": row.instance, "parent": row.id})
+            _request_stop(connection, children.all(), Stop.CANCELED)
+            return True
+
+        return self.database.write(write)
+
+    def mark_lost(self, key: int) -> None:
+        """Record that the actor no longer remembers a task."""
+        self._write(update(TASK).where(_BY_KEY), task_key=key, lost=True)
+
+    def cancel(self, key: int) -> None:
+        """Ask the holder of a task to cancel it."""
+        self.database.write_one(lambda connection: _request_stop(connection, [key], Stop.CANCELED))
+
+    def drain(self, instance_id: str) -> bool:
+        """Ask all open tasks of an instance to stop. Return True if there are none."""
+
+        def write(connection: Connection) -> None:
+            running = connection.scalars(_LOCK_RUNNING, {"instance_id": instance_id}).all()
+            _request_stop(connection, running, Stop.DRAINED)
+
+        rows = self._read(select(TASK.c.stop).where(_OPEN, _OF_INSTANCE), instance_id=instance_id)
+        if any(row.stop is None for row in rows):
+            self.database.write(write)
+        return not rows
+
+    def stopping(self, holder: str) -> dict[int, Stop]:
+        """Return the holder's tasks that were asked to stop or are past their deadline."""
+        return {key: Stop(stop or Stop.DEADLINE) for key, stop in self._read(_STOPPING, owner=holder)}
+
+    def acquire(self, lease: LeaseRequest) -> Sequence[int]:
+        """Renew the holder's leases that are due and take over expired ones. Return the keys of both."""
+        values = {"owner": lease.holder, "remaining": lease.seconds * _RENEW_FRACTION}
+        if not self._read(_LEASE_DUE, **values):
+            return []
+        statement = (
+            update(TASK)
+            .where(TASK.c.key.in_(_LEASE_DUE.correlate(None).with_for_update(skip_locked=True)))
+            .values(holder=lease.holder, held_until=Now() + lease.seconds)
+            .returning(TASK.c.key)
+        )
+        return self.database.write_one(lambda connection: connection.scalars(statement, values).all())
+
+    def release(self, holder: str) -> None:
+        """Let other replicas take over the holder's tasks immediately."""
+        self._write(update(TASK).where(_HELD).values(holder=None, held_until=0), owner=holder)
+
+    def claim_idle(self, idle_seconds: float, lease_seconds: float) -> tuple[Instance, list[str]] | None:
+        """Find an instance that may have idle members, and return it with their paths.
+
+        `is_suspending` is true for the instance until `release_idle` is called or the lease expires.
+        """
+        due = SELECT_INSTANCE.where(
+            INSTANCE.c.revision_key.is_not(None),  # Excludes deleted instances by using the index.
+            INSTANCE.c.state == State.READY.value,
+            INSTANCE.c.operation.is_(None),
+            INSTANCE.c.active_at <= Now() - idle_seconds,
+            ~_SUSPENDING,
+        ).limit(1)
+
+        def write(connection: Connection) -> tuple[Instance, list[str]] | None:
+            row = connection.execute(due.with_for_update(skip_locked=True)).mappings().first()
+            if row is None:
+                return None
+            lease = update(INSTANCE).where(_THE_INSTANCE).values(suspending_until=Now() + lease_seconds)
+            connection.execute(lease, {"instance_id": row["id"]})
+            idle = _seconds_idle(connection, row["id"])
+            return read_instance(row), [path for path in idle if idle[path] >= idle_seconds]
+
+        return self.database.write(write) if self._read(due) else None
+
+    def renew_idle(self, instance_id: str, lease_seconds: float) -> None:
+        """Extend the lease taken by `claim_idle`."""
+        statement = update(INSTANCE).where(_THE_INSTANCE).values(suspending_until=Now() + lease_seconds)
+        self._write(statement, instance_id=instance_id)
+
+    def release_idle(self, instance_id: str, idle_seconds: float, suspended: Collection[str] | None) -> None:
+        """Release the lease and schedule the next check. `suspended` is None if suspension failed."""
+
+        def write(connection: Connection) -> None:
+            awake = [
+                0.0 if suspended is None else seconds
+                for path, seconds in _seconds_idle(connection, instance_id).items()
+                if path not in (suspended or ()) or seconds < idle_seconds
+            ]
+            values = {"suspending_until": None, "active_at": Now() - max(awake) if awake else None}
+            connection.execute(update(INSTANCE).where(INSTANCE.c.id == instance_id).values(values))
+
+        self.database.write(write)
+
+    def is_suspending(self, instance_id: str) -> bool:
+        """Return whether a replica is suspending idle members of the instance."""
+        return bool(self._read(_IS_SUSPENDING, instance_id=instance_id))
+
+    def _find_open(self, condition: ColumnElement[bool]) -> MemberTask | None:
+        query = (
+            SELECT_INSTANCE.add_columns(TASK.c.path, TASK.c.id.label("task_id"))
+            .join_from(TASK, INSTANCE)
+            .where(_OPEN, condition)
+        )
+        row = self.database.read(lambda connection: connection.execute(query).mappings().first())
+        return None if row is None else MemberTask(read_instance(row), row["path"], row["task_id"])
+
+    def _read(self, query: Executable, **values: object) -> Sequence[Any]:
+        return self.database.read(lambda connection: connection.execute(query, values).all())
+
+    def _write(self, statement: Executable, **values: object) -> bool:
+        return self.database.write_one(lambda connection: connection.execute(statement, values).rowcount > 0)
+
+
+def _admit(
+    connection: Connection, new: NewTask, lease: LeaseRequest
+) -> StoredTask | Conflict | LifecycleStatus:
+    # Claiming an operation updates this row, so a task is either rejected or seen by the operation's drain.
+    instance = {"instance_id": new.instance}
+    row = connection.execute(_LOCK_INSTANCE, instance).mappings().one()
+    message = {"message_key": message_key(new.instance, new.path, new.parent, new.message_id)}
+    if existing := connection.execute(_FIND_MESSAGE, message).first():
+        *columns, digest = existing
+        return StoredTask(*columns) if digest == new.message_digest else Conflict.MESSAGE_ID_USED
+    if not admits_messages(status := read_instance(row).status):
+        return status
+    if new.parent and not connection.execute(_LOCK_PARENT, {**instance, "parent": new.parent}).first():
+        return Conflict.PARENT_ENDED
+    if connection.execute(_FIND_OPEN, {**instance, "member": new.path}).first():
+        return Conflict.BUSY
+    values = {
+        "id": new.id,
+        "instance": new.instance,
+        "path": new.path,
+        "parent": new.parent,
+        "message_digest": new.message_digest,
+        "timeout": new.timeout,
+        "holder": lease.holder,
+        "seconds": lease.seconds,
+    }
+    key = connection.execute(_INSERT, {**values, **message, **new.status._asdict()}).scalar_one()
+    _insert_events(connection, [Event(key, 1, new.first_event)])
+    if row["active_at"] is None:
+        connection.execute(_MARK_ACTIVE, instance)
+    return StoredTask(key, new.id, new.path)
+
+
+def _insert_events(connection: Connection, events: list[Event]) -> None:
+    """Insert through the driver, which skips SQLAlchemy's processing of each row."""
+    marks = "?, ?, ?" if connection.dialect.name == "sqlite" else "%s, %s, %s"
+    connection.exec_driver_sql(f"INSERT INTO task_event (task, number, data) VALUES ({marks})", events)  # noqa: S608
+
+
+def _request_stop(connection: Connection, keys: Sequence[int], stop: Stop) -> None:
+    if keys:
+        statement = update(TASK).where(_IN_KEYS, _OPEN, TASK.c.stop.is_(None)).values(stop=stop.value)
+        connection.execute(statement, {"keys": keys})
+
+
+def _seconds_idle(connection: Connection, instance_id: str) -> dict[str, float]:
+    """Lock an instance and return the time since each member's last task or lifecycle operation."""
+    instance = {"instance_id": instance_id}
+    row = connection.execute(_LOCK_INSTANCE, instance).mappings().one()
+    now = connection.execute(select(Now())).scalar_one()
+    query = select(TASK.c.path, func.max(func.coalesce(TASK.c.ended_at, now))).where(_OF_INSTANCE)
+    used = {found[0]: found[1] for found in connection.execute(query.group_by(TASK.c.path), instance)}
+    paths = [member.path for member in read_instance(row).members]
+    return {path: now - max(row["held_until"], used.get(path, 0)) for path in paths}
