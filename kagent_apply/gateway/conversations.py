@@ -249,7 +249,7 @@ def _validate_message(instance: Instance, message: Message) -> None:
 def _first_event(instance: Instance, message: Message) -> StreamResponse:
     task = Task(id=str(uuid4()), context_id=instance.id, history=[message])
     task.history[0].task_id, task.history[0].context_id = task.id, instance.id
-    task.status.state = a2a_pb2.TASK_STATE_SUBMITTED
+    task.status.state = a2a_pb2.TASK_STATE_WORKING
     task.status.timestamp.GetCurrentTime()
     event = StreamResponse(task=task)
     set_event_number(event, 1)

@@ -101,6 +101,12 @@ class OpenTask:
     events: list[bytes]
 
 
+class _InvalidOutputError(Exception):
+    def __init__(self, failure: Failure) -> None:
+        super().__init__(failure.message)
+        self.failure = failure
+
+
 class TaskReader:
     """Runs one open task in the background, for as long as this replica holds its lease."""
 
@@ -194,6 +200,10 @@ class TaskReader:
                         await self._record_lost_turns(connection.client)
                         self._reverted = False
                     return await self._resume_or_send(connection.client)
+                except _InvalidOutputError as error:
+                    with suppress(AioRpcError):
+                        await connection.client.cancel(self._task.id)
+                    return self._failed(error.failure)
                 finally:
                     forwarding.cancel()
 
@@ -236,10 +246,10 @@ class TaskReader:
                     continue
                 # A runtime that does not number its events can answer, but cannot resume a stream.
                 if number > expected or (resumed and not number):
-                    return self._failed(_OUT_OF_ORDER)
+                    raise _InvalidOutputError(_OUT_OF_ORDER)
                 self._output_bytes += event.ByteSize()
                 if self._output_bytes > self._limits.max_output_bytes:
-                    return self._failed(_TOO_LARGE)
+                    raise _InvalidOutputError(_TOO_LARGE)
                 state = self._normalize(event)
                 if state in protocol.TERMINAL_STATES:
                     return self._stopped() if self._stop and state == a2a_pb2.TASK_STATE_CANCELED else event
