@@ -81,4 +81,6 @@ def killing_store(fatal: KillSwitch, store: Store) -> Store:
     methods = {name: getattr(store, name) for name in names if callable(getattr(store, name))}
     steps = {name: stepping(methods[name]) for name in _STORED}
     wrapped = {name: staticmethod(method) for name, method in {**methods, **steps}.items()}
-    return cast("Store", type("FatalStore", (), wrapped)())
+    return cast(
+        "Store", type("FatalStore", (), {**wrapped, "__getattr__": lambda _, name: getattr(store, name)})()
+    )

@@ -1,0 +1,296 @@
+"""Admission, history, cancellation, takeover and idle suspension."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from typing import Any
+from unittest.mock import patch
+
+import grpc
+from a2a.types import a2a_pb2, a2a_pb2_grpc
+from a2a.types.a2a_pb2 import ListTasksRequest, StreamResponse
+
+from kagent_apply.gateway.conversations import LOST_KEY
+from kagent_apply.gateway.errors import ConversationError
+from kagent_apply.model.errors import DriverRejectedError, DriverUnavailableError
+from kagent_apply.model.instance import Operation, State
+from kagent_apply.runtime.protocol import Activity, event_number, reply_text
+from kagent_apply.runtime.tasks import Actor
+from kagent_apply.store.interface import LeaseRequest, StoreError
+from kagent_apply.store.tasks import Event, NewTask, Status, StoredTask, TaskStore
+from tests.apply.conversations.harness import CHILD, Harness, message, outcome, rejection, until, with_harness
+from tests.apply.store.builders import delete, insert_ready, with_state
+
+
+async def numbers(events: AsyncIterator[StreamResponse]) -> list[int]:
+    return [event_number(event) async for event in events]
+
+
+@with_harness
+async def test_subscription_starts_with_the_current_task_or_after_a_number(h: Harness) -> None:
+    task = await h.begin("wait")
+    replay = h.gateway.follow(h.instance, task, after=1)
+    for text in "abc":
+        await anext(replay)
+        h.engine.turns["wait"].write(text)
+    await anext(replay)
+    live = h.gateway.follow(h.instance, task)
+    current = (await anext(live)).task
+    assert (outcome(current), reply_text(current)) == ("WORKING", "waitabc")
+    h.engine.gate.set()
+    assert await numbers(live) == await numbers(replay) == [6]
+    assert await numbers(h.gateway.follow(h.instance, task, after=0)) == [1, 2, 3, 4, 5, 6]
+    assert await numbers(h.gateway.follow(h.instance, task, after=99)) == []
+
+
+@with_harness
+async def test_concurrent_messages_open_one_task(h: Harness) -> None:
+    replicas = [h.gateway, await h.replica()] * 4
+    sends = [replica.send(h.instance, message("wait")) for replica in replicas]
+    results = await asyncio.gather(*sends, return_exceptions=True)
+    assert [it.reason for it in results if isinstance(it, ConversationError)] == ["TASK_IN_PROGRESS"] * 7
+
+
+@with_harness
+async def test_repeated_message_returns_the_same_task(h: Harness) -> None:
+    sent = message("hello", message_id="one\0")
+    tasks = await asyncio.gather(*(h.gateway.send(h.instance, sent) for _ in range(6)))
+    (task,) = {task.id for task in tasks}
+    assert await h.wait(task) == await h.gateway.send(h.instance, sent)
+    assert h.engine.started == ["hello"]
+    assert (
+        await rejection(h.gateway.send(h.instance, message("other", message_id="one\0"))) == "MESSAGE_ID_USED"
+    )
+
+
+@with_harness
+async def test_invalid_requests_are_rejected(h: Harness) -> None:
+    done = await h.ask("hello")
+    for sent, reason in [
+        (message(" "), "INVALID_REQUEST"),
+        (message("a", message_id=""), "INVALID_REQUEST"),
+        (message("a", role=a2a_pb2.ROLE_AGENT), "INVALID_REQUEST"),
+        (message("a", context_id="other"), "INVALID_REQUEST"),
+        (message("", parts=[a2a_pb2.Part(raw=b"a")]), "UNSUPPORTED_CONTENT"),
+        (message("a", task_id="\0"), "TASK_NOT_FOUND"),
+        (message("a", task_id=done.id), "TASK_FINISHED"),
+    ]:
+        assert await rejection(h.gateway.send(h.instance, sent)) == reason
+    for request in ListTasksRequest(page_size=101), ListTasksRequest(page_token="\0"):
+        assert await rejection(h.gateway.list_tasks(h.instance, request)) == "INVALID_REQUEST"
+    assert await rejection(h.gateway.cancel(h.instance, done.id)) == "TASK_FINISHED"
+    assert await rejection(h.gateway.get(insert_ready(h.store), done.id)) == "TASK_NOT_FOUND"
+
+
+@with_harness
+async def test_list_pages_and_filters_only_the_roots_tasks(h: Harness) -> None:
+    first, second = await h.ask("a"), await h.ask("b")
+    third = await h.begin("wait")
+    child = await h.begin("private", path=CHILD, parent=third)
+
+    async def listed(**fields: Any) -> tuple[list[str], int, str]:
+        page = await h.gateway.list_tasks(h.instance, ListTasksRequest(**fields))
+        return [task.id for task in page.tasks], page.total_size, page.next_page_token
+
+    ids, total, token = await listed(page_size=2)
+    assert (ids, total) == ([third, second.id], 3)
+    assert await listed(page_token=token) == ([first.id], 3, "")
+    assert await listed(status=a2a_pb2.TASK_STATE_WORKING) == ([third], 1, "")
+    assert await listed(status_timestamp_after=second.status.timestamp) == ([third, second.id], 2, "")
+    assert await listed(context_id="other") == ([], 0, "")
+    assert await rejection(h.gateway.get(h.instance, child)) == "TASK_NOT_FOUND"
+
+
+@with_harness
+async def test_cancel_on_another_replica_reaches_the_child(h: Harness) -> None:
+    root = await h.begin("wait")
+    other = await h.replica()
+    child = await other.send(h.instance, message("wait child"), path=CHILD, parent=root)
+    await until(lambda: "wait child" in h.engine.started)
+    assert outcome(await other.cancel(h.instance, root)) == "CANCELED"
+    assert outcome(await h.wait(child.id, CHILD)) == "CANCELED"
+    assert h.engine.canceled == ["wait", "wait child"]
+    assert (
+        await rejection(other.send(h.instance, message("late"), path=CHILD, parent=root)) == "TASK_FINISHED"
+    )
+
+
+@with_harness
+async def test_call_to_a_busy_child_waits_for_the_earlier_calls_deadline(h: Harness) -> None:
+    root = await h.begin("wait")
+    slow = await h.gateway.send(h.instance, message("wait child"), path=CHILD, parent=root, timeout=0.2)
+    queued = await h.begin("next", path=CHILD, parent=root)
+    assert outcome(await h.gateway.get(h.instance, slow.id, path=CHILD)) == "FAILED DEADLINE_EXCEEDED"
+    assert reply_text(await h.wait(queued, CHILD)) == "next"
+
+
+@with_harness
+async def test_cancel_ends_the_task_of_an_unresponsive_actor(h: Harness) -> None:
+    await h.restart(stop_timeout=0.1)
+    task = await h.begin("wait")
+    with patch.object(Actor, "cancel", lambda *_: h.engine.gate.wait()):
+        assert outcome(await h.gateway.cancel(h.instance, task)) == "CANCELED"
+    assert reply_text(await h.ask("next")) == "next"
+
+
+@with_harness
+async def test_claimed_operation_fences_and_drains_all_members(h: Harness) -> None:
+    root = await h.begin("wait")
+    await h.begin("wait child", path=CHILD, parent=root)
+    claimed = h.store.replace(h.instance, with_state(h.instance, State.READY, Operation.SUSPEND), None)
+    assert claimed
+    await until(lambda: h.tasks.drain(h.instance.id))
+    assert sorted(h.engine.canceled) == ["wait", "wait child"]
+    assert await rejection(h.ask("late")) == "WRONG_STATE"
+    assert outcome(await h.wait(root)) == "CANCELED INSTANCE_STOPPING"
+    stored = h.tasks.find(h.instance.id, "", root)
+    assert stored
+    delete(h.store, claimed)
+    assert h.tasks.events(stored.key) == []
+    assert await rejection(h.ask("late")) == "INSTANCE_NOT_FOUND"
+
+
+@with_harness
+async def test_takeover_continues_the_task_with_a_new_token(h: Harness) -> None:
+    task = await h.begin("wait")
+    turn = h.engine.turns["wait"]
+    old, stream = turn.token, h.gateway.follow(h.instance, task, after=0)
+    await anext(stream)
+    await h.restart()
+    assert await rejection(numbers(stream)) == "SERVER_STOPPING"
+    await until(lambda: turn.token != old)
+    new = turn.token
+    member = await h.gateway.resolve_token(new)
+    assert member
+    assert (member.instance.id, member.path, member.task_id) == (h.instance.id, "", task)
+    assert await h.gateway.resolve_token(old) is None
+    h.engine.gate.set()
+    assert outcome(await h.wait(task)) == "COMPLETED"
+    assert await h.gateway.resolve_token(new) is None
+    assert h.engine.started == ["wait"]
+
+
+@with_harness
+async def test_takeover_sends_a_message_that_was_not_dispatched(h: Harness) -> None:
+    h.substrate_ready.clear()
+    task = await h.gateway.send(h.instance, message("hello"))
+    await h.restart()
+    h.substrate_ready.set()
+    assert reply_text(await h.wait(task.id)) == "hello"
+
+
+@with_harness
+async def test_replica_cannot_write_after_losing_its_lease(h: Harness) -> None:
+    await h.gateway.close()
+    expired, status = LeaseRequest("old", -1), Status(0, 0)
+    task = h.tasks.admit(NewTask("id", h.instance.id, "", "m", b"", b"first", status), expired)
+    assert isinstance(task, StoredTask)
+    assert h.tasks.acquire(LeaseRequest("new", 600)) == [task.key]
+    assert h.tasks.acquire(LeaseRequest("old", 600)) == []
+    assert not h.tasks.dispatch(task.key, expired, b"token")
+    assert not h.tasks.append("old", [Event(task.key, 2, b"")], {})
+    assert not h.tasks.finish("old", Event(task.key, 2, b""), status, b"")
+    assert h.tasks.events(task.key) == [b"first"]
+
+
+@with_harness
+async def test_failed_and_unconfirmed_commits_lose_nothing(h: Harness) -> None:
+    await h.restart(lease_seconds=0.3)
+    append, commits = TaskStore.append, [False, True]
+
+    def unreliable(*arguments: Any) -> set[int]:
+        if commits.pop(0):
+            append(*arguments)
+        raise StoreError("connection lost")
+
+    with patch.object(TaskStore, "append", unreliable):
+        task = await h.gateway.send(h.instance, message("hello"))
+        stream = h.gateway.follow(h.instance, task.id, after=1)
+        assert event_number(await anext(stream)) == 2
+        assert not commits, "the event was sent before it was committed"
+        assert await numbers(stream) == [3]
+    assert reply_text(await h.wait(task.id)) == "hello"
+
+
+@with_harness
+async def test_revert_records_lost_turns_and_replays_nothing(h: Harness) -> None:
+    await h.ask("kept")
+    snapshot = h.snapshot()
+    await h.ask("lost")
+    task = await h.begin("wait")
+    h.actors[""], h.reverted = snapshot, True
+    await h.restart()
+    assert outcome(await h.wait(task)) == "FAILED TASK_LOST"
+    await h.ask("next")
+    page = await h.gateway.list_tasks(h.instance, ListTasksRequest())
+    assert [task.history[0].parts[0].text for task in page.tasks if LOST_KEY in task.metadata] == [
+        "wait",
+        "lost",
+    ]
+    assert h.engine.started == ["kept", "lost", "wait", "next"]
+
+
+@with_harness
+async def test_failures_end_only_the_current_task(h: Harness) -> None:
+    await h.restart(reconnect_timeout=0.1, max_output_bytes=2000)
+    for h.error in DriverRejectedError("rejected", "fix"), DriverUnavailableError("down", "retry"):
+        assert outcome(await h.ask("hello")) == "FAILED ACTOR_UNAVAILABLE"
+    h.error = None
+    assert outcome(await h.ask("wait" * 600)) == "FAILED OUTPUT_TOO_LARGE"
+    assert len(h.engine.canceled) == 1
+    assert outcome(await h.ask("hello")) == "COMPLETED"
+
+
+@with_harness
+async def test_plain_a2a_agent_can_reply_with_a_message(h: Harness) -> None:
+    class Agent(a2a_pb2_grpc.A2AServiceServicer):
+        async def SendStreamingMessage(self, *_: object) -> AsyncIterator[StreamResponse]:  # noqa: N802
+            yield StreamResponse(message=message("hi", task_id="forged", context_id="forged"))
+
+    server = grpc.aio.server()
+    a2a_pb2_grpc.add_A2AServiceServicer_to_server(Agent(), server)  # type: ignore[no-untyped-call]
+    await h.listen(server)
+    task = await h.ask("hello")
+    assert (outcome(task), reply_text(task), task.context_id) == ("COMPLETED", "hi", h.instance.id)
+    assert task.history[0].parts[0].text == "hello"
+
+
+@with_harness
+async def test_stalled_subscriber_delays_nobody_and_catches_up(h: Harness) -> None:
+    task = await h.begin("wait")
+    stalled = h.gateway.follow(h.instance, task, after=0)
+    await anext(stalled)
+    others = asyncio.gather(
+        *[numbers(it.follow(h.instance, task, after=1)) for it in (h.gateway, await h.replica())]
+    )
+    for number in range(300):
+        h.engine.turns["wait"].report(Activity(str(number), "tool", "search", "started"))
+    h.engine.gate.set()
+    assert await others == [list(range(2, 304))] * 2
+    assert outcome(await h.ask("next")) == "COMPLETED"
+    assert await numbers(stalled) == list(range(2, 304))
+
+
+@with_harness
+async def test_only_idle_members_are_suspended(h: Harness) -> None:
+    await h.begin("wait")
+    await h.replica(idle_timeout=0.1)
+    await until(lambda: h.suspended and not h.tasks.is_suspending(h.instance.id))
+    assert set(h.suspended) == {CHILD}
+    h.engine.gate.set()
+    await until(lambda: "" in h.suspended and not h.tasks.is_suspending(h.instance.id))
+    assert h.tasks.claim_idle(0, 60) is None
+    await h.ask("again")
+    await until(lambda: h.suspended.count("") == 2)
+
+
+@with_harness
+async def test_message_waits_for_an_idle_suspension(h: Harness) -> None:
+    assert h.tasks.claim_idle(0, 60)
+    with patch.object(TaskStore, "is_suspending", side_effect=h.tasks.is_suspending) as checks:
+        task = await h.gateway.send(h.instance, message("hello"))
+        await until(lambda: checks.call_count > 3)
+    assert h.engine.started == []
+    h.tasks.release_idle(h.instance.id, 0, ["", CHILD])
+    assert outcome(await h.wait(task.id)) == "COMPLETED"
