@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import threading
 import time
 import uuid
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Generator, Mapping
 from pathlib import Path
-from typing import Any, Final, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Self, TypeVar
 
 import grpc
 from google.protobuf.message import DecodeError, Message
@@ -19,14 +20,21 @@ from kagent_apply.settings.loopback import is_loopback_address
 from kagent_render.diagnostics.text import printable
 from kagent_render.net import Backoff, Deadline
 
+if TYPE_CHECKING:
+    from a2a.types import a2a_pb2  # Slow to import, so only the conversation methods load it.
+
 ResponseT = TypeVar("ResponseT", bound=Message)
 
 _MAX_TOKEN_BYTES: Final = 64 << 10
 _MAX_RESPONSE_BYTES: Final = 64 << 20
 _PAGE_SIZE: Final = 100
+_TRUNCATED: Final = "truncated"
+"""Stands in for the page token of a list that spans namespaces."""
+
 _SERVICES: Final = {
     "kagent.api.v1alpha1": "AgentInstanceService",
     "kagent.gitops.v1alpha1": "RevisionService",
+    "lf.a2a.v1": "A2AService",
 }
 
 _RETRYABLE_CODES: Final = frozenset({"UNAVAILABLE", "CANCELLED"})
@@ -52,7 +60,8 @@ class Client:
     ```python
     with Client("localhost:8084") as client:
         instance = client.create("team", harness="python", template="assistant")
-        client.suspend("team", instance.id)
+        task = client.send("team", instance.id, "Hello")
+        print(task.artifacts[0].parts[0].text)
     ```
 
     Methods return protobuf messages and raise `RequestError` on failure. List methods merge all pages into
@@ -66,6 +75,7 @@ class Client:
         tls_cert: A client certificate for mutual TLS.
         tls_key: The private key for `tls_cert`.
         token_file: A file that contains a bearer token. Requires TLS unless `address` is a loopback address.
+        share_token_file: A file that contains a share token for another user's conversation.
 
     Raises:
         ConfigError: A file cannot be read, or the options are incomplete or insecure.
@@ -81,18 +91,21 @@ class Client:
         tls_cert: str | Path | None = None,
         tls_key: str | Path | None = None,
         token_file: str | Path | None = None,
+        share_token_file: str | Path | None = None,
     ) -> None:
         self._address = address
         self._timeout = timeout
         secure = tls or tls_ca is not None or tls_cert is not None
         local = is_loopback_address(address.removeprefix("dns:///"))
-        self._metadata: list[tuple[str, str]] = []
+        if (token_file or share_token_file) and not secure and not local:
+            raise ConfigError(
+                "cannot send a token to a remote server without TLS", "set `--tls` or `--tls-ca`"
+            )
+        self._metadata = [("a2a-version", "1.0")]
         if token_file is not None:
-            if not secure and not local:
-                raise ConfigError(
-                    "cannot send a token to a remote server without TLS", "set `--tls` or `--tls-ca`"
-                )
             self._metadata.append(("authorization", f"Bearer {_read_token(token_file)}"))
+        if share_token_file is not None:
+            self._metadata.append(("x-share-token", _read_token(share_token_file)))
         options = [
             ("grpc.enable_http_proxy", 0 if local else 1),
             ("grpc.max_receive_message_length", _MAX_RESPONSE_BYTES),
@@ -174,17 +187,118 @@ class Client:
 
     def list_instances(
         self,
-        namespace: str,
+        namespace: str = "",
         *,
         labels: Mapping[str, str] | None = None,
         all_creators: bool = False,
         limit: int = 0,
     ) -> api.ListAgentInstancesResponse:
-        """List the caller's instances that have all `labels`. `all_creators` includes other callers'."""
-        request = api.ListAgentInstancesRequest(
-            namespace=namespace, match_labels=labels, all_creators=all_creators
+        """List the caller's instances that have all `labels`, by default in all permitted namespaces.
+
+        `all_creators` includes other callers' instances.
+        """
+        merged = api.ListAgentInstancesResponse()
+        for name in [namespace] if namespace else self.list_namespaces():
+            request = api.ListAgentInstancesRequest(
+                namespace=name, match_labels=labels, all_creators=all_creators
+            )
+            merged.MergeFrom(self._list(request, api.ListAgentInstancesResponse, "agent_instances", limit))
+            if 0 < limit < len(merged.agent_instances):
+                del merged.agent_instances[limit:]
+                merged.page.next_page_token = _TRUNCATED
+                break
+        return merged
+
+    def list_namespaces(self) -> list[str]:
+        """Return the namespaces that have instances and that the caller may list."""
+        request = revisions_pb2.ListNamespacesRequest()
+        return list(self._call(request, revisions_pb2.ListNamespacesResponse).namespaces)
+
+    def send(
+        self, namespace: str, instance_id: str, text: str, *, message_id: str | None = None
+    ) -> a2a_pb2.Task:
+        """Send a message and return the finished A2A task. Check `status.state` to see whether it failed."""
+        from a2a.types import a2a_pb2
+
+        from kagent_apply.runtime.protocol import apply_event
+
+        task = a2a_pb2.Task()
+        for event in self.stream(namespace, instance_id, text, message_id=message_id):
+            apply_event(task, event)
+        return task
+
+    def stream(
+        self, namespace: str, instance_id: str, text: str, *, message_id: str | None = None
+    ) -> Generator[a2a_pb2.StreamResponse, None, None]:
+        """Send a message and yield each A2A event once, starting with the task.
+
+        If the stream breaks, the client reconnects. The timeout limits how long it waits for the server, not
+        how long the agent may work. Closing the generator does not cancel the task.
+
+        Args:
+            namespace: The instance's namespace.
+            instance_id: The instance's full ID.
+            text: The message.
+            message_id: An idempotency key. Repeating it returns the same task. Defaults to a random ID.
+        """
+        from a2a.types import a2a_pb2
+
+        from kagent_apply.runtime.protocol import event_number
+
+        message = a2a_pb2.Message(
+            message_id=message_id or str(uuid.uuid4()),
+            role=a2a_pb2.ROLE_USER,
+            parts=[a2a_pb2.Part(text=text)],
         )
-        return self._list(request, api.ListAgentInstancesResponse, "agent_instances", limit)
+        request = a2a_pb2.SendMessageRequest(tenant=f"{namespace}/{instance_id}", message=message)
+        seen, deadline, backoff = 0, None, Backoff(0.1, 2.0)
+        while True:
+            try:
+                # For a repeated message ID, the server replays the task's events from the first.
+                for event in self._stream(request, a2a_pb2.StreamResponse):
+                    deadline = None
+                    if (number := event_number(event)) > seen:
+                        seen = number
+                        backoff.reset()
+                        yield event
+            except RequestError as error:
+                deadline, delay = deadline or Deadline.after(self._timeout), backoff.next_delay()
+                if not seen or not error.retryable or delay >= deadline.remaining():
+                    raise
+                time.sleep(delay)
+            else:
+                return
+
+    def get_task(self, namespace: str, instance_id: str, task_id: str) -> a2a_pb2.Task:
+        """Return a task with its message and the reply so far."""
+        from a2a.types import a2a_pb2
+
+        return self._call(
+            a2a_pb2.GetTaskRequest(tenant=f"{namespace}/{instance_id}", id=task_id), a2a_pb2.Task
+        )
+
+    def cancel_task(self, namespace: str, instance_id: str, task_id: str) -> a2a_pb2.Task:
+        """Cancel a running task and wait until it has ended."""
+        from a2a.types import a2a_pb2
+
+        request = a2a_pb2.CancelTaskRequest(tenant=f"{namespace}/{instance_id}", id=task_id)
+        return self._call(request, a2a_pb2.Task)
+
+    def list_tasks(self, namespace: str, instance_id: str, *, limit: int = 0) -> a2a_pb2.ListTasksResponse:
+        """List an instance's tasks with their messages and replies, newest first."""
+        from a2a.types import a2a_pb2
+
+        request = a2a_pb2.ListTasksRequest(
+            tenant=f"{namespace}/{instance_id}", include_artifacts=True, history_length=1
+        )
+        merged = a2a_pb2.ListTasksResponse()
+        while True:
+            request.page_size = min(_PAGE_SIZE, limit - len(merged.tasks)) if limit else _PAGE_SIZE
+            page = self._call(request, a2a_pb2.ListTasksResponse)
+            merged.MergeFrom(page)
+            request.page_token = merged.next_page_token = page.next_page_token
+            if not page.next_page_token or 0 < limit <= len(merged.tasks):
+                return merged
 
     def create_share(
         self, namespace: str, instance_id: str, *, writable: bool = False
@@ -250,6 +364,26 @@ class Client:
             raise _convert_error(error, self._address) from None
         return response
 
+    def _stream(self, request: Message, response_type: type[ResponseT]) -> Generator[ResponseT, None, None]:
+        """Call SendStreamingMessage. The timeout applies only to the first event."""
+        method = self._channel.unary_stream(
+            "/lf.a2a.v1.A2AService/SendStreamingMessage",
+            request_serializer=type(request).SerializeToString,
+            response_deserializer=response_type.FromString,
+        )
+        call = method(request, metadata=self._metadata)
+        timer = threading.Timer(self._timeout, call.cancel)
+        try:
+            timer.start()
+            for event in call:
+                timer.cancel()
+                yield event
+        except grpc.RpcError as error:
+            raise (_timeout_error() if call.cancelled() else _convert_error(error, self._address)) from None
+        finally:
+            timer.cancel()
+            call.cancel()
+
 
 def _read_file(path: str | Path) -> bytes:
     try:
@@ -273,13 +407,20 @@ def _convert_error(error: Any, address: str) -> RequestError:
     if info is None and code == "UNAVAILABLE":
         return _connection_error(text, address)
     if info is None and code == "DEADLINE_EXCEEDED":
-        message = "the request timed out, but the operation may still be running"
-        return RequestError(message, "retry, or increase `--timeout`", code=code)
+        return _timeout_error()
+    if info is None and code == "RESOURCE_EXHAUSTED" and "larger than max" in text:
+        hint = "send less text, or increase the server's `--max-request-bytes`"
+        return RequestError(f"the message is too large: {printable(text)} ({code})", hint, code=code)
     reason, hint = (info.reason, info.metadata.get("hint", "")) if info else ("", "")
     message = f"{printable(text.removesuffix(f'; {hint}'))} ({code})"
     return RequestError(
         message, printable(hint) or None, code=code, reason=reason, retryable=code in _RETRYABLE_CODES
     )
+
+
+def _timeout_error() -> RequestError:
+    message = "the request timed out, but the operation may still be running"
+    return RequestError(message, "retry, or increase `--timeout`", code="DEADLINE_EXCEEDED")
 
 
 def _connection_error(details: str, address: str) -> ServerUnreachableError:
@@ -293,6 +434,7 @@ def _read_error_info(metadata: Any) -> error_details_pb2.ErrorInfo | None:
     info = error_details_pb2.ErrorInfo()
     try:
         status = status_pb2.Status.FromString(dict(metadata).get("grpc-status-details-bin", b""))
-        return info if any(detail.Unpack(info) for detail in status.details) else None
+        # A2A errors start with the protocol's own ErrorInfo. The last one has the reason and the hint.
+        return info if any(detail.Unpack(info) for detail in reversed(status.details)) else None
     except DecodeError:
         return None

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from kagent_render.pipeline.check import CheckResult
     from kagent_render.pipeline.options import Options
     from kagent_render.pipeline.revision import InvalidRevisionError, Revision, load_revision
-    from kagent_render.pipeline.skills import load_skills
+    from kagent_render.pipeline.skills import load_skill_directory, load_skills
     from kagent_render.project import Plan, Project
     from kagent_render.review.model import Review
 
@@ -29,6 +29,7 @@ __all__ = [
     "Review",
     "Revision",
     "load_revision",
+    "load_skill_directory",
     "load_skills",
 ]
 
@@ -43,6 +44,7 @@ _MODULES = {
     "Review": "review.model",
     "Revision": "pipeline.revision",
     "load_revision": "pipeline.revision",
+    "load_skill_directory": "pipeline.skills",
     "load_skills": "pipeline.skills",
 }
 

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from kagent_render.api.paths import LOCK
 from kagent_render.diagnostics.model import Diagnostic
 from kagent_render.errors import RenderError
 from kagent_render.pipeline.check import CheckResult, check_root
@@ -23,6 +24,7 @@ from kagent_render.pipeline.roots import (
 )
 
 if TYPE_CHECKING:
+    from kagent_render.pipeline.revision import Revision
     from kagent_render.review.model import Review
 
 
@@ -183,6 +185,19 @@ class Plan:
         if plan is None or config is None:
             return {}
         return {f"{config.output}/{path}": content for path, content in plan.files.items()}
+
+    @property
+    def pairs(self) -> list[str]:
+        """The `namespace/harness/template` of each pair that has a lock in the plan."""
+        plan, names = self._planned.plan, (str(report.pair) for report in self.report.pairs)
+        return [name for name in names if plan and f"{name}/{LOCK}" in plan.files]
+
+    def revision(self, pair: str) -> Revision:
+        """Return the lock and ActorTemplates of one of `pairs`, or raise `InvalidRevisionError`."""
+        from kagent_render.pipeline.revision import load_revision  # imported here to keep `check` fast
+
+        plan = self._planned.plan
+        return load_revision(lambda path: plan.files.get(path) if plan else None, pair)
 
     @property
     def removed(self) -> Sequence[str]:

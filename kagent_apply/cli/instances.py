@@ -7,29 +7,44 @@ from datetime import UTC, datetime
 from functools import partial
 
 import click
+from click.core import ParameterSource
 
 from kagent_apply.api.v1alpha1.agent_instances_pb2 import AgentInstance, GetAgentInstanceResponse
-from kagent_apply.cli.options import ClientOptions, client_options, limit_option, namespace_option
+from kagent_apply.cli.names import resolve_agent, resolve_instance, resolve_namespace
+from kagent_apply.cli.options import (
+    INSTANCE_HELP,
+    ClientOptions,
+    client_options,
+    instance_argument,
+    limit_option,
+    namespace_option,
+)
 from kagent_apply.cli.output import format_instance, format_instances, format_share, format_shares
 from kagent_apply.errors import RequestError
 
-_instance_argument = click.argument("instance_id", metavar="ID")
-
 
 @click.command()
+@click.argument("agent", default="")
 @namespace_option
-@click.option("--harness", required=True, metavar="NAME", help="Name of the Harness.")
-@click.option("--template", required=True, metavar="NAME", help="Name of the AgentTemplate.")
+@click.option("--harness", default="", metavar="NAME", help="Name of the Harness. Use with --template.")
+@click.option("--template", default="", metavar="NAME", help="Name of the AgentTemplate, instead of AGENT.")
 @click.option("--request-id", metavar="ID", help="Idempotency key. By default, one is generated and printed.")
 @client_options
 def create(
-    options: ClientOptions, namespace: str, harness: str, template: str, request_id: str | None
+    options: ClientOptions, agent: str, namespace: str, harness: str, template: str, request_id: str | None
 ) -> None:
     """Create an instance of an agent and wait until it is ready.
+
+    AGENT is a template's name or NAMESPACE/HARNESS/TEMPLATE. Omit it if there is only one agent.
 
     Repeating the command with the same --request-id returns the same instance. If the server is
     unavailable, the command retries until --timeout expires.
     """
+    if (agent and template) or (harness and not template):
+        raise click.UsageError("give either AGENT, or `--template` with an optional `--harness`")
+    source = click.get_current_context().get_parameter_source("namespace")
+    if source is ParameterSource.COMMANDLINE and agent.count("/") == 2 and agent.split("/")[0] != namespace:
+        raise click.UsageError(f"`{agent}` is not in the namespace `{namespace}`")
     last_message = ""
 
     def report_retry(error: RequestError) -> None:
@@ -39,6 +54,9 @@ def create(
         last_message = error.message
 
     with options.connect() as client:
+        if not (namespace and harness):
+            name = f"{harness}/{template}" if harness else agent or template
+            namespace, harness, template = resolve_agent(client, namespace, name)
         if request_id is None:
             request_id = str(uuid.uuid4())
             click.echo(f"request id: {request_id}", err=True)
@@ -48,44 +66,44 @@ def create(
     _print_instance(options, instance)
 
 
-@click.command()
-@_instance_argument
+@click.command(epilog=INSTANCE_HELP)
+@instance_argument
 @namespace_option
 @client_options
 def get(options: ClientOptions, namespace: str, instance_id: str) -> None:
     """Show an instance."""
     with options.connect() as client:
-        _print_instance(options, client.get(namespace, instance_id))
+        _print_instance(options, client.get(*resolve_instance(client, namespace, instance_id)))
 
 
-@click.command()
-@_instance_argument
+@click.command(epilog=INSTANCE_HELP)
+@instance_argument
 @namespace_option
 @client_options
 def suspend(options: ClientOptions, namespace: str, instance_id: str) -> None:
     """Suspend an instance and wait until it has stopped."""
     with options.connect() as client:
-        _print_instance(options, client.suspend(namespace, instance_id))
+        _print_instance(options, client.suspend(*resolve_instance(client, namespace, instance_id)))
 
 
-@click.command()
-@_instance_argument
+@click.command(epilog=INSTANCE_HELP)
+@instance_argument
 @namespace_option
 @client_options
 def resume(options: ClientOptions, namespace: str, instance_id: str) -> None:
     """Resume an instance and wait until it is ready."""
     with options.connect() as client:
-        _print_instance(options, client.resume(namespace, instance_id))
+        _print_instance(options, client.resume(*resolve_instance(client, namespace, instance_id)))
 
 
-@click.command()
-@_instance_argument
+@click.command(epilog=INSTANCE_HELP)
+@instance_argument
 @namespace_option
 @client_options
 def delete(options: ClientOptions, namespace: str, instance_id: str) -> None:
     """Delete an instance and all its actors."""
     with options.connect() as client:
-        _print_instance(options, client.delete(namespace, instance_id))
+        _print_instance(options, client.delete(*resolve_instance(client, namespace, instance_id)))
 
 
 def _print_instance(options: ClientOptions, instance: AgentInstance) -> None:
@@ -96,21 +114,30 @@ def _print_instance(options: ClientOptions, instance: AgentInstance) -> None:
 
 @click.command("list")
 @namespace_option
+@click.option("-A", "--all-namespaces", is_flag=True, help="List all namespaces, even if one is set.")
 @click.option("-l", "--label", "labels", multiple=True, metavar="KEY=VALUE,…", help="Filter by labels.")
 @click.option("--all-creators", is_flag=True, help="Include instances that other callers created.")
 @limit_option
 @client_options
 def list_instances(
-    options: ClientOptions, namespace: str, labels: tuple[str, ...], all_creators: bool, limit: int
+    options: ClientOptions,
+    namespace: str,
+    all_namespaces: bool,
+    labels: tuple[str, ...],
+    all_creators: bool,
+    limit: int,
 ) -> None:
-    """List your instances in a namespace, sorted by ID."""
+    """List your instances, sorted by namespace and ID."""
+    namespace = "" if all_namespaces else namespace
     selector = _parse_labels(labels)
     with options.connect() as client:
         response = client.list_instances(namespace, labels=selector, all_creators=all_creators, limit=limit)
     instances, now = response.agent_instances, datetime.now(UTC)
-    options.print_response(response, partial(format_instances, instances, now, creators=all_creators))
+    options.print_response(
+        response, partial(format_instances, instances, now, creators=all_creators, namespaces=not namespace)
+    )
     empty_message = "no instances found" if all_creators else "you have no matching instances"
-    options.print_list_notes(instances, response.page, empty_message)
+    options.print_list_notes(instances, response.page.next_page_token, empty_message)
 
 
 def _parse_labels(arguments: tuple[str, ...]) -> dict[str, str]:
@@ -132,7 +159,7 @@ def share() -> None:
 
 @share.command("create")
 @namespace_option
-@_instance_argument
+@instance_argument
 @click.option(
     "--permission",
     type=click.Choice(["read-only", "read-write"]),
@@ -144,21 +171,23 @@ def share() -> None:
 def create_share(options: ClientOptions, namespace: str, instance_id: str, permission: str) -> None:
     """Share an instance and print the token. The token is shown only once."""
     with options.connect() as client:
-        response = client.create_share(namespace, instance_id, writable=permission == "read-write")
+        response = client.create_share(
+            *resolve_instance(client, namespace, instance_id), writable=permission == "read-write"
+        )
     options.print_response(response, partial(format_share, response.share, response.token, datetime.now(UTC)))
 
 
 @share.command("list")
 @namespace_option
-@_instance_argument
+@instance_argument
 @limit_option
 @client_options
 def list_shares(options: ClientOptions, namespace: str, instance_id: str, limit: int) -> None:
     """List the shares of an instance."""
     with options.connect() as client:
-        response = client.list_shares(namespace, instance_id, limit=limit)
+        response = client.list_shares(*resolve_instance(client, namespace, instance_id), limit=limit)
     options.print_response(response, partial(format_shares, response.shares, datetime.now(UTC)))
-    options.print_list_notes(response.shares, response.page, "no shares found")
+    options.print_list_notes(response.shares, response.page.next_page_token, "no shares found")
 
 
 @share.command("revoke")
@@ -168,5 +197,5 @@ def list_shares(options: ClientOptions, namespace: str, instance_id: str, limit:
 def revoke_share(options: ClientOptions, namespace: str, share_id: str) -> None:
     """Revoke a share and invalidate its token."""
     with options.connect() as client:
-        response = client.revoke_share(namespace, share_id)
+        response = client.revoke_share(resolve_namespace(client, namespace), share_id)
     options.print_response(response, lambda _screen: f"revoked {share_id}")

@@ -13,8 +13,13 @@ from kagent_render import __version__
 from kagent_render.console import LazyGroup, completion_command, handle_errors
 
 COMMANDS: Final = {
+    "run": "Chat with an agent from the working tree",
     "serve": "Run the server for the agents in a Git repository",
     "create": "Create an instance of an agent",
+    "chat": "Chat with an instance",
+    "send": "Send a message to an instance and print the reply",
+    "tasks": "List the turns of an instance's conversation",
+    "logs": "Print the logs of a local instance",
     "get": "Show an instance",
     "list": "List instances",
     "suspend": "Suspend an instance",
@@ -28,6 +33,10 @@ COMMANDS: Final = {
 
 _LOCATIONS: Final = {
     "create": "instances:create",
+    "chat": "conversations:chat",
+    "send": "conversations:send",
+    "tasks": "conversations:tasks",
+    "logs": "conversations:logs",
     "get": "instances:get",
     "list": "instances:list_instances",
     "suspend": "instances:suspend",
@@ -48,10 +57,14 @@ _EXTRA_PACKAGES: Final = (
     "grpc_reflection",
     "jwt",
     "kubernetes",
+    "mcp",
     "opentelemetry",
     "prometheus_client",
+    "prompt_toolkit",
     "psycopg",
+    "pydantic_ai",
     "sqlalchemy",
+    "starlette",
     "uvicorn",
 )
 
@@ -72,7 +85,7 @@ def program() -> None:
     \b
     Exit codes:
       0  success
-      1  the request failed
+      1  the request or the task failed
       2  usage, configuration or connection error
       3  internal error
     """  # noqa: D301

@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING, Any, Final
 import click
 from google.protobuf.message import Message
 
-from kagent_apply.api.v1alpha1.common_pb2 import PageResponse
 from kagent_apply.cli.output import Screen, serialize_response
 from kagent_render.console import use_color
 
@@ -27,7 +26,15 @@ _ADDRESS: Final = re.compile(
     r"(?:\[[0-9A-Fa-f:.%]+\]|[A-Za-z0-9._-]+):[0-9]{1,5}|(?:dns|ipv4|ipv6|unix|unix-abstract):.+"
 )
 _FILE: Final = click.Path(path_type=Path, dir_okay=False)
-_CLIENT_ARGUMENTS: Final = ("timeout", "tls", "tls_ca", "tls_cert", "tls_key", "token_file")
+_CLIENT_ARGUMENTS: Final = (
+    "timeout",
+    "tls",
+    "tls_ca",
+    "tls_cert",
+    "tls_key",
+    "token_file",
+    "share_token_file",
+)
 
 
 class _Seconds(click.FloatRange):
@@ -39,6 +46,18 @@ def _validate_address(_context: click.Context, _parameter: click.Parameter, valu
         raise click.BadParameter(f"expected `HOST:PORT`, such as `{DEFAULT_SERVER}`")
     return value
 
+
+output_option = click.option(
+    "-o",
+    "--output",
+    type=click.Choice(["table", "json", "yaml"]),
+    default="table",
+    show_default=True,
+    help="Output format.",
+)
+color_option = click.option(
+    "--color", type=click.Choice(["auto", "always", "never"]), default="auto", help="When to use color."
+)
 
 _OPTIONS: Final = (
     click.option(
@@ -70,21 +89,21 @@ _OPTIONS: Final = (
         metavar="SECONDS",
         help="How long to wait for the server.",
     ),
-    click.option(
-        "-o",
-        "--output",
-        type=click.Choice(["table", "json", "yaml"]),
-        default="table",
-        show_default=True,
-        help="Output format.",
-    ),
-    click.option(
-        "--color", type=click.Choice(["auto", "always", "never"]), default="auto", help="When to use color."
-    ),
+    output_option,
+    color_option,
 )
 
+INSTANCE_HELP: Final = "ID is an instance's ID, a unique prefix of it, or its agent's name if that is unique."
+
+instance_argument = click.argument("instance_id", metavar="ID")
 namespace_option = click.option(
-    "-n", "--namespace", required=True, metavar="NAME", help="Namespace of the agent."
+    "-n",
+    "--namespace",
+    default="",
+    metavar="NAME",
+    envvar="KAGENT_APPLY_NAMESPACE",
+    show_envvar=True,
+    help="Namespace to look in. Defaults to all that you may list.",
 )
 limit_option = click.option(
     "--limit", type=click.IntRange(0), default=0, metavar="NUMBER", help="Maximum results. 0 lists all."
@@ -112,12 +131,18 @@ class ClientOptions:
         text = format_table(self.screen) if is_table else serialize_response(response, self.output)
         click.echo(text, color=self.screen.color)
 
-    def print_list_notes(self, items: Sized, page: PageResponse, empty_message: str) -> None:
+    def print_list_notes(self, items: Sized, next_page: str, empty_message: str) -> None:
         """Report on stderr if a table is empty or a list was truncated."""
         if not items and self.output == "table":
             click.echo(empty_message, err=True)
-        if page.next_page_token:
+        if next_page:
             click.echo("more results are available; increase `--limit` to see them", err=True)
+
+
+def detect_screen(color: str) -> Screen:
+    """Describe stdout, given the value of `--color`."""
+    width = shutil.get_terminal_size().columns if sys.stdout.isatty() else None
+    return Screen(width, use_color(color, sys.stdout))
 
 
 def client_options(function: Callable[..., None]) -> Callable[..., None]:
@@ -125,10 +150,8 @@ def client_options(function: Callable[..., None]) -> Callable[..., None]:
 
     @functools.wraps(function)
     def wrapper(server: str, output: str, color: str, **arguments: Any) -> None:
-        client_arguments = {name: arguments.pop(name) for name in _CLIENT_ARGUMENTS}
-        width = shutil.get_terminal_size().columns if sys.stdout.isatty() else None
-        screen = Screen(width, use_color(color, sys.stdout))
-        function(ClientOptions(server, client_arguments, output, screen), **arguments)
+        client_arguments = {name: arguments.pop(name, None) for name in _CLIENT_ARGUMENTS}
+        function(ClientOptions(server, client_arguments, output, detect_screen(color)), **arguments)
 
     command: Callable[..., None] = wrapper
     for option in reversed(_OPTIONS):

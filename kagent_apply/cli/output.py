@@ -10,19 +10,29 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from textwrap import wrap
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from google.protobuf.json_format import MessageToDict
 from google.protobuf.message import Message
 from google.protobuf.timestamp_pb2 import Timestamp
-from rich.cells import cell_len
+from rich.cells import cell_len, set_cell_size
 from rich.style import Style
 
 from kagent_apply.api.gitops.v1alpha1 import revisions_pb2
 from kagent_apply.api.v1alpha1 import agent_instances_pb2 as api
 from kagent_render.diagnostics.text import printable
 
-_STATE_STYLES: Final = {"READY": "green", "FAILED": "red", "CREATING": "yellow", "DELETING": "yellow"}
+if TYPE_CHECKING:
+    from a2a.types.a2a_pb2 import Task
+
+_STATE_STYLES: Final = {
+    "COMPLETED": "green",
+    "WORKING": "yellow",
+    "READY": "green",
+    "FAILED": "red",
+    "CREATING": "yellow",
+    "DELETING": "yellow",
+}
 _UNKNOWN: Final = "?"
 
 _GAP: Final = "  "
@@ -31,11 +41,19 @@ _UNITS: Final = ((86_400, "d"), (3_600, "h"), (60, "m"))
 
 
 def format_instances(
-    instances: Sequence[api.AgentInstance], now: datetime, screen: Screen, *, creators: bool
+    instances: Sequence[api.AgentInstance],
+    now: datetime,
+    screen: Screen,
+    *,
+    creators: bool,
+    namespaces: bool = False,
 ) -> str:
-    """Format a table of instances, with a CREATOR column if `creators` is set."""
+    """Format a table of instances, with optional CREATOR and NAMESPACE columns."""
     headers = ["ID", "HARNESS", "TEMPLATE", "REVISION", "STATE", *(["CREATOR"] if creators else []), "AGE"]
     rows = [_instance_row(instance, now, creators=creators) for instance in instances]
+    if namespaces:
+        headers.insert(0, "NAMESPACE")
+        rows = [[Cell(instance.namespace), *row] for instance, row in zip(instances, rows, strict=True)]
     return format_table(headers, rows, screen, ("HARNESS", "REVISION", "AGE"))
 
 
@@ -69,6 +87,37 @@ def format_instance(instance: api.AgentInstance, now: datetime, screen: Screen) 
         ],
         screen,
     )
+
+
+def format_tasks(tasks: Sequence[Task], now: datetime, screen: Screen) -> str:
+    """Format a table with the start of each task's message, and of its reply or error."""
+    width = max(12, ((screen.width or 160) - 29) // 2)  # The other columns and the gaps take 29.
+    rows = []
+    for task in tasks:
+        state = format_task_state(task)
+        message = "".join(part.text for sent in task.history[:1] for part in sent.parts)
+        reply = "".join(part.text for artifact in task.artifacts for part in artifact.parts)
+        error = "".join(part.text for part in task.status.message.parts)
+        rows.append(
+            [
+                Cell(task.id[:8] if screen.width else task.id, "dim"),
+                Cell(state, _STATE_STYLES.get(state, "")),
+                Cell(format_age(_to_datetime(task.status.timestamp), now)),
+                Cell(_excerpt(message, width)),
+                Cell(_excerpt(error or reply, width)),
+            ]
+        )
+    return format_table(["TASK", "STATE", "AGE", "MESSAGE", "REPLY"], rows, screen)
+
+
+def format_task_state(task: Task) -> str:
+    """Return the name of a task's state, such as `COMPLETED`."""
+    return str(MessageToDict(task.status).get("state", _UNKNOWN)).removeprefix("TASK_STATE_")
+
+
+def _excerpt(text: str, width: int) -> str:
+    line = " ".join(text.split())
+    return line if cell_len(line) <= width else set_cell_size(line, width - 1) + "…"
 
 
 def format_shares(shares: Sequence[api.AgentInstanceShare], now: datetime, screen: Screen) -> str:

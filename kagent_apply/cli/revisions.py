@@ -31,7 +31,7 @@ def revisions(options: ClientOptions, namespace: str, limit: int) -> None:
         response = client.list_revisions(namespace, limit=limit)
     options.print_response(response, lambda screen: format_pairs(response.pairs, screen))
     scope = f" in namespace `{printable(namespace)}`" if namespace else ""
-    options.print_list_notes(response.pairs, response.page, f"no agents found{scope}")
+    options.print_list_notes(response.pairs, response.page.next_page_token, f"no agents found{scope}")
     if response.problem:
         click.echo(f"warning: {printable(response.problem)}", err=True)
 

@@ -186,6 +186,29 @@ class LocalRevisions:
         return self.revisions.problem()
 
 
+@dataclass(frozen=True, slots=True)
+class Preview:
+    """A `Revisions` implementation that serves one uncommitted revision instead of a Git ref."""
+
+    revision: PreparedRevision
+    overrides: Overrides
+
+    def serving(self, agent: AgentName) -> PreparedRevision | NotServed:
+        """Return the revision if it belongs to `agent`."""
+        if agent != self.revision.agent:
+            return NotServed("this server runs a different agent", "start another `kagent-apply run`")
+        return self.revision
+
+    def pairs(self, namespace: str | None = None) -> Sequence[PairStatus]:
+        """Return the status of the revision."""
+        status = PairStatus(self.revision.agent, self.revision.revision, committed="", commit="")
+        return [status] if namespace in (None, status.agent.namespace) else []
+
+    def problem(self) -> str:
+        """Return an empty string, because there is no ref to read."""
+        return ""
+
+
 def _member_template(revision: PreparedRevision, member: PreparedMember) -> ateapi_pb2.ActorTemplate:
     """Return a member's ActorTemplate in v0.4 format, converting it if needed."""
     if revision.target != _V1ALPHA1:

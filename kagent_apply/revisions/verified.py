@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from kagent_apply.model.instance import AgentName, Credential, PreparedMember, PreparedRevision
-from kagent_render import InvalidRevisionError, load_revision
+from kagent_render import InvalidRevisionError, Revision, load_revision
 from kagent_render.api.paths import LOCK, has_valid_path
 from kagent_render.diagnostics.model import PairRef
 from kagent_render.target.base import manifest_path
@@ -50,7 +50,11 @@ def verify_pair(agent: AgentName, lock: bytes, manifest: Callable[[str], bytes |
         name = path.removeprefix(f"{pair}/")
         return lock if name == LOCK else manifest(name)
 
-    loaded = load_revision(read, pair)
+    return VerifiedRevision(prepare_revision(agent, load_revision(read, pair)), lock)
+
+
+def prepare_revision(agent: AgentName, loaded: Revision) -> PreparedRevision:
+    """Convert the renderer's revision to the service's model, without the content of its skills."""
     egress = {entry.boundary: entry.rules for entry in loaded.lock.egress}
     boundary_of = {binding.path: binding.boundary for binding in loaded.lock.bindings}
     skills = [skill for artifact in loaded.lock.artifacts for skill in artifact.skills]
@@ -76,8 +80,7 @@ def verify_pair(agent: AgentName, lock: bytes, manifest: Callable[[str], bytes |
         for boundary in sorted(loaded.lock.boundaries, key=lambda boundary: boundary.path)
     )
     labels = next(template.labels for template in loaded.lock.templates if not template.path)
-    revision = PreparedRevision(agent, loaded.lock.revision, loaded.lock.target, dict(labels), members)
-    return VerifiedRevision(revision, lock)
+    return PreparedRevision(agent, loaded.lock.revision, loaded.lock.target, dict(labels), members)
 
 
 @dataclass(frozen=True, slots=True)

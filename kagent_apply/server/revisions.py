@@ -39,6 +39,7 @@ class RevisionHandlers:
         return (
             unary_method(api.ListRevisionsRequest, self.list),
             unary_method(api.ListActorTemplatesInUseRequest, self.in_use),
+            unary_method(api.ListNamespacesRequest, self.namespaces),
         )
 
     def list(self, request: api.ListRevisionsRequest, call: RpcContext) -> api.ListRevisionsResponse:
@@ -68,6 +69,12 @@ class RevisionHandlers:
         call.authorize(Verb.LIST, namespace)  # No `all-creators` needed: owners are not revealed.
         names = self.dependencies.store.actor_templates().get(namespace, ())
         return api.ListActorTemplatesInUseResponse(actor_templates=sorted(names))
+
+    def namespaces(self, _request: api.ListNamespacesRequest, call: RpcContext) -> api.ListNamespacesResponse:
+        """Return the permitted namespaces that have instances, even if their agents were removed from Git."""
+        call.authenticate_for(Verb.LIST)
+        names = sorted(self.dependencies.store.actor_templates())
+        return api.ListNamespacesResponse(namespaces=[it for it in names if call.is_allowed(Verb.LIST, it)])
 
     def _may_see_ref_problem(self, namespace: str, call: RpcContext) -> bool:
         """Require some list permission to see Git errors, which reveal the repository's location."""

@@ -230,6 +230,12 @@ class Settings(BaseModel):
         return bool(self.tokens or self.oidc_issuer or self.client_cert_identity)
 
 
+def state_home(environment: Mapping[str, str], home: Path) -> Path:
+    """Return the parent of all default state directories."""
+    base = environment.get("XDG_STATE_HOME", "")
+    return (Path(base) if base.startswith("/") else home / ".local" / "state") / "kagent-apply"
+
+
 def state_directory(settings: Settings, environment: Mapping[str, str], home: Path, cwd: Path) -> Path:
     """Return the directory in which the server keeps its state.
 
@@ -238,8 +244,6 @@ def state_directory(settings: Settings, environment: Mapping[str, str], home: Pa
     """
     if settings.state is not None:
         return cwd / settings.state
-    base = environment.get("XDG_STATE_HOME", "")
-    state_home = Path(base) if base.startswith("/") else home / ".local" / "state"
     repository = (
         settings.repo
         if "://" in settings.repo
@@ -247,7 +251,7 @@ def state_directory(settings: Settings, environment: Mapping[str, str], home: Pa
     )
     digest = hashlib.sha256(f"{repository}\0{settings.ref}".encode(errors="surrogateescape")).hexdigest()[:12]
     name = re.sub(r"[^A-Za-z0-9._-]+", "-", Path(repository).name).strip(".-")[:40] or "repository"
-    return state_home / "kagent-apply" / f"{name}-{digest}"
+    return state_home(environment, home) / f"{name}-{digest}"
 
 
 def _find_repository_root(directory: Path) -> Path:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shlex
 import sys
 from pathlib import Path
 
@@ -133,7 +134,10 @@ def command(path: Path, target: str | None, namespace: str) -> None:
     click.echo(f"\ntarget: {chosen} ({TARGETS[chosen]})", err=True)
     if target is None and not sys.stdin.isatty():
         click.echo("to use another Substrate version, edit spec.target in kagent-render.yaml", err=True)
-    click.echo(f"next: kagent-render render {path}", err=True)
+    quoted = shlex.quote(str(path))
+    click.echo(f"next: kagent-render render {quoted}", err=True)
+    repo = "" if quoted == "." else f" --repo {quoted}"
+    click.echo(f"to chat with the agent, set OPENAI_API_KEY and run: kagent-apply run{repo}", err=True)
     if find_work_tree_root(path) is not None:
         click.echo("run once in each clone: kagent-render merge --install", err=True)
 

@@ -1,4 +1,4 @@
-"""Read the files of the skills that a lock pins."""
+"""Read the files of the skills that a lock pins, or of a skill in a local directory."""
 
 from __future__ import annotations
 
@@ -8,10 +8,11 @@ from pathlib import Path
 from kagent_render.api.renderconfig import read_config
 from kagent_render.api.source_identity import parse_safe_identity
 from kagent_render.artifacts.errors import ArtifactError
-from kagent_render.artifacts.package import tree_digest
+from kagent_render.artifacts.package import Package, PackageFile, tree_digest
 from kagent_render.artifacts.skills.plugin import skill_directory
+from kagent_render.artifacts.skills.skill import SKILL_FILE, validate_skill
 from kagent_render.errors import RenderError
-from kagent_render.fs import MemoryFiles, Reader
+from kagent_render.fs import MemoryFiles, Reader, ReadError
 from kagent_render.lock.model import Lock
 from kagent_render.pipeline.fetch import digest_mismatch_error, fetch_artifacts
 from kagent_render.pipeline.options import RunOptions, no_progress
@@ -53,8 +54,34 @@ def load_skills(lock: Lock, project: Path | Reader) -> Mapping[str, MemoryFiles]
             content = package.directory(skill_directory(skill.name)) if artifact.manifest else package
             if (actual := tree_digest(content)) != skill.digest:
                 raise digest_mismatch_error(source, skill.digest, actual, package.location, skill.name)
-            skills[skill.digest] = MemoryFiles(
-                {path: file.data for path, file in content.files.items()},
-                frozenset(path for path, file in content.files.items() if file.executable),
-            )
+            skills[skill.digest] = _to_files(content)
     return skills
+
+
+def load_skill_directory(name: str, directory: Path) -> tuple[str, MemoryFiles]:
+    """Return the digest and files of an unpublished skill. Hidden files and symbolic links are left out.
+
+    Raises:
+        RenderError: The directory is unreadable or does not contain a valid skill called `name`.
+    """
+    reader = WorkTree(directory)
+    try:
+        reader.read(SKILL_FILE)
+        listing = reader.files()
+        if listing.unreadable:
+            raise listing.unreadable[0]
+        paths = [path for path in listing.paths if "/." not in f"/{path}"]
+        package = Package({it: PackageFile(reader.read(it), reader.mode(it) == 0o755) for it in paths})
+    except ReadError as error:
+        hint = f"name the directory that contains `{SKILL_FILE}`"
+        raise RenderError(f"cannot read the skill in `{directory}`: {error}", hint) from None
+    for problem, advice in validate_skill(package, name):
+        raise RenderError(f"the skill in `{directory}` is invalid: {problem}", advice)
+    return tree_digest(package), _to_files(package)
+
+
+def _to_files(package: Package) -> MemoryFiles:
+    return MemoryFiles(
+        {path: file.data for path, file in package.files.items()},
+        frozenset(path for path, file in package.files.items() if file.executable),
+    )

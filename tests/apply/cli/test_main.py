@@ -120,6 +120,7 @@ def test_local_server_skips_optional_libraries(tmp_path: Path) -> None:
     [
         ("grpc", ("revisions",)),
         ("grpc", _CREATE),
+        ("a2a", ("run", "--repo", "examples/incident")),
         ("grpc", ("serve", "--echo")),
         ("sqlalchemy", ("serve", "--echo")),
     ],
@@ -135,7 +136,7 @@ def test_missing_extra_is_reported(missing: str, arguments: tuple[str, ...], tmp
 
 @pytest.mark.process
 @pytest.mark.parametrize(
-    "arguments", [("--help",), ("--version",), ("serve", "--help"), ("create", "--help")]
+    "arguments", [("--help",), ("--version",), ("serve", "--help"), ("create", "--help"), ("run", "--help")]
 )
 def test_help_needs_no_extra(arguments: tuple[str, ...]) -> None:
     command = [sys.executable, "-c", _BLOCKED.format(missing="grpc"), *arguments]
@@ -145,6 +146,7 @@ def test_help_needs_no_extra(arguments: tuple[str, ...]) -> None:
 def test_extra_modules_match_pyproject() -> None:
     project = tomllib.loads((REPOSITORY / "pyproject.toml").read_text())["project"]
     declared = {re.split(r"[\[>]", line)[0] for line in project["optional-dependencies"]["apply"]}
+    declared = {name.replace("-", separator) for name in declared - {"kagent-gitops"} for separator in "-_"}
     found = {name for name, packages in packages_distributions().items() if declared & set(packages)}
     assert {name for name in found if name[0] != "_" and not is_extra_module(name)} == {"google"}
 

@@ -54,3 +54,13 @@ class ListActorTemplatesInUseResponse(_message.Message):
     ACTOR_TEMPLATES_FIELD_NUMBER: _ClassVar[int]
     actor_templates: _containers.RepeatedScalarFieldContainer[str]
     def __init__(self, actor_templates: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class ListNamespacesRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class ListNamespacesResponse(_message.Message):
+    __slots__ = ("namespaces",)
+    NAMESPACES_FIELD_NUMBER: _ClassVar[int]
+    namespaces: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, namespaces: _Optional[_Iterable[str]] = ...) -> None: ...

@@ -1,0 +1,88 @@
+"""Resolve the short forms of agent names, instance IDs and namespaces."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Final
+
+from kagent_apply.api.v1alpha1.agent_instances_pb2 import AgentInstance
+from kagent_apply.errors import ConfigError, RequestError
+from kagent_render.diagnostics.text import printable
+
+if TYPE_CHECKING:
+    from kagent_apply.client import Client
+
+_MIN_PREFIX: Final = 4
+_MAX_CHOICES: Final = 10
+_UUID_GROUPS: Final = [8, 4, 4, 4, 12]
+
+
+def choose_agent(name: str, pairs: Sequence[str]) -> str:
+    """Return the only `namespace/harness/template` that matches `name`. An empty name matches any pair."""
+    matches = [pair for pair in pairs if not name or _matches_agent(name, pair)]
+    if len(matches) == 1:
+        return matches[0]
+    if matches:
+        message = f"`{name}` matches {len(matches)} agents" if name else f"there are {len(matches)} agents"
+        raise ConfigError(message, _format_choices(matches))
+    hint = _format_choices(pairs) if pairs else "check the namespace, and run `kagent-render check`"
+    raise ConfigError(f"there is no agent named `{printable(name)}`" if name else "there are no agents", hint)
+
+
+def resolve_agent(client: Client, namespace: str, name: str) -> list[str]:
+    """Return the namespace, Harness and AgentTemplate of an agent. A full name needs no request."""
+    if name.count("/") != 2:
+        pairs = client.list_revisions(namespace).pairs
+        name = choose_agent(name, [f"{it.namespace}/{it.harness}/{it.agent_template}" for it in pairs])
+    return name.split("/")
+
+
+def resolve_instance(client: Client, namespace: str, name: str) -> tuple[str, str]:
+    """Return the namespace and ID of the caller's only instance with this ID prefix or agent name.
+
+    A full ID with a namespace needs no request, so it also works for callers who may not list instances.
+    """
+    if namespace and [len(group) for group in name.split("-")] == _UUID_GROUPS:
+        return namespace, name
+    matches = [
+        instance
+        for instance in client.list_instances(namespace).agent_instances
+        if (len(name) >= _MIN_PREFIX and instance.id.startswith(name.lower()))
+        or _matches_agent(name, _agent_name(instance))
+    ]
+    if not matches:
+        scope = f" in namespace `{namespace}`" if namespace else ""
+        raise RequestError(
+            f"none of your instances{scope} matches `{printable(name)}` (NOT_FOUND)",
+            f"run `kagent-apply list -A`, and use at least {_MIN_PREFIX} characters of an ID",
+            code="NOT_FOUND",
+            reason="INSTANCE_NOT_FOUND",
+        )
+    if len(matches) > 1:
+        choices = [f"{instance.id}  {_agent_name(instance)}" for instance in matches]
+        raise ConfigError(f"`{name}` matches {len(matches)} instances", _format_choices(choices))
+    return matches[0].namespace, matches[0].id
+
+
+def resolve_namespace(client: Client, namespace: str) -> str:
+    """Return `namespace`, or the only one in which the caller may list instances."""
+    names = [namespace] if namespace else client.list_namespaces()
+    if len(names) != 1:
+        raise ConfigError("`--namespace` is required", _format_choices(names) if names else None)
+    return names[0]
+
+
+def _agent_name(instance: AgentInstance) -> str:
+    return f"{instance.namespace}/{instance.harness.name}/{instance.agent_template.name}"
+
+
+def _matches_agent(name: str, pair: str) -> bool:
+    namespace, harness, template = pair.split("/", 2)
+    return name in (pair, template, f"{harness}/{template}", f"{namespace}/{template}")
+
+
+def _format_choices(choices: Sequence[str]) -> str:
+    lines = ["choose one of:", *map(printable, choices[:_MAX_CHOICES])]
+    if len(choices) > _MAX_CHOICES:
+        lines.append(f"and {len(choices) - _MAX_CHOICES} more")
+    return "\n    ".join(lines)

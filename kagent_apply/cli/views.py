@@ -1,0 +1,97 @@
+"""Display a reply while it streams: as plain text in a pipe, and as Markdown on a terminal."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import click
+from markdown_it import MarkdownIt
+from rich.console import Console, ConsoleOptions, RenderResult
+from rich.live import Live
+from rich.markdown import Markdown
+from rich.segment import Segment, SegmentLines
+from rich.spinner import Spinner
+from rich.text import Text
+
+_PARSER: Final = (
+    MarkdownIt("commonmark", {"html": False}).enable(["strikethrough", "table"]).disable("reference")
+)
+"""Keeps text that rich's own parser would hide, such as `<pod>` and `[1]: https://example.com`."""
+
+
+class PlainView:
+    """Writes the reply to stdout and notes to stderr."""
+
+    def __init__(self) -> None:
+        self._in_line = False
+
+    def write(self, text: str) -> None:
+        """Append text to the reply."""
+        if text:
+            click.echo(text, nl=False)
+            self._in_line = not text.endswith("\n")
+
+    def note(self, line: str, _style: str) -> None:
+        """Print a line that is not part of the reply."""
+        click.echo(line, err=True)
+
+    def close(self) -> None:
+        """End the last line."""
+        if self._in_line:
+            click.echo()
+
+
+class MarkdownView:
+    """Prints each finished Markdown block once, and redraws only the block that is still growing."""
+
+    def __init__(self, color: bool) -> None:
+        self._console = Console(color_system="auto" if color else None)
+        self._pending = ""
+        self._spinner = Spinner("dots", style="dim")
+        self._live = Live(self, console=self._console, transient=True, refresh_per_second=10)
+        self._live.start()
+
+    def write(self, text: str) -> None:
+        """Append text to the reply."""
+        self._pending += text
+        if "\n" in text:
+            lines = self._pending.split("\n")
+            # Ignore the unfinished line: `2` would start a paragraph, but `2.` continues a list.
+            tokens = _PARSER.parse("\n".join(lines[:-1]))
+            starts = [token.map[0] for token in tokens if token.level == 0 and token.map]
+            if len(starts) > 1:
+                self._pending = "\n".join(lines[starts[-1] :])
+                self._print("\n".join(lines[: starts[-1]]))
+
+    def note(self, line: str, style: str) -> None:
+        """Print a line that is not part of the reply, shortened to the terminal's width."""
+        self._flush()
+        self._console.print(Text(line, style), no_wrap=True, overflow="ellipsis")
+
+    def close(self) -> None:
+        """Print the last block and restore the cursor."""
+        self._live.stop()
+        self._flush()
+
+    def __rich_console__(self, console: Console, _options: ConsoleOptions) -> RenderResult:
+        # Lines that have scrolled off the screen cannot be redrawn, so show only the end of a long block.
+        yield SegmentLines(self._render(self._pending)[-max(1, console.height - 2) :], new_lines=True)
+        yield self._spinner
+
+    def _flush(self) -> None:
+        text, self._pending = self._pending, ""
+        self._print(text)
+
+    def _print(self, text: str) -> None:
+        self._console.print(SegmentLines(self._render(text), new_lines=True))
+
+    def _render(self, text: str) -> list[list[Segment]]:
+        """Render Markdown, preceded by one blank line."""
+        markdown = Markdown("", code_theme="ansi_dark", hyperlinks=False)
+        markdown.parsed = _PARSER.parse(text)
+        lines = self._console.render_lines(markdown, pad=False)
+        filled = [index for index, line in enumerate(lines) if any(part.text.strip() for part in line)]
+        return [[], *lines[filled[0] : filled[-1] + 1]] if filled else []
+
+
+View = PlainView | MarkdownView

@@ -1,0 +1,1 @@
+"""Run an agent from the working tree on a private server, as `kagent-apply run` does."""

@@ -1,0 +1,148 @@
+"""Build a revision from an in-memory render, and apply the model, key and skill overrides of `run`."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import Any, Final
+
+import kagent_render
+from kagent_apply.errors import ConfigError
+from kagent_apply.model.errors import DriverRejectedError
+from kagent_apply.model.instance import AgentName, PreparedMember, PreparedRevision
+from kagent_apply.revisions.skills import pack_skills
+from kagent_apply.revisions.verified import prepare_revision
+from kagent_render.target.ateapi_v0_4 import PLACEHOLDER
+
+_CONFIG: Final = "KAGENT_CONFIG_JSON"
+
+_PROVIDERS: Final = {
+    "openai": ("api.openai.com", ("OPENAI_API_KEY",)),
+    "anthropic": ("api.anthropic.com", ("ANTHROPIC_API_KEY",)),
+    "gemini": ("generativelanguage.googleapis.com", ("GOOGLE_API_KEY", "GEMINI_API_KEY")),
+}
+"""The host and key variables of each provider with a fixed host. The runtime reads the first variable."""
+
+_MODEL_CREDENTIALS: Final = re.compile(r"(OPENAI|ANTHROPIC|GOOGLE|AZURE_OPENAI|FOUNDRY)_API_KEY|AWS_.*")
+_PORTABLE_OPTIONS: Final = frozenset(
+    {
+        "model",
+        "temperature",
+        "top_p",
+        "seed",
+        "frequency_penalty",
+        "presence_penalty",
+        "max_tokens",
+        "max_completion_tokens",
+        "timeout",
+    }
+)
+"""The model settings that still apply when `--base-url` replaces the provider."""
+
+
+def build_revision(
+    rendered: kagent_render.Revision, pair: str, project: Path, skills: Mapping[str, Path]
+) -> PreparedRevision:
+    """Return a revision with the content of its skills.
+
+    Each directory in `skills` replaces the skills of that name. If there are none, the root agent gains it.
+    """
+    revision = prepare_revision(AgentName(*pair.split("/")), rendered)
+    try:
+        content = dict(kagent_render.load_skills(rendered.lock, project))
+    except kagent_render.RenderError as error:
+        raise ConfigError(f"cannot load a skill: {error.message}", error.hint) from None
+    members, identity = list(revision.members), revision.revision
+    for name, directory in sorted(skills.items()):
+        digest, files = kagent_render.load_skill_directory(name, directory)
+        content[digest] = files
+        identity = "sha256:" + hashlib.sha256(f"{identity} {digest}".encode()).hexdigest()
+        for index in [index for index, it in enumerate(members) if name in it.skills.values()] or [0]:
+            others = {key: value for key, value in members[index].skills.items() if value != name}
+            members[index] = replace(members[index], skills={**others, digest: name})
+    return replace(revision, revision=identity, members=tuple(members), skills=pack_skills(content))
+
+
+@dataclass(frozen=True, slots=True)
+class RunOverrides:
+    """Computes the variables that `run` changes in an actor. `environment` is the user's own."""
+
+    model: str
+    base_url: str
+    environment: Mapping[str, str] = field(repr=False)
+
+    def __call__(self, member: PreparedMember, variables: Mapping[str, str]) -> dict[str, str]:
+        """Return the variables to set. Raise DriverRejectedError if a model's key is missing."""
+        config = json.loads(variables[_CONFIG])
+        agents = list(_walk(config))
+        _update_skills(agents, member.skills)
+        for agent in agents:
+            agent["model"] = self._override_model(agent["model"])
+        supplied = {name for name, value in variables.items() if value != PLACEHOLDER}
+        result = {_CONFIG: json.dumps(config, ensure_ascii=False, separators=(",", ":"))}
+        if self.base_url:  # The original provider is not called, so its credentials are optional.
+            missing = {credential.env for credential in member.credentials} - supplied
+            result |= dict.fromkeys(filter(_MODEL_CREDENTIALS.fullmatch, missing), "")
+        for provider, (host, names) in _PROVIDERS.items():
+            models = [agent["model"] for agent in agents if agent["model"]["type"] == provider]
+            if not models or names[0] in supplied:
+                continue
+            # All agents in a process share the variable, so every one of them must use the provider's host.
+            trusted = all(_uses_host(model, host) for model in models)
+            if trusted and (key := next(filter(None, map(self.environment.get, names)), None)):
+                result[names[0]] = key
+            elif names[0] not in result:
+                _reject_if_required(member, names[0], host, trusted=trusted)
+        return result
+
+    def _override_model(self, model: dict[str, Any]) -> dict[str, Any]:
+        if self.base_url:
+            model = {name: value for name, value in model.items() if name in _PORTABLE_OPTIONS}
+            model |= {"type": "openai", "base_url": self.base_url}
+        if self.model:
+            model |= {name: self.model for name in ("model", "deployment") if name in model}
+        return model
+
+
+def _walk(agent: dict[str, Any]) -> Iterator[dict[str, Any]]:
+    yield agent
+    for child in agent.get("sub_agents", ()):
+        yield from _walk(child)
+
+
+def _update_skills(agents: Sequence[dict[str, Any]], skills: Mapping[str, str]) -> None:
+    """Make the configuration name the member's skills, which `build_revision` may have changed."""
+    digests = {name: digest.removeprefix("sha256:") for digest, name in skills.items()}
+    entries = [entry for agent in agents for entry in agent.get("agent_plugins", {}).get("skills", ())]
+    for entry in entries:
+        if f"sha256:{entry['sha256']}" not in skills:
+            entry["sha256"] = digests[entry["name"]]
+    for name in sorted(digests.keys() - {entry["name"] for entry in entries}):
+        plugins = agents[0].setdefault("agent_plugins", {})
+        plugins.setdefault("skills", []).append({"name": name, "sha256": digests[name]})
+
+
+def _uses_host(model: Mapping[str, Any], host: str) -> bool:
+    """Return whether a model's requests can reach only `host`. A CDN routes by the Host header."""
+    url = model.get("base_url") or f"https://{host}"
+    return (
+        f"{url}/".startswith(f"https://{host}/")
+        and not model.get("tls_insecure_skip_verify")
+        and "host" not in map(str.lower, model.get("headers", ()))
+    )
+
+
+def _reject_if_required(member: PreparedMember, variable: str, host: str, *, trusted: bool) -> None:
+    hint = (
+        f"set {variable}, pass the Secret with `--secrets`, or use a local model with `--base-url`"
+        if trusted
+        else f"pass the Secret with `--secrets`; {variable} is sent only to {host}, over verified TLS"
+    )
+    for credential in member.credentials:
+        if credential.env == variable and not credential.optional:
+            message = f"the model needs the key `{credential.key}` of the Secret `{credential.secret}`"
+            raise DriverRejectedError(message, hint)
