@@ -21,7 +21,7 @@ help: ## List the targets
 	$(PIP) --no-deps --no-build-isolation --editable .
 	touch $@
 
-demo: .venv/.ready ## Render an example, review a change and run an instance
+demo: .venv/.ready ## Render an example, review a change and talk to an agent
 	@examples/demo.sh $(BIN)
 
 test: lint unit ## Run the linters and the tests that need only Python packages and git

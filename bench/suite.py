@@ -9,13 +9,15 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from bench import committed_revisions, git_plugins, instance_store, service_suite, yaml_positions
+from bench.first_reply import first_reply
 from bench.measure import PROGRAM, PYTHON, SERVICE_PROGRAM, Result, alternate, ratio_result, run
 from bench.workspace import kustomize_gateways, make_platform_repository, make_repository
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from bench.measure import Size
+    from bench.first_reply import first_reply
+from bench.measure import Size
     from bench.workspace import Repository
 
 
@@ -214,6 +216,7 @@ BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {
     "git": git,
     "revisions": revisions,
     "store": store,
+    "run": first_reply,
     "create": service_suite.create,
     "leaks": service_suite.leaks,
     "pages": service_suite.pages,

@@ -1,4 +1,4 @@
-"""The demo shows a review and an instance's lifecycle, and always cleans up."""
+"""The demo shows a review and a conversation, and always cleans up."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.docs.markdown import code_blocks, read_page
 from tests.support import REPOSITORY, find_program
 
 pytestmark = pytest.mark.process
@@ -30,6 +31,8 @@ def demo(directory: Path, script: str) -> Iterator[subprocess.Popen[str]]:
     (programs / "kagent-apply").write_text(script)
     (programs / "kagent-apply").chmod(0o755)
     (programs / "kagent-render").symlink_to(find_program("kagent-render"))
+    (programs / "python").write_text(f'#!/bin/sh\nexec "{sys.executable}" "$@"\n')
+    (programs / "python").chmod(0o755)
     command = [str(REPOSITORY / "examples/demo.sh"), str(programs)]
     env = {"PATH": os.environ["PATH"], "PYTHONPATH": str(REPOSITORY), "TMPDIR": str(left)}
     with subprocess.Popen(
@@ -55,16 +58,15 @@ def is_alive(group: int) -> bool:
     return True
 
 
-def test_demo_shows_a_review_and_a_lifecycle(tmp_path: Path) -> None:
+def test_demo_shows_a_review_and_the_conversation_in_the_readme(tmp_path: Path) -> None:
     with demo(tmp_path, PROGRAM) as running:
         output, _ = running.communicate(timeout=TIMEOUT_SECONDS)
     assert running.returncode == 0, output
     assert re.search("widens.*query_logs", output)
-    ids = re.findall(r"^id +([0-9a-f-]{36})$", output, re.MULTILINE)
-    assert (len(ids), len(set(ids))) == (2, 1)
-    states = re.findall(r"^state +([A-Z]+)$", output, re.MULTILINE)
-    assert states == ["READY", "READY", "SUSPENDED", "READY", "DELETED"]
-    assert not re.search("error|No such file", output)
+    [block] = [it for it in code_blocks(read_page("README.md"), "console") if it.path == "conversation"]
+    expected = block.text[block.text.index("→") :].replace(" • ", "- ")
+    assert " ".join(expected.split()) in " ".join(output.replace("**", "").split())
+    assert not re.search("error|warning|No such file", output)
     assert cleaned_up(running, tmp_path)
 
 
@@ -72,7 +74,7 @@ def test_ctrl_c_ends_the_demo_and_its_server(tmp_path: Path) -> None:
     with demo(tmp_path, PROGRAM) as running:
         assert running.stdout is not None
         for line in running.stdout:
-            if line.startswith("ready on "):
+            if line.startswith("Starting "):
                 break
         os.killpg(running.pid, signal.SIGINT)
         running.communicate(timeout=TIMEOUT_SECONDS)
@@ -83,6 +85,6 @@ def test_ctrl_c_ends_the_demo_and_its_server(tmp_path: Path) -> None:
 def test_server_startup_error_is_shown(tmp_path: Path) -> None:
     with demo(tmp_path, "#!/bin/sh\necho out of order >&2\nexit 2\n") as running:
         output, _ = running.communicate(timeout=TIMEOUT_SECONDS)
-    assert running.returncode == 1
+    assert running.returncode == 2
     assert output.endswith("out of order\n")
     assert cleaned_up(running, tmp_path)

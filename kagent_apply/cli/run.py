@@ -16,9 +16,10 @@ from kagent_apply.cli.conversations import converse, read_message
 from kagent_apply.cli.names import choose_agent
 from kagent_apply.cli.options import color_option, detect_screen, output_option
 from kagent_apply.errors import ConfigError
+from kagent_render.api.credentials import SourceExcerpts
 from kagent_render.console import ExitCode, use_color
 from kagent_render.diagnostics.model import Severity
-from kagent_render.diagnostics.text import SourceExcerpts, Style, format_diagnostics, printable
+from kagent_render.diagnostics.text import Style, format_diagnostics, printable
 
 if TYPE_CHECKING:
     from kagent_render import Plan, Project

@@ -140,7 +140,7 @@ def _write_token(directory: Path) -> tuple[Path, Path]:
     """Write a token and its TokenList. Without them, any local user could talk to the agent."""
     token = secrets.token_urlsafe(32)
     entry = {"subject": "local", "sha256": hashlib.sha256(token.encode()).hexdigest()}
-    tokens = {"apiVersion": "apply.kagent.dev/v1alpha1", "kind": "TokenList", "tokens": [entry]}
+    tokens = {"apiVersion": "apply.kagent.dev/v1alpha1", "kind": "TokenList", "spec": {"tokens": [entry]}}
     return _write_private(directory / "token", token), _write_private(
         directory / "tokens.yaml", json.dumps(tokens)
     )

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from kagent_apply.errors import ConfigError, describe_os_error
+from kagent_apply.local.driver import Preview
 from kagent_apply.server.components import Components, open_components
 from kagent_apply.server.listener import Server, ServerLimits, ServerTls, build_server
 from kagent_apply.settings.loader import SettingsError, check_settings
@@ -21,7 +22,9 @@ _MAX_OPEN_FILES: Final = 1 << 20
 
 
 @contextmanager
-def serve(settings: Settings, *, on_start: Callable[[], None] | None = None) -> Iterator[RunningServer]:
+def serve(
+    settings: Settings, *, on_start: Callable[[], None] | None = None, preview: Preview | None = None
+) -> Iterator[RunningServer]:
     """Run a server in background threads for the duration of a `with` block.
 
     ```python
@@ -35,6 +38,7 @@ def serve(settings: Settings, *, on_start: Callable[[], None] | None = None) -> 
     Args:
         settings: The server's configuration.
         on_start: Called after initialization, just before the server starts to accept requests.
+        preview: Serve this revision instead of the repository. Used by `kagent-apply run`.
 
     Raises:
         ConfigError: The settings are inconsistent or insecure, or a file, address or store is unusable.
@@ -42,7 +46,7 @@ def serve(settings: Settings, *, on_start: Callable[[], None] | None = None) -> 
     if problems := check_settings(settings):
         raise SettingsError(problems)
     directory = state_directory(settings, os.environ, Path.home(), Path.cwd())
-    with open_components(settings, directory) as components:
+    with open_components(settings, directory, preview) as components:
         listener = _build_listener(settings, components)
         server = RunningServer(settings, listener, components)
         if on_start:

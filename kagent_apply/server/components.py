@@ -24,14 +24,21 @@ from kagent_apply.errors import ConfigError, describe_os_error
 from kagent_apply.gateway.actors import Actors
 from kagent_apply.gateway.conversations import Conversations
 from kagent_apply.gateway.reader import TaskLimits
-from kagent_apply.local.driver import LocalDriver, LocalOptions, LocalRevisions, Overrides, open_control
+from kagent_apply.local.driver import (
+    LocalDriver,
+    LocalOptions,
+    LocalRevisions,
+    Overrides,
+    Preview,
+    open_control,
+)
 from kagent_apply.local.secrets import Secrets, read_secrets
 from kagent_apply.loop import run_on_loop
 from kagent_apply.model.errors import DriverError, DriverRejectedError
 from kagent_apply.model.instance import PreparedRevision
 from kagent_apply.operations.service import Operations
 from kagent_apply.operations.steps import DriverLookup
-from kagent_apply.revisions.index import RevisionIndex, is_local, open_repository
+from kagent_apply.revisions.index import PREPARE_SECONDS, RevisionIndex, is_local, open_repository
 from kagent_apply.revisions.status import Revisions
 from kagent_apply.revisions.verified import RevisionCache
 from kagent_apply.server.health import REFLECTION_SERVICES
@@ -97,7 +104,9 @@ class Components:
 
 
 @contextmanager
-def open_components(settings: Settings, directory: Path) -> Iterator[Components]:
+def open_components(
+    settings: Settings, directory: Path, preview: Preview | None = None
+) -> Iterator[Components]:
     """Open all components with their state in `directory`, and close them in reverse order on exit.
 
     Raises:
@@ -105,11 +114,13 @@ def open_components(settings: Settings, directory: Path) -> Iterator[Components]
     """
     with ExitStack() as stack:
         with _convert_startup_errors():
-            components = _build_components(settings, directory, stack)
+            components = _build_components(settings, directory, preview, stack)
         yield components
 
 
-def _build_components(settings: Settings, directory: Path, stack: ExitStack) -> Components:
+def _build_components(
+    settings: Settings, directory: Path, preview: Preview | None, stack: ExitStack
+) -> Components:
     directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     metrics = Metrics(__version__)
     reporter = EventReporter(metrics)
@@ -125,14 +136,20 @@ def _build_components(settings: Settings, directory: Path, stack: ExitStack) -> 
     stack.callback(tools.close)
 
     instrument = partial(InstrumentedTransport, metrics=metrics, tracer=tracer)
-    driver = open_actor_driver(settings, directory / "substrate", instrument)
+    overrides = preview.overrides if preview else None
+    driver = open_actor_driver(settings, directory / "substrate", instrument, overrides=overrides)
     stack.callback(driver.close)
     drivers = partial(_driver_for_target, settings, trace_methods(driver, "step", tracer))
 
     cluster = _open_cluster(settings, reporter, stack)
     index = _open_index(settings, directory, drivers, reporter, cluster)
+    if preview is not None:
+        driver.prepare(preview.revision, PREPARE_SECONDS)
+    elif settings.embedded and is_local(settings.repo):
+        # No network is involved, so load the revisions before the first request arrives.
+        index.refresh()
     revisions: Revisions = (
-        LocalRevisions(index, driver, settings.echo) if isinstance(driver, LocalDriver) else index
+        LocalRevisions(preview or index, driver, settings.echo) if isinstance(driver, LocalDriver) else index
     )
     tasks = instrument_store(TaskStore(database.database), metrics, NoOpTracer())  # Polls would flood traces.
     operations = Operations(
@@ -167,7 +184,8 @@ def _build_components(settings: Settings, directory: Path, stack: ExitStack) -> 
 
     def start() -> None:
         run_on_loop(start_gateway())
-        threading.Thread(target=index.run, args=(settings.poll,), name="revisions", daemon=True).start()
+        if preview is None:
+            threading.Thread(target=index.run, args=(settings.poll,), name="revisions", daemon=True).start()
         operations.start()
         for worker in workers:
             worker.start()
@@ -336,17 +354,13 @@ def _open_index(
     reporter: EventReporter,
     cluster: Cluster | None,
 ) -> RevisionIndex:
-    index = RevisionIndex(
+    return RevisionIndex(
         open_repository(settings.repo, settings.ref),
         _TemplatePreparer(drivers if cluster is None else cluster.wrap_drivers(drivers)),
         RevisionCache(directory / "served"),
         reporter.on_revision if cluster is None else cluster.wrap_revision_handler(reporter.on_revision),
         load_skills=not settings.echo,
     )
-    if settings.embedded and is_local(settings.repo):
-        # No network is involved, so load the revisions before the first request arrives.
-        index.refresh()
-    return index
 
 
 def readiness_checks(

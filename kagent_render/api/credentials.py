@@ -13,6 +13,11 @@ from urllib.parse import parse_qsl
 from kagent_render.diagnostics.model import Diagnostic, FieldPath, Severity
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.document import Document
+from kagent_render.fs import Reader, ReadError
+
+_SECRET = re.compile(rb"""kind["']?\s*:\s*["']?(Secret|List)\b|stringData""")
+# Matches user information or a query string in a URL. Either may contain a credential.
+_URL_CREDENTIALS = re.compile(r"@(?!sha256:)|://\S*\?")
 
 _KNOWN_FORMATS: Final = re.compile(
     r"""
@@ -186,3 +191,32 @@ def _entropy(value: str) -> float:
     """Return the Shannon entropy in bits per character."""
     counts = Counter(value)
     return -sum(count / len(value) * math.log2(count / len(value)) for count in counts.values())
+
+
+class SourceExcerpts:
+    """Provides the source lines shown in diagnostics, except for lines that may contain credentials."""
+
+    def __init__(self, reader: Reader) -> None:
+        self._reader = reader
+        self._lines: dict[str, list[str]] = {}
+
+    def line(self, path: str, number: int) -> str | None:
+        """Return a line by its 1-based number, or None if it is unreadable or unsafe to show."""
+        if path not in self._lines:
+            self._lines[path] = self._read(path)
+        lines = self._lines[path]
+        line = lines[number - 1] if 0 < number <= len(lines) else None
+        return line if line is not None and _is_safe_to_show(line) else None
+
+    def _read(self, path: str) -> list[str]:
+        try:
+            data = self._reader.read(path)
+        except ReadError:
+            return []
+        return [] if _SECRET.search(data) else data.decode(errors="replace").splitlines()
+
+
+def _is_safe_to_show(line: str) -> bool:
+    name, _, value = line.partition(":")
+    private = _URL_CREDENTIALS.search(line) is not None
+    return not private and not looks_like_credential(name.strip(" \t-{\"'"), value.strip(" \"',}"))

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import json
 import os
-import re
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -15,14 +14,13 @@ import click
 
 from kagent_render import __version__
 from kagent_render.agentplugin.model import DEFAULT_PROFILE
-from kagent_render.api.credentials import looks_like_credential
+from kagent_render.api.credentials import SourceExcerpts
 from kagent_render.api.hub import Isolation
 from kagent_render.api.source_identity import abbreviate_hashes
 from kagent_render.cli.options import CliOptions
 from kagent_render.diagnostics.model import Diagnostic, Severity, serialize_diagnostic
 from kagent_render.diagnostics.text import Style, format_counts, format_diagnostics, printable
 from kagent_render.diagnostics.wording import plural
-from kagent_render.fs import ReadError
 from kagent_render.pipeline.results import AgentReport, PairReport, RootReport
 from kagent_render.source.config import config_path
 
@@ -31,7 +29,6 @@ if TYPE_CHECKING:
 
     from kagent_render.agentplugin.model import CompiledAgent, PluginStatus
     from kagent_render.diagnostics.ci import Finding
-    from kagent_render.fs import Reader
     from kagent_render.graph.tree import AgentNode
     from kagent_render.pipeline.results import StatusCondition
     from kagent_render.pipeline.roots import Root
@@ -40,10 +37,6 @@ if TYPE_CHECKING:
 _DISTRIBUTION: Final = "kagent-gitops"
 
 # Matches files that may define a Secret, but not files that only refer to one.
-_SECRET = re.compile(rb"""kind["']?\s*:\s*["']?(Secret|List)\b|stringData""")
-# Matches user information or a query string in a URL. Either may contain a credential.
-_URL_CREDENTIALS = re.compile(r"@(?!sha256:)|://\S*\?")
-
 _ISOLATION_WIDTH = max(map(len, Isolation))
 _MAX_TREES = 12
 """If a root has more pairs or agents than this, they are listed only with `--verbose`."""
@@ -325,35 +318,6 @@ def format_summary_line(
     mark = style.bad("✗") if failed else style.good("✓")
     prefix = f"{printable(os.path.relpath(report.root.directory))}: " if named else ""
     return f"{mark} {prefix}{text}{f' ({totals})' if totals else ''}"
-
-
-class SourceExcerpts:
-    """Provides the source lines shown in diagnostics, except for lines that may contain credentials."""
-
-    def __init__(self, reader: Reader) -> None:
-        self._reader = reader
-        self._lines: dict[str, list[str]] = {}
-
-    def line(self, path: str, number: int) -> str | None:
-        """Return a line by its 1-based number, or None if it is unreadable or unsafe to show."""
-        if path not in self._lines:
-            self._lines[path] = self._read(path)
-        lines = self._lines[path]
-        line = lines[number - 1] if 0 < number <= len(lines) else None
-        return line if line is not None and _is_safe_to_show(line) else None
-
-    def _read(self, path: str) -> list[str]:
-        try:
-            data = self._reader.read(path)
-        except ReadError:
-            return []
-        return [] if _SECRET.search(data) else data.decode(errors="replace").splitlines()
-
-
-def _is_safe_to_show(line: str) -> bool:
-    name, _, value = line.partition(":")
-    private = _URL_CREDENTIALS.search(line) is not None
-    return not private and not looks_like_credential(name.strip(" \t-{\"'"), value.strip(" \"',}"))
 
 
 def print_pairs(report: RootReport, options: CliOptions) -> None:
