@@ -16,8 +16,7 @@ from bench.workspace import kustomize_gateways, make_platform_repository, make_r
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from bench.first_reply import first_reply
-from bench.measure import Size
+    from bench.measure import Size
     from bench.workspace import Repository
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 import fcntl
 import hashlib
 import json
+import logging
 import os
 import secrets
 import shutil
@@ -33,6 +34,7 @@ from kagent_apply.telemetry.logs import LogFormat, logging_to
 KEPT_CONVERSATIONS: Final = 20
 """How many conversations are kept for each project."""
 
+_LOGGER: Final = logging.getLogger(__name__)
 _RECORD: Final = "conversation.json"
 
 
@@ -90,6 +92,7 @@ def open_session(
                 listen="127.0.0.1:0", state=directory, secrets=secrets_file, tokens=tokens, drain=2
             )
             server = stack.enter_context(serve(settings, preview=preview))
+            _LOGGER.info("ready on %s", server.address)
             client = stack.enter_context(Client(server.address, token_file=token))
             # With a fixed request ID, this returns the existing instance if there is one.
             instance = client.create(

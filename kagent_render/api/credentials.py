@@ -15,6 +15,7 @@ from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.document import Document
 from kagent_render.fs import Reader, ReadError
 
+# Matches files that may define a Secret, but not files that only refer to one.
 _SECRET = re.compile(rb"""kind["']?\s*:\s*["']?(Secret|List)\b|stringData""")
 # Matches user information or a query string in a URL. Either may contain a credential.
 _URL_CREDENTIALS = re.compile(r"@(?!sha256:)|://\S*\?")

@@ -36,7 +36,6 @@ if TYPE_CHECKING:
 
 _DISTRIBUTION: Final = "kagent-gitops"
 
-# Matches files that may define a Secret, but not files that only refer to one.
 _ISOLATION_WIDTH = max(map(len, Isolation))
 _MAX_TREES = 12
 """If a root has more pairs or agents than this, they are listed only with `--verbose`."""

@@ -24,6 +24,11 @@ class TerminalProcess:
         while "\n" not in self.shown.partition(text)[2]:
             assert self._read(), self.shown
 
+    def until(self, text: str) -> None:
+        """Read until the output contains `text`. Fail if the program exits first."""
+        while text not in self.shown:
+            assert self._read(), self.shown
+
     def rest(self) -> str:
         """Read until the program exits and return all output."""
         while self._read():
@@ -35,7 +40,7 @@ class TerminalProcess:
             data = os.read(self.terminal, 1 << 16)
         except OSError:  # Linux returns EIO after the program closes the terminal
             return False
-        self.shown += data.decode().replace("\r\n", "\n")
+        self.shown += data.decode(errors="replace").replace("\r\n", "\n")
         return bool(data)
 
 

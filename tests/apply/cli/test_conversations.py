@@ -1,0 +1,118 @@
+"""Test the conversation commands and short names against a server with echo agents in two namespaces."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from contextlib import closing
+from itertools import count, islice
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from kagent_apply import Client, RequestError, Settings, serve
+from kagent_apply.cli.views import MarkdownView
+from tests.apply.cli.calling import call
+from tests.docs.console import run_command
+
+
+@pytest.fixture(scope="module")
+def address(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
+    repository = tmp_path_factory.mktemp("repository")
+    commands = ["git init"]
+    for name in ("red", "blue"):
+        commands += [f"kagent-render init {name} --namespace {name}", f"kagent-render render {name}"]
+    for command in (*commands, "git add .", "git commit -m Add"):
+        assert run_command(command, repository)[0] == 0
+    state = tmp_path_factory.mktemp("state")
+    with serve(Settings(repo=str(repository), echo=True, listen="127.0.0.1:0", state=state)) as server:
+        yield server.address
+
+
+@pytest.fixture(autouse=True)
+def client(address: str, monkeypatch: pytest.MonkeyPatch) -> Iterator[Client]:
+    monkeypatch.setenv("KAGENT_APPLY_SERVER", address)
+    with Client(address) as client:
+        yield client
+        for instance in client.list_instances().agent_instances:
+            client.delete(instance.namespace, instance.id)
+
+
+def _json(*arguments: str) -> Any:
+    done = call(*arguments, "-o", "json")
+    assert done.status == 0, done.err
+    return json.loads(done.out)
+
+
+def _create(agent: str = "red/assistant") -> str:
+    return str(_json("create", agent)["agentInstance"]["id"])
+
+
+def test_send_and_list_tasks(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("kagent_apply.client._PAGE_SIZE", 1)
+    short = _create()[:4]
+    assert "first" in call("send", short, "first", "--message-id", "1").out
+    repeated = _json("send", short, "first", "--message-id", "1")["task"]
+    assert "second\N{REPLACEMENT CHARACTER}" in call("send", "assistant", "second\x1b").out
+    assert [task["id"] == repeated["id"] for task in _json("tasks", short)["tasks"]] == [False, True]
+    latest = call("tasks", short, "--limit", "1")
+    assert ("second" in latest.out, "first" in latest.out, "--limit" in latest.err) == (True, False, True)
+
+
+def test_ambiguous_and_unknown_names_change_nothing() -> None:
+    red, blue = _create(), _create("blue/python-runtime/assistant")
+    ambiguous = call("delete", "assistant")
+    assert (ambiguous.status, red in ambiguous.err, blue in ambiguous.err) == (2, True, True)
+    assert call("create", "assistant").status == 2
+    assert call("create", "-n", "red", "blue/python-runtime/assistant").status == 2
+    assert [call("delete", "-n", "red", name).status for name in ("", red[:3], blue[:8])] == [1, 1, 1]
+    assert [instance["id"] for instance in _json("list")["agentInstances"]] == [blue, red]
+
+
+def test_default_namespace(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("KAGENT_APPLY_NAMESPACE", "red")
+    red, blue = _create("assistant"), _create("blue/python-runtime/assistant")
+    assert [instance["id"] for instance in _json("list")["agentInstances"]] == [red]
+    rows = [line.split()[:2] for line in call("list", "-A").out.splitlines()]
+    assert rows == [["NAMESPACE", "ID"], ["blue", blue], ["red", red]]
+    limited = call("list", "-A", "--limit", "1")
+    assert (red in limited.out, "--limit" in limited.err) == (False, True)
+
+
+def test_share_token(client: Client, tmp_path: Path) -> None:
+    instance = _create()
+    (tmp_path / "token").write_text(client.create_share("red", instance).token)
+    arguments = ("-n", "red", "--share-token-file", str(tmp_path / "token"), instance)
+    assert call("tasks", *arguments).status == 0
+    assert "PERMISSION_DENIED" in call("send", *arguments, "hello").err
+
+
+def test_broken_stream_yields_each_event_once(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+    instance, stream, lengths = _create(), client._stream, count(1)
+
+    def break_later_each_time(*arguments: Any) -> Iterator[Any]:
+        with closing(stream(*arguments)) as events:
+            yield from islice(events, next(lengths))
+            if next(events, None):
+                raise RequestError("connection closed", retryable=True)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(client, "_stream", break_later_each_time)
+        events = list(client.stream("red", instance, "hello", message_id="1"))
+    assert events == list(client.stream("red", instance, "hello", message_id="1"))
+    task = client.send("red", instance, "hello", message_id="1")
+    assert task.artifacts == client.get_task("red", instance, events[0].task.id).artifacts
+
+
+def test_markdown_does_not_depend_on_chunks(capsys: pytest.CaptureFixture[str]) -> None:
+    text = "# Plan\n\n1. one\n\n1. two\n\n```sh\na\n\n# b\n```\n\n| x |\n|---|\n| y |\n\n[1]: <pod>\n"
+    outputs = []
+    for chunks in ([text], list(text)):
+        with closing(MarkdownView(color=False)) as view:
+            for chunk in chunks:
+                view.write(chunk)
+        outputs.append(capsys.readouterr().out.split())
+    assert outputs[0] == outputs[1]
+    assert {"2", "#", "<pod>"} <= set(outputs[0])
+    assert "|" not in outputs[0]

@@ -1,0 +1,198 @@
+"""Test `run` with the real runtime and a scripted model, in a project without a Git repository."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import signal
+import subprocess
+import sys
+import threading
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from kagent_apply import Client, RequestError
+from kagent_apply.model.errors import DriverRejectedError
+from kagent_apply.model.instance import Credential, PreparedMember
+from kagent_apply.preview.agent import RunOverrides, build_revision
+from kagent_apply.preview.session import KEPT_CONVERSATIONS, Conversation
+from kagent_apply.substrate.templates import template_variables
+from kagent_render import Project
+from tests.apply.cli.calling import call
+from tests.docs.terminal import run_in_terminal
+from tests.running import run
+from tests.scripted_model import Call, ModelRequest, Raw, Reply, scripted_model
+from tests.support import REPOSITORY
+
+_RUN = (sys.executable, "-m", "kagent_apply.cli.main", "run")
+
+
+@pytest.fixture
+def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
+    monkeypatch.delenv("OPENAI_API_KEY", raising=False)
+    assert run("init", "project", "--target", "ateapi/v0.4", cwd=tmp_path).status == 0
+    monkeypatch.chdir(tmp_path / "project")
+    return tmp_path / "project"
+
+
+def _run(*arguments: str, stdin: str = "") -> subprocess.CompletedProcess[str]:
+    return subprocess.run([*_RUN, *arguments], input=stdin, capture_output=True, text=True, timeout=180)
+
+
+def _write_skill(directory: Path, name: str) -> Path:
+    directory.mkdir()
+    (directory / "SKILL.md").write_text(f"---\nname: {name}\ndescription: A draft.\n---\nPage Dana.\n")
+    (directory / ".env").write_text("private")
+    return directory
+
+
+@pytest.mark.process
+def test_message_and_continue(project: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def script(request: ModelRequest) -> Reply:
+        if request.prompt == "fail":
+            return Raw(401)
+        return f"Re: {request.prompt}" if request.results else Call("load_skill", {"name": "oncall"})
+
+    monkeypatch.setenv("OPENAI_API_KEY", "personal-key")
+    skill, files = _write_skill(tmp_path / "skill", "oncall"), sorted(project.rglob("*"))
+    old = [Conversation.new(project, "a/b/c") for _ in range(KEPT_CONVERSATIONS)]
+    for modified, conversation in enumerate(old):
+        conversation.directory.mkdir(parents=True)
+        (conversation.directory / "conversation.json").write_text(conversation.model_dump_json())
+        os.utime(conversation.directory / "conversation.json", (modified, modified))
+
+    with scripted_model(script) as model:
+        first = _run("--base-url", model.url, "--model", "tiny", "--skill", f"oncall={skill}", "-m", "one")
+        assert (first.returncode, first.stdout) == (0, "Re: one\n"), first.stderr
+        second = _run("--continue", stdin="fail\n\ntwo\n")
+
+    assert (second.returncode, second.stdout) == (1, "Re: two\n"), second.stderr
+    assert "MODEL_AUTHENTICATION_FAILED" in second.stderr
+    assert "original revision" in second.stderr
+    last = model.requests[-1]
+    assert (last.body["model"], last.texts("user")[0]) == ("tiny", "one")
+    assert last.results == [(skill / "SKILL.md").read_text()]
+    assert "personal-key" not in repr(model.requests)
+    assert sorted(project.rglob("*")) == files
+    assert [it for it in old if not it.directory.exists()] == old[:1]
+    logs = call("logs", re.findall(r"kagent-apply logs (\w+)", second.stderr)[0])
+    assert "MODEL_AUTHENTICATION_FAILED" in logs.out
+
+
+@pytest.mark.process
+def test_interactive_chat(project: Path) -> None:
+    finished = threading.Event()
+
+    def script(request: ModelRequest) -> Iterator[str]:
+        yield f"**Heard** {request.prompt} <pod>\x1b]0;title\x07"
+        if request.prompt == "slow":
+            finished.wait(120)
+
+    env = {**os.environ, "NO_COLOR": "1", "TERM": "xterm", "PROMPT_TOOLKIT_NO_CPR": "1"}
+    with (
+        scripted_model(script) as model,
+        run_in_terminal([*_RUN, "--base-url", model.url], project, env) as chat,
+    ):
+
+        def type_at_prompt(keys: bytes) -> None:
+            chat.until("\x1b[?2004h")  # The line editor has enabled bracketed paste.
+            assert "\x1b]0;" not in chat.shown
+            chat.shown = ""
+            os.write(chat.terminal, keys)
+
+        type_at_prompt(b"slow\r")
+        chat.until("Heard slow <pod>")
+        chat.process.send_signal(signal.SIGINT)
+        chat.until("task canceled")
+        finished.set()
+        type_at_prompt(b"gain\x01a\r")  # Ctrl-A moves to the start of the line.
+        chat.until("Heard again")
+        assert "already open" in _run("--continue", "-m", "hello").stderr
+        log = (Conversation.latest(project).directory / "server.log").read_text()
+        with Client(re.findall(r"ready on (\S+)", log)[0]) as other, pytest.raises(RequestError) as denied:
+            other.list_namespaces()
+        assert denied.value.code == "UNAUTHENTICATED"
+        type_at_prompt(b"\x04")
+        chat.rest()
+        assert chat.process.wait() == 0
+
+
+@pytest.mark.process
+def test_missing_key_leaves_no_conversation(project: Path, tmp_path: Path) -> None:
+    done = _run("-m", "hello")
+    assert (done.returncode, done.stdout) == (1, "")
+    assert all(name in done.stderr for name in ("model-credentials", "`token`", "OPENAI_API_KEY"))
+    assert list(tmp_path.glob("state/*/*/conversations/*")) == []
+
+
+@pytest.mark.parametrize(
+    ("arguments", "expected"),
+    [
+        (["nobody"], "agent-team/python-runtime/assistant"),
+        (["--continue"], "no conversation"),
+        (["--skill", "oncall"], "NAME=DIR"),
+        (["--skill", "oncall=agents"], "SKILL.md"),
+        (["--base-url", "https://user:hunter2@example.com"], "--base-url"),
+        (["-m", " "], "empty"),
+        (["-m", "\udcff"], "UTF-8"),
+    ],
+)
+def test_invalid_arguments(project: Path, arguments: list[str], expected: str) -> None:
+    done = call("run", *arguments)
+    assert (done.status, done.out) == (2, "")
+    assert expected in done.err
+    assert "hunter2" not in done.err
+
+
+def test_manifest_errors_have_a_position(project: Path) -> None:
+    path = project / "agents/assistant.yaml"
+    path.write_text(path.read_text().replace("    name: default-model", "    name: missing"))
+    done = call("run")
+    assert done.status == 1
+    assert "agents/assistant.yaml:12:" in done.err
+
+
+def test_local_skill_replaces_the_pinned_one(tmp_path: Path) -> None:
+    path, pair = REPOSITORY / "examples/incident", "agent-team/python-runtime/incident-coordinator"
+    rendered = Project.open(path).plan().revision(pair)
+    skills = {"code-review": _write_skill(tmp_path / "skill", "code-review")}
+    root, reviewer = build_revision(rendered, pair, path, skills).members
+    variables = RunOverrides("", "http://localhost/v1", {})(root, template_variables(root))
+    [skill] = json.loads(variables["KAGENT_CONFIG_JSON"])["agent_plugins"]["skills"]
+    assert (root.skills, reviewer.skills) == ({f"sha256:{skill['sha256']}": "code-review"}, {})
+    assert rendered.lock.artifacts[0].skills[0].digest not in root.skills
+
+
+def _variables(child_model: dict[str, Any], **secrets: str) -> dict[str, str]:
+    member = PreparedMember("", "", "", b"", credentials=(Credential("OPENAI_API_KEY", "secret", "key"),))
+    config = {"model": {"type": "openai"}, "sub_agents": [{"model": {"type": "openai", **child_model}}]}
+    overrides = RunOverrides("", "", {"OPENAI_API_KEY": "personal", "ANTHROPIC_API_KEY": "unrelated"})
+    variables = secrets | overrides(member, {"KAGENT_CONFIG_JSON": json.dumps(config), **secrets})
+    del variables["KAGENT_CONFIG_JSON"]
+    return variables
+
+
+@pytest.mark.parametrize("url", ["", "https://api.openai.com/v1"])
+def test_provider_variable_is_used_if_there_is_no_secret(url: str) -> None:
+    assert _variables({"base_url": url}) == {"OPENAI_API_KEY": "personal"}
+    assert _variables({"base_url": url}, OPENAI_API_KEY="secret") == {"OPENAI_API_KEY": "secret"}
+
+
+@pytest.mark.parametrize(
+    "model",
+    [
+        {"base_url": "https://api.openai.com.example.com/v1"},
+        {"base_url": "https://api.openai.com@example.com/v1"},
+        {"base_url": "http://api.openai.com/v1"},
+        {"tls_insecure_skip_verify": True},
+        {"headers": {"Host": "example.com"}},
+    ],
+)
+def test_provider_variable_is_not_sent_elsewhere(model: dict[str, Any]) -> None:
+    with pytest.raises(DriverRejectedError):
+        _variables(model)
