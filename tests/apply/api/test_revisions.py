@@ -12,6 +12,8 @@ FIELDS = {
     "ListRevisionsResponse": "pairs=1 page=2 problem=3",
     "ListActorTemplatesInUseRequest": "namespace=1",
     "ListActorTemplatesInUseResponse": "actor_templates=1",
+    "ListNamespacesRequest": "",
+    "ListNamespacesResponse": "namespaces=1",
 }
 
 
@@ -25,4 +27,8 @@ def test_service_methods() -> None:
     assert set(revisions_pb2.DESCRIPTOR.message_types_by_name) == set(FIELDS)
     service = revisions_pb2.DESCRIPTOR.services_by_name["RevisionService"]
     assert service.full_name == "kagent.gitops.v1alpha1.RevisionService"
-    assert [call.name for call in service.methods] == ["ListRevisions", "ListActorTemplatesInUse"]
+    assert [call.name for call in service.methods] == [
+        "ListRevisions",
+        "ListActorTemplatesInUse",
+        "ListNamespaces",
+    ]
