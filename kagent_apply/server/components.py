@@ -35,7 +35,7 @@ from kagent_apply.revisions.index import RevisionIndex, is_local, open_repositor
 from kagent_apply.revisions.status import Revisions
 from kagent_apply.revisions.verified import RevisionCache
 from kagent_apply.server.health import REFLECTION_SERVICES
-from kagent_apply.server.http import HttpListener
+from kagent_apply.server.http_listener import HttpListener
 from kagent_apply.server.listener import INSTANCES, REVISIONS, ServerExtensions
 from kagent_apply.server.rpc import Dependencies, RpcRecord
 from kagent_apply.server.tls import ServerTls

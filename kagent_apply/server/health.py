@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
-import threading
-from collections.abc import Callable, Sequence
+import asyncio
+from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Final
 
 import grpc
 from google.protobuf import descriptor_pool
 from google.protobuf.descriptor import FileDescriptor
 from google.protobuf.descriptor_pb2 import FileDescriptorProto
-from grpc_health.v1 import health_pb2
-from grpc_health.v1.health import HealthServicer
+from grpc_health.v1.health_pb2 import HealthCheckResponse
 from grpc_reflection.v1alpha import reflection_pb2
 from grpc_reflection.v1alpha.reflection import ReflectionServicer
+
+from kagent_apply.model.errors import Reason
+from kagent_apply.server.errors import RpcError, RpcFailure
 
 HEALTH_SERVICE = "grpc.health.v1.Health"
 
@@ -23,50 +25,62 @@ _V1: Final = "grpc.reflection.v1"
 
 
 class HealthService:
-    """Reports SERVING while `probe` succeeds. The probe runs every `interval` seconds."""
+    """Reports SERVING while the blocking `probe` does not raise. The probe runs every `interval` seconds.
 
-    def __init__(self, services: Sequence[str], probe: Callable[[], bool], interval: float) -> None:
-        self._servicer = HealthServicer()
-        self._services = ("", HEALTH_SERVICE, *services)
+    grpcio's asyncio servicer writes while it holds a lock, so one stalled watcher would block shutdown.
+    """
+
+    def __init__(self, probe: Callable[[], None], interval: float) -> None:
         self._probe = probe
         self._interval = interval
-        self._stopped = threading.Event()
-        self._thread = threading.Thread(target=self._watch, name="health", daemon=True)
+        self._services: Sequence[str] = ()
+        self._status = "NOT_SERVING"
+        self._changed = asyncio.Event()
+        self._polling: asyncio.Task[None] | None = None
 
-    def start(self) -> None:
-        """Set the initial status and start polling in the background."""
-        self._update()
-        self._thread.start()
+    async def start(self, services: Sequence[str]) -> None:
+        """Set the initial status of `services` and start polling in the background."""
+        self._services = ("", *services)
+        await self._update()
+        self._polling = asyncio.create_task(self._poll())
 
     def drain(self) -> None:
         """Report NOT_SERVING permanently."""
-        self._stopped.set()
-        self._servicer.enter_graceful_shutdown()
+        if self._polling:
+            self._polling.cancel()
+        self._set("NOT_SERVING")
 
-    def handler(self) -> Any:
-        """Return the gRPC handler. Health checks do not queue behind other RPCs."""
-        check = grpc.unary_unary_rpc_method_handler(
-            self._servicer.Check,
-            request_deserializer=health_pb2.HealthCheckRequest.FromString,
-            response_serializer=health_pb2.HealthCheckResponse.SerializeToString,
-        )
-        watch = grpc.unary_stream_rpc_method_handler(
-            self._servicer.Watch,  # Non-blocking, so watchers do not occupy threads.
-            request_deserializer=health_pb2.HealthCheckRequest.FromString,
-            response_serializer=health_pb2.HealthCheckResponse.SerializeToString,
-        )
-        return grpc.method_handlers_generic_handler(HEALTH_SERVICE, {"Check": check, "Watch": watch})
+    def check(self, service: str) -> Any:
+        """Return a service's status, or raise `RpcError` if the service is unknown."""
+        if service not in self._services:
+            hint = "omit the name to check the whole server"
+            raise RpcError(RpcFailure("NOT_FOUND", Reason.CALL_NOT_SERVED, "unknown service", hint))
+        return HealthCheckResponse(status=self._status)
 
-    def _watch(self) -> None:
-        while not self._stopped.wait(self._interval):
-            self._update()
+    async def watch(self, service: str, write: Callable[[Any], Awaitable[None]]) -> None:
+        """Write a service's status, and again whenever it changes."""
+        while True:
+            changed = self._changed
+            await write(HealthCheckResponse(status=self._status if service in self._services else "SERVICE_UNKNOWN"))
+            await changed.wait()
 
-    def _update(self) -> None:
-        serving = self._probe()
-        statuses = health_pb2.HealthCheckResponse
-        status = statuses.SERVING if serving else statuses.NOT_SERVING
-        for service in self._services:
-            self._servicer.set(service, status)
+    async def _poll(self) -> None:
+        while True:
+            await asyncio.sleep(self._interval)
+            await self._update()
+
+    async def _update(self) -> None:
+        try:
+            await asyncio.to_thread(self._probe)
+        except Exception:
+            self._set("NOT_SERVING")
+        else:
+            self._set("SERVING")
+
+    def _set(self, status: str) -> None:
+        if status != self._status:
+            self._changed.set()
+            self._status, self._changed = status, asyncio.Event()
 
 
 REFLECTION_SERVICES: Final = (f"{_V1}.{_REFLECTION}", f"{_V1ALPHA}.{_REFLECTION}")
@@ -97,18 +111,10 @@ class _Descriptors:
         return getattr(self._default, name)
 
 
-def reflection_handlers(services: Sequence[str]) -> list[Any]:
-    """Return handlers for reflection v1 and v1alpha."""
+def reflection_service(services: Sequence[str]) -> Callable[[Any], Any]:
+    """Return a function that answers one request of reflection v1 or v1alpha."""
     servicer = ReflectionServicer((*services, *REFLECTION_SERVICES), pool=_Descriptors())
-    method = grpc.stream_stream_rpc_method_handler(
-        servicer.ServerReflectionInfo,
-        request_deserializer=reflection_pb2.ServerReflectionRequest.FromString,
-        response_serializer=reflection_pb2.ServerReflectionResponse.SerializeToString,
-    )
-    return [
-        grpc.method_handlers_generic_handler(name, {"ServerReflectionInfo": method})
-        for name in REFLECTION_SERVICES
-    ]
+    return lambda request: next(servicer.ServerReflectionInfo([request], None))
 
 
 def _convert_to_v1(descriptor: FileDescriptor) -> bytes:

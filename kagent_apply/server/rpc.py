@@ -1,4 +1,4 @@
-"""Dispatch unary RPCs: decode the request, apply the deadline, run the handler and record the result.
+"""What request handlers work with: their dependencies, the request's context and method declarations.
 
 Authentication is not an interceptor, because kagent validates a request before it authenticates the caller.
 Every handler must therefore call `RpcContext.authorize()` or `authenticate_for()` after validation.
@@ -6,13 +6,15 @@ Every handler must therefore call `RpcContext.authorize()` or `authenticate_for(
 
 from __future__ import annotations
 
+import asyncio
+import inspect
 import secrets
 import threading
 import time
 import uuid
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Awaitable, Iterable, Callable, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, nullcontext
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from threading import Semaphore
 from typing import Any, Final, Protocol, TypeVar
@@ -37,32 +39,13 @@ from kagent_apply.server.errors import (
     to_status,
 )
 from kagent_apply.store.interface import Store
+from kagent_apply.telemetry.instrumentation import Headers, RpcOutcome
 
 Admit = Callable[[str], AbstractContextManager[None]]
 """Counts a request against a subject's limits while it runs. Raises `LimitExceededError`."""
 
 Valid = TypeVar("Valid")
 Request = TypeVar("Request", bound=Message)
-
-Behavior = Any
-"""A grpcio handler function. Its signature depends on whether the RPC streams."""
-
-
-UNIMPLEMENTED: Final = {
-    "kagent.api.v1alpha1.CheckpointService": RpcFailure(
-        "UNIMPLEMENTED",
-        Reason.CHECKPOINTS_NOT_SERVED,
-        "checkpoints and forks are not supported",
-        "create a new AgentInstance instead",
-    ),
-    "kagent.api.v1alpha1.AgentInstanceService": RpcFailure(
-        "UNIMPLEMENTED",
-        Reason.CALL_NOT_SERVED,
-        "this AgentInstanceService method is not supported",
-        "use a client for kagent's API of August 2026",
-    ),
-}
-"""The error to return for unimplemented methods, by service."""
 
 
 class LifecycleOperations(Protocol):
@@ -119,6 +102,10 @@ def _admit_all(_subject: str) -> AbstractContextManager[None]:
     return nullcontext()
 
 
+def _measure_nothing(*_request: object) -> AbstractContextManager[RpcOutcome]:
+    return nullcontext(RpcOutcome())
+
+
 def _now() -> datetime:
     return datetime.now(UTC)
 
@@ -138,18 +125,57 @@ class Dependencies:
     authorizer: Authorizer
     observe: Observe
     admit: Admit = _admit_all
+    measure: Callable[[str | None, str, Headers], AbstractContextManager[RpcOutcome]] = _measure_nothing
     now: Callable[[], datetime] = _now
     new_id: Callable[[], str] = _new_id
     random_bytes: RandomBytes = secrets.token_bytes
 
 
-@dataclass(slots=True)
-class RpcContext:
-    """The deadline and caller of one RPC. It also collects the request's details for the audit log."""
+async def _no_stream(_message: Message) -> None:
+    raise TypeError("this request has no response stream")
 
-    remaining: Callable[[], float]
-    identify: Callable[[], Caller]
-    authorizer: Authorizer
+
+@dataclass(slots=True)
+class Incoming:
+    """A request, as any transport delivers it.
+
+    Attributes:
+        decode: Returns the request message, or raises `RpcError`.
+        headers: Pairs with lowercase names.
+        peer: The client's address in gRPC's notation, such as `ipv4:127.0.0.1:4711`.
+        auth_context: The verified client certificate, as gRPC describes it.
+        timeout: The seconds until the client's deadline, if it has one.
+        write: Sends one message of a streamed response.
+    """
+
+    decode: Callable[[], Message]
+    headers: Headers = field(repr=False)
+    peer: str
+    auth_context: Mapping[str, Iterable[bytes]]
+    timeout: float | None = None
+    write: Callable[[Message], Awaitable[None]] = _no_stream
+
+    def header_values(self, name: str) -> list[str]:
+        """Return every value of a text header."""
+        return [value for key, value in self.headers if key == name and isinstance(value, str)]
+
+
+@dataclass(slots=True, eq=False)
+class RpcContext:
+    """The deadline and caller of one RPC. It also collects the request's details for the audit log.
+
+    Attributes:
+        deadline: A monotonic time.
+        resources: Closed when the RPC ends.
+        scope: Cancels an async handler while it runs.
+    """
+
+    dependencies: Dependencies
+    incoming: Incoming
+    deadline: float
+    resources: ExitStack = field(default_factory=ExitStack)
+    scope: asyncio.Timeout | None = None
+    interruption: Exception | None = None
     caller: Caller | None = None
     verb: Verb | None = None
     namespace: str = ""
@@ -158,7 +184,7 @@ class RpcContext:
 
     def timeout(self) -> float:
         """Return the seconds until the deadline, or raise `RpcError` if it has passed."""
-        left = self.remaining()
+        left = self.deadline - time.monotonic()
         if left <= 0:
             raise deadline_exceeded()
         return left
@@ -167,7 +193,7 @@ class RpcContext:
         """Authenticate and return the caller. Raise `RpcError` if the policy denies the request."""
         caller = self.authenticate()
         self.verb, self.namespace, self.name = verb, namespace, name
-        if not self.authorizer.allows(caller, verb, namespace, name):
+        if not self.dependencies.authorizer.allows(caller, verb, namespace, name):
             raise permission_denied(verb, namespace)
         return caller
 
@@ -179,13 +205,31 @@ class RpcContext:
 
     def is_allowed(self, verb: Verb, namespace: str) -> bool:
         """Return whether the policy lets the caller perform `verb` in a namespace."""
-        return self.authorizer.allows(self.authenticate(), verb, namespace)
+        return self.dependencies.authorizer.allows(self.authenticate(), verb, namespace)
 
     def authenticate(self) -> Caller:
         """Return the caller, authenticating on first use."""
-        if self.caller is None:
-            self.caller = self.identify()
-        return self.caller
+        return self.caller or self._admit(self._identify())
+
+    async def authenticate_async(self) -> Caller:
+        """Authenticate without blocking the event loop, since an issuer's keys may have to be fetched."""
+        return self.caller or self._admit(await asyncio.to_thread(self._identify))
+
+    def interrupt(self, error: Exception) -> None:
+        """Cancel a running async handler and fail its RPC with `error`. Must be called on the event loop."""
+        if self.scope and not self.scope.expired():
+            self.interruption = error
+            self.scope.reschedule(0)
+
+    def _identify(self) -> Caller:
+        credentials = read_credentials(self.incoming.headers, self.incoming.auth_context, self.incoming.peer)
+        return self.dependencies.authenticator.authenticate(credentials)
+
+    def _admit(self, caller: Caller) -> Caller:
+        """Count the RPC against the caller's limits until it ends."""
+        self.resources.enter_context(self.dependencies.admit(caller.subject))
+        self.caller = caller
+        return caller
 
 
 def require_valid(result: Valid | list[FieldViolation]) -> Valid:
@@ -197,12 +241,17 @@ def require_valid(result: Valid | list[FieldViolation]) -> Valid:
 
 @dataclass(frozen=True, slots=True)
 class RpcMethod:
-    """A unary method and its handler. `waits` is true if the handler waits for actors."""
+    """A method and its handler. `waits` is true if the handler waits for actors."""
 
     name: str
     request: type[Message]
-    handle: Callable[[Any, RpcContext], Message]
+    handle: Callable[[Any, RpcContext], Any]
     waits: bool
+
+    @property
+    def is_async(self) -> bool:
+        """Whether the handler runs on the event loop instead of in a thread."""
+        return inspect.iscoroutinefunction(self.handle)
 
 
 def unary_method(
@@ -212,154 +261,3 @@ def unary_method(
     return RpcMethod(request.DESCRIPTOR.name.removesuffix("Request"), request, handle, waits)
 
 
-class InFlightCounter:
-    """Counts running RPCs, so that shutdown can wait for them."""
-
-    def __init__(self) -> None:
-        self._changed = threading.Condition()
-        self._count = 0
-
-    def enter(self, context: grpc.ServicerContext) -> None:
-        """Count an RPC until gRPC has sent its response."""
-        with self._changed:
-            self._count += 1
-        if not context.add_callback(self._leave):
-            self._leave()
-
-    def wait_idle(self, timeout: float) -> bool:
-        """Wait up to `timeout` seconds for all RPCs to finish, and return whether they did."""
-        with self._changed:
-            return self._changed.wait_for(lambda: not self._count, timeout)
-
-    def _leave(self) -> None:
-        with self._changed:
-            self._count -= 1
-            if not self._count:
-                self._changed.notify_all()
-
-
-@dataclass(frozen=True, slots=True)
-class Dispatcher:
-    """Runs handlers. `max_timeout` caps every deadline, in seconds."""
-
-    dependencies: Dependencies
-    in_flight: InFlightCounter
-    max_timeout: float
-
-    def handle(self, service: str, method: RpcMethod, data: bytes, context: grpc.ServicerContext) -> bytes:
-        """Return the serialized response, or abort the RPC with an error status."""
-        self.in_flight.enter(context)
-        started_at, started = self.dependencies.now(), time.monotonic()
-        peer = context.peer()  # Read it now: it is unavailable after the client disconnects.
-        with ExitStack() as admission:
-            call = RpcContext(
-                remaining=lambda: self._remaining(context, started),
-                identify=lambda: self._authenticate(context, admission),
-                authorizer=self.dependencies.authorizer,
-            )
-            failure, reply = self._invoke(method, data, call)
-        seconds = time.monotonic() - started
-        self.dependencies.observe(
-            _make_record(f"{service}/{method.name}", call, failure, started_at, seconds, peer)
-        )
-        if failure is not None:
-            context.abort_with_status(to_status(failure))
-        return reply
-
-    def _invoke(self, method: RpcMethod, data: bytes, call: RpcContext) -> tuple[RpcFailure | None, bytes]:
-        try:
-            call.timeout()
-            return None, method.handle(_parse_request(method, data), call).SerializeToString()
-        except Exception as error:
-            return classify_error(error, self.dependencies.new_id()), b""
-
-    def _remaining(self, context: grpc.ServicerContext, started: float) -> float:
-        if not context.is_active():  # The client disconnected while the RPC was queued.
-            return 0
-        left = self.max_timeout - (time.monotonic() - started)
-        requested: float | None = context.time_remaining()
-        return left if requested is None else min(left, requested)
-
-    def _authenticate(self, context: grpc.ServicerContext, admission: ExitStack) -> Caller:
-        """Identify the caller, and count the RPC against its limits until `admission` closes."""
-        credentials = read_credentials(context.invocation_metadata(), context.auth_context(), context.peer())
-        caller = self.dependencies.authenticator.authenticate(credentials)
-        admission.enter_context(self.dependencies.admit(caller.subject))
-        return caller
-
-
-def _make_record(
-    method: str, call: RpcContext, failure: RpcFailure | None, started: datetime, seconds: float, peer: str
-) -> RpcRecord:
-    return RpcRecord(
-        method=method,
-        status=failure.status if failure else "OK",
-        started_at=started,
-        seconds=seconds,
-        peer=peer,
-        caller=call.caller,
-        verb=call.verb,
-        namespace=call.namespace,
-        name=call.name,
-        request_id=call.request_id,
-        incident=failure.incident if failure else "",
-        cause=failure.cause if failure else "",
-    )
-
-
-def _parse_request(method: RpcMethod, data: bytes) -> object:
-    try:
-        return method.request.FromString(data)
-    except DecodeError:
-        raise malformed_request() from None
-
-
-@dataclass(frozen=True, slots=True)
-class HandlerSlots:
-    """Separate concurrency limits, so that slow lifecycle RPCs do not block quick ones such as Get."""
-
-    quick: Semaphore
-    lifecycle: Semaphore
-
-
-def service_handler(
-    descriptor: ServiceDescriptor, methods: Sequence[RpcMethod], dispatcher: Dispatcher, slots: HandlerSlots
-) -> Any:
-    """Build a service's gRPC handler. `methods` must match the methods in its descriptor."""
-    missing = {method.name for method in descriptor.methods} ^ {method.name for method in methods}
-    if missing:
-        raise ValueError(f"handlers do not match {descriptor.full_name}: {', '.join(sorted(missing))}")
-    handlers = {
-        method.name: _method_handler(descriptor.name, method, dispatcher, slots) for method in methods
-    }
-    return grpc.method_handlers_generic_handler(descriptor.full_name, handlers)
-
-
-def _method_handler(service: str, method: RpcMethod, dispatcher: Dispatcher, slots: HandlerSlots) -> Any:
-    def behavior(data: bytes, context: grpc.ServicerContext) -> bytes:
-        with slots.lifecycle if method.waits else slots.quick:
-            return dispatcher.handle(service, method, data, context)
-
-    # Take raw bytes, because gRPC would report a decoding failure as INTERNAL instead of INVALID_ARGUMENT.
-    return grpc.unary_unary_rpc_method_handler(behavior)
-
-
-@dataclass(frozen=True, slots=True)
-class UnimplementedHandler:
-    """A fallback that replaces gRPC's "Method not found" with a more helpful error."""
-
-    failures: Mapping[str, RpcFailure]
-
-    def service(self, details: grpc.HandlerCallDetails) -> Any:
-        """Return a handler that fails the RPC, or None if the service is unknown."""
-        service = str(details.method).strip("/").partition("/")[0]
-        failure = self.failures.get(service)
-        return grpc.unary_unary_rpc_method_handler(_abort_with(failure)) if failure else None
-
-
-def _abort_with(failure: RpcFailure) -> Callable[[bytes, grpc.ServicerContext], bytes]:
-    def behavior(_data: bytes, context: grpc.ServicerContext) -> bytes:
-        context.abort_with_status(to_status(failure))
-        return b""
-
-    return behavior

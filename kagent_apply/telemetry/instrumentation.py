@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from contextvars import copy_context
+from dataclasses import dataclass
 from functools import wraps
 from typing import Any, Final, TypeVar, cast
 
@@ -26,136 +27,44 @@ _SERVER_ERROR_CODES: Final = frozenset(
 )
 """Statuses that mark a server span as failed, per OpenTelemetry's semantic conventions for gRPC."""
 
-_POOL: Final = "experimental_thread_pool"
-_NON_BLOCKING: Final = "experimental_non_blocking"
-"""Attributes that grpcio reads from a handler function to decide how to run it."""
+Headers = Sequence[tuple[str, str | bytes]]
 
 ReplyT = TypeVar("ReplyT", bound=Message)
 
 T = TypeVar("T")
 
 
-def method_paths(*services: ServiceDescriptor) -> frozenset[str]:
-    """Return the `/package.Service/Method` path of every method of the services."""
-    return frozenset(
-        f"/{service.full_name}/{method.name}" for service in services for method in service.methods
-    )
+@dataclass(slots=True)
+class RpcOutcome:
+    """The name of the gRPC status with which an RPC ended. The listener sets it if the RPC fails."""
+
+    code: str = "OK"
 
 
-class RpcInterceptor(grpc.ServerInterceptor):  # type: ignore[misc]
-    """Counts, times and traces RPCs.
+@contextmanager
+def measure_rpc(
+    metrics: Metrics, tracer: Tracer, path: str | None, system: str, headers: Headers
+) -> Iterator[RpcOutcome]:
+    """Count, time and trace an RPC that arrived over `system`, such as `grpc`.
 
-    Paths that are not in `methods` are labeled `other`, so that clients cannot create new metric series.
+    `path` is `/package.Service/Method`, or None for an unknown method, so that clients cannot create series.
     """
-
-    def __init__(self, metrics: Metrics, tracer: Tracer, methods: Collection[str]) -> None:
-        self._metrics = metrics
-        self._tracer = tracer
-        self._methods = frozenset(methods)
-
-    def intercept_service(self, continuation: Callable[[Any], Any], details: Any) -> Any:
-        """Wrap the RPC's handler. Non-blocking handlers, such as Health/Watch, are not measured."""
-        handler = continuation(details)
-        if handler is None:
-            return None
-        kind = _handler_kind(handler)
-        behavior = getattr(handler, kind)
-        if getattr(behavior, _NON_BLOCKING, False):
-            return handler
-        path = details.method if details.method in self._methods else f"/{OTHER}/{OTHER}"
-        measure = self._wrap_stream if handler.response_streaming else self._wrap_unary
-        make = getattr(grpc, f"{kind}_rpc_method_handler")
-        return make(measure(behavior, path), handler.request_deserializer, handler.response_serializer)
-
-    def _wrap_unary(self, behavior: Callable[[Any, Any], Any], path: str) -> Callable[[Any, Any], Any]:
-        def call(request: Any, context: Any) -> Any:
-            with self._measure(path, context):
-                return behavior(request, context)
-
-        return _copy_thread_pool(behavior, call)
-
-    def _wrap_stream(self, behavior: Callable[[Any, Any], Any], path: str) -> Callable[[Any, Any], Any]:
-        def call(request: Any, context: Any) -> Iterator[Any]:
-            with self._measure(path, context):
-                yield from behavior(request, context)
-
-        return _copy_thread_pool(behavior, lambda request, context: _isolate_context(call(request, context)))
-
-    @contextmanager
-    def _measure(self, path: str, context: Any) -> Iterator[None]:
-        started, code = time.monotonic(), "UNKNOWN"
-        self._metrics.record_rpc_start()
+    path = path or f"/{OTHER}/{OTHER}"
+    name, outcome, started = path.lstrip("/"), RpcOutcome(), time.monotonic()
+    tracer = NoOpTracer() if path.startswith(_UNTRACED) else tracer
+    attributes = {"rpc.system.name": system, "rpc.method": name}
+    metrics.record_rpc_start()
+    with continue_trace(headers), start_span(tracer, name, SpanKind.SERVER, attributes) as span:
         try:
-            with self._span(path, context) as span:
-                try:
-                    yield
-                    code = _status_code(context, "OK")
-                except GeneratorExit:
-                    code = _disconnect_code(context)
-                    raise
-                except BaseException:  # This includes a client that disconnects while streaming.
-                    code = _status_code(context, "UNKNOWN")
-                    raise
-                finally:
-                    _record_status(span, code)
+            yield outcome
+        except Exception:
+            outcome.code = "UNKNOWN"
+            raise
         finally:
-            self._metrics.record_rpc(path, code, time.monotonic() - started)
-
-    @contextmanager
-    def _span(self, path: str, context: Any) -> Iterator[Span]:
-        tracer = NoOpTracer() if path.startswith(_UNTRACED) else self._tracer
-        name = path.lstrip("/")
-        attributes = {"rpc.system.name": "grpc", "rpc.method": name}
-        with (
-            continue_trace(context.invocation_metadata()),
-            start_span(tracer, name, SpanKind.SERVER, attributes) as span,
-        ):
-            yield span
-
-
-def _handler_kind(handler: Any) -> str:
-    sides = (handler.request_streaming, handler.response_streaming)
-    return "_".join("stream" if streams else "unary" for streams in sides)
-
-
-def _copy_thread_pool(behavior: Callable[..., Any], measured: Callable[..., Any]) -> Callable[..., Any]:
-    if pool := getattr(behavior, _POOL, None):
-        setattr(measured, _POOL, pool)
-    return measured
-
-
-def _isolate_context(stream: Iterator[Any]) -> Iterator[Any]:
-    """Run a generator in a private `contextvars` context, because another thread may close it."""
-    isolated = copy_context()
-    try:
-        while True:
-            try:
-                item = isolated.run(next, stream)
-            except StopIteration:
-                return
-            yield item
-    finally:
-        isolated.run(stream.close)  # type: ignore[attr-defined]
-
-
-def _record_status(span: Span, code: str) -> None:
-    span.set_attribute("rpc.response.status_code", code)
-    if code in _SERVER_ERROR_CODES:
-        mark_failed(span, code)
-
-
-def _disconnect_code(context: Any) -> str:
-    """Return the status of an RPC whose client is no longer waiting."""
-    remaining = context.time_remaining()
-    return "DEADLINE_EXCEEDED" if remaining is not None and remaining <= 0 else "CANCELLED"
-
-
-def _status_code(context: Any, default: str) -> str:
-    """Return the status that the handler set, the status for a disconnect, or `default`."""
-    code = context.code()
-    if isinstance(code, grpc.StatusCode):
-        return str(code.name)
-    return default if context.is_active() else _disconnect_code(context)
+            span.set_attribute("rpc.response.status_code", outcome.code)
+            if outcome.code in _SERVER_ERROR_CODES:
+                mark_failed(span, outcome.code)
+            metrics.record_rpc(path, outcome.code, time.monotonic() - started)
 
 
 class InstrumentedTransport:

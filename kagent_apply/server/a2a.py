@@ -1,0 +1,169 @@
+"""The handlers of the A2A v1 service, shared by gRPC, JSON-RPC and REST. See docs/reference/a2a.md."""
+
+from __future__ import annotations
+
+import re
+from contextlib import aclosing
+from dataclasses import dataclass
+from typing import Any, Final
+
+from a2a.types import a2a_pb2 as a2a
+from a2a.utils.task import apply_history_length
+from google.protobuf.message_factory import GetMessageClass
+
+from kagent_apply.auth.policy import SharedAction
+from kagent_apply.gateway.conversations import Conversations
+from kagent_apply.model.errors import FieldViolation, Reason
+from kagent_apply.model.instance import Instance
+from kagent_apply.runtime.protocol import AFTER_HEADER, TERMINAL_STATES
+from kagent_apply.server.a2a_access import ConversationAccess
+from kagent_apply.server.cards import PROTOCOL_VERSION, PublicEndpoint
+from kagent_apply.server.errors import RpcError, RpcFailure, invalid_argument
+from kagent_apply.server.rpc import RpcContext, RpcMethod
+
+A2A: Final = a2a.DESCRIPTOR.services_by_name["A2AService"]
+
+_A2A_REASONS: Final[dict[str, str]] = {
+    Reason.INVALID_REQUEST: "INVALID_PARAMS",
+    Reason.MALFORMED_REQUEST: "INVALID_REQUEST",
+    Reason.MESSAGE_ID_USED: "INVALID_REQUEST",
+    Reason.CALL_NOT_SERVED: "METHOD_NOT_FOUND",
+    Reason.TASK_NOT_FOUND: "TASK_NOT_FOUND",
+    Reason.TASK_FINISHED: "UNSUPPORTED_OPERATION",
+    Reason.TASK_IN_PROGRESS: "UNSUPPORTED_OPERATION",
+    Reason.WRONG_STATE: "UNSUPPORTED_OPERATION",
+    Reason.UNSUPPORTED_CONTENT: "CONTENT_TYPE_NOT_SUPPORTED",
+    Reason.PUSH_NOT_SUPPORTED: "PUSH_NOTIFICATION_NOT_SUPPORTED",
+    Reason.VERSION_NOT_SUPPORTED: "VERSION_NOT_SUPPORTED",
+    Reason.STORE_FAILED: "INTERNAL_ERROR",
+    Reason.INTERNAL: "INTERNAL_ERROR",
+}
+
+_NO_PUSH: Final = RpcFailure(
+    "FAILED_PRECONDITION", Reason.PUSH_NOT_SUPPORTED, "push notifications are not supported", "use SubscribeToTask"
+)
+_WRONG_VERSION: Final = RpcFailure(
+    "FAILED_PRECONDITION",
+    Reason.VERSION_NOT_SUPPORTED,
+    "the requested A2A version is not supported",
+    f"use a client for A2A {PROTOCOL_VERSION}",
+)
+_FINISHED: Final = RpcFailure(
+    "FAILED_PRECONDITION",
+    Reason.TASK_FINISHED,
+    "the task has finished",
+    f"use GetTask, or replay its events with the header `{AFTER_HEADER}: 0`",
+)
+
+
+def a2a_reason(path: str | None, failure: RpcFailure) -> str:
+    """Return the A2A specification's name for a failure of the method at `path`, or "" if it has none."""
+    if path == f"/{A2A.full_name}/CancelTask" and failure.reason is Reason.TASK_FINISHED:
+        return "TASK_NOT_CANCELABLE"
+    return _A2A_REASONS.get(failure.reason, "")
+
+
+@dataclass(frozen=True, slots=True)
+class A2AHandlers:
+    """Serves the conversation of each instance's root agent."""
+
+    conversations: Conversations
+    access: ConversationAccess
+    endpoint: PublicEndpoint
+
+    def methods(self) -> tuple[RpcMethod, ...]:
+        """Return the service's methods."""
+        return (
+            RpcMethod("SendMessage", a2a.SendMessageRequest, self.send, waits=True),
+            RpcMethod("SendStreamingMessage", a2a.SendMessageRequest, self.stream, waits=True),
+            RpcMethod("SubscribeToTask", a2a.SubscribeToTaskRequest, self.subscribe, waits=True),
+            RpcMethod("GetTask", a2a.GetTaskRequest, self.get, waits=False),
+            RpcMethod("ListTasks", a2a.ListTasksRequest, self.list, waits=False),
+            RpcMethod("CancelTask", a2a.CancelTaskRequest, self.cancel, waits=False),
+            RpcMethod("GetExtendedAgentCard", a2a.GetExtendedAgentCardRequest, self.card, waits=False),
+            *(
+                RpcMethod(method.name, GetMessageClass(method.input_type), _reject_push, waits=False)
+                for method in A2A.methods
+                if "PushNotification" in method.name
+            ),
+        )
+
+    async def send(self, request: a2a.SendMessageRequest, call: RpcContext) -> a2a.SendMessageResponse:
+        """Start a task, and wait for it to finish unless `return_immediately` is set."""
+        instance, task = await self._submit(request, call)
+        if not request.configuration.return_immediately:
+            task = await self.conversations.wait(instance, task.id)
+        return a2a.SendMessageResponse(task=apply_history_length(task, request.configuration))
+
+    async def stream(self, request: a2a.SendMessageRequest, call: RpcContext) -> None:
+        """Start a task and stream all of its events."""
+        instance, task = await self._submit(request, call)
+        async with aclosing(self.conversations.follow(instance, task.id, after=0)) as events:
+            first = await anext(events)
+            await call.incoming.write(a2a.StreamResponse(task=apply_history_length(first.task, request.configuration)))
+            async for event in events:
+                await call.incoming.write(event)
+
+    async def subscribe(self, request: a2a.SubscribeToTaskRequest, call: RpcContext) -> None:
+        """Stream an open task and its later events, or replay any task from an event number."""
+        after = _replay_position(call)
+        instance = await self._authorize(call, request.tenant, SharedAction.SUBSCRIBE)
+        async with aclosing(self.conversations.follow(instance, request.id, after=after)) as events:
+            async for event in events:
+                if after is None and event.task.status.state in TERMINAL_STATES:
+                    raise RpcError(_FINISHED)
+                await call.incoming.write(event)
+
+    async def get(self, request: a2a.GetTaskRequest, call: RpcContext) -> a2a.Task:
+        """Return a task."""
+        _check_history_length(request.history_length)
+        instance = await self._authorize(call, request.tenant, SharedAction.GET)
+        return apply_history_length(await self.conversations.get(instance, request.id), request)
+
+    async def list(self, request: a2a.ListTasksRequest, call: RpcContext) -> a2a.ListTasksResponse:
+        """Return a page of tasks, newest first."""
+        instance = await self._authorize(call, request.tenant, SharedAction.LIST)
+        return await self.conversations.list_tasks(instance, request)
+
+    async def cancel(self, request: a2a.CancelTaskRequest, call: RpcContext) -> a2a.Task:
+        """Cancel a task and return it once it has stopped."""
+        instance = await self._authorize(call, request.tenant, SharedAction.CANCEL)
+        return await self.conversations.cancel(instance, request.id)
+
+    async def card(self, request: a2a.GetExtendedAgentCardRequest, call: RpcContext) -> a2a.AgentCard:
+        """Return the instance's agent card."""
+        instance = await self._authorize(call, request.tenant, SharedAction.GET)
+        return self.endpoint.card(await self.conversations.card(instance), instance)
+
+    async def _submit(self, request: a2a.SendMessageRequest, call: RpcContext) -> tuple[Instance, a2a.Task]:
+        _check_history_length(request.configuration.history_length)
+        if request.configuration.task_push_notification_config.url:
+            raise RpcError(_NO_PUSH)
+        call.request_id = request.message.message_id
+        instance = await self._authorize(call, request.tenant, SharedAction.SEND)
+        return instance, await self.conversations.send(instance, request.message)
+
+    async def _authorize(self, call: RpcContext, tenant: str, action: SharedAction) -> Instance:
+        if any(text.partition(".")[0] not in ("", "1") for text in call.incoming.header_values("a2a-version")):
+            raise RpcError(_WRONG_VERSION)
+        return await self.access.authorize(call, tenant, action)
+
+
+async def _reject_push(_request: Any, _call: RpcContext) -> None:
+    raise RpcError(_NO_PUSH)
+
+
+def _check_history_length(length: int) -> None:
+    if length < 0:
+        hint = "omit it to get the whole history"
+        raise invalid_argument([FieldViolation("history_length", "`history_length` is negative", hint)])
+
+
+def _replay_position(call: RpcContext) -> int | None:
+    values = call.incoming.header_values(AFTER_HEADER)
+    if not values:
+        return None
+    if not re.fullmatch("[0-9]{1,9}", ",".join(values)):
+        hint = "send the number of the last event that you received, or 0"
+        raise invalid_argument([FieldViolation(AFTER_HEADER, f"`{AFTER_HEADER}` is not an event number", hint)])
+    return int(values[0])

@@ -1,0 +1,113 @@
+"""Decide which instance an A2A request addresses, and whether the caller may use its conversation.
+
+The caller must authenticate, be allowed by the policy, and either own the instance or present a share token.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Final
+
+from kagent_apply.auth.model import Verb
+from kagent_apply.auth.policy import SharedAction, share_permits
+from kagent_apply.model.errors import FieldViolation, Reason
+from kagent_apply.model.instance import Instance, InstanceName, Permission, Share, State, share_digest
+from kagent_apply.model.requests import parse_instance_name
+from kagent_apply.server.errors import RpcError, RpcFailure, instance_not_found, invalid_argument
+from kagent_apply.server.rpc import Incoming, RpcContext, require_valid
+from kagent_apply.store.interface import Store, StoreError
+
+NAMESPACE_HEADER: Final = "x-kagent-agent-instance-namespace"
+ID_HEADER: Final = "x-kagent-agent-instance-id"
+SHARE_HEADER: Final = "x-share-token"
+
+_SHARE_POLL_SECONDS: Final = 1.0
+"""How soon a request notices that its share was revoked through another replica."""
+
+_INVALID_SHARE: Final = RpcFailure(
+    "PERMISSION_DENIED",
+    Reason.SHARE_NOT_FOUND,
+    "the share token was revoked or is not valid for this AgentInstance",
+    "ask the instance's creator for a new share",
+)
+_READ_ONLY_SHARE: Final = RpcFailure(
+    "PERMISSION_DENIED",
+    Reason.NOT_ALLOWED,
+    "the share is read-only",
+    "ask the instance's creator for a read-write share",
+)
+
+
+class ConversationAccess:
+    """Authorizes A2A requests, and ends them if their share is revoked. Create it on the event loop."""
+
+    def __init__(self, store: Store) -> None:
+        self._store = store
+        self._loop = asyncio.get_running_loop()
+        self._shared: dict[str, tuple[asyncio.Task[None], set[RpcContext]]] = {}
+
+    async def authorize(self, call: RpcContext, tenant: str, action: SharedAction) -> Instance:
+        """Return the addressed instance, or raise `RpcError` if the caller may not perform `action`."""
+        name = _route(call.incoming, tenant)
+        await call.authenticate_async()
+        verb = Verb.GET if share_permits(Permission.READ_ONLY, action) else Verb.UPDATE
+        caller = call.authorize(verb, name.namespace, name.id)
+        if tokens := call.incoming.header_values(SHARE_HEADER):
+            await self._check_share(call, ",".join(tokens), name, action)
+        instance = await asyncio.to_thread(self._store.instance, name)
+        if instance is None or instance.status.state is State.DELETED:
+            raise instance_not_found()
+        if not tokens and instance.creator != caller.subject:
+            raise instance_not_found()
+        return instance
+
+    def on_revoked(self, share_id: str) -> None:
+        """End the requests that use a share. May be called from any thread."""
+        self._loop.call_soon_threadsafe(self._interrupt, share_id, RpcError(_INVALID_SHARE))
+
+    async def _check_share(self, call: RpcContext, token: str, name: InstanceName, action: SharedAction) -> None:
+        digest = share_digest(token)
+        share = await asyncio.to_thread(self._store.share, digest) if digest else None
+        if share is None or (share.namespace, share.instance) != (name.namespace, name.id):
+            raise RpcError(_INVALID_SHARE)
+        call.name = f"{name.id}/shares/{share.id}"
+        if not share_permits(share.permission, action):
+            raise RpcError(_READ_ONLY_SHARE)
+        if share.id not in self._shared:
+            self._shared[share.id] = asyncio.create_task(self._poll(share)), set()
+        self._shared[share.id][1].add(call)
+        call.resources.callback(self._release, share.id, call)
+
+    def _release(self, share_id: str, call: RpcContext) -> None:
+        polling, calls = self._shared[share_id]
+        calls.remove(call)
+        if not calls:
+            polling.cancel()
+            del self._shared[share_id]
+
+    async def _poll(self, share: Share) -> None:
+        while True:
+            await asyncio.sleep(_SHARE_POLL_SECONDS)
+            try:
+                if await asyncio.to_thread(self._store.share, share.digest) is None:
+                    self._interrupt(share.id, RpcError(_INVALID_SHARE))
+            except StoreError as error:  # A share that cannot be checked grants nothing.
+                self._interrupt(share.id, error)
+
+    def _interrupt(self, share_id: str, error: Exception) -> None:
+        if share_id in self._shared:
+            for call in self._shared[share_id][1]:
+                call.interrupt(error)
+
+
+def _route(incoming: Incoming, tenant: str) -> InstanceName:
+    """Read the instance's name from the routing headers and the tenant, which must agree."""
+    namespaces, ids = set(incoming.header_values(NAMESPACE_HEADER)), set(incoming.header_values(ID_HEADER))
+    if tenant:
+        namespace, _, instance_id = tenant.partition("/")
+        namespaces.add(namespace)
+        ids.add(instance_id)
+    if len(namespaces) != 1 or len(ids) != 1 or "" in ids:
+        hint = "use the URL on the instance's agent card, or set `tenant` to `NAMESPACE/ID`"
+        raise invalid_argument([FieldViolation("tenant", "the request must name exactly one AgentInstance", hint)])
+    return require_valid(parse_instance_name(namespaces.pop(), ids.pop()))

@@ -1,0 +1,302 @@
+"""The JSON-RPC and REST bindings of A2A v1, and agent cards, as an ASGI application.
+
+a2a-sdk's routes are not used: they cannot answer 401, 403 or 429, they log the content of invalid requests,
+and they keep a handler running after its client disconnects.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import json
+import math
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import partial
+from typing import Any, Final
+
+from a2a.types.a2a_pb2 import ListTasksResponse
+from a2a.utils.errors import A2A_REASON_TO_ERROR, JSON_RPC_ERROR_CODE_MAP
+from a2a.utils.proto_utils import parse_params
+from google.protobuf.json_format import MessageToDict, ParseDict, ParseError
+from google.protobuf.message import Message
+from starlette.requests import ClientDisconnect, Request
+from starlette.responses import Response
+from starlette.types import Receive, Scope, Send
+
+from kagent_apply.model.errors import Reason
+from kagent_apply.server.a2a import A2A, a2a_reason
+from kagent_apply.server.a2a_access import ID_HEADER, NAMESPACE_HEADER
+from kagent_apply.server.dispatch import Dispatcher
+from kagent_apply.server.errors import RpcError, RpcFailure, rich_status
+from kagent_apply.server.http_listener import describe_peer
+from kagent_apply.server.rpc import Dependencies, Incoming, RpcMethod
+from kagent_apply.settings.loopback import is_loopback_address
+
+_CARD_PATH: Final = "/.well-known/agent-card.json"
+_PATH: Final = re.compile(
+    r"(?:(?:/agents)?/(?P<namespace>(?!tasks/)[^/]+|(?<=/agents/)tasks)/(?P<instance>[0-9A-Fa-f-]{36}))?(?P<rest>.*)",
+    re.DOTALL,
+)
+"""Splits off the instance, which is either the card's URL or a REST tenant prefix."""
+
+_REST_ROUTES: Final = {
+    "POST /message:send": "SendMessage",
+    "POST /message:stream": "SendStreamingMessage",
+    "GET /tasks": "ListTasks",
+    "GET /tasks/(?P<id>[^/:]+)": "GetTask",
+    "POST /tasks/(?P<id>[^/:]+):cancel": "CancelTask",
+    "(GET|POST) /tasks/(?P<id>[^/:]+):subscribe": "SubscribeToTask",
+    f"GET (/extendedAgentCard|{re.escape(_CARD_PATH)}|)": "GetExtendedAgentCard",
+    "POST /tasks/[^/]+/pushNotificationConfigs": "CreateTaskPushNotificationConfig",
+    "GET /tasks/[^/]+/pushNotificationConfigs": "ListTaskPushNotificationConfigs",
+    "GET /tasks/[^/]+/pushNotificationConfigs/[^/]+": "GetTaskPushNotificationConfig",
+    "DELETE /tasks/[^/]+/pushNotificationConfigs/[^/]+": "DeleteTaskPushNotificationConfig",
+}
+
+_HTTP_STATUSES: Final = {
+    "INVALID_ARGUMENT": 400,
+    "FAILED_PRECONDITION": 400,
+    "UNAUTHENTICATED": 401,
+    "PERMISSION_DENIED": 403,
+    "NOT_FOUND": 404,
+    "ALREADY_EXISTS": 409,
+    "ABORTED": 409,
+    "RESOURCE_EXHAUSTED": 429,
+    "UNAVAILABLE": 503,
+    "DEADLINE_EXCEEDED": 504,
+}
+_JSON_TYPES: Final = ("application/json", "application/a2a+json")
+_PARSE_ERROR: Final = -32700
+_SERVER_ERROR: Final = -32000
+_KEEPALIVE_SECONDS: Final = 15.0
+
+_CROSS_SITE: Final = RpcFailure(
+    "PERMISSION_DENIED", Reason.NOT_ALLOWED, "requests from web pages are not allowed", "call the agent from your backend"
+)
+_FOREIGN_HOST: Final = RpcFailure(
+    "PERMISSION_DENIED",
+    Reason.NOT_ALLOWED,
+    "a server without authentication accepts only loopback host names",
+    "use `localhost` or `127.0.0.1` in the URL",
+)
+_UNKNOWN_METHOD: Final = RpcFailure(
+    "NOT_FOUND",
+    Reason.CALL_NOT_SERVED,
+    "unknown method or path",
+    f"use an A2A 1.0 client, and start from `/agents/NAMESPACE/ID{_CARD_PATH}`",
+)
+_WRONG_TYPE: Final = RpcFailure(
+    "INVALID_ARGUMENT", Reason.UNSUPPORTED_CONTENT, "unsupported content type", "send `Content-Type: application/json`"
+)
+_NOT_JSON: Final = RpcFailure(
+    "INVALID_ARGUMENT", Reason.MALFORMED_REQUEST, "the request body is not valid JSON", "fix its syntax"
+)
+_NOT_JSON_RPC: Final = RpcFailure(
+    "INVALID_ARGUMENT",
+    Reason.MALFORMED_REQUEST,
+    "the request is not a JSON-RPC 2.0 call",
+    "send one object with `jsonrpc`, `id`, `method` and `params`",
+)
+_TOO_LARGE: Final = RpcFailure(
+    "RESOURCE_EXHAUSTED",
+    Reason.LIMIT_EXCEEDED,
+    "the request body is too large",
+    "send a shorter message, or raise the server's `--max-request-bytes`",
+)
+
+
+class A2AHttpApp:
+    """Translates HTTP requests into calls of the A2A methods.
+
+    `loopback_only` rejects other host names. A server without authentication needs it against DNS rebinding.
+    """
+
+    def __init__(
+        self, dependencies: Dependencies, dispatcher: Dispatcher, methods: Sequence[RpcMethod], *, loopback_only: bool
+    ) -> None:
+        self._measure = dependencies.measure
+        self._dispatcher = dispatcher
+        self._methods = {method.name: method for method in methods}
+        self._loopback_only = loopback_only
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        """Handle one request."""
+        request = Request(scope, receive)
+        instance, route = _split_path(scope["path"])
+        headers = [*request.headers.items(), *instance]
+        responder = _Responder(request, send, json_rpc=request.method == "POST" and not route)
+        system = "jsonrpc" if responder.json_rpc else "http"
+        try:
+            self._check_origin(request)
+            body = await _read_json(request, self._dispatcher.limits.max_request_bytes)
+            name, documents = _parse_json_rpc(body, responder) if responder.json_rpc else _parse_rest(request.method, route, body)
+        except ClientDisconnect:
+            return
+        except RpcError as error:
+            with self._measure(None, system, headers) as outcome:
+                outcome.code = error.failure.status
+            await responder.fail(None, error.failure)
+            return
+
+        method, path = self._methods[name], f"/{A2A.full_name}/{name}"
+        decode = partial(_decode, method.request, documents, request)
+        incoming = Incoming(decode, headers, *describe_peer(scope), write=responder.write_event)
+        with self._measure(path, system, headers) as outcome:
+            try:
+                reply = await responder.while_connected(self._dispatcher.run(A2A.name, method, incoming))
+            except ClientDisconnect:
+                outcome.code = "CANCELLED"
+            except RpcError as error:
+                outcome.code = error.failure.status
+                await responder.fail(path, error.failure)
+            else:
+                await responder.finish(reply, cacheable=route == _CARD_PATH)
+
+    def _check_origin(self, request: Request) -> None:
+        """Reject web pages, which could otherwise use the browser's loopback access or client certificate."""
+        if "origin" in request.headers or request.headers.get("sec-fetch-site", "none") != "none":
+            raise RpcError(_CROSS_SITE)
+        host = request.headers.get("host", "")
+        if self._loopback_only and not (is_loopback_address(host) or is_loopback_address(f"{host}:80")):
+            raise RpcError(_FOREIGN_HOST)
+
+
+def _split_path(path: str) -> tuple[list[tuple[str, str]], str]:
+    """Return routing headers for the instance at the start of a path, and the rest of the path."""
+    found = _INSTANCE_PREFIX.match(path)
+    if found is None:
+        return [], path.rstrip("/")
+    return [(NAMESPACE_HEADER, found["namespace"]), (ID_HEADER, found["id"])], path[found.end() :].rstrip("/")
+
+
+async def _read_json(request: Request, max_bytes: int) -> Any:
+    body = bytearray()
+    async for chunk in request.stream():
+        body += chunk
+        if len(body) > max_bytes:
+            raise RpcError(_TOO_LARGE)
+    if not body:
+        return {}
+    if request.headers.get("content-type", "").partition(";")[0].strip().lower() not in _JSON_TYPES:
+        raise RpcError(_WRONG_TYPE)
+    try:
+        return json.loads(body)
+    except (ValueError, RecursionError):
+        raise RpcError(_NOT_JSON) from None
+
+
+def _parse_json_rpc(body: Any, responder: _Responder) -> tuple[str, list[Any]]:
+    """Return the method's name and the JSON documents that make up its request."""
+    if not isinstance(body, dict) or type(body.get("id")) not in (str, int):
+        raise RpcError(_NOT_JSON_RPC)
+    responder.call_id = body["id"]
+    if body.get("jsonrpc") != "2.0" or not isinstance(body.get("method"), str):
+        raise RpcError(_NOT_JSON_RPC)
+    if body["method"] not in _REST_ROUTES.values():
+        raise RpcError(_UNKNOWN_METHOD)
+    return body["method"], [body.get("params")]
+
+
+def _parse_rest(verb: str, route: str, body: Any) -> tuple[str, list[Any]]:
+    for pattern, name in _REST_ROUTES.items():
+        if found := re.fullmatch(pattern, f"{verb} {route}"):
+            return name, [body, found.groupdict()]
+    raise RpcError(_UNKNOWN_METHOD)
+
+
+def _decode(message_type: type[Message], documents: Sequence[Any], request: Request) -> Message:
+    message = message_type()
+    try:
+        if request.method == "GET":
+            parse_params(request.query_params, message)
+        for document in documents:
+            if document is not None:
+                ParseDict({**document}, message, ignore_unknown_fields=True)
+    except (ParseError, TypeError, ValueError):  # Their text quotes the request.
+        text = f"the parameters are not a valid {message_type.DESCRIPTOR.name}"
+        hint = "check the field types against the A2A 1.0 specification"
+        raise RpcError(RpcFailure("INVALID_ARGUMENT", Reason.INVALID_REQUEST, text, hint)) from None
+    return message
+
+
+@dataclass(slots=True)
+class _Responder:
+    """Writes a response as one JSON document or as server-sent events."""
+
+    request: Request
+    send: Send
+    json_rpc: bool
+    call_id: str | int | None = None
+    streaming: bool = False
+
+    async def while_connected(self, work: Coroutine[Any, Any, Message | None]) -> Message | None:
+        """Return the result of `work`. If the client leaves first, cancel it and raise `ClientDisconnect`."""
+        handler, disconnect = asyncio.create_task(work), asyncio.ensure_future(self.request.receive())
+        try:
+            while True:
+                await asyncio.wait([handler, disconnect], timeout=_KEEPALIVE_SECONDS, return_when=asyncio.FIRST_COMPLETED)
+                if handler.done():
+                    return handler.result()
+                if disconnect.done():
+                    raise ClientDisconnect
+                if self.streaming:  # Proxies close connections that are silent.
+                    await self._write_chunk(": keep-alive\n\n")
+        finally:
+            handler.cancel()
+            disconnect.cancel()
+
+    async def write_event(self, message: Message) -> None:
+        await self._write_chunk(f"data: {self._encode_result(message)}\n\n")
+
+    async def finish(self, reply: Message | None, *, cacheable: bool) -> None:
+        if reply is None:
+            await self._write_chunk("", last=True)
+            return
+        status, text, headers = 200, self._encode_result(reply), {}
+        if cacheable:
+            headers = {"cache-control": "private, max-age=60", "etag": f'"{hashlib.sha256(text.encode()).hexdigest()}"'}
+            if self.request.headers.get("if-none-match") == headers["etag"]:
+                status, text = 304, ""
+        await self._respond(status, text, headers)
+
+    async def fail(self, path: str | None, failure: RpcFailure) -> None:
+        reason = a2a_reason(path, failure)
+        details = MessageToDict(rich_status(failure, reason))["details"]
+        status = {_TOO_LARGE: 413, _WRONG_TYPE: 415}.get(failure) or _HTTP_STATUSES.get(failure.status, 500)
+        if self.json_rpc:
+            code = _SERVER_ERROR
+            if reason:  # Other failures, such as missing credentials, keep their HTTP status.
+                status = 200
+                code = _PARSE_ERROR if failure is _NOT_JSON else JSON_RPC_ERROR_CODE_MAP[A2A_REASON_TO_ERROR[reason]]
+            text = self._envelope(error={"code": code, "message": failure.text, "data": details})
+        else:
+            error = {"code": status, "status": failure.status, "message": failure.text, "details": details}
+            text = json.dumps({"error": error})
+        if self.streaming:
+            await self._write_chunk(f"event: error\ndata: {text}\n\n", last=True)
+            return
+        headers = {"retry-after": str(math.ceil(failure.retry_after))} if failure.retry_after else {}
+        if failure.status == "UNAUTHENTICATED":
+            headers["www-authenticate"] = "Bearer"
+        await self._respond(status, text, headers)
+
+    def _encode_result(self, message: Message) -> str:
+        document = MessageToDict(message)
+        if isinstance(message, ListTasksResponse):  # The specification requires these fields, even if empty.
+            document = {"tasks": [], "nextPageToken": "", "pageSize": 0, "totalSize": 0} | document
+        return self._envelope(result=document) if self.json_rpc else json.dumps(document)
+
+    def _envelope(self, **content: Any) -> str:
+        return json.dumps({"jsonrpc": "2.0", "id": self.call_id, **content})
+
+    async def _respond(self, status: int, text: str, headers: Mapping[str, str]) -> None:
+        response = Response(text, status, {"cache-control": "no-store", **headers}, "application/json")
+        await response(self.request.scope, self.request.receive, self.send)
+
+    async def _write_chunk(self, text: str, *, last: bool = False) -> None:
+        if not self.streaming:
+            await self.send({"type": "http.response.start", "status": 200, "headers": _STREAM_HEADERS})
+            self.streaming = True
+        await self.send({"type": "http.response.body", "body": text.encode(), "more_body": not last})

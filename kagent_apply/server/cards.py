@@ -1,0 +1,71 @@
+"""Turn a revision's agent card into the public card of one instance."""
+
+from __future__ import annotations
+
+import re
+import socket
+from dataclasses import dataclass
+from typing import Final
+
+from a2a.types.a2a_pb2 import AgentCapabilities, AgentCard
+
+from kagent_apply.model.instance import Instance
+from kagent_apply.runtime.protocol import AFTER_HEADER
+from kagent_apply.settings.loopback import is_loopback_address
+from kagent_apply.settings.model import Settings
+
+PROTOCOL_VERSION: Final = "1.0"
+REPLAY_EXTENSION: Final = "urn:kagent-gitops:a2a:replay:v1"
+
+_WILDCARD_HOST: Final = re.compile(r"(?<![^/])(?:0\.0\.0\.0|\[::\])(?=:)")
+
+
+@dataclass(frozen=True, slots=True)
+class PublicEndpoint:
+    """Describes how clients reach this server. `grpc_port` and `http_url` are the bound addresses."""
+
+    settings: Settings
+    grpc_port: int
+    http_url: str
+
+    def card(self, rendered: AgentCard, instance: Instance) -> AgentCard:
+        """Return a copy of a card with the gateway's addresses, capabilities and authentication."""
+        card = AgentCard()
+        card.CopyFrom(rendered)
+        for name in ("supported_interfaces", "security_schemes", "security_requirements", "signatures"):
+            card.ClearField(name)
+        card.capabilities.CopyFrom(
+            AgentCapabilities(streaming=True, push_notifications=False, extended_agent_card=True)
+        )
+        card.capabilities.extensions.add(
+            uri=REPLAY_EXTENSION,
+            description=f"SubscribeToTask replays the events after the number in the `{AFTER_HEADER}` header.",
+        )
+        self._add_interfaces(card, f"{instance.agent.namespace}/{instance.id}")
+        self._add_security(card)
+        return card
+
+    def _add_interfaces(self, card: AgentCard, tenant: str) -> None:
+        settings, add = self.settings, card.supported_interfaces.add
+        # A server for remote clients must not send them to an HTTP port that is only on loopback.
+        hidden = is_loopback_address(settings.http_listen) and not is_loopback_address(settings.listen)
+        if settings.advertise_http or not hidden:
+            base = settings.advertise_http.rstrip("/") or _replace_wildcard(self.http_url)
+            for binding in ("JSONRPC", "HTTP+JSON"):
+                add(url=f"{base}/agents/{tenant}", protocol_binding=binding, protocol_version=PROTOCOL_VERSION)
+        bound = f"{settings.listen.rpartition(':')[0]}:{self.grpc_port}"
+        address = settings.advertise_grpc or _replace_wildcard(bound)
+        add(url=address, protocol_binding="GRPC", protocol_version=PROTOCOL_VERSION, tenant=tenant)
+
+    def _add_security(self, card: AgentCard) -> None:
+        if self.settings.tls_client_ca:
+            card.security_schemes["mtls"].mtls_security_scheme.SetInParent()
+        if self.settings.tokens or self.settings.oidc_issuer:
+            card.security_schemes["bearer"].http_auth_security_scheme.scheme = "Bearer"
+            card.security_requirements.add(schemes={name: {} for name in card.security_schemes})
+        if self.settings.client_cert_identity:
+            card.security_requirements.add(schemes={"mtls": {}})
+
+
+def _replace_wildcard(address: str) -> str:
+    return _WILDCARD_HOST.sub(socket.gethostname(), address)

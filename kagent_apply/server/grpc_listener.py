@@ -1,0 +1,225 @@
+"""The gRPC listener: service registration, limits for unauthenticated clients, and draining."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
+from typing import Any, Final
+
+import grpc
+from google.protobuf.descriptor import ServiceDescriptor
+from google.protobuf.message import DecodeError, Message
+from grpc_health.v1.health_pb2 import HealthCheckRequest
+from grpc_reflection.v1alpha.reflection_pb2 import ServerReflectionRequest
+
+from kagent_apply.model.errors import Reason
+from kagent_apply.server.dispatch import Capacity, Dispatcher, ServerLimits
+from kagent_apply.server.errors import RpcError, RpcFailure, deadline_exceeded, malformed_request, to_status
+from kagent_apply.server.health import HEALTH_SERVICE, REFLECTION_SERVICES, HealthService, reflection_service
+from kagent_apply.server.http_listener import ListenError
+from kagent_apply.server.rpc import Dependencies, Incoming, RpcMethod
+from kagent_apply.server.tls import ServerTls
+
+_HANDSHAKE_MS: Final = 10_000
+_IDLE_MS: Final = 600_000
+_KEEPALIVE_MS: Final = 60_000
+_MAX_QUEUED_RPCS: Final = 10_000
+_STOP_MARGIN_SECONDS: Final = 60.0
+
+_FLUSH_SECONDS: Final = 0.5
+"""How long an accepted RPC may take to reach the dispatcher, and its response to leave the server."""
+
+_DEADLINE_SLACK_SECONDS: Final = 0.1
+"""A client gives up slightly before the server's copy of its deadline expires."""
+
+_UNIMPLEMENTED: Final = {
+    "kagent.api.v1alpha1.CheckpointService": RpcFailure(
+        "UNIMPLEMENTED",
+        Reason.CHECKPOINTS_NOT_SERVED,
+        "checkpoints and forks are not supported",
+        "create a new AgentInstance instead",
+    ),
+    "kagent.api.v1alpha1.AgentInstanceService": RpcFailure(
+        "UNIMPLEMENTED",
+        Reason.CALL_NOT_SERVED,
+        "this AgentInstanceService method is not supported",
+        "use a client for kagent's API of August 2026",
+    ),
+}
+"""The errors that replace gRPC's "Method not found", by service."""
+
+_Behavior = Callable[[Any], Awaitable[Message | None]]
+"""Takes a servicer context, and returns the response or writes a stream of responses to the context."""
+
+
+class GrpcListener:
+    """A gRPC server that is bound to `port`. It must be created and used on the event loop.
+
+    Raises:
+        ListenError: The address is unavailable.
+        CertificateError: The TLS files are invalid.
+    """
+
+    def __init__(
+        self, dependencies: Dependencies, dispatcher: Dispatcher, listen: str, tls: ServerTls | None
+    ) -> None:
+        self._measure = dependencies.measure
+        self._dispatcher = dispatcher
+        self._limits = dispatcher.limits
+        self._health = HealthService(dependencies.store.ping, self._limits.health_interval)
+        self._names = [HEALTH_SERVICE]
+        self._handlers: dict[str, Any] = {}
+        self._unread: dict[asyncio.Timeout, None] = {}
+        # Health and reflection need no credentials, so they must not use the capacity for A2A streams.
+        self._public_streams = Capacity(self._limits.max_streams, "health and reflection streams")
+        credentials = tls.grpc_credentials() if tls else None
+        self._server = grpc.aio.server(handlers=[self], options=_grpc_options(self._limits))
+        try:
+            self.port: int = (
+                self._server.add_secure_port(listen, credentials)
+                if credentials
+                else self._server.add_insecure_port(listen)
+            )
+        except RuntimeError:
+            raise ListenError(listen, "--listen") from None
+
+    def add_service(self, service: ServiceDescriptor, methods: Sequence[RpcMethod]) -> None:
+        """Serve `methods`, which must match the methods in the service's descriptor."""
+        if missing := set(service.methods_by_name) ^ {method.name for method in methods}:
+            raise ValueError(f"handlers do not match {service.full_name}: {', '.join(sorted(missing))}")
+        self._names.append(service.full_name)
+        for method in methods:
+            streams = service.methods_by_name[method.name].server_streaming
+            behavior = partial(self._dispatch, service.name, method)
+            self._add(f"/{service.full_name}/{method.name}", behavior, streams=streams)
+
+    async def start(self) -> None:
+        """Start accepting RPCs."""
+        self._add(f"/{HEALTH_SERVICE}/Check", self._check_health, streams=False)
+        self._add(f"/{HEALTH_SERVICE}/Watch", self._watch_health, streams=True)
+        reflect = partial(self._reflect, reflection_service(self._names))
+        for name in REFLECTION_SERVICES:
+            self._add(f"/{name}/ServerReflectionInfo", reflect, streams=True)
+        await self._health.start(self._names)
+        await self._server.start()
+
+    async def drain(self, grace: float) -> bool:
+        """Stop accepting RPCs and wait `grace` seconds for running ones. Return whether all finished."""
+        deadline = asyncio.get_running_loop().time() + grace
+        self._health.drain()
+        # Give gRPC a longer grace period, or the RPCs that it cancels would be counted as finished.
+        stopping = asyncio.create_task(self._server.stop(grace + _STOP_MARGIN_SECONDS))
+        while True:
+            finished = await self._dispatcher.drain(deadline)
+            await asyncio.wait([stopping], timeout=min(grace, _FLUSH_SECONDS))
+            if not finished or self._dispatcher.idle:
+                break
+        # Cancel whatever remains, including health and reflection streams, which never finish.
+        await self._server.stop(None)
+        await stopping
+        return finished
+
+    def service(self, details: grpc.HandlerCallDetails) -> Any:
+        """Return the handler for an RPC, or None if its service is unknown. Called by gRPC."""
+        if handler := self._handlers.get(details.method):
+            return handler
+        failure = _UNIMPLEMENTED.get(str(details.method).strip("/").partition("/")[0])
+        return self._wrap(None, partial(_fail, failure), streams=False) if failure else None
+
+    def _add(self, path: str, behavior: _Behavior, *, streams: bool) -> None:
+        self._handlers[path] = self._wrap(path, behavior, streams=streams)
+
+    def _wrap(self, path: str | None, behavior: _Behavior, *, streams: bool) -> Any:
+        async def handle(_requests: Any, context: Any) -> Message | None:
+            with self._measure(path, "grpc", context.invocation_metadata()) as outcome:
+                try:
+                    return await behavior(context)
+                except RpcError as error:
+                    status, outcome.code = to_status(error.failure), error.failure.status
+                except asyncio.CancelledError:
+                    remaining = context.time_remaining()
+                    expired = remaining is not None and remaining < _DEADLINE_SLACK_SECONDS
+                    outcome.code = "DEADLINE_EXCEEDED" if expired else "CANCELLED"
+                    raise
+            await context.abort_with_status(status)
+            return None
+
+        # Declare a request stream of raw bytes. Otherwise gRPC would wait for the message without a limit,
+        # and report a decoding failure as INTERNAL instead of INVALID_ARGUMENT.
+        make = grpc.stream_stream_rpc_method_handler if streams else grpc.stream_unary_rpc_method_handler
+        return make(handle, response_serializer=lambda message: message.SerializeToString())
+
+    async def _read_request(self, context: Any) -> bytes:
+        """Wait for the request message. If too many clients withhold theirs, give up on the oldest."""
+        if len(self._unread) >= self._limits.max_concurrent_rpcs + self._limits.max_streams:
+            oldest = next(iter(self._unread))
+            del self._unread[oldest]
+            oldest.reschedule(0)
+        wait = asyncio.timeout(None)
+        try:
+            async with wait:
+                self._unread[wait] = None
+                data = await context.read()
+        except TimeoutError:
+            raise deadline_exceeded() from None
+        finally:
+            self._unread.pop(wait, None)
+        if data is grpc.aio.EOF:
+            raise malformed_request()
+        return bytes(data)
+
+    async def _dispatch(self, service: str, method: RpcMethod, context: Any) -> Message | None:
+        peer, auth_context = context.peer(), context.auth_context()  # Unavailable after a disconnect.
+        decode = partial(_decode, method.request, await self._read_request(context))
+        incoming = Incoming(decode, context.invocation_metadata(), peer, auth_context, context.time_remaining())
+        if method.is_async:  # A blocking handler can outlive the RPC, so it must not keep the context alive.
+            incoming.write = partial(_write, context)
+        return await self._dispatcher.run(service, method, incoming)
+
+    async def _check_health(self, context: Any) -> Any:
+        request = _decode(HealthCheckRequest, await self._read_request(context))
+        return self._health.check(request.service)
+
+    async def _watch_health(self, context: Any) -> None:
+        request = _decode(HealthCheckRequest, await self._read_request(context))
+        with self._public_streams.reserve():
+            await self._health.watch(request.service, partial(_write, context))
+
+    async def _reflect(self, answer: Callable[[Any], Message], context: Any) -> None:
+        with self._public_streams.reserve():
+            while (data := await context.read()) is not grpc.aio.EOF:
+                await _write(context, answer(_decode(ServerReflectionRequest, data)))
+
+
+async def _write(context: Any, message: Message) -> None:
+    try:
+        await context.write(message)
+    except grpc.aio.InternalError:  # The client has gone, and gRPC is about to cancel this task.
+        raise asyncio.CancelledError from None
+
+
+async def _fail(failure: RpcFailure, _context: Any) -> None:
+    raise RpcError(failure)
+
+
+def _decode(message_type: type[Message], data: bytes) -> Any:
+    try:
+        return message_type.FromString(data)
+    except DecodeError:
+        raise malformed_request() from None
+
+
+def _grpc_options(limits: ServerLimits) -> Sequence[tuple[str, int]]:
+    return [
+        ("grpc.max_receive_message_length", limits.max_request_bytes),
+        ("grpc.max_allowed_incoming_connections", limits.max_connections),
+        ("grpc.server_handshake_timeout_ms", _HANDSHAKE_MS),
+        ("grpc.max_connection_idle_ms", _IDLE_MS),
+        ("grpc.keepalive_time_ms", _KEEPALIVE_MS),  # Frees the streams of clients that vanished.
+        ("grpc.so_reuseport", 0),  # Fail instead of silently sharing the port with another server.
+        # With the defaults, gRPC cancels part of a burst of RPCs before the event loop can accept it.
+        ("grpc.server.max_pending_requests", _MAX_QUEUED_RPCS),
+        ("grpc.server.max_pending_requests_hard_limit", _MAX_QUEUED_RPCS),
+        ("grpc.server_max_unrequested_time_in_server", 300),
+    ]
