@@ -94,6 +94,7 @@ def _run(settings: Settings, signals: SignalQueue) -> bool:
     with logging_to(sys.stderr, settings.log_level, style, color=use_color("auto", sys.stderr)):
         print_banner(settings, directory, interactive=is_interactive(sys.stderr, style))
         with serve(settings, on_start=signals.mark_serving) as server:
+            _LOGGER.info("A2A over HTTP: %s/agents/NAMESPACE/ID", server.http_url)
             _LOGGER.info("ready on %s", server.address)
             while (number := signals.next()) == signal.SIGHUP:
                 if had_terminal and not sys.stderr.isatty():

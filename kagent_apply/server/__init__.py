@@ -1,1 +1,1 @@
-"""The gRPC server. `app` starts it, `components` wires it together, and `rpc` dispatches requests."""
+"""The server. `app` starts it, `components` wires it together, and `dispatch` runs requests."""

@@ -40,7 +40,10 @@ _A2A_REASONS: Final[dict[str, str]] = {
 }
 
 _NO_PUSH: Final = RpcFailure(
-    "FAILED_PRECONDITION", Reason.PUSH_NOT_SUPPORTED, "push notifications are not supported", "use SubscribeToTask"
+    "FAILED_PRECONDITION",
+    Reason.PUSH_NOT_SUPPORTED,
+    "push notifications are not supported",
+    "use SubscribeToTask",
 )
 _WRONG_VERSION: Final = RpcFailure(
     "FAILED_PRECONDITION",
@@ -100,7 +103,9 @@ class A2AHandlers:
         instance, task = await self._submit(request, call)
         async with aclosing(self.conversations.follow(instance, task.id, after=0)) as events:
             first = await anext(events)
-            await call.incoming.write(a2a.StreamResponse(task=apply_history_length(first.task, request.configuration)))
+            await call.incoming.write(
+                a2a.StreamResponse(task=apply_history_length(first.task, request.configuration))
+            )
             async for event in events:
                 await call.incoming.write(event)
 
@@ -144,7 +149,9 @@ class A2AHandlers:
         return instance, await self.conversations.send(instance, request.message)
 
     async def _authorize(self, call: RpcContext, tenant: str, action: SharedAction) -> Instance:
-        if any(text.partition(".")[0] not in ("", "1") for text in call.incoming.header_values("a2a-version")):
+        if any(
+            text.partition(".")[0] not in ("", "1") for text in call.incoming.header_values("a2a-version")
+        ):
             raise RpcError(_WRONG_VERSION)
         return await self.access.authorize(call, tenant, action)
 
@@ -165,5 +172,7 @@ def _replay_position(call: RpcContext) -> int | None:
         return None
     if not re.fullmatch("[0-9]{1,9}", ",".join(values)):
         hint = "send the number of the last event that you received, or 0"
-        raise invalid_argument([FieldViolation(AFTER_HEADER, f"`{AFTER_HEADER}` is not an event number", hint)])
+        raise invalid_argument(
+            [FieldViolation(AFTER_HEADER, f"`{AFTER_HEADER}` is not an event number", hint)]
+        )
     return int(values[0])

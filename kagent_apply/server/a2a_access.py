@@ -65,7 +65,9 @@ class ConversationAccess:
         """End the requests that use a share. May be called from any thread."""
         self._loop.call_soon_threadsafe(self._interrupt, share_id, RpcError(_INVALID_SHARE))
 
-    async def _check_share(self, call: RpcContext, token: str, name: InstanceName, action: SharedAction) -> None:
+    async def _check_share(
+        self, call: RpcContext, token: str, name: InstanceName, action: SharedAction
+    ) -> None:
         digest = share_digest(token)
         share = await asyncio.to_thread(self._store.share, digest) if digest else None
         if share is None or (share.namespace, share.instance) != (name.namespace, name.id):
@@ -109,5 +111,7 @@ def _route(incoming: Incoming, tenant: str) -> InstanceName:
         ids.add(instance_id)
     if len(namespaces) != 1 or len(ids) != 1 or "" in ids:
         hint = "use the URL on the instance's agent card, or set `tenant` to `NAMESPACE/ID`"
-        raise invalid_argument([FieldViolation("tenant", "the request must name exactly one AgentInstance", hint)])
+        raise invalid_argument(
+            [FieldViolation("tenant", "the request must name exactly one AgentInstance", hint)]
+        )
     return require_valid(parse_instance_name(namespaces.pop(), ids.pop()))

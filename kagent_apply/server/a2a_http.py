@@ -11,8 +11,8 @@ import hashlib
 import json
 import math
 import re
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Coroutine, Mapping, Sequence
+from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final
 
@@ -35,11 +35,8 @@ from kagent_apply.server.rpc import Dependencies, Incoming, RpcMethod
 from kagent_apply.settings.loopback import is_loopback_address
 
 _CARD_PATH: Final = "/.well-known/agent-card.json"
-_PATH: Final = re.compile(
-    r"(?:(?:/agents)?/(?P<namespace>(?!tasks/)[^/]+|(?<=/agents/)tasks)/(?P<instance>[0-9A-Fa-f-]{36}))?(?P<rest>.*)",
-    re.DOTALL,
-)
-"""Splits off the instance, which is either the card's URL or a REST tenant prefix."""
+_INSTANCE_PREFIX: Final = re.compile(r"(?:/agents/|/(?!tasks/))(?P<namespace>[^/]+)/(?P<id>[0-9A-Fa-f-]{36})")
+"""Matches the URL on an instance's card, or a REST tenant prefix."""
 
 _REST_ROUTES: Final = {
     "POST /message:send": "SendMessage",
@@ -68,12 +65,20 @@ _HTTP_STATUSES: Final = {
     "DEADLINE_EXCEEDED": 504,
 }
 _JSON_TYPES: Final = ("application/json", "application/a2a+json")
+_STREAM_HEADERS: Final = (
+    (b"content-type", b"text/event-stream"),
+    (b"cache-control", b"no-store"),
+    (b"x-accel-buffering", b"no"),
+)
 _PARSE_ERROR: Final = -32700
 _SERVER_ERROR: Final = -32000
 _KEEPALIVE_SECONDS: Final = 15.0
 
 _CROSS_SITE: Final = RpcFailure(
-    "PERMISSION_DENIED", Reason.NOT_ALLOWED, "requests from web pages are not allowed", "call the agent from your backend"
+    "PERMISSION_DENIED",
+    Reason.NOT_ALLOWED,
+    "requests from web pages are not allowed",
+    "call the agent from your backend",
 )
 _FOREIGN_HOST: Final = RpcFailure(
     "PERMISSION_DENIED",
@@ -88,7 +93,10 @@ _UNKNOWN_METHOD: Final = RpcFailure(
     f"use an A2A 1.0 client, and start from `/agents/NAMESPACE/ID{_CARD_PATH}`",
 )
 _WRONG_TYPE: Final = RpcFailure(
-    "INVALID_ARGUMENT", Reason.UNSUPPORTED_CONTENT, "unsupported content type", "send `Content-Type: application/json`"
+    "INVALID_ARGUMENT",
+    Reason.UNSUPPORTED_CONTENT,
+    "unsupported content type",
+    "send `Content-Type: application/json`",
 )
 _NOT_JSON: Final = RpcFailure(
     "INVALID_ARGUMENT", Reason.MALFORMED_REQUEST, "the request body is not valid JSON", "fix its syntax"
@@ -114,7 +122,12 @@ class A2AHttpApp:
     """
 
     def __init__(
-        self, dependencies: Dependencies, dispatcher: Dispatcher, methods: Sequence[RpcMethod], *, loopback_only: bool
+        self,
+        dependencies: Dependencies,
+        dispatcher: Dispatcher,
+        methods: Sequence[RpcMethod],
+        *,
+        loopback_only: bool,
     ) -> None:
         self._measure = dependencies.measure
         self._dispatcher = dispatcher
@@ -131,7 +144,11 @@ class A2AHttpApp:
         try:
             self._check_origin(request)
             body = await _read_json(request, self._dispatcher.limits.max_request_bytes)
-            name, documents = _parse_json_rpc(body, responder) if responder.json_rpc else _parse_rest(request.method, route, body)
+            name, documents = (
+                _parse_json_rpc(body, responder)
+                if responder.json_rpc
+                else _parse_rest(request.method, route, body)
+            )
         except ClientDisconnect:
             return
         except RpcError as error:
@@ -236,7 +253,9 @@ class _Responder:
         handler, disconnect = asyncio.create_task(work), asyncio.ensure_future(self.request.receive())
         try:
             while True:
-                await asyncio.wait([handler, disconnect], timeout=_KEEPALIVE_SECONDS, return_when=asyncio.FIRST_COMPLETED)
+                await asyncio.wait(
+                    [handler, disconnect], timeout=_KEEPALIVE_SECONDS, return_when=asyncio.FIRST_COMPLETED
+                )
                 if handler.done():
                     return handler.result()
                 if disconnect.done():
@@ -256,7 +275,10 @@ class _Responder:
             return
         status, text, headers = 200, self._encode_result(reply), {}
         if cacheable:
-            headers = {"cache-control": "private, max-age=60", "etag": f'"{hashlib.sha256(text.encode()).hexdigest()}"'}
+            headers = {
+                "cache-control": "private, max-age=60",
+                "etag": f'"{hashlib.sha256(text.encode()).hexdigest()}"',
+            }
             if self.request.headers.get("if-none-match") == headers["etag"]:
                 status, text = 304, ""
         await self._respond(status, text, headers)
@@ -269,7 +291,11 @@ class _Responder:
             code = _SERVER_ERROR
             if reason:  # Other failures, such as missing credentials, keep their HTTP status.
                 status = 200
-                code = _PARSE_ERROR if failure is _NOT_JSON else JSON_RPC_ERROR_CODE_MAP[A2A_REASON_TO_ERROR[reason]]
+                code = (
+                    _PARSE_ERROR
+                    if failure is _NOT_JSON
+                    else JSON_RPC_ERROR_CODE_MAP[A2A_REASON_TO_ERROR[reason]]
+                )
             text = self._envelope(error={"code": code, "message": failure.text, "data": details})
         else:
             error = {"code": status, "status": failure.status, "message": failure.text, "details": details}

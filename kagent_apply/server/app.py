@@ -3,21 +3,15 @@
 from __future__ import annotations
 
 import os
-import resource
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Final
 
-from kagent_apply.errors import ConfigError, describe_os_error
 from kagent_apply.server.components import Components, open_components
-from kagent_apply.server.listener import Server, ServerLimits, ServerTls, build_server
+from kagent_apply.server.listener import Server, build_server
 from kagent_apply.settings.loader import SettingsError, check_settings
 from kagent_apply.settings.model import Settings, state_directory
 from kagent_render.net import Deadline
-
-_MAX_OPEN_FILES: Final = 1 << 20
-"""The file descriptor limit to assume if the process has none."""
 
 
 @contextmanager
@@ -43,13 +37,13 @@ def serve(settings: Settings, *, on_start: Callable[[], None] | None = None) -> 
         raise SettingsError(problems)
     directory = state_directory(settings, os.environ, Path.home(), Path.cwd())
     with open_components(settings, directory) as components:
-        listener = _build_listener(settings, components)
+        listener = build_server(components.dependencies, settings)
         server = RunningServer(settings, listener, components)
         if on_start:
             on_start()
-        listener.start()
         try:
             components.start()
+            listener.start()
             yield server
         finally:
             server.drain()
@@ -60,10 +54,12 @@ class RunningServer:
 
     Attributes:
         address: The `HOST:PORT` of the gRPC API. If port 0 was requested, this has the assigned port.
+        http_url: The base URL for A2A over HTTP. An instance is at `<http_url>/agents/NAMESPACE/ID`.
     """
 
     def __init__(self, settings: Settings, listener: Server, components: Components) -> None:
         self.address = f"{settings.listen.rpartition(':')[0]}:{listener.port}"
+        self.http_url = listener.http_url
         self._drain_timeout = settings.drain
         self._listener = listener
         self._components = components
@@ -84,27 +80,3 @@ class RunningServer:
             rpcs_done = self._listener.drain(self._drain_timeout)
             self._drained = self._components.drain(deadline.remaining()) and rpcs_done
         return self._drained
-
-
-def _build_listener(settings: Settings, components: Components) -> Server:
-    tls = None
-    if settings.tls_cert and settings.tls_key:
-        tls = ServerTls(settings.tls_cert, settings.tls_key, settings.tls_client_ca)
-    limits = ServerLimits(
-        max_waiting_operations=settings.max_waiting_operations,
-        max_concurrent_rpcs=settings.max_concurrent_rpcs,
-        max_connections=_max_connections(),
-        max_request_bytes=settings.max_request_bytes,
-        max_rpc_timeout=settings.max_rpc_timeout,
-    )
-    try:
-        return build_server(components.dependencies, settings.listen, tls, limits, components.extensions)
-    except OSError as error:
-        message = f"cannot read `{error.filename}`: {describe_os_error(error)}"
-        raise ConfigError(message, "check its path and permissions") from None
-
-
-def _max_connections() -> int:
-    """Allow connections to use half of the file descriptors, leaving the rest for the store and Git."""
-    files = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
-    return (files if 0 < files < _MAX_OPEN_FILES else _MAX_OPEN_FILES) // 2

@@ -39,7 +39,7 @@ class PublicEndpoint:
         )
         card.capabilities.extensions.add(
             uri=REPLAY_EXTENSION,
-            description=f"SubscribeToTask replays the events after the number in the `{AFTER_HEADER}` header.",
+            description=f"SubscribeToTask replays events after the number in the `{AFTER_HEADER}` header.",
         )
         self._add_interfaces(card, f"{instance.agent.namespace}/{instance.id}")
         self._add_security(card)
@@ -52,7 +52,9 @@ class PublicEndpoint:
         if settings.advertise_http or not hidden:
             base = settings.advertise_http.rstrip("/") or _replace_wildcard(self.http_url)
             for binding in ("JSONRPC", "HTTP+JSON"):
-                add(url=f"{base}/agents/{tenant}", protocol_binding=binding, protocol_version=PROTOCOL_VERSION)
+                add(
+                    url=f"{base}/agents/{tenant}", protocol_binding=binding, protocol_version=PROTOCOL_VERSION
+                )
         bound = f"{settings.listen.rpartition(':')[0]}:{self.grpc_port}"
         address = settings.advertise_grpc or _replace_wildcard(bound)
         add(url=address, protocol_binding="GRPC", protocol_version=PROTOCOL_VERSION, tenant=tenant)

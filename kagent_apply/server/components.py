@@ -7,7 +7,7 @@ import os
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
@@ -34,9 +34,7 @@ from kagent_apply.operations.steps import DriverLookup
 from kagent_apply.revisions.index import RevisionIndex, is_local, open_repository
 from kagent_apply.revisions.status import Revisions
 from kagent_apply.revisions.verified import RevisionCache
-from kagent_apply.server.health import REFLECTION_SERVICES
 from kagent_apply.server.http_listener import HttpListener
-from kagent_apply.server.listener import INSTANCES, REVISIONS, ServerExtensions
 from kagent_apply.server.rpc import Dependencies, RpcRecord
 from kagent_apply.server.tls import ServerTls
 from kagent_apply.settings.loader import SettingProblem, SettingsError
@@ -50,9 +48,8 @@ from kagent_apply.substrate.transport import ClientTLS, GrpcTransport, Transport
 from kagent_apply.telemetry.events import EventReporter
 from kagent_apply.telemetry.instrumentation import (
     InstrumentedTransport,
-    RpcInterceptor,
     instrument_store,
-    method_paths,
+    measure_rpc,
     trace_methods,
 )
 from kagent_apply.telemetry.metrics import AuditMetrics, InstanceMetrics, Metrics, PairMetrics
@@ -74,14 +71,10 @@ _PING_TIMEOUT_SECONDS: Final = 1.5
 _MIN_CONTROLLER_STOP_SECONDS: Final = 0.4
 _MAX_CONTROLLER_STOP_SECONDS: Final = 3.0
 
-_KNOWN_METHODS: Final = method_paths(INSTANCES, REVISIONS) | {
-    f"/{service}/ServerReflectionInfo" for service in REFLECTION_SERVICES
-}
-
 
 @dataclass(frozen=True, slots=True)
 class Components:
-    """Everything that a server needs apart from its gRPC listener.
+    """Everything that a server needs apart from its client-facing listeners.
 
     Attributes:
         start: Starts the background threads.
@@ -90,7 +83,6 @@ class Components:
     """
 
     dependencies: Dependencies
-    extensions: ServerExtensions = field(default_factory=ServerExtensions)
     start: Callable[[], None] = lambda: None
     reload: Callable[[], None] = lambda: None
     drain: Callable[[float], bool] = lambda _timeout: True
@@ -184,9 +176,9 @@ def _build_components(settings: Settings, directory: Path, stack: ExitStack) -> 
         access.authorizer,
         observe=partial(_record_rpc, access.audit, reporter),
         admit=access.limits.admit,
+        measure=partial(measure_rpc, metrics, tracer),
     )
-    extensions = ServerExtensions(interceptors=(RpcInterceptor(metrics, tracer, _KNOWN_METHODS),))
-    return Components(dependencies, extensions, start, reload, partial(_drain, operations, workers))
+    return Components(dependencies, start, reload, partial(_drain, operations, workers))
 
 
 def _bind_tools_listener(settings: Settings) -> HttpListener:

@@ -8,7 +8,7 @@ import math
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -16,7 +16,9 @@ from google.protobuf.message import Message
 
 from kagent_apply.model.errors import Reason
 from kagent_apply.server.errors import RpcError, RpcFailure, classify_error, deadline_exceeded
+from kagent_apply.server.http_listener import max_connections
 from kagent_apply.server.rpc import Dependencies, Incoming, RpcContext, RpcMethod, RpcRecord
+from kagent_apply.settings.model import Settings
 
 _QUICK_THREADS: Final = 16
 """The number of blocking handlers that run at once, not counting those that wait for actors."""
@@ -40,6 +42,18 @@ class ServerLimits:
     max_request_bytes: int = 1 << 20
     max_rpc_timeout: float = 300
     health_interval: float = 5
+
+    @classmethod
+    def from_settings(cls, settings: Settings) -> ServerLimits:
+        """Return the configured limits."""
+        return cls(
+            max_waiting_operations=settings.max_waiting_operations,
+            max_concurrent_rpcs=settings.max_concurrent_rpcs,
+            max_streams=settings.max_streams,
+            max_connections=max_connections(),
+            max_request_bytes=settings.max_request_bytes,
+            max_rpc_timeout=settings.max_rpc_timeout,
+        )
 
 
 @dataclass(slots=True)
@@ -90,7 +104,9 @@ class Dispatcher:
         if incoming.timeout is not None:
             timeout = min(timeout, incoming.timeout)
         call = RpcContext(self._dependencies, incoming, time.monotonic() + timeout)
-        work = self._run(f"{service}/{method.name}", method, call, self._streams if follows_task else self._requests)
+        work = self._run(
+            f"{service}/{method.name}", method, call, self._streams if follows_task else self._requests
+        )
         try:
             # A thread cannot be cancelled, so its request keeps its slot and is audited when it really ends.
             result = await (work if method.is_async else asyncio.shield(work))
@@ -101,7 +117,7 @@ class Dispatcher:
         return result
 
     async def drain(self, deadline: float) -> bool:
-        """Wait until the monotonic `deadline`, then interrupt what still runs. Return whether all finished."""
+        """Wait until the monotonic `deadline`, then interrupt requests. Return whether all finished."""
         with suppress(TimeoutError):
             async with asyncio.timeout_at(deadline):
                 while self._active:
@@ -124,7 +140,9 @@ class Dispatcher:
         self._active.add(call)
         try:
             with capacity.reserve(), call.resources:
-                reply: Message | None = await (_run_async if method.is_async else self._run_blocking)(method, call)
+                reply: Message | None = await (_run_async if method.is_async else self._run_blocking)(
+                    method, call
+                )
             status = "OK"
         except Exception as error:
             failure = classify_error(error, self._dependencies.new_id())

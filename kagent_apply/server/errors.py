@@ -14,6 +14,7 @@ from google.rpc import error_details_pb2, status_pb2
 from kagent_apply.auth.limits import LimitExceededError
 from kagent_apply.auth.model import AuthenticationUnavailableError, UnauthenticatedError, Verb
 from kagent_apply.errors import ApplyError
+from kagent_apply.gateway.errors import ConversationError
 from kagent_apply.model.errors import FieldViolation, Reason
 from kagent_apply.model.instance import FailureReason
 from kagent_apply.model.lifecycle import INSTANCE_NOT_FOUND
@@ -125,6 +126,8 @@ def classify_error(error: Exception, incident: str) -> RpcFailure:
             )
         case OperationError() if error.reason is not Reason.INTERNAL:
             return RpcFailure(error.status, error.reason, error.message, error.hint)
+        case ConversationError():
+            return RpcFailure(error.status, error.reason, error.message, error.hint)
         case StoreError():
             return RpcFailure(
                 "INTERNAL", Reason.STORE_FAILED, str(error), "retry when the store is available"
@@ -154,17 +157,25 @@ class GrpcStatus:
     trailing_metadata: tuple[tuple[str, bytes], ...]
 
 
-def to_status(failure: RpcFailure) -> GrpcStatus:
+def to_status(failure: RpcFailure, a2a_reason: str = "") -> GrpcStatus:
     """Encode a failure as a gRPC status. Raise `ValueError` if its status name is unknown."""
     try:
         code = grpc.StatusCode[failure.status]
     except KeyError:
         raise ValueError(f"no gRPC status has the name {failure.status}") from None
-    text = failure.text[:_MAX_MESSAGE_CHARS]
-    rich = status_pb2.Status(code=code.value[0], message=text)
+    rich = rich_status(failure, a2a_reason)
+    return GrpcStatus(code, rich.message, ((_DETAILS_HEADER, rich.SerializeToString()),))
+
+
+def rich_status(failure: RpcFailure, a2a_reason: str = "") -> status_pb2.Status:
+    """Encode a failure with its details. A2A clients expect `a2a_reason` in the first one."""
+    code = grpc.StatusCode[failure.status].value[0]
+    rich = status_pb2.Status(code=code, message=failure.text[:_MAX_MESSAGE_CHARS])
+    if a2a_reason:
+        rich.details.add().Pack(error_details_pb2.ErrorInfo(reason=a2a_reason, domain="a2a-protocol.org"))
     for detail in _build_details(failure):
         rich.details.add().Pack(detail)
-    return GrpcStatus(code, text, ((_DETAILS_HEADER, rich.SerializeToString()),))
+    return rich
 
 
 def _build_details(failure: RpcFailure) -> list[Message]:

@@ -14,6 +14,7 @@ from grpc_health.v1.health_pb2 import HealthCheckRequest
 from grpc_reflection.v1alpha.reflection_pb2 import ServerReflectionRequest
 
 from kagent_apply.model.errors import Reason
+from kagent_apply.server.a2a import A2A, a2a_reason
 from kagent_apply.server.dispatch import Capacity, Dispatcher, ServerLimits
 from kagent_apply.server.errors import RpcError, RpcFailure, deadline_exceeded, malformed_request, to_status
 from kagent_apply.server.health import HEALTH_SERVICE, REFLECTION_SERVICES, HealthService, reflection_service
@@ -131,12 +132,15 @@ class GrpcListener:
         self._handlers[path] = self._wrap(path, behavior, streams=streams)
 
     def _wrap(self, path: str | None, behavior: _Behavior, *, streams: bool) -> Any:
+        is_a2a = path is not None and path.startswith(f"/{A2A.full_name}/")
+
         async def handle(_requests: Any, context: Any) -> Message | None:
             with self._measure(path, "grpc", context.invocation_metadata()) as outcome:
                 try:
                     return await behavior(context)
                 except RpcError as error:
-                    status, outcome.code = to_status(error.failure), error.failure.status
+                    status = to_status(error.failure, a2a_reason(path, error.failure) if is_a2a else "")
+                    outcome.code = error.failure.status
                 except asyncio.CancelledError:
                     remaining = context.time_remaining()
                     expired = remaining is not None and remaining < _DEADLINE_SLACK_SECONDS
@@ -172,7 +176,9 @@ class GrpcListener:
     async def _dispatch(self, service: str, method: RpcMethod, context: Any) -> Message | None:
         peer, auth_context = context.peer(), context.auth_context()  # Unavailable after a disconnect.
         decode = partial(_decode, method.request, await self._read_request(context))
-        incoming = Incoming(decode, context.invocation_metadata(), peer, auth_context, context.time_remaining())
+        incoming = Incoming(
+            decode, context.invocation_metadata(), peer, auth_context, context.time_remaining()
+        )
         if method.is_async:  # A blocking handler can outlive the RPC, so it must not keep the context alive.
             incoming.write = partial(_write, context)
         return await self._dispatcher.run(service, method, incoming)

@@ -6,7 +6,6 @@ import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Final
 
-import grpc
 from google.protobuf import descriptor_pool
 from google.protobuf.descriptor import FileDescriptor
 from google.protobuf.descriptor_pb2 import FileDescriptorProto
@@ -61,7 +60,9 @@ class HealthService:
         """Write a service's status, and again whenever it changes."""
         while True:
             changed = self._changed
-            await write(HealthCheckResponse(status=self._status if service in self._services else "SERVICE_UNKNOWN"))
+            await write(
+                HealthCheckResponse(status=self._status if service in self._services else "SERVICE_UNKNOWN")
+            )
             await changed.wait()
 
     async def _poll(self) -> None:

@@ -7,16 +7,12 @@ import resource
 import socket
 from typing import Any, Final
 
-import h11
 import uvicorn
-from starlette.types import ASGIApp
+from starlette.types import ASGIApp, Scope
 from uvicorn.protocols.http.h11_impl import H11Protocol
 
 from kagent_apply.errors import ConfigError
 from kagent_apply.server.tls import ServerTls
-
-PEER_CERTIFICATE: Final = "peer_certificate"
-"""The key in the ASGI scope's `state` for the result of `SSLSocket.getpeercert()`."""
 
 _REQUEST_TIMEOUT_SECONDS: Final = 30.0
 _BACKLOG: Final = 2048
@@ -37,6 +33,21 @@ def max_connections() -> int:
     """Give each of the three listeners a quarter of the file descriptors. The store and Git need the rest."""
     files = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
     return (files if 0 < files < _MAX_OPEN_FILES else _MAX_OPEN_FILES) // 4
+
+
+def describe_peer(scope: Scope) -> tuple[str, dict[str, list[bytes]]]:
+    """Return a client's address and verified certificate in gRPC's notation, which authentication expects."""
+    host, port = scope["client"] or ("", 0)
+    address = f"ipv6:[{host}]:{port}" if ":" in host else f"ipv4:{host}:{port}"
+    certificate = scope["state"]["peercert"]
+    if not certificate:
+        return address, {}
+    subject = [attribute for name in certificate.get("subject", ()) for attribute in name]
+    return address, {
+        "x509_pem_cert": [b""],
+        "x509_common_name": [value.encode() for key, value in subject if key == "commonName"],
+        "peer_uri": [value.encode() for key, value in certificate.get("subjectAltName", ()) if key == "URI"],
+    }
 
 
 class HttpListener:
@@ -111,7 +122,7 @@ class _Protocol(H11Protocol):
 
     def connection_made(self, transport: Any) -> None:
         super().connection_made(transport)
-        self.app_state = {PEER_CERTIFICATE: transport.get_extra_info("peercert")}
+        self.app_state = {"peercert": transport.get_extra_info("peercert")}
         self._start_timer()
         if len(self.connections) > max_connections():
             transport.abort()
@@ -131,5 +142,5 @@ class _Protocol(H11Protocol):
         )
 
     def _close_if_waiting(self) -> None:
-        if self.conn.their_state in (h11.IDLE, h11.SEND_BODY):
+        if self.cycle is None or self.cycle.more_body or self.cycle.response_complete:
             self.transport.abort()

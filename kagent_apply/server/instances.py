@@ -5,7 +5,7 @@ As in kagent, each handler validates the request, then authorizes the caller, th
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Final, TypeVar
@@ -51,9 +51,10 @@ _NO_OPERATION: Final = "UNSPECIFIED"
 
 @dataclass(frozen=True, slots=True)
 class InstanceHandlers:
-    """Implements the instance and share RPCs."""
+    """Implements the instance and share RPCs. `on_revoked` receives the ID of each revoked share."""
 
     dependencies: Dependencies
+    on_revoked: Callable[[str], None]
 
     def methods(self) -> tuple[RpcMethod, ...]:
         """Return the service's methods."""
@@ -190,6 +191,7 @@ class InstanceHandlers:
         caller = call.authorize(Verb.SHARE, name.namespace, f"shares/{name.id}")
         if not self.dependencies.store.revoke_share(name, caller.subject):
             raise share_not_found()
+        self.on_revoked(name.id)
         return api.RevokeAgentInstanceShareResponse()
 
     def _get_owned(self, name: InstanceName, creator: str) -> Instance:

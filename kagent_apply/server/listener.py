@@ -51,13 +51,17 @@ class Server:
         return run_on_loop(self._drain(grace))
 
     async def _drain(self, grace: float) -> bool:
-        finished, _ = await asyncio.gather(self._grpc.drain(grace), self._http.stop(grace + _HTTP_FLUSH_SECONDS))
+        finished, _ = await asyncio.gather(
+            self._grpc.drain(grace), self._http.stop(grace + _HTTP_FLUSH_SECONDS)
+        )
         self._http.close()
         self._dispatcher.close()
         return finished
 
 
-def build_server(dependencies: Dependencies, settings: Settings, limits: ServerLimits | None = None) -> Server:
+def build_server(
+    dependencies: Dependencies, settings: Settings, limits: ServerLimits | None = None
+) -> Server:
     """Bind the listeners without starting them. By default, the limits come from the settings.
 
     Raises:

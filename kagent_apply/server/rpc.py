@@ -9,34 +9,26 @@ from __future__ import annotations
 import asyncio
 import inspect
 import secrets
-import threading
 import time
 import uuid
-from collections.abc import Awaitable, Iterable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from contextlib import AbstractContextManager, ExitStack, nullcontext
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
-from threading import Semaphore
-from typing import Any, Final, Protocol, TypeVar
+from typing import Any, Protocol, TypeVar
 
-import grpc
-from google.protobuf.descriptor import ServiceDescriptor
-from google.protobuf.message import DecodeError, Message
+from google.protobuf.message import Message
 
 from kagent_apply.auth.authn import read_credentials
 from kagent_apply.auth.model import Authenticator, Authorizer, Caller, Verb
-from kagent_apply.model.errors import FieldViolation, Reason
+from kagent_apply.model.errors import FieldViolation
 from kagent_apply.model.instance import Instance, InstanceName, RandomBytes
 from kagent_apply.model.requests import CreateRequest
 from kagent_apply.revisions.status import Revisions
 from kagent_apply.server.errors import (
-    RpcFailure,
-    classify_error,
     deadline_exceeded,
     invalid_argument,
-    malformed_request,
     permission_denied,
-    to_status,
 )
 from kagent_apply.store.interface import Store
 from kagent_apply.telemetry.instrumentation import Headers, RpcOutcome
@@ -259,5 +251,3 @@ def unary_method(
 ) -> RpcMethod:
     """Declare a method whose name is that of its request type without the `Request` suffix."""
     return RpcMethod(request.DESCRIPTOR.name.removesuffix("Request"), request, handle, waits)
-
-

@@ -245,12 +245,18 @@ def _read_node(node: yaml.Node) -> Any:
 
 def _check_exposure(settings: Settings) -> Iterator[SettingProblem]:
     """Require TLS, authentication and isolated actors if other machines can reach the server."""
-    if is_loopback_address(settings.listen):
-        return
-    exposed = "a non-loopback `--listen` address"
-    if not settings.tls_cert:
+    for name in ("listen", "http_listen", "tools_listen"):
+        if not is_loopback_address(getattr(settings, name)):
+            # The first exposed address has the strictest requirements.
+            yield from _check_exposed(settings, name)
+            return
+
+
+def _check_exposed(settings: Settings, name: str) -> Iterator[SettingProblem]:
+    exposed, for_actors = f"a non-loopback `{flag_name(name)}` address", name == "tools_listen"
+    if not settings.tls_cert and not (for_actors and settings.tools_plaintext):
         yield SettingProblem(f"{exposed} requires TLS", f"set `--tls-cert` and `--tls-key`, {_LOOPBACK_HINT}")
-    if not settings.authenticated:
+    if not settings.authenticated and not for_actors:
         methods = "`--tokens`, `--oidc-issuer` or `--client-cert-identity`"
         yield SettingProblem(f"{exposed} requires authentication", f"set {methods}, {_LOOPBACK_HINT}")
     if settings.embedded:

@@ -58,6 +58,12 @@ def _validate_store(text: str) -> str:
     return text
 
 
+def _validate_base_url(text: str) -> str:
+    if text and not re.fullmatch(r"https?://[^\s/@?#]+(?:/[^\s?#]*)?", text):
+        raise ValueError("must be an `https://` or `http://` URL without credentials or a query")
+    return text
+
+
 def _split_commas(value: Any) -> Any:
     return [part.strip() for part in value.split(",") if part.strip()] if isinstance(value, str) else value
 
@@ -95,6 +101,12 @@ class Settings(BaseModel):
     listen: Listen = _setting(DEFAULT_LISTEN, "HOST:PORT", "Address of the gRPC API.")
     http_listen: Listen = _setting(
         "127.0.0.1:0", "HOST:PORT", "Address for A2A over JSON-RPC and REST. Port 0 picks a free port."
+    )
+    advertise_grpc: OptionalListen = _setting(
+        "", "HOST:PORT", "gRPC address to put on agent cards. Defaults to --listen."
+    )
+    advertise_http: Annotated[str, AfterValidator(_validate_base_url)] = _setting(
+        "", "URL", "Base URL to put on agent cards. Defaults to that of --http-listen."
     )
     tools_listen: Listen = _setting(
         "127.0.0.1:0", "HOST:PORT", "Address at which actors call their Dedicated sub-agents."
@@ -195,11 +207,14 @@ class Settings(BaseModel):
     )
     max_rpcs_per_caller: Count | None = _setting(None, "NUMBER", "Maximum concurrent requests per caller.")
     max_concurrent_rpcs: Count = _setting(1_000, "NUMBER", "Maximum concurrent requests in total.")
+    max_streams: Count = _setting(
+        4_000, "NUMBER", "Maximum requests that follow a task. Not counted in --max-concurrent-rpcs."
+    )
     max_waiting_operations: Count = _setting(
         64, "NUMBER", "Maximum create, suspend, resume and delete requests handled at once. Others queue."
     )
     max_rpc_timeout: Seconds = _setting(
-        300.0, "SECONDS", "Maximum request timeout. Also applies to requests without a deadline."
+        300.0, "SECONDS", "Maximum and default request timeout. Requests that follow a task have none."
     )
     max_request_bytes: Annotated[int, Field(ge=1_024, le=64 << 20)] = _setting(
         1 << 20, "BYTES", "Maximum size of a request message."

@@ -5,15 +5,12 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
-from contextvars import copy_context
 from dataclasses import dataclass
 from functools import wraps
 from typing import Any, Final, TypeVar, cast
 
-import grpc
-from google.protobuf.descriptor import ServiceDescriptor
 from google.protobuf.message import Message
-from opentelemetry.trace import NoOpTracer, Span, SpanKind, Tracer
+from opentelemetry.trace import NoOpTracer, SpanKind, Tracer
 
 from kagent_apply.substrate.transport import Transport
 from kagent_apply.telemetry.metrics import OTHER, Metrics

@@ -58,6 +58,10 @@ spec:
         ports:
         - name: grpc
           containerPort: 8084
+        - name: http
+          containerPort: 8083
+        - name: tools
+          containerPort: 8085
         - name: metrics
           containerPort: 8086
         # Allow five minutes for database migrations.

@@ -14,6 +14,17 @@ spec:
     ports:
     - port: 8084
       protocol: TCP
+    - port: 8083
+      protocol: TCP
+  # Actors that call Dedicated sub-agents, through Substrate's egress gateway.
+  # Add the namespaces of your WorkerPools if their traffic does not pass through it.
+  - from:
+    - namespaceSelector:
+        matchLabels:
+          kubernetes.io/metadata.name: ate-system
+    ports:
+    - port: 8085
+      protocol: TCP
   # Prometheus only: this port is unauthenticated and reveals agent names and errors.
   - from:
     - namespaceSelector:
@@ -48,7 +59,7 @@ spec:
   - ports:
     - port: 5432
       protocol: TCP
-  # Substrate, on all ports, because its Pod ports can differ from its Service ports.
+  # Substrate's API and router, on all ports, because Pod ports can differ from Service ports.
   - to:
     - namespaceSelector:
         matchLabels:

@@ -10,6 +10,14 @@ spec:
     port: 8084
     targetPort: grpc
     appProtocol: grpcs
+  - name: http
+    port: 8083
+    targetPort: http
+    appProtocol: https
+  - name: tools
+    port: 8085
+    targetPort: tools
+    appProtocol: https
   - name: metrics
     port: 8086
     targetPort: metrics

@@ -59,9 +59,9 @@ def run_in_process(
         patch.object(components, "open_control", lambda given, place: control(open_control(given, place))),
         components.open_components(settings, directory) as assembled,
     ):
-        server = build_server(assembled.dependencies, settings.listen, None, None, assembled.extensions)
-        server.start()
+        server = build_server(assembled.dependencies, settings)
         assembled.start()
+        server.start()
         try:
             yield server, assembled
         finally:

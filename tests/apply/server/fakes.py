@@ -282,6 +282,7 @@ class Fakes:
             self.tokens,
             self.policy,
             self.records,
+            conversations=Mock(spec=[]),
             now=lambda: NOW,
             new_id=lambda: uuid(99),
             random_bytes=lambda length: b"\7" * length,

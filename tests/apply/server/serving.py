@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import time
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 import grpc
@@ -12,7 +13,9 @@ from google.protobuf.message import Message
 from google.protobuf.message_factory import GetMessageClass
 from google.rpc import error_details_pb2, status_pb2
 
-from kagent_apply.server.listener import INSTANCES, REVISIONS, Server, ServerLimits, build_server
+from kagent_apply.server.dispatch import ServerLimits
+from kagent_apply.server.listener import INSTANCES, REVISIONS, Server, build_server
+from kagent_apply.settings.model import Settings
 from tests.apply.server.fakes import Fakes
 
 CALLS = {call.name: call for service in (INSTANCES, REVISIONS) for call in service.methods}
@@ -78,11 +81,23 @@ def decode_error(error: Any) -> Reply:
     return Reply(error.code().name, error.details(), details)
 
 
+def wait_until(condition: Callable[[], object]) -> None:
+    """Wait for a condition that another thread makes true."""
+    deadline = time.monotonic() + 60
+    while not condition():
+        assert time.monotonic() < deadline
+        time.sleep(0.01)
+
+
 @contextmanager
-def serving(fakes: Fakes, limits: ServerLimits | None = None) -> Iterator[tuple[Server, Client]]:
-    """Serve the fakes on a free port, and yield the server and a client."""
+def serving(
+    fakes: Fakes, limits: ServerLimits | None = None, **replaced: Any
+) -> Iterator[tuple[Server, Client]]:
+    """Serve the fakes on a free port, and yield the server and a client. `replaced` overrides dependencies."""
     server = build_server(
-        fakes.dependencies(), "127.0.0.1:0", None, limits or ServerLimits(health_interval=0.05)
+        replace(fakes.dependencies(), **replaced),
+        Settings(listen="127.0.0.1:0"),
+        limits or ServerLimits(health_interval=0.05),
     )
     server.start()
     with grpc.insecure_channel(f"127.0.0.1:{server.port}") as channel:

@@ -2,21 +2,28 @@
 
 from __future__ import annotations
 
+import asyncio
 import socket
 import threading
 from collections.abc import Iterator
 from contextlib import ExitStack, suppress
+from functools import partial
 from typing import Any
 
 import grpc
 import pytest
 from grpc_health.v1 import health_pb2
+from opentelemetry.trace import NoOpTracer, get_current_span
 
 from kagent_apply.api.v1alpha1.agent_instances_pb2 import CreateAgentInstanceRequest
-from kagent_apply.server.listener import INSTANCES, REVISIONS, EvictingLimiter, ServerLimits
-from kagent_apply.server.rpc import InFlightCounter
+from kagent_apply.server.dispatch import Dispatcher, ServerLimits
+from kagent_apply.server.http_listener import ListenError
+from kagent_apply.server.listener import INSTANCES, REVISIONS, build_server
+from kagent_apply.settings.model import Settings
+from kagent_apply.telemetry.instrumentation import measure_rpc
 from tests.apply.server.fakes import STORE_DOWN, Fakes, succeed
-from tests.apply.server.serving import Client, Reply, serving
+from tests.apply.server.serving import Client, Reply, serving, wait_until
+from tests.apply.telemetry.scraping import new_metrics, scrape, value
 
 CREATE: dict[str, Any] = {
     "namespace": "payments",
@@ -75,13 +82,15 @@ def test_expired_rpc_is_recorded_with_peer() -> None:
         return succeed(*args)
 
     fakes.operations.act = act
-    with serving(fakes) as (server, client):
+    metrics = new_metrics()
+    labels = {"service": INSTANCES.full_name, "method": "CreateAgentInstance", "code": "DEADLINE_EXCEEDED"}
+    with serving(fakes, measure=partial(measure_rpc, metrics, NoOpTracer())) as (_, client):
         request = CreateAgentInstanceRequest(**CREATE).SerializeToString()
         create = client.channel.unary_unary(f"/{INSTANCES.full_name}/CreateAgentInstance")
         leaving = create.future(request, timeout=1.5)
         assert entered.wait(10)
         assert leaving.code() is grpc.StatusCode.DEADLINE_EXCEEDED
-        assert server._in_flight.wait_idle(10)  # Wait until the server has seen the expiry.
+        wait_until(lambda: value(scrape(metrics.registry), "rpcs_total", **labels))
         release.set()
         assert fakes.records.wait(1).peer.startswith("ipv4:127.0.0.1:")
 
@@ -127,14 +136,48 @@ def test_rejects_rpcs_over_limit() -> None:
         first.join(10)
 
 
-def test_two_servers_do_not_share_a_port() -> None:
-    from kagent_apply.server.listener import ListenError, build_server
-
+@pytest.mark.parametrize("setting", ["listen", "http_listen"])
+def test_two_servers_do_not_share_a_port(setting: str) -> None:
     with serving(Fakes()) as (server, _):
         address = f"127.0.0.1:{server.port}"
-        with pytest.raises(ListenError, match=f"cannot listen on `{address}`"):
-            build_server(Fakes().dependencies(), address, None)
-        assert grpc.insecure_channel(address) is not None
+        with pytest.raises(ListenError, match=f"cannot listen on `{address}`") as caught:
+            build_server(Fakes().dependencies(), Settings.model_validate({setting: address}))
+    assert f"`--{setting.replace('_', '-')}`" in str(caught.value.hint)
+
+
+def test_counted_status_matches_client_status() -> None:
+    metrics = new_metrics()
+
+    def count(service: str, method: str, code: str) -> float | None:
+        return value(scrape(metrics.registry), "rpcs_total", service=service, method=method, code=code)
+
+    with serving(Fakes(), measure=partial(measure_rpc, metrics, NoOpTracer())) as (_, client):
+        for namespace in ("payments", "Not a namespace"):
+            code = client.call("ListAgentInstances", namespace=namespace).code
+            assert count(INSTANCES.full_name, "ListAgentInstances", code) == 1
+        for number in range(5):
+            with pytest.raises(grpc.RpcError):
+                client.channel.unary_unary(f"{UNSERVED}{number}")(b"", timeout=10)
+        assert count("other", "other", "UNIMPLEMENTED") == 5
+        stream = watch(client)
+        next(stream)
+        stream.cancel()
+        wait_until(lambda: count("grpc.health.v1.Health", "Watch", "CANCELLED"))
+        assert value(scrape(metrics.registry), "rpcs_in_flight") == 0
+
+
+def test_trace_context_reaches_handler_thread() -> None:
+    fakes, seen = Fakes(), []
+
+    def act(*args: Any) -> Any:
+        seen.append(get_current_span().get_span_context().trace_id)
+        return succeed(*args)
+
+    fakes.operations.act = act
+    request = CreateAgentInstanceRequest(**CREATE).SerializeToString()
+    with serving(fakes, measure=partial(measure_rpc, new_metrics(), NoOpTracer())) as (_, client):
+        client.send("CreateAgentInstance", request, metadata=(("traceparent", f"00-{7:032x}-{9:016x}-01"),))
+    assert seen == [7]
 
 
 def watch(client: Client, service: str = "") -> Any:
@@ -199,21 +242,21 @@ def test_drain_reports_not_serving_and_finishes_rpcs() -> None:
 
 
 def test_drain_waits_for_undispatched_rpc(monkeypatch: pytest.MonkeyPatch) -> None:
-    taken, drains, replies = threading.Event(), threading.Event(), list[Reply]()
-    enter, wait = InFlightCounter.enter, InFlightCounter.wait_idle
+    taken, drains, replies = threading.Event(), asyncio.Event(), list[Reply]()
+    run, drain = Dispatcher.run, Dispatcher.drain
 
-    def late(counted: InFlightCounter, context: Any) -> None:
+    async def late(*args: Any) -> Any:
         taken.set()
-        assert drains.wait(30)
-        enter(counted, context)
+        await drains.wait()
+        return await run(*args)
 
-    def waited(counted: InFlightCounter, timeout: float) -> bool:
-        idle = wait(counted, timeout)
+    async def drained(*args: Any) -> bool:
+        idle = await drain(*args)
         drains.set()
         return idle
 
-    monkeypatch.setattr(InFlightCounter, "enter", late)
-    monkeypatch.setattr(InFlightCounter, "wait_idle", waited)
+    monkeypatch.setattr(Dispatcher, "run", late)
+    monkeypatch.setattr(Dispatcher, "drain", drained)
     with serving(Fakes()) as (server, client):
         called = threading.Thread(target=lambda: replies.append(client.call("CreateAgentInstance", **CREATE)))
         called.start()
@@ -243,16 +286,6 @@ def test_drain_cancels_rpcs_after_grace_period() -> None:
     assert replies[0].code in ("UNAVAILABLE", "CANCELLED")
 
 
-class FakeContext:
-    """An RPC context that records cancellation."""
-
-    def __init__(self) -> None:
-        self.cancelled = False
-
-    def cancel(self) -> None:
-        self.cancelled = True
-
-
 def half_open(channel: grpc.Channel, path: str, count: int, never: threading.Event) -> list[Any]:
     """Start RPCs that send headers but no message."""
 
@@ -273,7 +306,7 @@ def assert_responsive(client: Client) -> None:
 @pytest.mark.parametrize("path", [HEALTH, GET, CREATE_PATH, UNSERVED, WATCH, REFLECTION])
 def test_half_open_rpcs_do_not_block_others(path: str) -> None:
     never = threading.Event()
-    with serving(Fakes(), ServerLimits(max_concurrent_rpcs=200)) as (server, client):
+    with serving(Fakes(), ServerLimits(max_concurrent_rpcs=8)) as (server, client):
         with grpc.insecure_channel(f"127.0.0.1:{server.port}") as hostile:
             started = half_open(hostile, path, 100, never)
             assert_responsive(client)
@@ -281,17 +314,25 @@ def test_half_open_rpcs_do_not_block_others(path: str) -> None:
         never.set()
 
 
-@pytest.mark.parametrize("path", [GET, WATCH, REFLECTION])
-def test_half_open_rpcs_are_evicted_at_limit(path: str) -> None:
-    never, waited = threading.Event(), threading.Event()
-    with serving(Fakes(), ServerLimits(max_concurrent_rpcs=8)) as (server, client):
+def test_half_open_rpcs_are_bounded() -> None:
+    never = threading.Event()
+    with serving(Fakes(), ServerLimits(max_concurrent_rpcs=4, max_streams=4)) as (server, client):
         with grpc.insecure_channel(f"127.0.0.1:{server.port}") as hostile:
-            started = half_open(hostile, path, 8, never)
-            while client.call("ListAgentInstances", namespace="payments").code == "RESOURCE_EXHAUSTED":
-                waited.wait(0.05)
+            started = half_open(hostile, GET, 20, never)
+            wait_until(lambda: sum(call.done() for call in started) == 12)
             assert_responsive(client)
-            assert len(started) == 8
         never.set()
+
+
+def test_rejects_new_streams_at_limit_and_keeps_running_ones() -> None:
+    fakes = Fakes()
+    with serving(fakes, ServerLimits(max_streams=300, health_interval=0.05)) as (_, client):
+        streams = [watch(client) for _ in range(300)]
+        assert {next(stream).status for stream in streams} == {STATUS.SERVING}
+        assert watch(client).code() is grpc.StatusCode.RESOURCE_EXHAUSTED
+        assert_responsive(client)
+        fakes.store.down = STORE_DOWN
+        assert {next(stream).status for stream in streams} == {STATUS.NOT_SERVING}
 
 
 def test_excess_connections_are_closed() -> None:
@@ -314,18 +355,3 @@ def test_rejects_rpc_without_message(client: Client) -> None:
     with pytest.raises(grpc.RpcError) as caught:
         client.channel.stream_unary(GET)(iter(()), timeout=10)
     assert caught.value.code() is grpc.StatusCode.INVALID_ARGUMENT
-
-
-def test_evicts_oldest_after_grace_period() -> None:
-    now = [0.0]
-    limiter = EvictingLimiter(2, lambda: now[0])
-    callers = [FakeContext() for _ in range(5)]
-    for caller in callers[:3]:
-        limiter.enter(caller)
-    assert not any(caller.cancelled for caller in callers)
-    now[0] = 3.0
-    limiter.leave(callers[1])
-    limiter.enter(callers[3])
-    assert [caller.cancelled for caller in callers] == [True, False, False, False, False]
-    limiter.enter(callers[4])
-    assert [caller.cancelled for caller in callers] == [True, False, True, False, False]

@@ -13,7 +13,7 @@ from google.protobuf.message_factory import GetMessageClass
 from grpc_reflection.v1alpha import reflection_pb2
 from grpc_reflection.v1alpha.proto_reflection_descriptor_database import ProtoReflectionDescriptorDatabase
 
-from kagent_apply.server.listener import ServerLimits
+from kagent_apply.server.dispatch import ServerLimits
 from tests.apply.server.fakes import Fakes, instance, uuid
 from tests.apply.server.serving import Client, serving
 

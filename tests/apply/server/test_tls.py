@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import ssl
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from pathlib import Path
 
 import grpc
+import httpx
 import pytest
 import trustme
 from cryptography.hazmat.primitives.serialization import (
@@ -17,8 +19,10 @@ from cryptography.hazmat.primitives.serialization import (
 )
 
 from kagent_apply.auth.model import PeerCertificate
-from kagent_apply.server.listener import CertificateError, Server, ServerTls, build_server
-from tests.apply.server.fakes import Fakes
+from kagent_apply.server.listener import Server, build_server
+from kagent_apply.server.tls import CertificateError, ServerTls
+from kagent_apply.settings.model import Settings
+from tests.apply.server.fakes import Fakes, uuid
 from tests.apply.server.serving import Client
 
 
@@ -33,7 +37,10 @@ def write_certificate(directory: Path, name: str, issued: trustme.LeafCert) -> t
 
 @contextmanager
 def serving(fakes: Fakes, tls: ServerTls) -> Iterator[Server]:
-    server = build_server(fakes.dependencies(), "127.0.0.1:0", tls)
+    settings = Settings(
+        listen="127.0.0.1:0", tls_cert=tls.certificate, tls_key=tls.key, tls_client_ca=tls.client_ca
+    )
+    server = build_server(fakes.dependencies(), settings)
     server.start()
     try:
         yield server
@@ -42,11 +49,19 @@ def serving(fakes: Fakes, tls: ServerTls) -> Iterator[Server]:
 
 
 def call_status(server: Server, ca: trustme.CA, client: trustme.LeafCert | None = None) -> str:
-    """Make an RPC on a new connection and return its status."""
+    """Make an RPC on a new connection and return its status. HTTP must accept the same clients."""
     pem = (client.private_key_pem.bytes(), client.cert_chain_pems[0].bytes()) if client else (None, None)
     credentials = grpc.ssl_channel_credentials(ca.cert_pem.bytes(), *pem)
     with grpc.secure_channel(f"localhost:{server.port}", credentials) as channel:
-        return Client(channel).call("ListAgentInstances", namespace="payments", timeout=3).code
+        code = Client(channel).call("ListAgentInstances", namespace="payments").code
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    ca.configure_trust(context)
+    if client:
+        client.configure_cert(context)
+    url = f"{server.http_url.replace('127.0.0.1', 'localhost')}/agents/payments/{uuid(404)}"
+    with nullcontext() if code == "OK" else pytest.raises(httpx.TransportError):
+        assert httpx.get(url, verify=context, trust_env=False, timeout=30).status_code == 404
+    return code
 
 
 def test_mutual_tls(tmp_path: Path) -> None:
@@ -60,7 +75,9 @@ def test_mutual_tls(tmp_path: Path) -> None:
         assert (
             call_status(server, server_ca, client_ca.issue_cert("ann@example.com", common_name="ann")) == "OK"
         )
-    assert fakes.tokens.seen[0].certificate == PeerCertificate("ann")
+        trustme.CA().cert_pem.write_to_path(str(tmp_path / "clients.crt"))
+        assert call_status(server, server_ca, client_ca.issue_cert("ann@example.com")) == "UNAVAILABLE"
+    assert [seen.certificate for seen in fakes.tokens.seen] == [PeerCertificate("ann")] * 2
 
 
 def test_no_client_certificate_without_client_ca(tmp_path: Path) -> None:
@@ -115,9 +132,11 @@ def files(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def test_rejects_invalid_tls_files(files: Path, certificate: str, key: str, client_ca: str) -> None:
     tls = ServerTls(files / certificate, files / key, files / client_ca if client_ca else None)
     with pytest.raises(CertificateError):
-        tls.check()
+        tls.grpc_credentials()
 
 
 @pytest.mark.parametrize("client_ca", ["", "ca.crt"])
 def test_accepts_valid_tls_files(files: Path, client_ca: str) -> None:
-    ServerTls(files / "one.crt", files / "one.key", files / client_ca if client_ca else None).check()
+    ServerTls(
+        files / "one.crt", files / "one.key", files / client_ca if client_ca else None
+    ).grpc_credentials()

@@ -2,40 +2,38 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from functools import partial
 from typing import Any
 
 import grpc
 from opentelemetry.trace import Tracer
 
-from kagent_apply.telemetry.instrumentation import RpcInterceptor
+from kagent_apply.telemetry.instrumentation import measure_rpc
 from kagent_apply.telemetry.metrics import Metrics
 
 SERVICE = "test.Echo"
-KINDS = ("unary_unary", "unary_stream", "stream_unary", "stream_stream")
-
-
-class _Service(grpc.GenericRpcHandler):  # type: ignore[misc]
-    def __init__(self, methods: dict[str, tuple[str, Callable[..., Any]]]) -> None:
-        self._methods = methods
-
-    def service(self, handler_call_details: Any) -> Any:
-        found = self._methods.get(handler_call_details.method)
-        return getattr(grpc, f"{found[0]}_rpc_method_handler")(found[1]) if found else None
 
 
 @contextmanager
 def serving(
-    methods: dict[str, tuple[str, Callable[..., Any]]],
-    metrics: Metrics,
-    tracer: Tracer,
-    known: Collection[str] | None = None,
+    methods: dict[str, Callable[[Any, Any], bytes]], metrics: Metrics, tracer: Tracer
 ) -> Iterator[Any]:
-    """Serve `methods`, which maps paths to a kind and a handler, and yield a channel."""
-    interceptor = RpcInterceptor(metrics, tracer, methods if known is None else known)
-    server = grpc.server(ThreadPoolExecutor(4), [_Service(methods)], [interceptor])
+    """Serve unary handlers by path, and yield a channel."""
+
+    def handle(path: str, request: bytes, context: Any) -> bytes:
+        with measure_rpc(metrics, tracer, path, "grpc", context.invocation_metadata()) as outcome:
+            reply = methods[path](request, context)
+            outcome.code = (context.code() or grpc.StatusCode.OK).name
+            return reply
+
+    server = grpc.server(ThreadPoolExecutor(4))
+    for path in methods:
+        _, service, name = path.split("/")
+        handler = grpc.unary_unary_rpc_method_handler(partial(handle, path))
+        server.add_generic_rpc_handlers([grpc.method_handlers_generic_handler(service, {name: handler})])
     port = server.add_insecure_port("127.0.0.1:0")
     server.start()
     try:

@@ -200,7 +200,7 @@ def collected(monkeypatch: pytest.MonkeyPatch) -> Collector:
             sent.extend(text for name, text in context.invocation_metadata() if name == "traceparent")
             return b""
 
-        substrate = {"/ateapi.Control/CreateActor": ("unary_unary", control)}
+        substrate = {"/ateapi.Control/CreateActor": control}
         with serving(substrate, new_metrics(), NoOpTracer()) as channel:
             transport = InstrumentedTransport(Control(channel), metrics, tracer)
             driver = trace_methods(Driver(transport), "step", tracer)
@@ -209,11 +209,12 @@ def collected(monkeypatch: pytest.MonkeyPatch) -> Collector:
 
             def handle(request: Any, context: Any) -> bytes:
                 operations.create()
-                context.abort(grpc.StatusCode.UNAVAILABLE, "hunter2")
+                context.set_code(grpc.StatusCode.UNAVAILABLE)
+                context.set_details("hunter2")
                 return b""
 
             health = "/grpc.health.v1.Health/Check"
-            methods = {_PATH: ("unary_unary", handle), health: ("unary_unary", lambda request, context: b"")}
+            methods = {_PATH: handle, health: lambda request, context: b""}
             with serving(methods, metrics, tracer) as server:
                 server.unary_unary(health)(b"", timeout=30)
                 with pytest.raises(grpc.RpcError):
