@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from bench import committed_revisions, git_plugins, instance_store, service_suite, yaml_positions
+from bench.gateway import gateway
 from bench.measure import PROGRAM, PYTHON, SERVICE_PROGRAM, Result, alternate, ratio_result, run
 from bench.workspace import kustomize_gateways, make_platform_repository, make_repository
 
@@ -217,5 +218,6 @@ BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {
     "create": service_suite.create,
     "leaks": service_suite.leaks,
     "pages": service_suite.pages,
+    "gateway": gateway,
 }
 """The benchmarks, keyed by their name on the command line."""

@@ -2,12 +2,17 @@
 repo: https://git.example.com/agents.git
 ref: main
 listen: 0.0.0.0:8084
+http-listen: 0.0.0.0:8083
+tools-listen: 0.0.0.0:8085
+advertise-grpc: kagent-apply.kagent:8084
+advertise-http: https://kagent-apply.kagent:8083
 metrics-listen: 0.0.0.0:8086
 tls-cert: /etc/kagent-apply/tls/tls.crt
 tls-key: /etc/kagent-apply/tls/tls.key
 state: /var/lib/kagent-apply
 substrate: dns:///api.ate-system.svc:443
 target: ateapi/v0.4
+substrate-router: atenet-router.ate-system.svc:443
 substrate-ca: /etc/kagent-apply/substrate/ca.crt
 substrate-cert: /etc/kagent-apply/substrate/tls.crt
 substrate-key: /etc/kagent-apply/substrate/tls.key

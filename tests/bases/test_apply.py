@@ -154,6 +154,8 @@ def test_the_ports_are_the_same_everywhere(base: list[Any], container: Any, sett
     )
     assert {
         "grpc": int(settings["listen"].rpartition(":")[2]),
+        "http": int(settings["http-listen"].rpartition(":")[2]),
+        "tools": int(settings["tools-listen"].rpartition(":")[2]),
         "metrics": int(settings["metrics-listen"].rpartition(":")[2]),
     } == container_ports
 
@@ -161,6 +163,8 @@ def test_the_ports_are_the_same_everywhere(base: list[Any], container: Any, sett
 def test_network_policy_restricts_metrics_and_egress(base: list[Any]) -> None:
     policy = _one(base, "NetworkPolicy")["spec"]
     assert sorted(policy["policyTypes"]) == ["Egress", "Ingress"]
+    allowed = {port["port"] for rule in policy["ingress"] for port in rule["ports"]}
+    assert allowed == {port["port"] for port in _one(base, "Service")["spec"]["ports"]}
     (metrics,) = [rule for rule in policy["ingress"] if rule["ports"][0]["port"] == 8086]
     assert metrics["from"] == [
         {"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "monitoring"}}}

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
+from unittest.mock import Mock
 
 from kagent_apply.auth.limits import LimitExceededError
 from kagent_apply.auth.model import Caller, Credentials, UnauthenticatedError, Verb

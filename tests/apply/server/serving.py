@@ -93,7 +93,7 @@ def wait_until(condition: Callable[[], object]) -> None:
 def serving(
     fakes: Fakes, limits: ServerLimits | None = None, **replaced: Any
 ) -> Iterator[tuple[Server, Client]]:
-    """Serve the fakes on a free port, and yield the server and a client. `replaced` overrides dependencies."""
+    """Serve the fakes, and yield the server and a client. `replaced` overrides dependencies."""
     server = build_server(
         replace(fakes.dependencies(), **replaced),
         Settings(listen="127.0.0.1:0"),

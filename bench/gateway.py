@@ -1,0 +1,137 @@
+"""Measure the gateway's CPU time per streamed event and its memory per open stream.
+
+The source, the server under test and the client are separate processes. CPU time is counted while all streams
+are open. The cost of starting and finishing a task is reported separately, without a budget.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import statistics
+import subprocess
+import tempfile
+import time
+import uuid
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import grpc
+from a2a.types import a2a_pb2 as a2a
+from a2a.types.a2a_pb2_grpc import A2AServiceStub
+
+from bench.gateway_servers import NEXT_PHASE
+from bench.instance_service import commit_example
+from bench.measure import PYTHON, Result, Size
+from kagent_apply import Client
+from kagent_apply.loop import run_on_loop
+from tests import postgresql
+
+PROXY_BUDGET = 1 / 0.4
+SDK_BUDGET = 1 / 10
+STREAM_BYTES = 150_000
+_AGENT = ("agent-team", "python-runtime", "incident-reviewer")
+_SDK_EVENTS = 8
+"""The SDK rewrites the whole task for each event, so short tasks are its best case."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Process:
+    address: str
+    pid: int
+
+    def cpu_seconds(self) -> float:
+        return time.clock_gettime(~self.pid << 3 | 2)  # Linux's `clock_getcpuclockid(pid)`.
+
+    def memory(self) -> int:
+        return int(Path(f"/proc/{self.pid}/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE")
+
+
+@dataclass(frozen=True, slots=True)
+class _Cost:
+    event_seconds: float
+    task_seconds: float
+    memory: int
+
+
+def gateway(directory: Path, size: Size) -> Iterator[Result]:
+    """Compare the gateway, with SQLite on disk, with a pass-through proxy and with a2a-sdk's own server."""
+    few, many, seconds = max(1, size.templates // 5), 2 * size.templates, max(1, size.factor // 2)
+    with (
+        tempfile.TemporaryDirectory() as state,
+        postgresql.running() as database,
+        _start("source") as source,
+        _start("proxy", source.address) as proxy,
+        _start("sdk", source.address, database.fresh_database()) as sdk,
+        _start("gateway", source.address, str(commit_example(directory / "repository")), state) as server,
+    ):
+        with Client(server.address) as client, ThreadPoolExecutor(16) as pool:
+            tenants = list(pool.map(lambda _: f"{_AGENT[0]}/{client.create(*_AGENT).id}", range(many)))
+
+        def measure(process: _Process, streams: int, rate: int, events: int) -> _Cost:
+            return run_on_loop(_measure(process, source, tenants[:streams], rate, events))
+
+        for process in (server, proxy, sdk):
+            measure(process, 1, 20, 2)
+        idle, peak = server.memory(), 0
+        for streams, rate in ((few, 20), (many, 2)):
+            load, name = (streams, rate, rate * seconds), f"CPU per event, {streams:,} streams at {rate}/s"
+            pairs = [(measure(server, *load), measure(proxy, *load)) for _ in range(size.rounds)]
+            yield _compare(name, pairs, PROXY_BUDGET, "a pass-through proxy")
+            if streams == few:
+                pair = pairs[-1][0], measure(sdk, streams, rate, _SDK_EVENTS)
+                yield _compare(name, [pair], SDK_BUDGET, "a2a-sdk's handler and store")
+            peak = max(cost.memory for cost, _ in pairs)
+        yield Result(f"memory per stream, {many:,} streams", (peak - idle) / many / STREAM_BYTES, 1, "150 KB")
+
+
+def _compare(name: str, pairs: Sequence[tuple[_Cost, _Cost]], budget: float, baseline: str) -> Result:
+    ratio = statistics.median(ours.event_seconds / other.event_seconds for ours, other in pairs)
+    ours, other = pairs[-1]
+    per_task = f"a task costs {ours.task_seconds * 1e3:.1f} ms against {other.task_seconds * 1e3:.1f} ms"
+    return Result(name, ratio, budget, f"{baseline}, {other.event_seconds * 1e6:.0f} µs; {per_task}")
+
+
+@contextmanager
+def _start(*arguments: str) -> Iterator[_Process]:
+    command = [PYTHON, "-m", "bench.gateway_servers", *arguments]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
+        assert process.stdout is not None
+        yield _Process(process.stdout.readline().strip(), process.pid)
+
+
+async def _measure(
+    server: _Process, source: _Process, tenants: Sequence[str], rate: int, events: int
+) -> _Cost:
+    async def read(call: Any, count: int, state: int) -> None:
+        for _ in range(count):
+            event = await call.read()
+        if event.status_update.status.state != state:
+            raise RuntimeError(f"unexpected event: {event}")
+
+    def request(tenant: str) -> a2a.SendMessageRequest:
+        parts = [a2a.Part(text=f"{rate} {events}")]
+        message = a2a.Message(message_id=str(uuid.uuid4()), role=a2a.ROLE_USER, parts=parts)
+        return a2a.SendMessageRequest(tenant=tenant, message=message)
+
+    async with (
+        grpc.aio.insecure_channel(server.address) as channel,
+        grpc.aio.insecure_channel(source.address) as control,
+    ):
+        send = A2AServiceStub(channel).SendStreamingMessage  # type: ignore[no-untyped-call]
+        started = server.cpu_seconds()
+        calls = [send(request(tenant), timeout=600) for tenant in tenants]
+        await asyncio.gather(*(read(call, 2, a2a.TASK_STATE_WORKING) for call in calls))
+        opened = server.cpu_seconds()
+        await control.unary_unary(NEXT_PHASE)(b"")
+        await asyncio.gather(*(read(call, events, a2a.TASK_STATE_UNSPECIFIED) for call in calls))
+        streaming, memory = server.cpu_seconds() - opened, server.memory()
+        await control.unary_unary(NEXT_PHASE)(b"")
+        await asyncio.gather(*(read(call, 1, a2a.TASK_STATE_COMPLETED) for call in calls))
+        await asyncio.gather(*(call.read() for call in calls))
+        rest = server.cpu_seconds() - started - streaming
+    return _Cost(streaming / len(calls) / events, rest / len(calls), memory)

@@ -1,0 +1,130 @@
+"""The processes of the gateway benchmark. Each prints its address and runs until its stdin is closed."""
+
+from __future__ import annotations
+
+import asyncio
+import random
+import sys
+import time
+from collections.abc import AsyncIterator
+from pathlib import Path
+from typing import Any
+from unittest.mock import patch
+
+import grpc
+from a2a.types import a2a_pb2 as a2a
+
+from kagent_apply.loop import run_on_loop
+from kagent_apply.runtime.protocol import ActorClient, set_event_number, status_event, text_event
+
+NEXT_PHASE = "/bench.Source/NextPhase"
+_OPTIONS = [
+    ("grpc.server.max_pending_requests", 10_000),
+    ("grpc.server.max_pending_requests_hard_limit", 10_000),
+    ("grpc.server_max_unrequested_time_in_server", 300),
+]
+
+
+def _streaming(behavior: Any) -> Any:
+    handler = grpc.unary_stream_rpc_method_handler(
+        behavior, a2a.SendMessageRequest.FromString, a2a.StreamResponse.SerializeToString
+    )
+    return grpc.method_handlers_generic_handler("lf.a2a.v1.A2AService", {"SendStreamingMessage": handler})
+
+
+async def source() -> list[Any]:
+    """Act as all actors. A message says `RATE COUNT`; NextPhase starts the text, then ends the tasks."""
+    phase = asyncio.Event()
+
+    async def next_phase(_request: bytes, _context: Any) -> bytes:
+        nonlocal phase
+        phase.set()
+        phase = asyncio.Event()
+        return b""
+
+    async def events(message: a2a.Message) -> AsyncIterator[a2a.StreamResponse]:
+        ids, start = (message.task_id, message.context_id), phase
+        rate, count = map(int, message.parts[0].text.split())
+        status = a2a.TaskStatus(state=a2a.TASK_STATE_SUBMITTED)
+        yield a2a.StreamResponse(task=a2a.Task(id=ids[0], context_id=ids[1], status=status))
+        yield status_event(*ids, a2a.TASK_STATE_WORKING)
+        await start.wait()
+        end, first = phase, time.monotonic() + random.random() / rate
+        for index in range(count):
+            await asyncio.sleep(first + index / rate - time.monotonic())
+            yield text_event(*ids, "x" * 80, append=index > 0)
+        await end.wait()
+        yield status_event(*ids, a2a.TASK_STATE_COMPLETED)
+
+    async def send(request: a2a.SendMessageRequest, context: Any) -> None:
+        number = 0
+        async for event in events(request.message):
+            number += 1
+            set_event_number(event, number)
+            await context.write(event)
+
+    control = {"NextPhase": grpc.unary_unary_rpc_method_handler(next_phase)}
+    return [_streaming(send), grpc.method_handlers_generic_handler("bench.Source", control)]
+
+
+async def proxy(address: str) -> list[Any]:
+    """Forward events without storing them."""
+    actor = ActorClient(grpc.aio.insecure_channel(address))
+
+    async def send(request: a2a.SendMessageRequest, context: Any) -> None:
+        async for event in actor.send(request.message):
+            await context.write(event)
+
+    return [_streaming(send)]
+
+
+async def sdk(address: str, database: str) -> list[Any]:
+    """Forward events through a2a-sdk's default handler and database store."""
+    from a2a.server.agent_execution import AgentExecutor
+    from a2a.server.request_handlers import DefaultRequestHandler, GrpcHandler
+    from a2a.server.tasks import DatabaseTaskStore
+    from sqlalchemy.ext.asyncio import create_async_engine
+
+    actor = ActorClient(grpc.aio.insecure_channel(address))
+
+    class Forward(AgentExecutor):
+        async def execute(self, context: Any, event_queue: Any) -> None:
+            async for event in actor.send(context.message):
+                await event_queue.enqueue_event(getattr(event, str(event.WhichOneof("payload"))))
+
+        async def cancel(self, context: Any, event_queue: Any) -> None:
+            raise NotImplementedError
+
+    url = database.replace("postgresql:", "postgresql+psycopg:")
+    store = DatabaseTaskStore(create_async_engine(url, max_overflow=0, pool_timeout=600))
+    await store.initialize()
+    card = a2a.AgentCard(capabilities=a2a.AgentCapabilities(streaming=True))
+    return [_streaming(GrpcHandler(DefaultRequestHandler(Forward(), store, card)).SendStreamingMessage)]
+
+
+def gateway(address: str, repository: str, state: str) -> None:
+    """Run the real server, with the connection to every actor redirected to the source."""
+    from kagent_apply import Settings, serve
+    from kagent_apply.local.driver import LocalDriver
+    from kagent_apply.substrate.driver import Route
+
+    settings = Settings(repo=repository, state=Path(state), echo=True, listen="127.0.0.1:0", drain=0)
+    with patch.object(LocalDriver, "wake", lambda *_: (Route(address), False)), serve(settings) as server:
+        print(server.address, flush=True)
+        sys.stdin.read()
+
+
+async def _serve(role: Any, arguments: list[str]) -> None:
+    server = grpc.aio.server(handlers=await role(*arguments), options=_OPTIONS)
+    port = server.add_insecure_port("127.0.0.1:0")
+    await server.start()
+    print(f"127.0.0.1:{port}", flush=True)
+    await asyncio.to_thread(sys.stdin.read)
+    await server.stop(None)
+
+
+if __name__ == "__main__":
+    if sys.argv[1] == "gateway":
+        gateway(*sys.argv[2:])
+    else:
+        run_on_loop(_serve({"source": source, "proxy": proxy, "sdk": sdk}[sys.argv[1]], sys.argv[2:]))

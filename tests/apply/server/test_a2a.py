@@ -1,0 +1,314 @@
+"""Test the A2A API on all three bindings, with a real server and runtime and a scripted model."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import threading
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any
+
+import grpc
+import httpx
+import pytest
+from a2a.client import A2ACardResolver, ClientCallContext, ClientConfig, ClientFactory
+from a2a.types import a2a_pb2 as a2a
+from a2a.utils.errors import TaskNotCancelableError, TaskNotFoundError
+from google.protobuf.json_format import ParseDict
+
+from kagent_apply import Client, RunningServer, Settings, serve
+from kagent_apply.loop import run_on_loop
+from kagent_apply.model.requests import ShareName
+from kagent_apply.runtime.protocol import reply_text
+from kagent_apply.server import a2a_access
+from kagent_apply.server.components import Components
+from kagent_apply.server.listener import build_server
+from tests.apply.server.a2a_calls import BINDINGS, Caller, RejectedError, message
+from tests.apply.server.serving import wait_until
+from tests.runtimes.npm import npm_install
+from tests.scripted_model import ModelRequest, scripted_model
+from tests.support import TESTS, find_program, go_program
+
+pytestmark = pytest.mark.process
+
+NAMESPACE = "agent-team"
+MAX_STREAMS = 3
+TOKENS = {name: name * 16 for name in ("ann", "bob", "viewer", "outsider")}
+RULES = [
+    {"subjects": ["ann", "bob"], "namespaces": ["*"], "verbs": ["*"]},
+    {"subjects": ["viewer"], "namespaces": ["*"], "verbs": ["get"]},
+]
+READS = ("GetTask", "SubscribeToTask", "ListTasks", "GetExtendedAgentCard")
+WRITES = ("SendMessage", "SendStreamingMessage", "CancelTask")
+
+
+@dataclass(frozen=True)
+class Agent:
+    """An instance that Ann owns. Its model repeats each message, but never answers `hold`."""
+
+    server: RunningServer
+    client: Client
+    id: str
+    audit: Path
+
+    def caller(self, binding: str, user: str = "ann", **headers: str) -> Caller:
+        named = {name.replace("_", "-"): value for name, value in headers.items()}
+        bearer = f"Bearer {TOKENS.get(user, user)}"
+        return Caller(self.server, binding, f"{NAMESPACE}/{self.id}", {"authorization": bearer, **named})
+
+    def records(self) -> list[Any]:
+        return [json.loads(line) for line in self.audit.read_text().split("\n")[:-1]]
+
+
+def _write(path: Path, **document: Any) -> Path:
+    path.write_text(json.dumps({"apiVersion": "apply.kagent.dev/v1alpha1", **document}))
+    path.chmod(0o600)
+    return path
+
+
+def _commit_agent(repository: Path, model_url: str) -> None:
+    render = find_program("kagent-render")
+    subprocess.run([render, "init", repository], check=True, capture_output=True)
+    with (repository / "agents/assistant.yaml").open("a") as manifest:
+        manifest.write(f"  openAI:\n    baseUrl: {model_url}\n")
+    commit = [
+        "git",
+        "-c",
+        "user.name=Ann",
+        "-c",
+        "user.email=ann@example.com",
+        "commit",
+        "-qm",
+        "Add an agent",
+    ]
+    for command in ([render, "render"], ["git", "init", "-q"], ["git", "add", "."], commit):
+        subprocess.run(command, cwd=repository, check=True)
+
+
+@pytest.fixture(scope="module")
+def agent(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Agent]:
+    directory, ended = tmp_path_factory.mktemp("a2a"), threading.Event()
+
+    def script(request: ModelRequest) -> list[str]:
+        if request.prompt == "hold":
+            ended.wait()
+        return ["You said: ", request.prompt]
+
+    tokens = [{"subject": name, "token": token} for name, token in TOKENS.items()]
+    secret = {
+        "metadata": {"namespace": NAMESPACE, "name": "model-credentials"},
+        "stringData": {"token": "key"},
+    }
+    settings = Settings(
+        repo=str(directory / "repository"),
+        state=directory / "state",
+        listen="127.0.0.1:0",
+        tokens=_write(directory / "tokens.yaml", kind="TokenList", spec={"tokens": tokens}),
+        policy=_write(directory / "policy.yaml", kind="AccessPolicy", spec={"rules": RULES}),
+        secrets=_write(directory / "secrets.yaml", apiVersion="v1", kind="Secret", **secret),
+        audit=directory / "audit",
+        max_streams=MAX_STREAMS,
+    )
+    with scripted_model(script) as model:
+        _commit_agent(directory / "repository", model.url)
+        with serve(settings) as server, Client(server.address, token=TOKENS["ann"]) as client:
+            instance = client.create(NAMESPACE, "python-runtime", "assistant")
+            yield Agent(server, client, instance.id, directory / "audit")
+        ended.set()
+
+
+@pytest.fixture(params=BINDINGS)
+def binding(request: pytest.FixtureRequest) -> str:
+    return str(request.param)
+
+
+@pytest.fixture
+def held(agent: Agent) -> Iterator[str]:
+    """Start a task that stays open, and yield its ID."""
+    owner = agent.caller("GRPC")
+    task = owner.call("SendMessage", message=message("hold"), configuration={"returnImmediately": True})[
+        "task"
+    ]
+    yield task["id"]
+    with suppress(RejectedError):
+        owner.call("CancelTask", id=task["id"])
+
+
+def _params(method: str, task: str) -> dict[str, Any]:
+    if method.startswith("Send"):
+        return {"message": message("hello")}
+    return {"id": task} if method.endswith("Task") else {}
+
+
+def _reasons(caller: Caller, task: str, methods: tuple[str, ...] = READS + WRITES) -> set[str]:
+    return {caller.reason(method, **_params(method, task)) for method in methods}
+
+
+def test_python_sdk(agent: Agent, binding: str) -> None:
+    owner = agent.caller(binding)
+    context = ClientCallContext(service_parameters=dict(owner.headers))
+
+    async def converse() -> None:
+        async with httpx.AsyncClient(headers=owner.headers, timeout=60, trust_env=False) as http:
+            card = await A2ACardResolver(http, owner.url).get_agent_card()
+            config = ClientConfig(
+                httpx_client=http,
+                grpc_channel_factory=grpc.aio.insecure_channel,
+                supported_protocol_bindings=[binding],
+            )
+            async with ClientFactory(config).create(card) as client:
+                for text in ("one", "two"):
+                    request = ParseDict({"message": message(text)}, a2a.SendMessageRequest())
+                    events = [event async for event in client.send_message(request, context=context)]
+                    assert events[-1].status_update.status.state == a2a.TASK_STATE_COMPLETED
+                    task = await client.get_task(a2a.GetTaskRequest(id=events[0].task.id), context=context)
+                    assert (reply_text(task), task.context_id) == (f"You said: {text}", agent.id)
+                page = await client.list_tasks(a2a.ListTasksRequest(page_size=1), context=context)
+                assert [listed.id for listed in page.tasks] == [task.id]
+                with pytest.raises(TaskNotCancelableError):
+                    await client.cancel_task(a2a.CancelTaskRequest(id=task.id), context=context)
+                with pytest.raises(TaskNotFoundError):
+                    await client.get_task(a2a.GetTaskRequest(id="missing"), context=context)
+
+    run_on_loop(converse())
+
+
+def _assert_converses(agent: Agent, *command: str, cwd: Path | None = None) -> None:
+    arguments = [*command, agent.caller("JSONRPC").url, TOKENS["ann"]]
+    output = subprocess.check_output(arguments, cwd=cwd, text=True, timeout=120)
+    replies = {"sent": "You said: one", "streamed": "You said: two", "stored": "You said: one"}
+    assert [json.loads(line) for line in output.splitlines()] == [
+        {"binding": binding, "canceled": True, "listed": True, "notFound": True, **replies}
+        for binding in BINDINGS
+    ]
+
+
+@pytest.mark.oracle
+def test_javascript_sdk(agent: Agent) -> None:
+    source = TESTS / "oracles/a2a-js"
+    command = (find_program("node"), "--input-type=module", "--eval", (source / "client.js").read_text())
+    _assert_converses(agent, *command, cwd=npm_install(source, "the A2A SDK"))
+
+
+@pytest.mark.oracle
+def test_go_sdk(agent: Agent) -> None:
+    _assert_converses(agent, str(go_program("a2aclient")))
+
+
+def test_retry_and_replay_return_the_same_events(agent: Agent, binding: str) -> None:
+    owner, sent = agent.caller(binding), message("hello")
+    events = list(owner.stream("SendStreamingMessage", message=sent))
+    task = events[0]["task"]["id"]
+    assert list(owner.stream("SendStreamingMessage", message=sent)) == events
+    assert (
+        list(agent.caller(binding, x_kagent_after_event="2").stream("SubscribeToTask", id=task)) == events[2:]
+    )
+    assert (
+        agent.caller(binding, x_kagent_after_event="-1").reason("SubscribeToTask", id=task)
+        == "INVALID_REQUEST"
+    )
+    assert owner.reason("SubscribeToTask", id=task) == "TASK_FINISHED"
+    assert "history" in owner.call("GetTask", id=task)
+    assert "history" not in owner.call("GetTask", id=task, historyLength=0)
+
+
+def test_routing_and_invalid_requests(agent: Agent, binding: str, held: str) -> None:
+    owner = agent.caller(binding)
+    routed = agent.caller(
+        binding, x_kagent_agent_instance_namespace=NAMESPACE, x_kagent_agent_instance_id=agent.id
+    )
+    assert replace(routed, tenant="").call("GetTask", id=held)["id"] == held
+    assert replace(owner, tenant="").call("GetTask", id=held, tenant=owner.tenant)["id"] == held
+    assert replace(routed, tenant=f"other/{agent.id}").reason("ListTasks") == "INVALID_REQUEST"
+    assert replace(owner, tenant="").reason("ListTasks") == "INVALID_REQUEST"
+    assert agent.caller(binding, a2a_version="0.3").reason("ListTasks") == "VERSION_NOT_SUPPORTED"
+    assert owner.reason("SendMessage") == "INVALID_REQUEST"
+    assert owner.reason("SendMessage", message=message("hello")) == "TASK_IN_PROGRESS"
+    push = {"taskPushNotificationConfig": {"url": "https://example.com"}}
+    assert owner.reason("SendMessage", message=message("hello"), configuration=push) == "PUSH_NOT_SUPPORTED"
+
+
+def test_rejects_other_callers(agent: Agent, binding: str, held: str) -> None:
+    assert _reasons(agent.caller(binding, "forged"), held) == {"UNAUTHENTICATED"}
+    assert _reasons(agent.caller(binding, "outsider"), held) == {"NOT_ALLOWED"}
+    assert _reasons(agent.caller(binding, "bob"), held) == {"INSTANCE_NOT_FOUND"}
+    for token in ("", "A" * 43):
+        assert _reasons(agent.caller(binding, "bob", x_share_token=token), held) == {"SHARE_NOT_FOUND"}
+
+
+def test_read_only_share(agent: Agent, binding: str, held: str) -> None:
+    token = agent.client.create_share(NAMESPACE, agent.id).token
+    guest = agent.caller(binding, "bob", x_share_token=token)
+    assert all(guest.call(method, **_params(method, held)) for method in READS)
+    assert _reasons(guest, held, WRITES) == {"NOT_ALLOWED"}
+    assert _reasons(replace(guest, tenant=f"{NAMESPACE}/{held}"), held) == {"SHARE_NOT_FOUND"}
+    assert _reasons(agent.caller(binding, "forged", x_share_token=token), held) == {"UNAUTHENTICATED"}
+
+
+def test_read_write_share_is_audited_and_subject_to_policy(agent: Agent, binding: str, held: str) -> None:
+    created = agent.client.create_share(NAMESPACE, agent.id, writable=True)
+    assert _reasons(agent.caller(binding, "viewer", x_share_token=created.token), held, WRITES) == {
+        "NOT_ALLOWED"
+    }
+    guest = agent.caller(binding, "bob", x_share_token=created.token)
+    assert guest.call("CancelTask", id=held)["status"]["state"] == "TASK_STATE_CANCELED"
+    assert guest.call("SendMessage", message=message("confidential"))["task"]["artifacts"]
+    record = agent.records()[-1]
+    assert (record["subject"], record["call"], record["status"]) == ("bob", "A2AService/SendMessage", "OK")
+    assert record["target"] == f"{agent.id}/shares/{created.share.id}"
+    assert not any(text in agent.audit.read_text() for text in (created.token, "confidential"))
+
+
+@pytest.mark.parametrize("noticed_by", ["notification", "polling"])
+def test_revoking_a_share_ends_its_streams(
+    agent: Agent, binding: str, held: str, noticed_by: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(a2a_access, "_SHARE_POLL_SECONDS", 0.02 if noticed_by == "polling" else 3600)
+    created, kept = (agent.client.create_share(NAMESPACE, agent.id) for _ in range(2))
+    guest, other = (agent.caller(binding, "bob", x_share_token=each.token) for each in (created, kept))
+    stream, other_stream = (caller.stream("SubscribeToTask", id=held) for caller in (guest, other))
+    assert next(stream)["task"]["id"] == next(other_stream)["task"]["id"]
+    if noticed_by == "polling":  # Change only the store, as another replica would.
+        agent.server._components.dependencies.store.revoke_share(
+            ShareName(NAMESPACE, created.share.id), "ann"
+        )
+    else:
+        agent.client.revoke_share(NAMESPACE, created.share.id)
+    with pytest.raises(RejectedError, match="SHARE_NOT_FOUND"):
+        list(stream)
+    assert _reasons(guest, held) == {"SHARE_NOT_FOUND"}
+    agent.caller(binding).call("CancelTask", id=held)
+    assert list(other_stream)[-1]["statusUpdate"]["status"]["state"] == "TASK_STATE_CANCELED"
+
+
+def test_stream_limit_rejects_new_streams_until_a_client_leaves(
+    agent: Agent, binding: str, held: str
+) -> None:
+    owner = agent.caller(binding)
+    leaving, *streams = (owner.stream("SubscribeToTask", id=held) for _ in range(MAX_STREAMS))
+    assert all(next(stream) for stream in (leaving, *streams))
+    assert {agent.caller(each).reason("SubscribeToTask", id=held) for each in BINDINGS} == {"LIMIT_EXCEEDED"}
+    assert owner.call("GetTask", id=held)["id"] == held
+    leaving.close()
+    wait_until(lambda: agent.records()[-1]["status"] == "CANCELLED")
+    assert owner.call("SubscribeToTask", id=held)["task"]["id"] == held
+    owner.call("CancelTask", id=held)
+    assert {list(stream)[-1]["statusUpdate"]["status"]["state"] for stream in streams} == {
+        "TASK_STATE_CANCELED"
+    }
+
+
+def test_drain_tells_streams_to_reconnect(agent: Agent, binding: str, held: str) -> None:
+    settings, dependencies = Settings(listen="127.0.0.1:0", drain=0.5), agent.server._components.dependencies
+    listener = build_server(dependencies, settings)
+    listener.start()
+    second = RunningServer(settings, listener, Components(dependencies))
+    stream = replace(agent.caller(binding), server=second).stream("SubscribeToTask", id=held)
+    next(stream)
+    assert not second.drain()
+    with pytest.raises(RejectedError, match="SERVER_STOPPING"):
+        list(stream)
+    assert agent.caller(binding).call("SubscribeToTask", id=held)["task"]["id"] == held

@@ -1,0 +1,156 @@
+"""Test the HTTP listener with browsers, malformed requests and slow clients, and what cards advertise."""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Iterator
+from contextlib import suppress
+from functools import partial
+from typing import Any
+from unittest.mock import Mock
+
+import pytest
+from a2a.types.a2a_pb2 import AgentCard
+from opentelemetry.trace import NoOpTracer
+
+from kagent_apply.auth.limits import LimitExceededError
+from kagent_apply.auth.model import UnauthenticatedError
+from kagent_apply.server import http_listener
+from kagent_apply.server.cards import PublicEndpoint
+from kagent_apply.settings.loader import check_settings
+from kagent_apply.settings.model import Settings
+from kagent_apply.telemetry.instrumentation import measure_rpc
+from tests.apply.server.a2a_calls import HTTP, error_reason
+from tests.apply.server.fakes import Fakes, uuid
+from tests.apply.server.serving import serving, wait_until
+from tests.apply.telemetry.scraping import new_metrics, scrape, value
+
+AGENT = f"/agents/payments/{uuid(404)}"
+LIST = {"jsonrpc": "2.0", "id": 1, "method": "ListTasks"}
+JSON = {"content-type": "application/json"}
+
+
+@pytest.fixture(scope="module")
+def url() -> Iterator[str]:
+    with serving(Fakes()) as (server, _):
+        yield server.http_url
+
+
+@pytest.mark.parametrize(
+    ("headers", "reason"),
+    [
+        ({}, "INSTANCE_NOT_FOUND"),
+        ({"host": "localhost", "sec-fetch-site": "none"}, "INSTANCE_NOT_FOUND"),
+        ({"host": "[::1]:8083"}, "INSTANCE_NOT_FOUND"),
+        ({"host": "localhost.attacker.example:8083"}, "NOT_ALLOWED"),
+        ({"host": "0.0.0.0:8083"}, "NOT_ALLOWED"),
+        ({"origin": "http://localhost:3000"}, "NOT_ALLOWED"),
+        ({"origin": "null"}, "NOT_ALLOWED"),
+        ({"sec-fetch-site": "cross-site"}, "NOT_ALLOWED"),
+        ({"content-type": "text/plain"}, "UNSUPPORTED_CONTENT"),
+    ],
+)
+def test_rejects_cross_site_requests_and_dns_rebinding(
+    url: str, headers: dict[str, str], reason: str
+) -> None:
+    for path in (AGENT, f"{AGENT}/message:send", f"/payments%2F{uuid(404)}/message:send"):
+        assert error_reason(HTTP.post(url + path, json=LIST, headers=headers).json()) == reason
+
+
+@pytest.mark.parametrize(
+    ("body", "code"),
+    [
+        (b"{hunter2", -32700),
+        (b"\xff", -32700),
+        pytest.param(b"[" * 100_000, -32700, id="deep"),
+        pytest.param(b" " * ((1 << 20) + 1), -32000, id="large"),
+        ([LIST], -32600),
+        (LIST | {"id": {}}, -32600),
+        (LIST | {"method": []}, -32600),
+        (LIST | {"method": "message/send"}, -32601),
+        (LIST | {"params": ["hunter2"]}, -32602),
+        (LIST | {"params": {"pageSize": "hunter2"}}, -32602),
+        (LIST | {"method": "SendMessage", "params": {"message": {"parts": [7]}}}, -32602),
+        (LIST | {"method": "SendMessage", "params": {"metadata": {"n": 10**400}}}, -32602),
+        (LIST | {"method": "GetTaskPushNotificationConfig"}, -32003),
+    ],
+)
+def test_malformed_json_rpc(url: str, body: Any, code: int, caplog: pytest.LogCaptureFixture) -> None:
+    content: dict[str, Any] = {"content" if isinstance(body, bytes) else "json": body}
+    response = HTTP.post(url + AGENT, headers=JSON, **content)
+    assert response.json()["error"]["code"] == code
+    assert "hunter2" not in response.text + caplog.text
+
+
+@pytest.mark.parametrize(
+    ("error", "status", "header", "code"),
+    [
+        (
+            UnauthenticatedError("no token", "send one"),
+            401,
+            ("www-authenticate", "Bearer"),
+            "UNAUTHENTICATED",
+        ),
+        (LimitExceededError("too fast", "wait", 1.5), 429, ("retry-after", "2"), "RESOURCE_EXHAUSTED"),
+    ],
+)
+def test_rejection_has_http_status_and_is_counted(
+    error: Exception, status: int, header: tuple[str, str], code: str
+) -> None:
+    fakes, metrics = Fakes(), new_metrics()
+    measure = partial(measure_rpc, metrics, NoOpTracer())
+    with serving(fakes, admit=Mock(side_effect=error), measure=measure) as (server, _):
+        agent, forwarded = server.http_url + AGENT, {"x-forwarded-for": "192.0.2.1"}
+        for response in (HTTP.post(agent, json=LIST), HTTP.get(f"{agent}/tasks", headers=forwarded)):
+            assert response.status_code == status
+            assert header in response.headers.items()
+        labels = {"service": "lf.a2a.v1.A2AService", "method": "ListTasks", "code": code}
+        wait_until(lambda: value(scrape(metrics.registry), "rpcs_total", **labels) == 2)
+    assert fakes.records.wait(2).peer.startswith("ipv4:127.0.0.1:")
+
+
+@pytest.mark.parametrize(
+    "sent", [b"", b"GET / HT", b"POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\n{"]
+)
+def test_closes_connection_with_unfinished_request(
+    url: str, sent: bytes, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(http_listener, "_REQUEST_TIMEOUT_SECONDS", 0.1)
+    address = "127.0.0.1", int(url.rpartition(":")[2])
+    with socket.create_connection(address, 20) as connection, suppress(ConnectionError):
+        connection.sendall(sent)
+        assert connection.recv(1) == b""
+
+
+@pytest.mark.parametrize(
+    ("values", "missing"),
+    [
+        ({"http_listen": "0.0.0.0:1"}, ["TLS", "authentication", "Substrate"]),
+        ({"tools_listen": "0.0.0.0:1"}, ["TLS", "Substrate"]),
+        ({"tools_listen": "0.0.0.0:1", "tools_plaintext": True}, ["Substrate"]),
+    ],
+)
+def test_exposed_listener_requirements(values: dict[str, Any], missing: list[str]) -> None:
+    assert [problem.message.split()[-1] for problem in check_settings(Settings(**values))] == missing
+
+
+@pytest.mark.parametrize(
+    ("values", "urls"),
+    [
+        ({}, {"pod:1"}),
+        ({"http_listen": "[::]:2"}, {"pod:1", "https://pod:2/agents/shop/7"}),
+        (
+            {"advertise_http": "https://a.example/x/", "advertise_grpc": "b.example:443"},
+            {"https://a.example/x/agents/shop/7", "b.example:443"},
+        ),
+    ],
+)
+def test_card_has_only_reachable_addresses(
+    values: dict[str, Any], urls: set[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(socket, "gethostname", lambda: "pod")
+    settings = Settings(listen="0.0.0.0:1", **values)
+    rendered = AgentCard(supported_interfaces=[{"url": "http://actor"}])
+    endpoint = PublicEndpoint(settings, 1, f"https://{settings.http_listen}")
+    card = endpoint.card(rendered, Mock(id="7", agent=Mock(namespace="shop")))
+    assert {interface.url for interface in card.supported_interfaces} == urls
