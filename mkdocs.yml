@@ -43,6 +43,7 @@ nav:
   - reference/kagent-apply.md
   - reference/configuration.md
   - reference/manifests.md
+  - reference/a2a.md
   - reference/instance-api.md
   - reference/lock.md
   - reference/python-api.md

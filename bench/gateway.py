@@ -17,6 +17,7 @@ from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -34,7 +35,7 @@ from tests import postgresql
 PROXY_BUDGET = 1 / 0.4
 SDK_BUDGET = 1 / 10
 STREAM_BYTES = 150_000
-_AGENT = ("agent-team", "python-runtime", "incident-reviewer")
+_NAMESPACE = "agent-team"
 _SDK_EVENTS = 8
 """The SDK rewrites the whole task for each event, so short tasks are its best case."""
 
@@ -70,7 +71,8 @@ def gateway(directory: Path, size: Size) -> Iterator[Result]:
         _start("gateway", source.address, str(commit_example(directory / "repository")), state) as server,
     ):
         with Client(server.address) as client, ThreadPoolExecutor(16) as pool:
-            tenants = list(pool.map(lambda _: f"{_AGENT[0]}/{client.create(*_AGENT).id}", range(many)))
+            create = partial(client.create, harness="python-runtime", template="incident-reviewer")
+            tenants = [f"{_NAMESPACE}/{instance.id}" for instance in pool.map(create, [_NAMESPACE] * many)]
 
         def measure(process: _Process, streams: int, rate: int, events: int) -> _Cost:
             return run_on_loop(_measure(process, source, tenants[:streams], rate, events))

@@ -175,6 +175,7 @@ def _build_components(settings: Settings, directory: Path, stack: ExitStack) -> 
         access.authenticator,
         access.authorizer,
         observe=partial(_record_rpc, access.audit, reporter),
+        conversations=conversations,
         admit=access.limits.admit,
         measure=partial(measure_rpc, metrics, tracer),
     )

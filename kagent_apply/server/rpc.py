@@ -21,6 +21,7 @@ from google.protobuf.message import Message
 
 from kagent_apply.auth.authn import read_credentials
 from kagent_apply.auth.model import Authenticator, Authorizer, Caller, Verb
+from kagent_apply.gateway.conversations import Conversations
 from kagent_apply.model.errors import FieldViolation
 from kagent_apply.model.instance import Instance, InstanceName, RandomBytes
 from kagent_apply.model.requests import CreateRequest
@@ -116,6 +117,7 @@ class Dependencies:
     authenticator: Authenticator
     authorizer: Authorizer
     observe: Observe
+    conversations: Conversations
     admit: Admit = _admit_all
     measure: Callable[[str | None, str, Headers], AbstractContextManager[RpcOutcome]] = _measure_nothing
     now: Callable[[], datetime] = _now

@@ -112,10 +112,11 @@ def agent(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Agent]:
         audit=directory / "audit",
         max_streams=MAX_STREAMS,
     )
+    (directory / "token").write_text(TOKENS["ann"])
     with scripted_model(script) as model:
         _commit_agent(directory / "repository", model.url)
-        with serve(settings) as server, Client(server.address, token=TOKENS["ann"]) as client:
-            instance = client.create(NAMESPACE, "python-runtime", "assistant")
+        with serve(settings) as server, Client(server.address, token_file=directory / "token") as client:
+            instance = client.create(NAMESPACE, harness="python-runtime", template="assistant")
             yield Agent(server, client, instance.id, directory / "audit")
         ended.set()
 

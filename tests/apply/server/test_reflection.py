@@ -23,6 +23,7 @@ SERVICES = [
     "grpc.reflection.v1alpha.ServerReflection",
     "kagent.api.v1alpha1.AgentInstanceService",
     "kagent.gitops.v1alpha1.RevisionService",
+    "lf.a2a.v1.A2AService",
 ]
 
 
