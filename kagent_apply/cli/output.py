@@ -97,6 +97,7 @@ def format_tasks(tasks: Sequence[Task], now: datetime, screen: Screen) -> str:
         state = format_task_state(task)
         message = "".join(part.text for sent in task.history[:1] for part in sent.parts)
         reply = "".join(part.text for artifact in task.artifacts for part in artifact.parts)
+        lost = "(forgotten in a crash) " if "kagent.dev/lost" in task.metadata.fields else ""
         error = "".join(part.text for part in task.status.message.parts)
         rows.append(
             [
@@ -104,7 +105,7 @@ def format_tasks(tasks: Sequence[Task], now: datetime, screen: Screen) -> str:
                 Cell(state, _STATE_STYLES.get(state, "")),
                 Cell(format_age(_to_datetime(task.status.timestamp), now)),
                 Cell(_excerpt(message, width)),
-                Cell(_excerpt(error or reply, width)),
+                Cell(_excerpt(lost + (error or reply), width)),
             ]
         )
     return format_table(["TASK", "STATE", "AGE", "MESSAGE", "REPLY"], rows, screen)

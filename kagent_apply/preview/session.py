@@ -89,7 +89,7 @@ def open_session(
             stack.enter_context(logging_to(log, "info", LogFormat("text"), color=False))
             token, tokens = _write_token(directory)
             settings = Settings(
-                listen="127.0.0.1:0", state=directory, secrets=secrets_file, tokens=tokens, drain=2
+                listen="127.0.0.1:0", state=directory, secrets=secrets_file, tokens=tokens, drain=0
             )
             server = stack.enter_context(serve(settings, preview=preview))
             _LOGGER.info("ready on %s", server.address)
