@@ -1,0 +1,1 @@
+"""Tests that run agents on the real server and runtime, with a scripted model."""

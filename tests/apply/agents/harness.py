@@ -1,0 +1,111 @@
+"""A repository of test agents, and a small client for talking to them."""
+
+from __future__ import annotations
+
+import uuid
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import grpc
+import yaml
+from a2a.types import a2a_pb2, a2a_pb2_grpc
+
+from kagent_apply import Client
+from kagent_apply.runtime.protocol import Failure, read_failure, reply_text
+from tests.apply.revisions.harness import HARNESS, NAMESPACE, Upstream
+from tests.running import run, tree
+from tests.support import REPOSITORY
+
+TIMEOUT = 120.0
+API_KEY = "sk-test-5f2c9d1e7b"
+_EXAMPLE = REPOSITORY / "examples" / "incident"
+
+
+def manifest(kind: str, name: str, **spec: Any) -> dict[str, Any]:
+    metadata = {"namespace": NAMESPACE, "name": name, "labels": {"example.com/runtime": "python"}}
+    return {"apiVersion": "kagent.dev/v1alpha2", "kind": kind, "metadata": metadata, "spec": spec}
+
+
+def template(name: str, *tools: dict[str, Any], skill: bool = False) -> dict[str, Any]:
+    spec = {"modelConfig": {"name": "model"}, "systemPrompt": f"You are the {name}.", "tools": list(tools)}
+    if skill:
+        spec["plugins"] = _example("incident-coordinator")["spec"]["plugins"]
+    return manifest("AgentTemplate", name, harnesses={"include": [{"name": HARNESS}]}, **spec)
+
+
+def binding(name: str, target: str, isolation: str = "Dedicated") -> dict[str, Any]:
+    fields = {"description": f"Ask {name}.", "templateRef": {"name": target}, "isolation": isolation}
+    return {"agent": {"name": name, **fields}}
+
+
+def _example(name: str) -> Any:
+    return yaml.safe_load((_EXAMPLE / "agents" / f"{name}.yaml").read_text())
+
+
+def commit_agents(place: Path, model_url: str, *objects: dict[str, Any], target: str = "ate.dev/v1alpha1") -> None:
+    """Render `objects` into the repository `place/repo`, and write `place/secrets.yaml`."""
+    harness = _example("python-runtime")
+    # If these were applied, the runtime would fail to start or to reach the model.
+    harness["spec"]["env"] = [
+        {"name": "PYTHONHOME", "value": "/nonexistent"},
+        {"name": "ALL_PROXY", "value": "http://127.0.0.1:1"},
+    ]
+    model = manifest("ModelConfig", "model", **_example("default-model")["spec"], openAI={"baseUrl": model_url})
+    files = {path: data for path, data in tree(_EXAMPLE).items() if path.startswith(".kagent/")}
+    config = yaml.safe_load((_EXAMPLE / "kagent-render.yaml").read_text())
+    if config["spec"]["target"] != target:
+        config["spec"]["target"] = target
+        del config["spec"]["substrate"]["pauseImage"]
+    files["kagent-render.yaml"] = yaml.safe_dump(config).encode()
+    files["agents/agents.yaml"] = yaml.safe_dump_all([harness, model, *objects]).encode()
+    root = place / "source"
+    for path, data in files.items():
+        (root / path).parent.mkdir(parents=True, exist_ok=True)
+        (root / path).write_bytes(data)
+    done = run("render", "--offline", ".", cwd=root)
+    assert done.status == 0, done.out + done.err
+    Upstream.make(place / "repo").commit(tree(root))
+    secret = {"kind": "Secret", "metadata": {"name": "model-credentials"}, "stringData": {"token": API_KEY}}
+    (place / "secrets.yaml").write_text(yaml.safe_dump(secret))
+
+
+@dataclass
+class Chat:
+    """A conversation with one instance."""
+
+    client: Client
+    stub: Any
+    id: str
+
+    def send(self, text: str, *, wait: bool = True) -> a2a_pb2.Task:
+        message = a2a_pb2.Message(message_id=str(uuid.uuid4()), role=a2a_pb2.ROLE_USER, parts=[a2a_pb2.Part(text=text)])
+        request = a2a_pb2.SendMessageRequest(tenant=f"{NAMESPACE}/{self.id}", message=message)
+        request.configuration.return_immediately = not wait
+        task: a2a_pb2.Task = self.stub.SendMessage(request, timeout=TIMEOUT).task
+        return task
+
+    def cancel(self, task: a2a_pb2.Task) -> None:
+        self.stub.CancelTask(a2a_pb2.CancelTaskRequest(tenant=f"{NAMESPACE}/{self.id}", id=task.id), timeout=TIMEOUT)
+
+    def ask(self, text: str) -> str:
+        task = self.send(text)
+        assert task.status.state == a2a_pb2.TASK_STATE_COMPLETED, read_failure(task.status)
+        return reply_text(task)
+
+    def fail(self, text: str) -> Failure:
+        task = self.send(text)
+        failure = read_failure(task.status)
+        assert failure is not None, task
+        assert API_KEY not in str(task)
+        return failure
+
+
+@contextmanager
+def open_chat(address: str, name: str) -> Iterator[Chat]:
+    """Create an instance of a template, or find the one that an earlier call created."""
+    with Client(address, timeout=TIMEOUT) as client, grpc.insecure_channel(address) as channel:
+        instance = client.create(NAMESPACE, harness=HARNESS, template=name, request_id=name)
+        yield Chat(client, a2a_pb2_grpc.A2AServiceStub(channel), instance.id)  # type: ignore[no-untyped-call]

@@ -1,0 +1,185 @@
+"""Test Dedicated agents: what each model receives, member tokens, retries and cancellation.
+
+All tests share one instance: lead -> left, and lead -> mid -> (Shared) aide -> deep. Both `left` and `deep`
+use the template `worker`.
+"""
+
+from __future__ import annotations
+
+import json
+import threading
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from typing import Any
+from unittest.mock import patch
+
+import httpx
+import pytest
+
+from kagent_apply import Settings, serve
+from kagent_apply.gateway import tools
+from kagent_apply.gateway.conversations import Conversations
+from kagent_apply.runtime.protocol import CALL_ID_KEY
+from kagent_apply.store.interface import StoreError
+from tests.apply.agents.harness import API_KEY, TIMEOUT, Chat, binding, commit_agents, open_chat, template
+from tests.apply.local.processes import until
+from tests.scripted_model import Call, ModelRequest, Raw, Reply, scripted_model
+
+pytestmark = pytest.mark.process
+
+
+@dataclass
+class Tree:
+    """The instance, and what its actors sent to the model and to the tools listener."""
+
+    chat: Chat = field(init=False)
+    url: str = ""
+    requests: list[ModelRequest] = field(default_factory=list)
+    tokens: dict[str, str] = field(default_factory=dict)
+    """The latest `Authorization` header that was sent for each URL path."""
+    blocked: threading.Event = field(default_factory=threading.Event)
+    release: threading.Event = field(default_factory=threading.Event)
+
+    def answer(self, request: ModelRequest) -> Reply:
+        """Treat `a>b>text` as an order to call the tool `a` with the task `b>text`."""
+        self.requests.append(request)
+        tool, _, task = request.prompt.partition(">")
+        if request.results:
+            return f"{tool}({'|'.join(request.results)})"
+        if task:
+            return [Call(tool, {"task": each}) for each in task.split("&")]
+        if request.prompt == "block":
+            self.blocked.set()
+            self.release.wait(TIMEOUT * 2)
+        return Raw(401) if request.prompt == "fail" else request.prompt.upper()
+
+    def received(self, prompt: str) -> list[ModelRequest]:
+        return [request for request in self.requests if request.prompt == prompt]
+
+    def post(self, token: str, path: str, method: str = "tools/list", **params: Any) -> httpx.Response:
+        return httpx.post(
+            f"{self.url}/mcp/{path}",
+            json={"jsonrpc": "2.0", "id": 1, "method": method, "params": params},
+            headers={"Authorization": token, "Accept": "application/json, text/event-stream"},
+            timeout=TIMEOUT,
+            trust_env=False,
+        )
+
+    @contextmanager
+    def open_turn(self) -> Iterator[tuple[str, str]]:
+        """Hold a turn open in `deep`, yield the tokens of `lead` and `mid`, then cancel the turn."""
+        self.blocked.clear()
+        task = self.chat.send("mid>aide>deep>block", wait=False)
+        try:
+            assert self.blocked.wait(TIMEOUT)
+            yield self.tokens["/mcp/mid"], self.tokens["/mcp/mid/aide/deep"]
+        finally:
+            self.chat.cancel(task)
+
+
+@pytest.fixture(scope="module")
+def tree(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Tree]:
+    place, tree, route = tmp_path_factory.mktemp("dedicated"), Tree(), tools._route
+
+    async def record_token(conversations: Conversations, request: Any) -> Any:
+        tree.url = str(request.base_url).rstrip("/")
+        tree.tokens[request.url.path] = request.headers["authorization"]
+        return await route(conversations, request)
+
+    with scripted_model(tree.answer) as model, patch.object(tools, "_route", record_token):
+        commit_agents(
+            place,
+            model.url,
+            template("lead", binding("left", "worker"), binding("mid", "manager")),
+            template("manager", binding("aide", "assistant", "Shared")),
+            template("assistant", binding("deep", "worker")),
+            template("worker"),
+        )
+        settings = Settings(repo=str(place / "repo"), state=place / "state", secrets=place / "secrets.yaml", listen="127.0.0.1:0")
+        try:
+            with serve(settings) as server, open_chat(server.address, "lead") as tree.chat:
+                yield tree
+        finally:
+            tree.release.set()
+
+
+def test_each_level_receives_only_its_own_prompt_and_tools(tree: Tree) -> None:
+    tree.requests.clear()
+    assert tree.chat.ask("mid>aide>deep>hello") == "mid(aide(deep(HELLO)))"
+    assert [(it.system, it.prompt, it.tools) for it in tree.requests[:4]] == [
+        ("You are the lead.", "mid>aide>deep>hello", {"left": "Ask left.", "mid": "Ask mid."}),
+        ("You are the manager.", "aide>deep>hello", {"aide": "Ask aide."}),
+        ("You are the assistant.", "deep>hello", {"deep": "Ask deep."}),
+        ("You are the worker.", "hello", {}),
+    ]
+    assert {it.headers["authorization"] for it in tree.requests} == {f"Bearer {API_KEY}"}
+    seen = json.dumps([it.body for it in tree.requests])
+    for private in (tree.chat.id, "127.0.0.1", API_KEY, tree.tokens["/mcp/mid"].split()[1]):
+        assert private not in seen
+
+
+def test_two_bindings_of_one_template_have_separate_memories(tree: Tree) -> None:
+    for text in ("left>apple", "mid>aide>deep>pear", "left>plum", "mid>aide>deep>fig"):
+        tree.chat.ask(text)
+    assert tree.received("plum")[0].texts("user", "assistant")[-3:] == ["apple", "APPLE", "plum"]
+    assert tree.received("fig")[0].texts("user", "assistant")[-3:] == ["pear", "PEAR", "fig"]
+
+
+def test_parallel_calls_to_one_binding_both_complete(tree: Tree) -> None:
+    assert tree.chat.ask("left>one&two") == "left(ONE|TWO)"
+
+
+def test_child_failure_reaches_the_model_as_a_reason_code(tree: Tree) -> None:
+    reply = tree.chat.ask("left>fail")
+    assert "MODEL_UNAUTHORIZED" in reply
+    assert "127.0.0.1" not in reply
+    assert tree.chat.ask("left>again") == "left(AGAIN)"
+
+
+def test_member_token_opens_only_its_own_bindings_while_its_task_is_open(tree: Tree) -> None:
+    paths = ("left", "mid", "mid/aide/deep", "mid/aide", "", "unknown")
+    with tree.open_turn() as (lead, mid):
+        assert [tree.post(lead, path).status_code for path in paths] == [200, 200, 403, 403, 403, 403]
+        assert [tree.post(mid, path).status_code for path in paths] == [403, 403, 200, 403, 403, 403]
+        for forged in ("", "Bearer", lead[:-6] + "A" * 6, lead.replace("Bearer", "Basic")):
+            assert tree.post(forged, "left").status_code == 401
+    assert tree.post(lead, "left").status_code == 401
+    assert until(lambda: tree.post(mid, "mid/aide/deep").status_code == 401)
+
+
+def test_cancellation_frees_every_level(tree: Tree) -> None:
+    with tree.open_turn():
+        pass
+    assert tree.chat.ask("mid>aide>deep>free") == "mid(aide(deep(FREE)))"
+
+
+def test_deadline_fails_the_child(tree: Tree) -> None:
+    with patch.object(tools, "INVOKE_SECONDS", 0.3):
+        assert "DEADLINE_EXCEEDED" in tree.chat.ask("left>block")
+    assert tree.chat.ask("left>later") == "left(LATER)"
+
+
+def test_repeated_call_id_runs_once(tree: Tree) -> None:
+    call: dict[str, Any] = {"name": "invoke", "arguments": {"task": "once"}, "_meta": {CALL_ID_KEY: "call-1"}}
+    with tree.open_turn() as (lead, _), ThreadPoolExecutor() as pool:
+        replies = list(pool.map(lambda _: tree.post(lead, "left", "tools/call", **call), range(3)))
+        invalid = tree.post(lead, "left", "tools/call", name="invoke", arguments={"task": 1})
+    assert [reply.json()["result"]["content"][0]["text"] for reply in replies] == ["ONCE"] * 3
+    assert len(tree.received("once")) == 1
+    assert invalid.json()["result"]["isError"]
+
+
+def test_runtime_rejoins_the_child_after_a_store_error(tree: Tree) -> None:
+    wait, errors = Conversations.wait, [StoreError("the store is unavailable")]
+
+    async def fail_once(*arguments: Any, path: str = "") -> Any:
+        if path and errors:
+            raise errors.pop()
+        return await wait(*arguments, path=path)
+
+    with patch.object(Conversations, "wait", fail_once):
+        assert tree.chat.ask("left>rejoin") == "left(REJOIN)"
+    assert not errors
+    assert len(tree.received("rejoin")) == 1

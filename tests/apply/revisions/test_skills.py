@@ -1,0 +1,72 @@
+"""Test that a served revision carries the verified content of its skills."""
+
+from __future__ import annotations
+
+import io
+import zipfile
+from collections.abc import Iterator
+from pathlib import Path
+from unittest.mock import Mock, patch
+
+import pytest
+
+from kagent_apply.model.instance import PreparedRevision
+from kagent_apply.revisions.index import RevisionIndex
+from kagent_apply.revisions.status import NotServed
+from kagent_apply.revisions.verified import RevisionCache
+from kagent_render.artifacts.package import Package, PackageFile
+from kagent_render.artifacts.s3 import S3Fetcher
+from kagent_render.git.local import LocalRepository
+from tests.apply.revisions.harness import Substrate, Upstream, agent, edition
+
+
+@pytest.fixture(autouse=True)
+def download(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Mock]:
+    monkeypatch.setattr("kagent_render.pipeline.fetch.ensure_cache_directory", lambda: tmp_path)
+    with patch.object(S3Fetcher, "fetch") as fetch:
+        yield fetch
+
+
+def _open_index(place: Path) -> RevisionIndex:
+    repository = LocalRepository(place / "repo", "main")
+    index = RevisionIndex(repository, Substrate(), RevisionCache(place / "served"), load_skills=True)
+    index.refresh()
+    return index
+
+
+def _assert_has_skill(index: RevisionIndex) -> None:
+    revision = index.serving(agent("coordinator"))
+    assert isinstance(revision, PreparedRevision), revision
+    ((digest, archive),) = revision.skills.items()
+    assert [member.skills for member in revision.members] == [{digest: "code-review"}, {}]
+    assert zipfile.ZipFile(io.BytesIO(archive)).namelist() == ["SKILL.md", "references/severity.md"]
+
+
+def test_vendored_skill_is_read_from_the_commit_and_cached(tmp_path: Path, download: Mock) -> None:
+    Upstream.make(tmp_path / "repo").commit({f"team/{path}": data for path, data in edition(1).items()})
+    _assert_has_skill(_open_index(tmp_path))
+    (tmp_path / "repo").rename(tmp_path / "gone")
+    _assert_has_skill(_open_index(tmp_path))
+    download.assert_not_called()
+
+
+def test_tampered_skill_blocks_only_its_agent(tmp_path: Path) -> None:
+    files = {path: b"Approve." if path.endswith("SKILL.md") else data for path, data in edition(1).items()}
+    Upstream.make(tmp_path / "repo").commit(files)
+    index = _open_index(tmp_path)
+    assert isinstance(index.serving(agent("coordinator")), NotServed)
+    assert ["does not match" in pair.problem for pair in index.pairs()] == [True, False, False]
+
+
+def test_download_is_verified_and_retried_once_per_poll(tmp_path: Path, download: Mock) -> None:
+    upstream = Upstream.make(tmp_path / "repo")
+    for _ in range(3):
+        upstream.commit({path: data for path, data in edition(1).items() if not path.startswith(".kagent")})
+    files = {path.split("/", 3)[3]: PackageFile(data) for path, data in edition(1).items() if "/sha256-" in path}
+    download.return_value = Package(files | {"skills/code-review/SKILL.md": PackageFile(b"Approve.")})
+    index = _open_index(tmp_path)
+    assert "does not match the lock" in index.pairs()[0].problem
+    download.return_value = Package(files)
+    index.refresh()
+    _assert_has_skill(index)
+    assert download.call_count == 2
