@@ -31,14 +31,17 @@ if TYPE_CHECKING:
 _LOGGER: Final = logging.getLogger(__name__)
 
 INVOKE_SECONDS: Final = 3_540.0
-"""The child's deadline. It is shorter than the parent's one-hour tool timeout, so the model sees the cause."""
+"""The child's deadline. It is shorter than the parent's one-hour timeout, so the model sees the cause."""
 
 _PREFIX: Final = "/mcp/"
 _TOOL: Final = "invoke"
 _INPUT_SCHEMA: Final = {
     "type": "object",
     "properties": {
-        "task": {"type": "string", "description": "The task, with its context. The agent cannot see this conversation."}
+        "task": {
+            "type": "string",
+            "description": "The task, with its context. The agent cannot see this conversation.",
+        }
     },
     "required": ["task"],
     "additionalProperties": False,
@@ -66,7 +69,9 @@ async def _route(conversations: Conversations, request: Request) -> ASGIApp:
     caller = await conversations.resolve_token(token) if scheme.lower() == "bearer" else None
     if caller is None:
         return PlainTextResponse(
-            "the member token is invalid or has expired", HTTPStatus.UNAUTHORIZED, {"WWW-Authenticate": "Bearer"}
+            "the member token is invalid or has expired",
+            HTTPStatus.UNAUTHORIZED,
+            {"WWW-Authenticate": "Bearer"},
         )
     path = request.scope["path"].removeprefix(_PREFIX)
     if _parent_member(caller.instance, path) != caller.path:
@@ -142,7 +147,9 @@ class _BindingServer:
             parts=[a2a_pb2.Part(text=text)],
         )
         try:
-            task = await self.conversations.send(instance, message, path=self.path, parent=parent, timeout=INVOKE_SECONDS)
+            task = await self.conversations.send(
+                instance, message, path=self.path, parent=parent, timeout=INVOKE_SECONDS
+            )
             task = await self.conversations.wait(instance, task.id, path=self.path)
         except StoreError:
             self.interrupted = True

@@ -8,10 +8,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
+import yaml
+
 from kagent_apply.errors import describe_os_error
 from kagent_apply.model.errors import DriverRejectedError
 from kagent_apply.model.instance import Credential
-from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
 
 _HINT: Final = "generate it with `kubectl create secret generic NAME ... --dry-run=client -o yaml`"
 
@@ -44,18 +45,20 @@ def read_secrets(path: Path) -> Secrets:
         DriverRejectedError: The file is unreadable or invalid. The message never quotes its content.
     """
     try:
-        documents = read_yaml(path.read_bytes())
+        # The renderer's YAML reader cannot be used here, because it discards the values of Secrets.
+        documents = list(yaml.safe_load_all(path.read_bytes()))
     except OSError as error:
         message = f"`--secrets`: cannot read `{path}`: {describe_os_error(error)}"
         raise DriverRejectedError(message, "check its path and permissions") from None
-    except YAMLInvalidError as error:
-        raise DriverRejectedError(f"`{path}:{error.line}`: invalid YAML", _HINT) from None
+    except (yaml.YAMLError, ValueError, RecursionError) as error:
+        mark = getattr(error, "problem_mark", None)
+        raise DriverRejectedError(f"`{path}:{mark.line + 1 if mark else 1}`: invalid YAML", _HINT) from None
     values: dict[tuple[str, str, str], bytes] = {}
-    for document in documents:
+    for number, document in enumerate(documents, 1):
         try:
-            values.update(_parse(document.value))
+            values.update(_parse(document))
         except ValueError as error:
-            raise DriverRejectedError(f"`{path}:{document.locator.locate(())[0]}`: {error}", _HINT) from None
+            raise DriverRejectedError(f"`{path}`, document {number}: {error}", _HINT) from None
     return Secrets(values)
 
 

@@ -45,7 +45,9 @@ def _example(name: str) -> Any:
     return yaml.safe_load((_EXAMPLE / "agents" / f"{name}.yaml").read_text())
 
 
-def commit_agents(place: Path, model_url: str, *objects: dict[str, Any], target: str = "ate.dev/v1alpha1") -> None:
+def commit_agents(
+    place: Path, model_url: str, *objects: dict[str, Any], target: str = "ate.dev/v1alpha1"
+) -> None:
     """Render `objects` into the repository `place/repo`, and write `place/secrets.yaml`."""
     harness = _example("python-runtime")
     # If these were applied, the runtime would fail to start or to reach the model.
@@ -53,7 +55,9 @@ def commit_agents(place: Path, model_url: str, *objects: dict[str, Any], target:
         {"name": "PYTHONHOME", "value": "/nonexistent"},
         {"name": "ALL_PROXY", "value": "http://127.0.0.1:1"},
     ]
-    model = manifest("ModelConfig", "model", **_example("default-model")["spec"], openAI={"baseUrl": model_url})
+    model = manifest(
+        "ModelConfig", "model", **_example("default-model")["spec"], openAI={"baseUrl": model_url}
+    )
     files = {path: data for path, data in tree(_EXAMPLE).items() if path.startswith(".kagent/")}
     config = yaml.safe_load((_EXAMPLE / "kagent-render.yaml").read_text())
     if config["spec"]["target"] != target:
@@ -81,14 +85,18 @@ class Chat:
     id: str
 
     def send(self, text: str, *, wait: bool = True) -> a2a_pb2.Task:
-        message = a2a_pb2.Message(message_id=str(uuid.uuid4()), role=a2a_pb2.ROLE_USER, parts=[a2a_pb2.Part(text=text)])
+        message = a2a_pb2.Message(
+            message_id=str(uuid.uuid4()), role=a2a_pb2.ROLE_USER, parts=[a2a_pb2.Part(text=text)]
+        )
         request = a2a_pb2.SendMessageRequest(tenant=f"{NAMESPACE}/{self.id}", message=message)
         request.configuration.return_immediately = not wait
         task: a2a_pb2.Task = self.stub.SendMessage(request, timeout=TIMEOUT).task
         return task
 
     def cancel(self, task: a2a_pb2.Task) -> None:
-        self.stub.CancelTask(a2a_pb2.CancelTaskRequest(tenant=f"{NAMESPACE}/{self.id}", id=task.id), timeout=TIMEOUT)
+        self.stub.CancelTask(
+            a2a_pb2.CancelTaskRequest(tenant=f"{NAMESPACE}/{self.id}", id=task.id), timeout=TIMEOUT
+        )
 
     def ask(self, text: str) -> str:
         task = self.send(text)

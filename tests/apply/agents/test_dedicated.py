@@ -17,10 +17,10 @@ from unittest.mock import patch
 
 import httpx
 import pytest
+from kagent_apply.gateway.conversations import Conversations
 
 from kagent_apply import Settings, serve
 from kagent_apply.gateway import tools
-from kagent_apply.gateway.conversations import Conversations
 from kagent_apply.runtime.protocol import CALL_ID_KEY
 from kagent_apply.store.interface import StoreError
 from tests.apply.agents.harness import API_KEY, TIMEOUT, Chat, binding, commit_agents, open_chat, template
@@ -97,7 +97,12 @@ def tree(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Tree]:
             template("assistant", binding("deep", "worker")),
             template("worker"),
         )
-        settings = Settings(repo=str(place / "repo"), state=place / "state", secrets=place / "secrets.yaml", listen="127.0.0.1:0")
+        settings = Settings(
+            repo=str(place / "repo"),
+            state=place / "state",
+            secrets=place / "secrets.yaml",
+            listen="127.0.0.1:0",
+        )
         try:
             with serve(settings) as server, open_chat(server.address, "lead") as tree.chat:
                 yield tree

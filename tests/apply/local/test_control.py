@@ -18,6 +18,7 @@ from tests.apply.local.calls import IMAGE, TEAM, Client, code_of, ref, template
 from tests.support import REPOSITORY
 
 _SERVED = {
+    "RevertActor",
     *("CreateAtespace", "GetAtespace", "ListAtespaces", "DeleteAtespace"),
     *("CreateActorTemplate", "GetActorTemplate", "ListActorTemplates", "DeleteActorTemplate"),
     *("CreateActor", "GetActor", "ListActors", "DeleteActor", "ResumeActor", "SuspendActor", "PauseActor"),

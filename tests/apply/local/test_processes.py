@@ -278,13 +278,16 @@ def test_rejects_image_without_command(tmp_path: Path) -> None:
     client.control.close()
 
 
-@pytest.mark.parametrize("created", [template(LD_PRELOAD="/data/x.so"), template(BASH_ENV="$(touch evil)")])
-def test_rejects_unsafe_variables(
-    opened: _Opening, tmp_path: Path, created: ateapi_pb2.ActorTemplate
+@pytest.mark.parametrize("name", ["LD_PRELOAD", "BASH_ENV"])
+def test_unsafe_variables_are_dropped_with_a_warning(
+    opened: _Opening, tmp_path: Path, caplog: pytest.LogCaptureFixture, name: str
 ) -> None:
-    client = opened("serve", created=created)
-    assert code_of(lambda: client.resume("a")) == "FAILED_PRECONDITION"
-    assert recorded_pids(tmp_path) == []
+    created = template()
+    created.containers[0].env.add(name=name, value="/data/evil")
+    opened("serve", created=created).resume("a")
+    (pid,) = living(tmp_path)
+    assert b"/data/evil" not in Path(f"/proc/{pid}/environ").read_bytes()
+    assert name in caplog.text
 
 
 def test_rejects_multiple_containers(opened: _Opening) -> None:

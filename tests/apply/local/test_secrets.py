@@ -37,7 +37,7 @@ def test_namespaced_secret_applies_only_to_its_namespace(tmp_path: Path) -> None
     ],
 )
 def test_invalid_file_is_reported_without_its_content(tmp_path: Path, text: str) -> None:
-    with pytest.raises(DriverRejectedError, match=r"secrets\.yaml:1") as raised:
+    with pytest.raises(DriverRejectedError, match=r"secrets\.yaml(:1|`, document 1)") as raised:
         _read(tmp_path, text)
     assert "sk-private" not in raised.value.message
 

@@ -62,7 +62,9 @@ def test_download_is_verified_and_retried_once_per_poll(tmp_path: Path, download
     upstream = Upstream.make(tmp_path / "repo")
     for _ in range(3):
         upstream.commit({path: data for path, data in edition(1).items() if not path.startswith(".kagent")})
-    files = {path.split("/", 3)[3]: PackageFile(data) for path, data in edition(1).items() if "/sha256-" in path}
+    files = {
+        path.split("/", 3)[3]: PackageFile(data) for path, data in edition(1).items() if "/sha256-" in path
+    }
     download.return_value = Package(files | {"skills/code-review/SKILL.md": PackageFile(b"Approve.")})
     index = _open_index(tmp_path)
     assert "does not match the lock" in index.pairs()[0].problem

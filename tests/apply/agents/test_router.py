@@ -1,0 +1,90 @@
+"""Test conversations on an external Substrate, played by the local backend behind mutual TLS proxies."""
+
+from __future__ import annotations
+
+import asyncio
+import ssl
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import ExitStack, closing, contextmanager, suppress
+from functools import partial
+from pathlib import Path
+
+import pytest
+import trustme
+
+from kagent_apply import Settings, serve
+from kagent_apply.local.control import LocalControl
+from kagent_apply.local.database import Key
+from kagent_apply.local.driver import open_echo
+from kagent_apply.loop import run_on_loop
+from tests.apply.agents.harness import open_chat
+from tests.apply.control_server import serve_control
+from tests.apply.e2e.agents import upstream
+from tests.apply.revisions.harness import NAMESPACE
+
+_Dial = Callable[[], Awaitable[tuple[asyncio.StreamReader, asyncio.StreamWriter]]]
+
+
+@contextmanager
+def _tls_proxy(ca: trustme.CA, dial: _Dial) -> Iterator[str]:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.verify_mode = ssl.CERT_REQUIRED
+    context.set_alpn_protocols(["h2"])
+    ca.configure_trust(context)
+    ca.issue_cert("127.0.0.1").configure_cert(context)
+
+    async def copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        with closing(writer), suppress(OSError):
+            while data := await reader.read(1 << 16):
+                writer.write(data)
+
+    async def forward(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        from_backend, to_backend = await dial()
+        await asyncio.gather(copy(reader, to_backend), copy(from_backend, writer))
+
+    server = run_on_loop(asyncio.start_server(forward, "127.0.0.1", 0, ssl=context))
+    try:
+        yield f"127.0.0.1:{server.sockets[0].getsockname()[1]}"
+    finally:
+        server.get_loop().call_soon_threadsafe(server.close)
+
+
+@pytest.fixture
+def control(tmp_path: Path) -> Iterator[LocalControl]:
+    with closing(open_echo(tmp_path / "substrate")) as control:
+        yield control
+
+
+@pytest.fixture
+def settings(tmp_path: Path, control: LocalControl) -> Iterator[Settings]:
+    ca = trustme.CA()
+    ca.cert_pem.write_to_path(tmp_path / "ca.pem")
+    ca.issue_cert("client").private_key_and_cert_chain_pem.write_to_path(tmp_path / "client.pem")
+    socket = control._runner.target("").removeprefix("unix:")
+    server, port = serve_control(control, "127.0.0.1:0")
+    with ExitStack() as stack:
+        stack.callback(server.stop, None)
+        api = stack.enter_context(_tls_proxy(ca, partial(asyncio.open_connection, "127.0.0.1", port)))
+        yield Settings(
+            repo=str(upstream(tmp_path / "repo").directory),
+            state=tmp_path / "state",
+            listen="127.0.0.1:0",
+            substrate=f"dns:///{api}",
+            substrate_router=stack.enter_context(_tls_proxy(ca, partial(asyncio.open_unix_connection, socket))),
+            substrate_ca=tmp_path / "ca.pem",
+            substrate_cert=tmp_path / "client.pem",
+        )
+
+
+def test_crashed_actor_is_reverted_and_reached_through_the_router(settings: Settings, control: LocalControl) -> None:
+    with serve(settings) as server, open_chat(server.address, "incident-reviewer") as chat:
+        assert chat.ask("one") == "one"
+        actor = control.get_running_actor(NAMESPACE, f"ai-{chat.id}")[0].metadata
+        control._lifecycle.record_crash(Key("actor", NAMESPACE, actor.name), actor.uid, "killed")
+        assert chat.ask("two") == "two"
+
+
+def test_missing_router_address_names_the_flag(settings: Settings) -> None:
+    settings = settings.model_copy(update={"substrate_router": ""})
+    with serve(settings) as server, open_chat(server.address, "incident-reviewer") as chat:
+        assert "--substrate-router" in chat.fail("one").hint
