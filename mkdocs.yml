@@ -53,6 +53,7 @@ nav:
 - Design:
   - design/architecture.md
   - design/controller.md
+  - design/dedicated-tools.md
   - design/dependencies.md
   - design/instance-lifecycle.md
   - design/performance.md

@@ -24,6 +24,7 @@ from kagent_apply.errors import ConfigError, describe_os_error
 from kagent_apply.gateway.actors import Actors
 from kagent_apply.gateway.conversations import Conversations
 from kagent_apply.gateway.reader import TaskLimits
+from kagent_apply.gateway.tools import tools_app
 from kagent_apply.local.driver import LocalDriver, LocalOptions, LocalRevisions, Overrides, open_control
 from kagent_apply.local.secrets import Secrets, read_secrets
 from kagent_apply.loop import run_on_loop
@@ -117,7 +118,7 @@ def _build_components(settings: Settings, directory: Path, stack: ExitStack) -> 
     stack.callback(tools.close)
 
     instrument = partial(InstrumentedTransport, metrics=metrics, tracer=tracer)
-    driver = open_actor_driver(settings, directory / "substrate", instrument)
+    driver = open_actor_driver(settings, directory / "substrate", instrument, tools_url=tools.url)
     stack.callback(driver.close)
     drivers = partial(_driver_for_target, settings, trace_methods(driver, "step", tracer))
 
@@ -149,6 +150,7 @@ def _build_components(settings: Settings, directory: Path, stack: ExitStack) -> 
 
     async def start_gateway() -> None:
         await conversations.start()
+        await tools.start(tools_app(conversations))
 
     async def stop_gateway() -> None:
         await conversations.close()

@@ -17,10 +17,10 @@ from unittest.mock import patch
 
 import httpx
 import pytest
-from kagent_apply.gateway.conversations import Conversations
 
 from kagent_apply import Settings, serve
 from kagent_apply.gateway import tools
+from kagent_apply.gateway.conversations import Conversations
 from kagent_apply.runtime.protocol import CALL_ID_KEY
 from kagent_apply.store.interface import StoreError
 from tests.apply.agents.harness import API_KEY, TIMEOUT, Chat, binding, commit_agents, open_chat, template
@@ -138,7 +138,7 @@ def test_parallel_calls_to_one_binding_both_complete(tree: Tree) -> None:
 
 def test_child_failure_reaches_the_model_as_a_reason_code(tree: Tree) -> None:
     reply = tree.chat.ask("left>fail")
-    assert "MODEL_UNAUTHORIZED" in reply
+    assert "MODEL_AUTHENTICATION_FAILED" in reply
     assert "127.0.0.1" not in reply
     assert tree.chat.ask("left>again") == "left(AGAIN)"
 

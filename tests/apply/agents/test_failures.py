@@ -29,10 +29,10 @@ pytestmark = pytest.mark.process
 
 _LOAD_SKILL = Call("load_skill", {"name": "code-review"})
 _BAD_REPLIES: dict[str, Reply] = {
-    "MODEL_UNAUTHORIZED": Raw(401, f'{{"error": {{"message": "Incorrect key {API_KEY}"}}}}'),
+    "MODEL_AUTHENTICATION_FAILED": Raw(401, f'{{"error": {{"message": "Incorrect key {API_KEY}"}}}}'),
     "MODEL_RATE_LIMITED": Raw(429),
-    "MODEL_INVALID_RESPONSE": Raw(200, b"\xff<html>", "text/html"),
-    "TOO_MANY_STEPS": _LOAD_SKILL,
+    "MODEL_RESPONSE_INVALID": Raw(200, b"\xff<html>", "text/html"),
+    "TOOL_LOOP_LIMIT": _LOAD_SKILL,
 }
 
 

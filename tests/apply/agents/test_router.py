@@ -70,13 +70,17 @@ def settings(tmp_path: Path, control: LocalControl) -> Iterator[Settings]:
             state=tmp_path / "state",
             listen="127.0.0.1:0",
             substrate=f"dns:///{api}",
-            substrate_router=stack.enter_context(_tls_proxy(ca, partial(asyncio.open_unix_connection, socket))),
+            substrate_router=stack.enter_context(
+                _tls_proxy(ca, partial(asyncio.open_unix_connection, socket))
+            ),
             substrate_ca=tmp_path / "ca.pem",
             substrate_cert=tmp_path / "client.pem",
         )
 
 
-def test_crashed_actor_is_reverted_and_reached_through_the_router(settings: Settings, control: LocalControl) -> None:
+def test_crashed_actor_is_reverted_and_reached_through_the_router(
+    settings: Settings, control: LocalControl
+) -> None:
     with serve(settings) as server, open_chat(server.address, "incident-reviewer") as chat:
         assert chat.ask("one") == "one"
         actor = control.get_running_actor(NAMESPACE, f"ai-{chat.id}")[0].metadata

@@ -112,6 +112,9 @@ class MemoryStore:
             self._rows[row] = (self._rows[row][0], None, 0)
         return len(held)
 
+    def skill(self, agent: AgentName, revision: str, digest: str) -> bytes | None:
+        raise NotImplementedError
+
     def revision(self, agent: AgentName, revision: str) -> PreparedRevision | None:
         self.hook("before", "revision")
         return self._revisions.get(revision)

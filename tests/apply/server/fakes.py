@@ -132,6 +132,9 @@ class MemoryStore:
     def release(self, holder: str) -> int:
         raise NotImplementedError
 
+    def skill(self, agent: AgentName, revision: str, digest: str) -> bytes | None:
+        raise NotImplementedError
+
     def revision(self, agent: AgentName, revision: str) -> PreparedRevision | None:
         raise NotImplementedError
 
