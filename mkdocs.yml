@@ -26,6 +26,7 @@ nav:
 - Guides:
   - guides/getting-started.md
   - guides/adopting.md
+  - guides/conversations.md
   - guides/review.md
   - guides/ci.md
   - guides/gitops.md
@@ -53,6 +54,7 @@ nav:
 - Design:
   - design/architecture.md
   - design/controller.md
+  - design/dedicated-tools.md
   - design/dependencies.md
   - design/instance-lifecycle.md
   - design/performance.md

@@ -7,7 +7,6 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from kagent_apply.errors import ConfigError, describe_os_error
 from kagent_apply.local.driver import Preview
 from kagent_apply.server.components import Components, open_components
 from kagent_apply.server.listener import Server, build_server

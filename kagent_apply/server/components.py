@@ -24,6 +24,7 @@ from kagent_apply.errors import ConfigError, describe_os_error
 from kagent_apply.gateway.actors import Actors
 from kagent_apply.gateway.conversations import Conversations
 from kagent_apply.gateway.reader import TaskLimits
+from kagent_apply.gateway.tools import tools_app
 from kagent_apply.local.driver import (
     LocalDriver,
     LocalOptions,
@@ -129,7 +130,9 @@ def _build_components(
 
     instrument = partial(InstrumentedTransport, metrics=metrics, tracer=tracer)
     overrides = preview.overrides if preview else None
-    driver = open_actor_driver(settings, directory / "substrate", instrument, overrides=overrides)
+    driver = open_actor_driver(
+        settings, directory / "substrate", instrument, tools_url=tools.url, overrides=overrides
+    )
     stack.callback(driver.close)
     drivers = partial(_driver_for_target, settings, trace_methods(driver, "step", tracer))
 
@@ -166,6 +169,7 @@ def _build_components(
 
     async def start_gateway() -> None:
         await conversations.start()
+        await tools.start(tools_app(conversations))
 
     async def stop_gateway() -> None:
         await conversations.close()
