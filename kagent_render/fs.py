@@ -6,7 +6,7 @@ This module does no I/O. Readers for the working tree, the Git index and commits
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import Enum
 from typing import Final, Protocol
 
@@ -35,18 +35,38 @@ class ReadError(RenderError):
         self.problem = problem
 
 
+class SkipReason(Enum):
+    """Why an entry is not listed as a file. The value completes a sentence that starts with its path."""
+
+    FILE_LINK = "is a symbolic link to a file"
+    LINK = "is a symbolic link"
+    SUBMODULE = "is a submodule that is not checked out"
+    SPARSE = "is tracked by Git, but is outside the sparse checkout"
+    NAME = "has a name that is not UTF-8"
+
+
+@dataclass(frozen=True, slots=True)
+class SkippedEntry:
+    """An entry whose content is unavailable. `target` is the destination of a link, as written."""
+
+    path: str
+    reason: SkipReason
+    target: str = ""
+
+
 @dataclass(frozen=True, slots=True)
 class Listing:
-    """Sorted file paths, and an error for each directory that could not be listed."""
+    """Sorted file paths, an error for each directory that could not be listed, and the other entries."""
 
     paths: tuple[str, ...]
     unreadable: tuple[ReadError, ...] = ()
+    skipped: tuple[SkippedEntry, ...] = ()
 
 
 class Reader(Protocol):
     """Read-only access to a directory tree.
 
-    Paths are relative and use `/`. Symbolic links are never followed or listed.
+    Paths are relative and use `/`. Symbolic links are never followed.
     """
 
     def files(self, directory: str = "", *, hidden: bool = False, without: Collection[str] = ()) -> Listing:
@@ -153,6 +173,7 @@ class Subdirectory:
         return Listing(
             tuple(map(self._relative, listing.paths)),
             tuple(ReadError(self._relative(error.path), error.problem) for error in listing.unreadable),
+            tuple(replace(entry, path=self._relative(entry.path)) for entry in listing.skipped),
         )
 
     def read(self, path: str, limit: int = MAX_READ_BYTES) -> bytes:

@@ -113,7 +113,7 @@ class Project:
         Args:
             options: How to fetch and compile. Defaults to `Options()`.
             keep_going: Plan the valid pairs even if others fail. Failed pairs keep their current files.
-            allow_empty: Allow manifests read from stdin to delete every rendered pair.
+            allow_empty: Allow removing every rendered agent.
             progress: Called with a description of each step.
 
         Raises:

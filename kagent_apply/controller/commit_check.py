@@ -38,7 +38,8 @@ from kagent_render.net import Backoff, FetchContext
 class CommitCheck:
     """Checks the latest commit of a local ref and caches the result."""
 
-    def __init__(self, repository: Path, ref: str) -> None:
+    def __init__(self, repository: Path, ref: str, root: str | None = None) -> None:
+        self._root = root
         self._repository = repository
         self._ref = ref
         self._cached: CommitStatus | None = None
@@ -47,7 +48,7 @@ class CommitCheck:
         """Return the status of the latest commit, or raise CommitUnreadableError."""
         commit = self._resolve_ref()
         if self._cached is None or self._cached.commit != commit:
-            self._cached = check_commit(self._repository, commit)
+            self._cached = check_commit(self._repository, commit, self._root)
         return self._cached
 
     def _resolve_ref(self) -> str:
@@ -59,25 +60,33 @@ class CommitCheck:
             raise CommitUnreadableError(str(error)) from None
 
 
-def check_commit(repository: Path, commit: str) -> CommitStatus:
-    """Check every project in a commit, or raise CommitUnreadableError."""
+def check_commit(repository: Path, commit: str, root: str | None = None) -> CommitStatus:
+    """Check every project in a commit, or raise CommitUnreadableError.
+
+    If `root` is set, the other projects only protect their ActorTemplates from garbage collection.
+    """
     try:
-        return _check_roots(repository, commit)
+        return _check_roots(repository, commit, root)
     except (RepositoryError, ReadError, OutputError, RenderError) as error:
         raise CommitUnreadableError(f"the commit `{commit}` cannot be read: {error}") from None
 
 
-def _check_roots(repository: Path, commit: str) -> CommitStatus:
+def _check_roots(repository: Path, commit: str, root: str | None) -> CommitStatus:
     pairs: list[CommittedPair] = []
     summaries = []
+    problems: list[str] = []
+    templates: defaultdict[str, frozenset[str]] = defaultdict(frozenset)
     for project in Project.discover(repository, rev=commit, nested=True):
         result = project.check(Options(offline=True, use_cache=False))
-        pairs += _summarize_pairs(result)
-        summaries.append(result.summarize())
-    templates: defaultdict[str, frozenset[str]] = defaultdict(frozenset)
-    for summary in summaries:
+        summary = result.summarize()
+        problems += summary.problems
         for namespace, names in summary.actor_templates.items():
             templates[namespace] |= names
+        if root in (None, result.report.root.repo_path):
+            pairs += _summarize_pairs(result)
+            summaries.append(summary)
+    if not summaries:  # as on an output branch, whose ActorTemplates must not look unused
+        problems.append("the commit has no source manifests to check")
     return CommitStatus(
         commit,
         tuple(pairs),
@@ -85,7 +94,7 @@ def _check_roots(repository: Path, commit: str) -> CommitStatus:
         {name: digest for summary in summaries for name, digest in summary.spec_digests.items()},
         dict(templates),
         frozenset(_agent_name(pair) for summary in summaries for pair in summary.rendered_pairs),
-        "; ".join([problem for summary in summaries for problem in summary.problems][:3]),
+        "; ".join(problems[:3]),
     )
 
 
@@ -118,7 +127,9 @@ class RemoteCommitCheck:
         context: FetchContext | None = None,
         *,
         first_wait: float = 5.0,
+        root: str | None = None,
     ) -> None:
+        self._root = root
         self._url = url
         self._newest = newest
         self._directory = directory
@@ -152,7 +163,7 @@ class RemoteCommitCheck:
         try:
             with _scratch_directory(self._directory) as path:
                 copy_commit(self._url, commit, path, self._context)
-                return check_commit(path, commit)
+                return check_commit(path, commit, self._root)
         except RefError as error:
             raise CommitUnreadableError(str(error)) from None
         except OSError as error:

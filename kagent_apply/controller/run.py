@@ -391,5 +391,7 @@ def controller_options(settings: Settings) -> ControllerOptions:
 def _create_status_reader(settings: Settings, directory: Path, index: RevisionIndex) -> CommitStatusReader:
     path = local_path(settings.repo)
     if path is not None:
-        return CommitCheck(path, settings.ref)
-    return RemoteCommitCheck(settings.repo, lambda: index.commit, directory / "cluster")
+        return CommitCheck(path, settings.ref, settings.project_root)
+    return RemoteCommitCheck(
+        settings.repo, lambda: index.commit, directory / "cluster", root=settings.project_root
+    )

@@ -68,7 +68,7 @@ class RevisionIndex:
 
     Cached revisions are served from startup. Queries are thread-safe, but only one thread may call `refresh`
     or `run` at a time. `on_event` runs on that thread and must not raise. With `load_skills`, a revision is
-    served only after its skills have been read.
+    served only after its skills have been read. `root` limits the index to the project in that directory.
     """
 
     def __init__(
@@ -81,14 +81,15 @@ class RevisionIndex:
         clock: Callable[[], float] = time.monotonic,
         prepare_seconds: float = PREPARE_SECONDS,
         load_skills: bool = False,
+        root: str | None = None,
     ) -> None:
         self._repository = repository
-        self._reader = CommitReader(repository, load_skills=load_skills)
+        self._reader = CommitReader(repository, load_skills=load_skills, root=root)
         self._readiness = ReadinessTracker(driver, clock, prepare_seconds)
         self._cache = cache
         self._reporter = EventReporter(on_event)
         self._clock = clock
-        self._served: dict[AgentName, ServedRevision] = dict(cache.load())
+        self._served = {agent: it for agent, it in dict(cache.load()).items() if root in (None, it.root)}
         self._snapshot = CommitSnapshot(
             "", {agent: _entry_from_cache(agent, found) for agent, found in self._served.items()}
         )

@@ -14,6 +14,7 @@ from typing import Any, Final, Generic, TypeVar
 from kagent_apply.model.instance import AgentName
 from kagent_render.api.paths import (
     AGENT_PLUGINS,
+    BRANCH_CONFIG,
     CONFIG_API_VERSION,
     CONFIG_KIND,
     KUSTOMIZATION,
@@ -96,6 +97,10 @@ class TreeCache:
             raise ValueError(f"`{path}` is not a regular file")
         return None if found is None else found.id
 
+    def config_path(self, tree: str) -> str:
+        """Return where a project's RenderConfig would be, in a source commit or on an output branch."""
+        return CONFIG_FILE if CONFIG_FILE in self.entries(tree) else BRANCH_CONFIG
+
     def prefetch(self, blobs: Collection[str]) -> None:
         """Fetch several blobs in one request."""
         if blobs:
@@ -162,9 +167,10 @@ class _Output:
 
 
 class PairLister:
-    """Lists the pairs in commits, caching parsed files by blob ID."""
+    """Lists the pairs in commits, caching parsed files by blob ID. `root` selects a single project."""
 
-    def __init__(self, trees: TreeCache) -> None:
+    def __init__(self, trees: TreeCache, root: str | None = None) -> None:
+        self._root = root
         self._trees = trees
         self._outputs: GenerationalCache[str, str] = GenerationalCache()
         self._lists: GenerationalCache[str, tuple[str, ...]] = GenerationalCache()
@@ -194,14 +200,21 @@ class PairLister:
     def _find_outputs(self, commit: Commit, listing: Listing) -> Iterator[_Output]:
         """Search breadth first for projects and yield their output directories."""
         level, left, excluded = [("", commit.tree)], MAX_DIRECTORIES, set[str]()
+        if self._root is not None:
+            level = []
+            with _record_errors(listing, Scope(self._root)):
+                if selected := self._trees.directory(commit.tree, self._root):
+                    level = [(self._root, selected)]
         while level:
-            self._prefetch((tree, CONFIG_FILE) for _, tree in level)
+            self._prefetch((tree, name) for _, tree in level for name in (CONFIG_FILE, BRANCH_CONFIG))
             for path, tree in level:
                 with _record_errors(listing, Scope(path)):
                     if output := self._read_output_setting(path, tree):
                         excluded.add(posixpath.join(path, output))
                         if found := self._trees.directory(tree, output):
                             yield _Output(path, posixpath.join(path, output), found)
+            if self._root is not None:
+                return
             below = (child for parent in level for child in self._directories(*parent, excluded, listing))
             level = list(itertools.islice(below, left + 1))
             left -= len(level)
@@ -222,10 +235,11 @@ class PairLister:
 
     def _read_output_setting(self, path: str, tree: str) -> str | None:
         """Return `spec.output`, or None if the directory has no RenderConfig."""
-        blob = self._trees.file(tree, CONFIG_FILE)
+        name = self._trees.config_path(tree)
+        blob = self._trees.file(tree, name)
         if blob is None:
             return None
-        location = sanitize_text(f"{path}/{CONFIG_FILE}" if path else CONFIG_FILE)
+        location = sanitize_text(posixpath.join(path, name))
         return self._outputs.get(blob, lambda: _parse_output_directory(location, self._trees.blob(blob)))
 
     def _namespaces(self, output: _Output, listing: Listing) -> Iterator[tuple[_Output, str, str]]:

@@ -71,11 +71,11 @@ class CommitSnapshot:
 class CommitReader:
     """Reads commits from one repository, reusing the results for unchanged pairs."""
 
-    def __init__(self, repository: Repository, *, load_skills: bool = False) -> None:
+    def __init__(self, repository: Repository, *, load_skills: bool = False, root: str | None = None) -> None:
         self._repository = repository
         self._trees = TreeCache(repository)
         self._skills = SkillLoader(self._trees) if load_skills else None
-        self._lister = PairLister(self._trees)
+        self._lister = PairLister(self._trees, root)
         self._pairs: GenerationalCache[tuple[AgentName, str], VerifiedRevision | InvalidPair | None] = (
             GenerationalCache()
         )
@@ -314,4 +314,4 @@ def _within(root: str, scope: Scope) -> bool:
 
 def _duplicate_pair_message(locations: Iterable[PairLocation]) -> str:
     roots = " and ".join(f"`{sanitize_text(location.root or '.')}`" for location in locations)
-    return f"the pair is rendered by more than one project: {roots}"
+    return f"the pair is rendered by more than one project: {roots}; select one with `serve --root`"

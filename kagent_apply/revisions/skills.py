@@ -23,6 +23,7 @@ from kagent_render.fs import (
     check_size,
     is_listed,
 )
+from kagent_render.git.objects import TreeEntry
 from kagent_render.lock.io import read_lock
 from kagent_render.lock.model import Lock
 
@@ -104,7 +105,7 @@ class _TreeFiles:
         return Listing(tuple(sorted(blobs)))
 
     def read(self, path: str, limit: int = MAX_READ_BYTES) -> bytes:
-        entry = self.trees.entry(self.tree, path)
+        entry = self._entry(path)
         if entry is None or not entry.is_file:
             raise ReadError(path, "does not exist")
         self.trees.prefetch([entry.id])
@@ -114,7 +115,10 @@ class _TreeFiles:
         return self.mode(path) is not None
 
     def mode(self, path: str) -> int | None:
-        entry = self.trees.entry(self.tree, path)
+        entry = self._entry(path)
         if entry is None or not entry.is_file:
             return None
         return 0o755 if entry.mode & stat.S_IXUSR else 0o644
+
+    def _entry(self, path: str) -> TreeEntry | None:
+        return self.trees.entry(self.tree, self.trees.config_path(self.tree) if path == CONFIG_FILE else path)

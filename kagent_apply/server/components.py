@@ -356,6 +356,7 @@ def _open_index(
         _TemplatePreparer(drivers if cluster is None else cluster.wrap_drivers(drivers)),
         RevisionCache(directory / "served"),
         reporter.on_revision if cluster is None else cluster.wrap_revision_handler(reporter.on_revision),
+        root=settings.project_root,
         load_skills=not settings.echo,
     )
 

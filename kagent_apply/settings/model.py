@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import posixpath
 import re
 from collections.abc import Mapping
 from pathlib import Path
@@ -38,6 +39,12 @@ def _validate_namespaces(names: tuple[str, ...]) -> tuple[str, ...]:
     if not all(_NAMESPACE.fullmatch(name) for name in names):
         raise ValueError("contains an invalid namespace name")
     return names
+
+
+def _validate_root(text: str) -> str:
+    if text.startswith("/") or ".." in text.split("/"):
+        raise ValueError("must be relative to the top of the repository, such as `envs/staging` or `.`")
+    return text and posixpath.normpath(text)
 
 
 def _validate_lease(text: str) -> str:
@@ -95,6 +102,9 @@ class Settings(BaseModel):
     # Repository
     repo: str = _setting(".", "PATH|URL", "Git repository that contains the rendered revisions.")
     ref: str = _setting("HEAD", "REF", "Branch, tag or commit to serve.")
+    root: Annotated[str, AfterValidator(_validate_root)] = _setting(
+        "", "PATH", "Serve only the project in this directory of the repository. Default: all projects."
+    )
     poll: Seconds = _setting(30.0, "SECONDS", "How often to check for new commits.")
 
     # Listener
@@ -235,6 +245,11 @@ class Settings(BaseModel):
     )
 
     @property
+    def project_root(self) -> str | None:
+        """The selected project's directory, which is empty for the top level, or None for all projects."""
+        return {"": None, ".": ""}.get(self.root, self.root)
+
+    @property
     def embedded(self) -> bool:
         """Whether actors run on the local backend."""
         return self.substrate == EMBEDDED
@@ -264,7 +279,8 @@ def state_directory(settings: Settings, environment: Mapping[str, str], home: Pa
         if "://" in settings.repo
         else str(_find_repository_root((cwd / settings.repo).resolve()))
     )
-    digest = hashlib.sha256(f"{repository}\0{settings.ref}".encode(errors="surrogateescape")).hexdigest()[:12]
+    identity = "\0".join(filter(None, (repository, settings.ref, settings.root)))
+    digest = hashlib.sha256(identity.encode(errors="surrogateescape")).hexdigest()[:12]
     name = re.sub(r"[^A-Za-z0-9._-]+", "-", Path(repository).name).strip(".-")[:40] or "repository"
     return state_home(environment, home) / f"{name}-{digest}"
 

@@ -97,6 +97,9 @@ class EventReporter:
                 log.warning("cannot read the Git ref; will retry", extra={"problem": problem})
             case revisions.RefRead():
                 self._metrics.record_ref_read(time.time())
+            case revisions.CommitRead(commit, 0):
+                hint = "commit the output of `kagent-render render`, and check `--ref` and `--root`"
+                log.warning("the commit has no agents to serve", extra={"commit": commit, "hint": hint})
             case revisions.CommitRead(commit, pairs):
                 log.info("loaded commit", extra={"commit": commit, "pairs": pairs})
             case revisions.ListingProblem(problem, commit):
@@ -121,6 +124,8 @@ class EventReporter:
 
     def _log_initial_sync(self, event: revisions.InitialSyncDone) -> None:
         self._synced = True
+        if not event.current and not event.behind:
+            return
         fields: dict[str, object] = {"commit": event.commit, "pairs": event.current + event.behind}
         if event.example is None:
             _REVISION_LOG.info("all pairs are up to date", extra=fields)

@@ -7,6 +7,7 @@ Secrets may belong to unrelated applications, so their errors are deferred until
 from __future__ import annotations
 
 import importlib
+import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
@@ -26,14 +27,15 @@ from kagent_render.api.hub import (
 )
 from kagent_render.api.syntax import is_dns_label, is_dns_subdomain, is_label_key, is_label_value
 from kagent_render.api.validation import validate_document
-from kagent_render.diagnostics.model import Diagnostic, FieldPath, ObjectRef
+from kagent_render.diagnostics.model import Diagnostic, FieldPath, ObjectRef, Severity
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import unknown_field_hint
 from kagent_render.formats.document import Document
-from kagent_render.source.objects import suggest_kind
+from kagent_render.source.objects import is_foreign_agent, suggest_kind, walk_strings
 
 ObjectKey = tuple[str, str, str]
 
+_SOPS_VALUE: Final = re.compile(r"ENC\[AES256_GCM,data:\S*\]\s*")
 _TOP_LEVEL_FIELDS: Final = ("apiVersion", "kind", "metadata", "spec", "status")
 
 
@@ -135,6 +137,8 @@ def decode_document(document: Document) -> DecodedDocument:
     kind_version = KIND_VERSIONS.get((ref.api_version, ref.kind))
     if kind_version is not None:
         return _decode_primary(document, kind_version)
+    if is_foreign_agent(ref.group, ref.kind):
+        return DecodedDocument(document, None, [_foreign_agent_warning(document)])
     supported = list_api_versions(ref.group, ref.kind)
     diagnostics = (
         [_unsupported_version_error(document, supported)] if supported else _check_misspelled_kind(document)
@@ -173,6 +177,8 @@ def _decode_supporting(
 
 
 def _decode_primary(document: Document, kind_version: KindVersion) -> DecodedDocument:
+    if errors := _check_not_encrypted(document):
+        return DecodedDocument(document, None, errors)
     errors = list(
         _check_envelope(
             document, any_name=not kind_version.validates_name, annotations=kind_version.reads_annotations
@@ -182,6 +188,27 @@ def _decode_primary(document: Document, kind_version: KindVersion) -> DecodedDoc
     if validated is None or errors:
         return DecodedDocument(document, None, errors + diagnostics)
     return DecodedDocument(document, kind_version.convert(document, spec, validated), diagnostics)
+
+
+def _check_not_encrypted(document: Document) -> list[Diagnostic]:
+    """Reject SOPS ciphertext, which would otherwise be pinned and sent to the agent as if it were text."""
+    for key, value in document.value.items():
+        if key != "sops" and any(map(_SOPS_VALUE.fullmatch, walk_strings(value))):
+            message = f"{document.ref.kind} `{document.ref.name}` is encrypted with SOPS"
+            hint = "commit it decrypted, because its content is copied to the output; keep credentials in Secrets"
+            return [document.diagnostic(Reason.SOURCE_ENCRYPTED, (key,), message, hint=hint, sensitive=True)]
+    return []
+
+
+def _foreign_agent_warning(document: Document) -> Diagnostic:
+    ref = document.ref
+    return document.diagnostic(
+        Reason.AGENT_NOT_COMPILED,
+        ("kind",),
+        f"{ref.kind} `{ref.name}` of `{ref.api_version}` is not compiled, locked or reviewed",
+        hint="rewrite it as a `kagent.dev` AgentTemplate, or exclude the file in `spec.sources`",
+        severity=Severity.WARNING,
+    )
 
 
 def _check_misspelled_kind(document: Document) -> list[Diagnostic]:
@@ -215,7 +242,8 @@ class _InventoryBuilder:
     broken: set[ObjectKey] = field(default_factory=set)
 
     def add(self, decoded: DecodedDocument) -> None:
-        if decoded.resource is None and not decoded.diagnostics:
+        if decoded.resource is None and not any(it.is_error for it in decoded.diagnostics):
+            self.diagnostics += decoded.diagnostics
             return
         identity = _object_key(decoded)
         first = self.values.setdefault(identity, decoded)
@@ -370,6 +398,8 @@ def _check_annotations(document: Document, annotations: object) -> Iterator[Diag
 
 
 def _decode_config_map(document: Document) -> ConfigMap | list[Diagnostic]:
+    if errors := _check_not_encrypted(document):
+        return errors
     data, binary = _read_data_field(document, "data"), _read_data_field(document, "binaryData")
     errors = _check_string_values(document, ("data",), data) + _check_string_values(
         document, ("binaryData",), binary

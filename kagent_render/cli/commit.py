@@ -15,6 +15,7 @@ from kagent_render.cli.report import (
     print_agents,
     print_diagnostics,
     print_pairs,
+    print_removals,
     print_summary,
     subjects_to_json,
 )
@@ -38,6 +39,7 @@ from kagent_render.pipeline.results import exit_code_for
 )
 @click.option("-m", "--message", help="Commit message. A trailer with the source commit is appended.")
 @click.option("--keep-going", is_flag=True, help="Commit the valid pairs even if others fail.")
+@click.option("--allow-empty", is_flag=True, help="Allow removing every agent of a project.")
 @click.option("--forward", is_flag=True, help="Do nothing if the branch was rendered from a newer commit.")
 @click.option("--dry-run", is_flag=True, help="Show what would change without committing.")
 def command(
@@ -46,6 +48,7 @@ def command(
     remote: str | None,
     message: str | None,
     keep_going: bool,
+    allow_empty: bool,
     forward: bool,
     dry_run: bool,
 ) -> None:
@@ -60,7 +63,9 @@ def command(
         raise click.UsageError("`--push` cannot be used with `--offline`")
     if message is not None and "\0" in message:
         raise click.UsageError("the commit message must not contain a NUL character")
-    request = CommitRequest(branch, remote, message, keep_going, forward, dry_run or options.locked)
+    request = CommitRequest(
+        branch, remote, message, keep_going, forward, dry_run or options.locked, allow_empty
+    )
     with show_progress(options) as progress:
         result = commit_output(request, options, progress)
     _print_result(result, options)
@@ -80,6 +85,7 @@ def _print_result(result: CommitResult, options: CliOptions) -> None:
         if not result.update.blocked:
             print_pairs(report, options)
             print_agents(report, options)
+            print_removals(report, options)
         pairs = sum(pair.revision is not None for pair in report.pairs)
         agents = sum(agent.revision is not None for agent in report.agents)
         text = (

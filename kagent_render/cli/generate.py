@@ -75,8 +75,11 @@ def _apply_argocd_parameters(options: CliOptions, *, allow_empty: bool) -> tuple
 
 def _print_reports(generated: GenerateResult, options: CliOptions) -> None:
     """Print diagnostics without source lines, because Argo CD users may not have repository access."""
+    for errors in (True, False):  # Argo CD truncates the text, so the errors of all roots come first
+        for report in generated.reports:
+            selected = [it for it in report.diagnostics if it.is_error == errors]
+            print_diagnostics(dataclasses.replace(report, diagnostics=selected), options, excerpts=False)
     for report in generated.reports:
-        print_diagnostics(report, options, excerpts=False)
         print_summary(_format_summary(report, generated), report, options, named=len(generated.reports) > 1)
 
 

@@ -21,7 +21,13 @@ from kagent_render.cli.options import (
     update_images_option,
 )
 from kagent_render.cli.progress import show_progress
-from kagent_render.cli.report import format_subject_counts, print_agents, print_pairs, print_reports
+from kagent_render.cli.report import (
+    format_subject_counts,
+    print_agents,
+    print_pairs,
+    print_removals,
+    print_reports,
+)
 from kagent_render.console import ExitCode
 from kagent_render.diagnostics.text import Style, printable
 from kagent_render.diagnostics.wording import plural
@@ -46,7 +52,7 @@ _PARTIAL_INDEX_PREFIX: Final = "next-index-"
 @update_images_option
 @click.option("--keep-going", is_flag=True, help="Write the valid pairs even if others fail.")
 @click.option("--exit-code", is_flag=True, help="Exit with 1 if files changed or need to be staged.")
-@click.option("--allow-empty", is_flag=True, help="Allow empty input from stdin to delete all pairs.")
+@click.option("--allow-empty", is_flag=True, help="Allow removing every agent of a project.")
 def command(options: CliOptions, keep_going: bool, exit_code: bool, allow_empty: bool) -> None:
     """Compile the agents in PATH and write their locks, manifests and kustomizations.
 
@@ -90,6 +96,7 @@ def _print_results(reports: list[RootReport], options: CliOptions, *, stopped: b
         if not _is_untouched(report, stopped=stopped):
             print_pairs(report, options)
             print_agents(report, options)
+            print_removals(report, options)
             _print_unstaged(report, options)
 
     print_reports(
@@ -158,6 +165,8 @@ def _print_unstaged(report: RootReport, options: CliOptions) -> None:
     style = Style(options.color)
     for path in shown:
         verb = "rewritten" if path in report.changed else "not staged"
+        if path in report.changed and not (report.root.directory / path).exists():
+            verb = "deleted"
         click.echo(
             f"  {style.dim(f'{verb:<10}')}  {_display_path(report, path)}", err=True, color=options.color
         )

@@ -166,6 +166,8 @@ def subjects_to_json(reports: Sequence[RootReport]) -> dict[str, Any]:
         subject["agentPlugins"] = [
             _plugin_to_json(*entry) for report in reports for entry in _plugin_statuses(report)
         ]
+    if removed := [str(owner) for report in reports for owner in report.removed_agents]:
+        subject["removed"] = removed
     return subject
 
 
@@ -337,6 +339,12 @@ def print_agents(report: RootReport, options: CliOptions) -> None:
         heading = f"{agent.agent}  {style.dim(abbreviate_hashes(agent.revision or ''))}".rstrip()
         for line in (heading, *_plugin_lines(agent, style)):
             click.echo(line, err=True, color=options.color)
+
+
+def print_removals(report: RootReport, options: CliOptions) -> None:
+    """Name every removed pair and PlatformAgent on stderr."""
+    for owner in report.removed_agents:
+        click.echo(f"{Style(options.color).bad('removed')} {owner}", err=True, color=options.color)
 
 
 def describe_binding(isolation: Isolation, template: str) -> str:

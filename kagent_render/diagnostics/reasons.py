@@ -39,6 +39,9 @@ class Reason(StrEnum):
     CONFIG_INVALID = "ConfigInvalid"
     SOURCE_SKIPPED = "SourceSkipped"
     SOURCE_UNREADABLE = "SourceUnreadable"
+    SOURCE_ENCRYPTED = "SourceEncrypted"
+    AGENT_NOT_COMPILED = "AgentNotCompiled"
+    OVERLAY_UNSUPPORTED = "OverlayUnsupported"
     CREDENTIAL_LITERAL = "CredentialLiteral"
     CAPABILITY_RECORD_UNUSED = "CapabilityRecordUnused"
     # AgentPlugins (no condition; the PlatformAgent is still rendered)

@@ -42,6 +42,8 @@ _PLAIN: Final = re.compile(
 )
 _SINGLE_QUOTED: Final = re.compile(rf"""(?=.*["\\]) [^\t\n{_UNSAFE}{_SURROGATES}]* \Z""", re.VERBOSE)
 _LITERAL: Final = re.compile(rf"[^\s{_UNSAFE}{_SURROGATES}] [^{_UNSAFE}{_SURROGATES}]* \Z", re.VERBOSE)
+# Editors and commit hooks strip these, which would change a `|` block.
+_TRAILING_BLANK: Final = re.compile(r"[ \t]$", re.MULTILINE)
 
 
 def dump_yaml(value: Any) -> str:
@@ -102,7 +104,7 @@ def _write_sequence(value: list[Any] | tuple[Any, ...], lead: str, indent: str, 
 
 
 def _write_string(text: str, head: str, inner: str, out: list[str]) -> None:
-    if "\n" not in text or not _LITERAL.match(text):
+    if "\n" not in text or not _LITERAL.match(text) or _TRAILING_BLANK.search(text):
         out.append(f"{head}{_format_string(text)}\n")
         return
     ended = text.endswith("\n")

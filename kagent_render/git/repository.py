@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
+from kagent_render.diagnostics.text import printable
 from kagent_render.errors import RenderError
 from kagent_render.fs import ReadError
 
@@ -92,13 +93,21 @@ def resolve_commit(repository: Repo, revision: str) -> Commit:
 
 
 @contextmanager
-def translate_object_errors(path: str) -> Iterator[None]:
-    """Convert dulwich's errors for missing or corrupt objects to a ReadError for `path`."""
+def translate_object_errors(repository: Repo, path: str) -> Iterator[None]:
+    """Convert dulwich's errors for missing or corrupt objects to a ReadError for `path`.
+
+    In a partial clone, a missing object is not a fault of the file, so it raises a plain RenderError.
+    """
     from dulwich.errors import ChecksumMismatch, FileFormatException, NotTreeError
 
     try:
         yield
     except KeyError:
+        if any(Path(repository.object_store.path, "pack").glob("*.promisor")):
+            raise RenderError(
+                f"`{printable(path)}` has not been downloaded, because the repository is a partial clone",
+                "run `git fetch --refetch --no-filter`, or clone without `--filter`",
+            ) from None
         raise ReadError(path, "refers to a missing Git object") from None
     except (
         ChecksumMismatch,

@@ -24,11 +24,16 @@ if TYPE_CHECKING:
 
 
 _FILE_MODE: Final = 0o100644
+_EXECUTABLE_MODE: Final = 0o100755
 _DIRECTORY_MODE: Final = 0o040000
 _OBJECT_MODE: Final = 0o444
 _CREATE_FLAGS: Final = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC
 
 _Changes = dict[str, "bytes | _Changes | None"]
+
+
+class ExecutableContent(bytes):
+    """File content that `write_tree` stores with the executable bit."""
 
 
 def write_tree(repository: Repo, base: ObjectID | None, changes: Mapping[str, bytes | None]) -> ObjectID:
@@ -75,7 +80,8 @@ def _write_subtree(repository: Repo, base: ObjectID | None, changes: _Changes, p
                 child_path, "is not a regular file on the branch", "remove it from the branch"
             )
         else:
-            _set_entry(tree, key, _FILE_MODE, _store_blob(repository, change) if change is not None else None)
+            mode = _EXECUTABLE_MODE if isinstance(change, ExecutableContent) else _FILE_MODE
+            _set_entry(tree, key, mode, _store_blob(repository, change) if change is not None else None)
     return _store_object(repository, tree) if len(tree) else None
 
 
@@ -92,7 +98,7 @@ def _copy_tree(repository: Repo, object_id: ObjectID | None, path: str) -> Tree:
     if object_id is None:
         return _new_tree(repository)
     try:
-        with translate_object_errors(path or "."):
+        with translate_object_errors(repository, path or "."):
             found = repository.object_store[object_id]
             if not isinstance(found, Tree):
                 raise KeyError(object_id)

@@ -70,6 +70,7 @@ class CommitRequest:
     keep_going: bool
     forward: bool
     dry_run: bool
+    allow_empty: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -430,7 +431,12 @@ class _BranchPublisher:
             )
         tip = open_tip(self._repository, parent)
         update = plan_branch_update(
-            tip, self._source, self._options, self._progress, keep_going=self._request.keep_going
+            tip,
+            self._source,
+            self._options,
+            self._progress,
+            keep_going=self._request.keep_going,
+            allow_empty=self._request.allow_empty,
         )
         result = CommitResult(
             self._local.name, self._source.commit, parent, parent, update, dry_run=self._request.dry_run

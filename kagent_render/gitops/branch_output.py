@@ -17,13 +17,16 @@ from typing import Any, Final
 from dulwich.objects import Commit, ObjectID, ShaFile, Tree
 from dulwich.repo import Repo
 
+from kagent_render.api.paths import BRANCH_CONFIG, LOCK
 from kagent_render.api.source_identity import abbreviate_hashes
+from kagent_render.artifacts.store import STORE_DIRECTORY
 from kagent_render.diagnostics.model import PairRef, PlatformAgentRef
 from kagent_render.diagnostics.text import printable
 from kagent_render.errors import RenderError
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.formats.yaml_writer import dump_yaml
 from kagent_render.fs import (
+    CONFIG_FILE,
     MemoryFiles,
     MovedDirectory,
     OutputBlockedError,
@@ -35,6 +38,8 @@ from kagent_render.fs import (
     Subdirectory,
 )
 from kagent_render.git.repository import open_repository, translate_object_errors
+from kagent_render.git.writer import ExecutableContent
+from kagent_render.net import SizeLimits
 from kagent_render.output.layout import (
     MAX_OUTPUT_DEPTH,
     Owner,
@@ -46,6 +51,7 @@ from kagent_render.output.layout import (
 from kagent_render.output.plan import HEADER, OutputPlan, PairOutput, plan_output
 from kagent_render.output.sync import compare_output
 from kagent_render.pipeline.check import RootRun, plan_and_compare, prepare_root
+from kagent_render.pipeline.guards import empty_output_error, removes_everything
 from kagent_render.pipeline.options import Progress, RunOptions, network_guard
 from kagent_render.pipeline.plan import find_orphans_in_use, find_other_target_manifests, uses_config_maps
 from kagent_render.pipeline.render import can_write, report_failure, report_plan
@@ -223,7 +229,7 @@ class TreeOutputReader:
 
     def _object(self, identifier: ObjectID, path: str) -> ShaFile:
         try:
-            with translate_object_errors(path):
+            with translate_object_errors(self._repository, path):
                 return self._repository.object_store[identifier]
         except ReadError as error:
             raise OutputError(self._full_path(path), error.problem) from None
@@ -306,6 +312,7 @@ def plan_branch_update(
     progress: Progress,
     *,
     keep_going: bool,
+    allow_empty: bool = False,
 ) -> BranchUpdate:
     """Render every selected root and compare the result with the branch."""
     directories = find_abandoned_outputs(tip, source)
@@ -326,7 +333,52 @@ def plan_branch_update(
     if any(item.plan is None for item in planned):
         return BranchUpdate(reports, {}, (), blocked=True)
     cleanups = [_plan_cleanup(item, tip, source, planned) for item in directories]
-    return _combine_plans(planned, cleanups, source.commit)
+    if not allow_empty:
+        for directory in _find_emptied(planned, directories, cleanups):
+            raise empty_output_error(directory, "commit")
+    update = _combine_plans(planned, cleanups, source.commit)
+    copies: dict[str, Reader | None] = {item.root_path: None for item in directories}
+    copies |= {it.report.root.repo_path: it.report.root.files for it in planned if it.plan and it.plan.files}
+    changes = dict(
+        change for root, files in copies.items() for change in _copy_server_inputs(tip, root, files)
+    )
+    return dataclasses.replace(update, changes={**update.changes, **changes})
+
+
+def _find_emptied(
+    planned: Sequence[_RootPlan], abandoned: Sequence[AbandonedOutput], cleanups: Sequence[Cleanup]
+) -> Iterator[str]:
+    """Yield the output directories that would lose every agent, other than by a move."""
+    for item in planned:
+        if item.run and removes_everything(item.run.planned.plan, item.run.drift.comparison):
+            yield item.path(item.run.config.output)
+    moved = {origin for item in planned if item.plan and item.plan.locks for origin in item.origins}
+    for old, cleanup in zip(abandoned, cleanups, strict=True):
+        if old.directory not in moved and any(path.endswith(f"/{LOCK}") for path in cleanup.changes):
+            yield old.directory
+
+
+def _copy_server_inputs(
+    tip: BranchTip, root: str, source: Reader | None
+) -> Iterator[tuple[str, bytes | None]]:
+    """Yield the changes that copy a root's configuration and vendored skills, which kagent-apply needs."""
+    wanted = _read_server_inputs(source, CONFIG_FILE) if source else {}
+    present = _read_server_inputs(Subdirectory(tip.files, root), BRANCH_CONFIG)
+    for path in wanted.keys() | present.keys():
+        new, old = wanted.get(path), present.get(path)
+        if new != old or type(new) is not type(old):
+            yield output_path(root, path), new
+
+
+def _read_server_inputs(files: Reader, config: str) -> dict[str, bytes]:
+    try:
+        contents = {BRANCH_CONFIG: files.read(config)} if files.exists(config) else {}
+        for path in files.files(STORE_DIRECTORY, hidden=True).paths:
+            data = files.read(path, SizeLimits().content)
+            contents[path] = ExecutableContent(data) if files.mode(path) == 0o755 else data
+    except ReadError as error:
+        raise OutputError(error.path, error.problem) from None
+    return contents
 
 
 @dataclass(frozen=True, slots=True)

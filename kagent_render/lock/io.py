@@ -314,7 +314,8 @@ def _check_content(
     if text != canonical.encode():
         line = find_first_differing_line(canonical.encode(), text)
         message = f"line {line} of the lock is not in canonical form"
-        return _make_problem(LockProblemKind.NOT_CANONICAL, path, message, line=line, ref=ref)
+        hint = f"exclude the output directory from formatters such as prettier, then {_RENDER_AGAIN}"
+        return _make_problem(LockProblemKind.NOT_CANONICAL, path, message, hint, line=line, ref=ref)
     return None
 
 

@@ -11,6 +11,10 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 from typing import Final, Protocol
 
+from kagent_render.formats.json import CanonicalFormError
+from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
+from kagent_render.formats.yaml_writer import dump_yaml
+
 _REVISION_LINE: Final = re.compile(rb"^  revision: (sha256:[0-9a-f]{64})$", re.MULTILINE)
 _ACTOR_TEMPLATE_LINE: Final = re.compile(rb"^    actorTemplate: ([a-z0-9][-a-z0-9.]*)$", re.MULTILINE)
 _RETAINED_HEADING: Final = b"\n  retained:\n"
@@ -39,8 +43,28 @@ def read_history(text: bytes) -> LockHistory | None:
     """Extract the history from a lock without verifying it. Return None if it has no revision.
 
     Regular expressions are much faster than parsing the YAML. They cannot match text inside a prompt, because
-    canonical YAML indents multi-line strings further than these keys.
+    canonical YAML indents multi-line strings further than these keys. A lock that a formatter has changed is
+    converted to canonical form first.
     """
+    history = _scan_history(text)
+    if history is not None and history.current.actor_templates:
+        listed = len(history.current.actor_templates) == text.count(b"actorTemplate:")
+        rest = _RETAINED_ENTRY.sub(b"", text[text.rfind(b"\n  retained:") :])
+        if listed and rest in (_RETAINED_HEADING, b"\n  retained: []\n"):
+            return history
+    try:
+        spec = read_yaml(text)[0].value["spec"]
+        canonical = {
+            "revision": spec["revision"],
+            "boundaries": [{"path": "", "actorTemplate": it["actorTemplate"]} for it in spec["boundaries"]],
+            "retained": [{key: it[key] for key in ("revision", "actorTemplates")} for it in spec["retained"]],
+        }
+        return _scan_history(dump_yaml({"spec": canonical}).encode())
+    except (YAMLInvalidError, CanonicalFormError, LookupError, TypeError):
+        return history
+
+
+def _scan_history(text: bytes) -> LockHistory | None:
     revision = _REVISION_LINE.search(text)
     if revision is None:
         return None

@@ -8,9 +8,10 @@ finishes the work.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
+from kagent_render.api.paths import KUSTOMIZATION
 from kagent_render.diagnostics.model import Diagnostic, Severity, SourcePosition
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.fs import OutputBlockedError, OutputDirectory, OutputEntry, OutputEntryKind, OutputReader
@@ -23,7 +24,7 @@ from kagent_render.output.layout import (
     temporary_path,
     temporary_target,
 )
-from kagent_render.output.plan import HEADER, OutputPlan
+from kagent_render.output.plan import HEADER, OutputPlan, kustomization_text
 
 BLOCKING: Final = "blocks a path that kagent-render needs to write"
 
@@ -78,6 +79,19 @@ def compare_output(plan: OutputPlan, output: OutputReader) -> Comparison:
         empty_directories=tuple(
             entry.path for entry in entries if entry.kind is OutputEntryKind.EMPTY_DIRECTORY
         ),
+    )
+
+
+def keep_kustomization(plan: OutputPlan, output: OutputReader) -> OutputPlan:
+    """Empty the top-level kustomization instead of deleting it, so that the directory still builds."""
+    if (
+        KUSTOMIZATION in plan.kustomizations
+        or OutputEntry(KUSTOMIZATION) not in output.entries()
+        or not _has_content(output, KUSTOMIZATION, HEADER.encode(), prefix_only=True)
+    ):
+        return plan
+    return replace(
+        plan, kustomizations={**plan.kustomizations, KUSTOMIZATION: kustomization_text(()).encode()}
     )
 
 

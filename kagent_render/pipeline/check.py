@@ -21,9 +21,10 @@ from kagent_render.diagnostics.model import (
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.fs import OutputReader
 from kagent_render.output.layout import Owner
-from kagent_render.output.sync import report_unmanaged
+from kagent_render.output.sync import keep_kustomization, report_unmanaged
 from kagent_render.pipeline.cache import open_render_cache, read_sources
 from kagent_render.pipeline.drift import AgentDriftReport, DriftReport, OutputDiff, changed_paths
+from kagent_render.pipeline.guards import check_overlays, check_store_index, escalate_unread_sources
 from kagent_render.pipeline.history import CommittedHistory, History
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.plan import (
@@ -152,7 +153,13 @@ def check_root(root: Root, options: RunOptions, progress: Progress) -> CheckResu
     with open_output(root, root.config.output) as output:
         run = plan_and_compare(root, root.config, options, preparation, output)
     diagnostics = deduplicate(
-        [*root.diagnostics, *run.diagnostics, *run.drift.findings, *run.agent_drift.findings]
+        [
+            *root.diagnostics,
+            *run.diagnostics,
+            *run.drift.findings,
+            *run.agent_drift.findings,
+            *check_store_index(root, preparation),
+        ]
     )
     report = RootReport(
         root,
@@ -195,8 +202,17 @@ def prepare_root(root: Root, config: RenderConfig, options: RunOptions, progress
             incomplete=any(diagnostic.is_error for diagnostic in sources.diagnostics),
             decode_one=decode,
         )
+    declared: list[Owner] = [
+        *(it.pair for it in preparation.pairs),
+        *(it.ref for it in preparation.agents.outcomes),
+    ]
+    unread = escalate_unread_sources(root, config, sources.diagnostics, declared)
     diagnostics = deduplicate(
-        [*escalate_warnings(sources.diagnostics, strict=options.strict), *preparation.diagnostics]
+        [
+            *escalate_warnings(unread, strict=options.strict),
+            *check_overlays(sources.kustomizations, config, preparation),
+            *preparation.diagnostics,
+        ]
     )
     return dataclasses.replace(preparation, diagnostics=tuple(diagnostics))
 
@@ -236,6 +252,7 @@ def plan_and_compare(
             find_orphans_in_use(output, declared, in_use),
             [agent.output for agent in agents.values()],
         )
+    planned = dataclasses.replace(planned, plan=keep_kustomization(planned.plan, output))
     files = OutputDiff(planned.plan, output, config.output)
     return RootRun(
         root,

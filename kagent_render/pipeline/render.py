@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import dataclasses
+import os
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 
-from kagent_render.api.paths import LOCK
-from kagent_render.diagnostics.model import Diagnostic, PairRef, deduplicate, escalate_warnings
-from kagent_render.errors import RenderError
+from kagent_render.diagnostics.model import Diagnostic, PairRef, Severity, deduplicate, escalate_warnings
 from kagent_render.output.disk import DiskOutput, TrackedOutput, lock_output
 from kagent_render.output.layout import Owner
 from kagent_render.output.plan import OutputPlan
@@ -22,6 +21,12 @@ from kagent_render.pipeline.check import (
     report_pairs,
 )
 from kagent_render.pipeline.drift import changed_paths
+from kagent_render.pipeline.guards import (
+    check_store_index,
+    empty_output_error,
+    find_removed_owners,
+    removes_everything,
+)
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.prepare import Preparation
 from kagent_render.pipeline.results import RootReport
@@ -60,8 +65,8 @@ def plan_root(
     run = comparisons.planned
     if not can_write(preparation, keep_going=keep_going):
         return PlannedRoot(report_failure(run))
-    if options.stdin is not None and not allow_empty:
-        _reject_empty_stdin(run)
+    if not allow_empty and removes_everything(run.planned.plan, comparisons.disk.drift.comparison):
+        raise empty_output_error(os.path.relpath(root.directory / root.config.output))
     blocked = comparisons.blocked
     if keep_going and blocked:
         comparisons = _compare(root, root.config, options, preparation, skip=blocked)
@@ -70,8 +75,13 @@ def plan_root(
     if report.aborted:
         return PlannedRoot(report)
     comparison = comparisons.disk.drift.comparison
+    # Rendering before vendoring is fine, but committing a stale store is not.
+    store = check_store_index(root, preparation, Severity.ERROR if options.staged else Severity.WARNING)
     report = dataclasses.replace(
-        report, unstaged=comparisons.unstaged, has_untracked_output=comparisons.has_untracked_output
+        report,
+        diagnostics=[*report.diagnostics, *store],
+        unstaged=comparisons.unstaged,
+        has_untracked_output=comparisons.has_untracked_output,
     )
     differs = bool(comparison.stale or comparison.leftovers)
     removed = tuple(f"{root.config.output}/{path}" for path in comparison.orphaned)
@@ -145,16 +155,6 @@ def _compare(
         return _Comparisons(run, compare_plan(run, tracked, options), staged, tracked.has_untracked())
 
 
-def _reject_empty_stdin(run: RootRun) -> None:
-    """Reject input that would delete every pair. It usually means that the piped command failed."""
-    locks = sum(path.endswith(f"/{LOCK}") for path in run.drift.comparison.orphaned)
-    if locks and not run.preparation.pairs and not run.preparation.agents.outcomes:
-        raise RenderError(
-            f"stdin defines no pairs; rendering would delete all {locks} in `{run.config.output}`",
-            "check the command that produced the input, or pass `--allow-empty`",
-        )
-
-
 def can_write(preparation: Preparation, *, keep_going: bool) -> bool:
     """Return True if the compiled pairs may be written.
 
@@ -204,4 +204,5 @@ def _build_report(
         agents=report_agents(run.preparation, run, agents),
         orphans=run.preparation.agents.orphans,
         aborted=aborted,
+        removed_agents=() if aborted else find_removed_owners(run.drift.comparison),
     )

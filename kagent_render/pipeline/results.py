@@ -58,6 +58,7 @@ class RootReport:
         aborted: True if an error prevented writing.
         unstaged: For `render --staged`, the files that still have to be staged. Otherwise None.
         has_untracked_output: True if the output directory has files that are neither staged nor planned.
+        removed_agents: The pairs and PlatformAgents that rendering removes.
     """
 
     root: Root
@@ -70,6 +71,7 @@ class RootReport:
     aborted: bool = False
     unstaged: Sequence[str] | None = None
     has_untracked_output: bool = False
+    removed_agents: Sequence[PairRef | PlatformAgentRef] = ()
 
     @property
     def subjects(self) -> Sequence[PairReport | AgentReport]:

@@ -26,7 +26,7 @@ from kagent_render.graph.attachment import (
 )
 from kagent_render.lock.inputs import digest_specs
 from kagent_render.output.layout import Owner
-from kagent_render.source.discovery import IN_USE_DIRECTORY
+from kagent_render.source.discovery import holds_in_use
 from kagent_render.source.objects import PRIMARY_KINDS
 
 IN_USE_KIND: Final = "InUse"
@@ -80,7 +80,7 @@ def in_use_documents_valid(diagnostics: Iterable[Diagnostic]) -> bool:
         diagnostic.is_error
         and (
             (diagnostic.object is not None and diagnostic.object.kind == IN_USE_KIND)
-            or (diagnostic.source is not None and diagnostic.source.path.startswith(f"{IN_USE_DIRECTORY}/"))
+            or (diagnostic.source is not None and holds_in_use(diagnostic.source.path))
         )
         for diagnostic in diagnostics
     )

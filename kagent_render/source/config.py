@@ -54,9 +54,20 @@ class PathFilter:
 
     def matches(self, path: str) -> bool:
         """Return whether the path is included and not excluded."""
-        if not any(glob.matches(path) for glob in self.included):
-            return False
-        return not any(glob.covers(path) for glob in self.excluded)
+        return any(glob.matches(path) for glob in self.included) and not self.excludes(path)
+
+    def excludes(self, path: str) -> bool:
+        """Return whether an exclusion covers the path."""
+        return any(glob.covers(path) for glob in self.excluded)
+
+    def may_match_below(self, directory: str) -> bool:
+        """Return whether a file in the directory or its subdirectories could match."""
+        parts = directory.split("/")
+        return not self.excludes(directory) and any(
+            _match(glob.steps[: index + (step is None)], parts)
+            for glob in self.included
+            for index, step in enumerate(glob.steps)
+        )
 
 
 def compile_filter(patterns: Iterable[str]) -> PathFilter:

@@ -3,17 +3,28 @@
 from __future__ import annotations
 
 import posixpath
+import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Final
 
 from kagent_render.diagnostics.model import Diagnostic, Severity, SourcePosition
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.document import Document
-from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
-from kagent_render.fs import CONFIG_FILE, STANDARD_INPUT, Listing, Reader, ReadError
-from kagent_render.source.config import RenderConfig, compile_filter, roots_among
-from kagent_render.source.objects import SUPPORTING_KINDS, read_objects
+from kagent_render.formats.yaml_reader import YAMLInvalidError
+from kagent_render.fs import (
+    CONFIG_FILE,
+    STANDARD_INPUT,
+    Reader,
+    ReadError,
+    SkippedEntry,
+    SkipReason,
+    is_listed,
+)
+from kagent_render.source.config import PathFilter, RenderConfig, compile_filter, roots_among
+from kagent_render.source.kustomize import Kustomizations, is_kustomization
+from kagent_render.source.objects import SUPPORTING_KINDS, is_foreign_agent, read_objects
+from kagent_render.source.readers import WorkTree
 
 CacheLookup = Callable[[Mapping[str, bytes]], Mapping[str, Sequence[Document]]]
 """Takes file contents by path, and returns the documents of those files that are cached."""
@@ -29,7 +40,24 @@ _SUPPORTING_WORDS: Final = (b"ConfigMap", b"Secret", b"List")
 _BATCH_FILES: Final = 500
 _BATCH_BYTES: Final = 4 * 1024 * 1024
 
-_KUSTOMIZATION_NAMES: Final = frozenset(("kustomization.yaml", "kustomization.yml", "Kustomization"))
+_LINK_HINT: Final = "replace the link with its target"
+_SKIP_HINTS: Final = {
+    SkipReason.FILE_LINK: _LINK_HINT,
+    SkipReason.LINK: _LINK_HINT,
+    SkipReason.SUBMODULE: "run `git submodule update --init --recursive`",
+    SkipReason.SPARSE: "run `git sparse-checkout disable`",
+    SkipReason.NAME: "rename it",
+}
+_ENCRYPTED_KIND: Final = re.compile(rb"""^\s{0,4}["']?(?:kind|apiVersion)["']?: ["']?ENC\[""", re.MULTILINE)
+
+
+@dataclass(frozen=True, slots=True)
+class SourceFiles:
+    """A project's source files and kustomizations, and diagnostics for entries that may hide others."""
+
+    paths: tuple[str, ...]
+    diagnostics: tuple[Diagnostic, ...]
+    kustomizations: Kustomizations
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,6 +66,7 @@ class Sources:
 
     documents: tuple[Document, ...]
     diagnostics: tuple[Diagnostic, ...]
+    kustomizations: Kustomizations
 
 
 def discover_sources(
@@ -46,7 +75,7 @@ def discover_sources(
     """Read all manifests of a project. Files that `lookup_cached` finds are not parsed again."""
     listing = list_source_files(reader, config)
     documents: list[Document] = []
-    diagnostics = [_describe_unreadable(error, Severity.WARNING) for error in listing.unreadable]
+    diagnostics = list(listing.diagnostics)
     for batch in _read_batches(reader, listing.paths):
         candidates = {
             path: data for path, data in batch if isinstance(data, bytes) and _may_contain_input(data)
@@ -54,34 +83,39 @@ def discover_sources(
         cached = lookup_cached(candidates)
         for path, data in batch:
             if isinstance(data, ReadError):
-                diagnostics.append(_describe_unreadable(data, Severity.ERROR))
+                diagnostics.append(_describe_unreadable(path, data.problem, fatal=True))
+            elif problem := _find_opaque_content(data):
+                diagnostics.append(_describe_unreadable(path, problem, "store it as plain text"))
             elif path in cached:
                 documents += cached[path]
             elif path in candidates:
                 found, errors = _parse(path, data)
                 documents += found
                 diagnostics += errors
-    return Sources(tuple(documents), tuple(diagnostics))
+    return Sources(tuple(documents), tuple(diagnostics), listing.kustomizations)
 
 
 def contains_primary_object(path: str, data: bytes) -> bool:
     """Return whether a file has a kagent or kube-agents object, or is invalid YAML that might have one."""
-    if not _mentions_primary_group(data):
+    if not _mentions_primary_group(_visible_text(data)):
         return False
     try:
         return any(
-            (found.ref.group, found.ref.kind) not in SUPPORTING_KINDS for found in read_objects(path, data)
+            (found.ref.group, found.ref.kind) not in SUPPORTING_KINDS
+            and not is_foreign_agent(found.ref.group, found.ref.kind)
+            for found in read_objects(path, data)
         )
     except YAMLInvalidError:
         return True
 
 
-def list_source_files(reader: Reader, config: RenderConfig) -> Listing:
+def list_source_files(reader: Reader, config: RenderConfig) -> SourceFiles:
     """List a project's source files, excluding output, nested projects and kustomize patches."""
     listing = reader.files(without=(config.output,))
     nested = tuple(f"{root}/" for root in roots_among(listing.paths) if root)
     in_root = [path for path in listing.paths if not path.startswith(nested)]
-    patches = find_patch_files(reader, in_root)
+    kustomizations = Kustomizations(reader, in_root)
+    patches = kustomizations.patch_files()
     path_filter = compile_filter(config.sources)
     paths = [
         path
@@ -96,7 +130,58 @@ def list_source_files(reader: Reader, config: RenderConfig) -> Listing:
     ]
     in_use = reader.files(IN_USE_DIRECTORY)
     paths += [path for path in in_use.paths if path.endswith((".yaml", ".yml"))]
-    return Listing(tuple(sorted(paths)), listing.unreadable + in_use.unreadable)
+
+    def is_searched(path: str) -> bool:
+        return not path.startswith(nested) and is_listed(path, "", hidden=False, without=(config.output,))
+
+    diagnostics = [
+        _describe_unreadable(error.path, error.problem)
+        for error in (*listing.unreadable, *in_use.unreadable)
+        if holds_in_use(error.path) or (is_searched(error.path) and path_filter.may_match_below(error.path))
+    ]
+    # Listing `.kagent` shows whether the InUse directory itself is a link.
+    skipped = [*listing.skipped, *reader.files(".kagent", without=(".kagent/artifacts",)).skipped]
+    skipped += reader.absent() if isinstance(reader, WorkTree) else ()
+    diagnostics += [
+        _describe_unreadable(
+            it.path, it.reason.value, _SKIP_HINTS[it.reason], fatal=it.reason is SkipReason.SPARSE
+        )
+        for it in skipped
+        if holds_in_use(it.path) or _may_hide_sources(it, path_filter, is_searched, paths)
+    ]
+    if any(map(path_filter.excludes, found := list(filter(is_kustomization, in_root)))):
+        kustomizations = Kustomizations(reader, (path for path in found if not path_filter.excludes(path)))
+    return SourceFiles(tuple(sorted(paths)), tuple(diagnostics), kustomizations)
+
+
+def _may_hide_sources(
+    entry: SkippedEntry, path_filter: PathFilter, is_searched: Callable[[str], bool], sources: Sequence[str]
+) -> bool:
+    path = entry.path.rstrip("/")  # a sparse index marks directories with a trailing slash
+    if entry.target:
+        target = posixpath.normpath(posixpath.join(posixpath.dirname(path), entry.target))
+        if any(source == target or source.startswith(f"{target}/") for source in sources):
+            return False  # the content is read under its real name
+    if is_searched(path) and path_filter.matches(path):
+        return True
+    is_file = entry.reason in (SkipReason.FILE_LINK, SkipReason.SPARSE) and path == entry.path
+    return not is_file and is_searched(f"{path}/") and path_filter.may_match_below(path)
+
+
+def holds_in_use(path: str) -> bool:
+    """Return whether a path is the InUse directory, or is above or below it."""
+    return path.rstrip("/") in ("", ".kagent") or f"{path}/".startswith(f"{IN_USE_DIRECTORY}/")
+
+
+def _find_opaque_content(data: bytes) -> str | None:
+    """Describe a file whose content does not reveal which objects it defines."""
+    if data.startswith(b"version https://git-lfs."):
+        return "is a Git LFS pointer"
+    if data.startswith((b"\0GITCRYPT", b"$ANSIBLE_VAULT")) or (
+        b"ENC[" in data and _ENCRYPTED_KIND.search(data)
+    ):
+        return "is encrypted"
+    return None
 
 
 def _read_batches(reader: Reader, paths: Iterable[str]) -> Iterator[list[tuple[str, bytes | ReadError]]]:
@@ -120,11 +205,17 @@ def _read(reader: Reader, path: str) -> bytes | ReadError:
         return error
 
 
+def _visible_text(data: bytes) -> bytes:
+    """Remove NUL bytes, so that ASCII words can be found in UTF-16 and UTF-32 too."""
+    return data.replace(b"\0", b"")
+
+
 def _mentions_primary_group(data: bytes) -> bool:
     return any(group in data for group in _PRIMARY_GROUPS)
 
 
 def _may_contain_input(data: bytes) -> bool:
+    data = _visible_text(data)
     return _mentions_primary_group(data) or any(word in data for word in _SUPPORTING_WORDS)
 
 
@@ -132,16 +223,22 @@ def _parse(path: str, data: bytes) -> tuple[list[Document], list[Diagnostic]]:
     try:
         return read_objects(path, data), []
     except YAMLInvalidError as error:
+        data = _visible_text(data)
         return [], [_describe_invalid_yaml(path, error, primary=_mentions_primary_group(data), data=data)]
 
 
-def _describe_unreadable(error: ReadError, severity: Severity) -> Diagnostic:
+def _describe_unreadable(
+    path: str, problem: str, fix: str = "make the path readable", *, fatal: bool = False
+) -> Diagnostic:
+    """Report a path that was not read. The pipeline turns a warning into an error if an agent is missing."""
+    required = holds_in_use(path)
     return Diagnostic(
         Reason.SOURCE_UNREADABLE,
-        str(error),
-        severity=severity,
-        hint="make the path readable, or exclude it in `spec.sources`",
-        source=SourcePosition(error.path, 1, 1),
+        f"`{path}` {problem}",
+        severity=Severity.ERROR if fatal or required else Severity.WARNING,
+        hint=fix if required else f'{fix}, or add `- "!{path}"` to `spec.sources`',
+        source=SourcePosition(path, 1, 1),
+        sensitive=True,
     )
 
 
@@ -149,7 +246,7 @@ def _describe_invalid_yaml(path: str, error: YAMLInvalidError, *, primary: bool,
     """Report invalid YAML as an error if the file mentions a primary API group, or else as a warning."""
     position = SourcePosition(path, error.line, error.column)
     sensitive = b"Secret" in data
-    if b"{{" in data:
+    if b"{{" in data and "UTF-8" not in error.message:
         chart = path.partition("/templates/")[0]
         pattern = f"!{chart}/**" if chart != path else f"!{path}"
         hint: str | None = f'this looks like a Helm template: add `- "{pattern}"` to `spec.sources`'
@@ -171,43 +268,3 @@ def _describe_invalid_yaml(path: str, error: YAMLInvalidError, *, primary: bool,
         source=position,
         sensitive=sensitive,
     )
-
-
-def is_kustomization(path: str) -> bool:
-    """Return whether the file name is one that kustomize recognizes."""
-    return path.rpartition("/")[2] in _KUSTOMIZATION_NAMES
-
-
-def find_patch_files(reader: Reader, paths: Iterable[str]) -> frozenset[str]:
-    """Find the patch files listed by kustomizations, so that they are not read as complete objects."""
-    return frozenset(
-        patch for path in paths if is_kustomization(path) for patch in _read_patch_paths(reader, path)
-    )
-
-
-def _read_patch_paths(reader: Reader, path: str) -> Iterator[str]:
-    directory = path.rpartition("/")[0]
-    try:
-        data = reader.read(path)
-        documents = read_yaml(data, strict=False) if b"patches" in data else []
-    except (ReadError, YAMLInvalidError):
-        return
-    for document in documents:
-        if isinstance(document.value, dict):
-            for name in _list_patch_names(document.value):
-                yield posixpath.normpath(posixpath.join(directory, name))
-
-
-def _list_patch_names(kustomization: dict[str, Any]) -> Iterator[str]:
-    for field in ("patches", "patchesJson6902"):
-        for patch in _as_list(kustomization.get(field)):
-            if isinstance(patch, dict) and isinstance(patch.get("path"), str):
-                yield patch["path"]
-    # Inline patches are yielded too, but never match a file name.
-    yield from (
-        patch for patch in _as_list(kustomization.get("patchesStrategicMerge")) if isinstance(patch, str)
-    )
-
-
-def _as_list(value: object) -> list[Any]:
-    return value if isinstance(value, list) else []

@@ -65,7 +65,11 @@ def _unwrap(path: str, value: object, locator: Locator, prefix: FieldPath) -> It
         return
     group = version.rpartition("/")[0]
     items = value.get("items")
-    if kind.endswith("List") and group in _LIST_GROUPS and isinstance(items, list):
+    if (
+        kind.endswith("List")
+        and (group in _LIST_GROUPS or group.endswith(".kagent.dev"))
+        and isinstance(items, list)
+    ):
         for index, item in enumerate(items):
             yield from _unwrap(path, item, locator, (*prefix, "items", index))
     elif _is_input(group, kind) and (group or version == "v1"):
@@ -80,8 +84,23 @@ def suggest_kind(group: str, kind: str) -> str | None:
     return suggest(kind, known, cutoff=_KIND_SIMILARITY)
 
 
+def is_foreign_agent(group: str, kind: str) -> bool:
+    """Return whether a kind in one of kagent's API groups defines an agent that is not compiled."""
+    defines_agent = kind.endswith(("Agent", "AgentTemplate", "AgentHarness"))
+    return defines_agent and f".{group}".endswith(".kagent.dev") and (group, kind) not in PRIMARY_KINDS
+
+
+def walk_strings(value: object) -> Iterator[str]:
+    """Yield every string value in JSON-compatible data."""
+    if isinstance(value, str):
+        yield value
+    elif isinstance(value, dict | list):
+        for item in value.values() if isinstance(value, dict) else value:
+            yield from walk_strings(item)
+
+
 def _is_input(group: str, kind: str) -> bool:
-    if (group, kind) in PRIMARY_KINDS or (group, kind) in SUPPORTING_KINDS:
+    if (group, kind) in PRIMARY_KINDS or (group, kind) in SUPPORTING_KINDS or is_foreign_agent(group, kind):
         return True
     return group in _PRIMARY_GROUPS and suggest_kind(group, kind) is not None
 

@@ -6,28 +6,36 @@ dulwich is imported on demand, because reading the working tree does not need it
 from __future__ import annotations
 
 import os
+import posixpath
 import stat
+from contextlib import suppress
+from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
+from kagent_render.errors import RenderError
 from kagent_render.fs import (
     MAX_READ_BYTES,
     UNRESOLVED_CONFLICT,
     Listing,
+    Reader,
     ReadError,
+    SkippedEntry,
+    SkipReason,
     check_size,
     is_listed,
     split_path,
 )
 from kagent_render.git.repository import (
     RepositoryError,
+    find_work_tree_root,
+    git_directory,
     open_repository,
     resolve_commit,
     translate_object_errors,
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Collection
-    from pathlib import Path
+    from collections.abc import Collection, Iterator
 
     from dulwich.index import ConflictedIndexEntry, IndexEntry
     from dulwich.objects import ObjectID
@@ -42,12 +50,17 @@ _OPEN_FLAGS: Final = (
 INDEX_UNREADABLE: Final = "the Git index cannot be read"
 """Error message for an index that is corrupt or in a format that dulwich does not support."""
 
-_Entry = tuple[int, "ObjectID"]
+_SUBMODULE_MODE: Final = 0o160000
+_PLAIN_INDEX_HEADER: Final = b"DIRC\0\0\0\2"
+
+_Entry = tuple[int, "ObjectID", "Repo"]
+"""A mode, an object ID, and the repository or submodule that contains the object."""
+
 _UNSAFE: Final = frozenset(("", ".", ".."))
 
 
 class WorkTree:
-    """Reads files from disk. The root may be a symbolic link, but links inside it are ignored."""
+    """Reads files from disk. The root may be a symbolic link, but links inside it are not followed."""
 
     def __init__(self, root: Path) -> None:
         self._root = os.fspath(root)
@@ -57,11 +70,12 @@ class WorkTree:
         """List the regular files under `directory`."""
         paths: list[str] = []
         unreadable: list[ReadError] = []
+        skipped: list[SkippedEntry] = []
         pending = [directory] if self._is_directory(split_path(directory)) else []
         while pending:
             current = pending.pop()
             try:
-                found, directories = self._scan(current, hidden=hidden)
+                found, directories = self._scan(current, skipped, hidden=hidden)
             except FileNotFoundError:
                 continue
             except OSError as error:
@@ -69,7 +83,15 @@ class WorkTree:
                 continue
             paths += found
             pending += [path for path in directories if path not in without]
-        return Listing(tuple(sorted(paths)), tuple(sorted(unreadable, key=lambda error: error.path)))
+        return Listing(
+            tuple(sorted(paths)), tuple(sorted(unreadable, key=lambda error: error.path)), tuple(skipped)
+        )
+
+    def absent(self) -> list[SkippedEntry]:
+        """List the submodules and sparse files that Git tracks here but has not checked out."""
+        root = Path(self._root).resolve()
+        repository = find_work_tree_root(root)
+        return _find_absent(repository, "/".join(root.relative_to(repository).parts)) if repository else []
 
     def read(self, path: str, limit: int = MAX_READ_BYTES) -> bytes:
         """Return the content of a file."""
@@ -115,15 +137,21 @@ class WorkTree:
             self._directories.add(path)
         return True
 
-    def _scan(self, directory: str, *, hidden: bool) -> tuple[list[str], list[str]]:
+    def _scan(
+        self, directory: str, skipped: list[SkippedEntry], *, hidden: bool
+    ) -> tuple[list[str], list[str]]:
         files: list[str] = []
         directories: list[str] = []
         prefix = f"{directory}/" if directory else ""
         with os.scandir(self._on_disk(directory)) as entries:
             for entry in entries:
                 if not _is_utf8(entry.name):
-                    continue
-                if entry.is_file(follow_symlinks=False):
+                    name = os.fsencode(entry.name).decode(errors="replace")
+                    skipped.append(SkippedEntry(prefix + name, SkipReason.NAME))
+                elif entry.is_symlink():
+                    reason = SkipReason.FILE_LINK if os.path.isfile(entry) else SkipReason.LINK  # noqa: PTH113
+                    skipped.append(SkippedEntry(prefix + entry.name, reason, str(Path(entry).readlink())))
+                elif entry.is_file(follow_symlinks=False):
                     files.append(prefix + entry.name)
                 elif entry.is_dir(follow_symlinks=False) and (hidden or not entry.name.startswith(".")):
                     directories.append(prefix + entry.name)
@@ -157,6 +185,30 @@ def _describe_os_error(error: OSError) -> str:
     return (error.strerror or "unknown error").lower()
 
 
+def _find_absent(repository: Path, directory: str) -> list[SkippedEntry]:
+    try:
+        with (git_directory(repository) / "index").open("rb") as file:
+            # Version 2 of the index format cannot mark files as sparse.
+            if file.read(8) == _PLAIN_INDEX_HEADER and not (repository / ".gitmodules").exists():
+                return []
+        entries = _open_index(open_repository(repository), None)
+    except (OSError, RepositoryError):
+        return []
+    from dulwich.index import EXTENDED_FLAG_SKIP_WORKTREE, IndexEntry
+
+    absent = []
+    prefix = f"{directory}/" if directory else ""
+    for raw, entry in entries:
+        path = raw.decode(errors="replace")
+        if not isinstance(entry, IndexEntry) or not path.startswith(prefix):
+            continue
+        if entry.mode == _SUBMODULE_MODE and not any((repository / path).glob("*")):
+            absent.append(SkippedEntry(path.removeprefix(prefix), SkipReason.SUBMODULE))
+        elif entry.extended_flags & EXTENDED_FLAG_SKIP_WORKTREE and not os.path.lexists(repository / path):
+            absent.append(SkippedEntry(path.removeprefix(prefix), SkipReason.SPARSE))
+    return absent
+
+
 class GitIndex:
     """Reads staged files from the Git index.
 
@@ -168,14 +220,21 @@ class GitIndex:
 
     def __init__(self, repository: Path, index: Path | None = None) -> None:
         self._repository = open_repository(repository)
-        self._entries, self._conflicts = _read_entries(self._repository, index)
+        entries, self._conflicts = _read_entries(self._repository, index)
+        self._entries = {path: entry for path, entry in entries.items() if _is_file(path, entry)}
+        self._others = {path: entry for path, entry in entries.items() if path not in self._entries}
 
     def files(self, directory: str = "", *, hidden: bool = False, without: Collection[str] = ()) -> Listing:
         """List the regular files under `directory`, including files with merge conflicts."""
         split_path(directory)
         paths = sorted([*self._entries, *self._conflicts])
         return Listing(
-            tuple(path for path in paths if is_listed(path, directory, hidden=hidden, without=without))
+            tuple(path for path in paths if is_listed(path, directory, hidden=hidden, without=without)),
+            skipped=tuple(
+                _describe_skipped(self, path, entry)
+                for path, entry in self._others.items()
+                if is_listed(path, directory, hidden=hidden, without=without)
+            ),
         )
 
     def read(self, path: str, limit: int = MAX_READ_BYTES) -> bytes:
@@ -185,9 +244,7 @@ class GitIndex:
             raise ReadError(path, UNRESOLVED_CONFLICT)
         if path not in self._entries:
             raise ReadError(path, "is not in the Git index")
-        with translate_object_errors(path):
-            data = self._repository.object_store[self._entries[path][1]].as_raw_string()
-        return check_size(path, data, limit)
+        return check_size(path, _read_blob(path, self._entries[path]), limit)
 
     def exists(self, path: str) -> bool:
         """Return whether `path` is a regular file in the index."""
@@ -201,20 +258,31 @@ class GitIndex:
 
 
 def _read_entries(repository: Repo, index: Path | None) -> tuple[dict[str, _Entry], frozenset[str]]:
-    """Return the mode and blob ID of each regular file, and the paths that have conflicts."""
+    """Return the entries of the index and its submodules, and the paths that have conflicts."""
     from dulwich.index import EXTENDED_FLAG_INTEND_TO_ADD, ConflictedIndexEntry
 
     entries: dict[str, _Entry] = {}
     conflicts: set[str] = set()
     for raw, entry in _open_index(repository, index):
-        path = raw.decode(errors="ignore")
-        if path.encode() != raw or not _is_safe(path):
+        path = raw.decode(errors="surrogateescape")
+        if not _is_safe(path):
             continue
         if isinstance(entry, ConflictedIndexEntry):
-            conflicts.add(path)
-        elif stat.S_ISREG(entry.mode) and not entry.extended_flags & EXTENDED_FLAG_INTEND_TO_ADD:
-            entries[path] = entry.mode, entry.sha
+            conflicts.add(raw.decode(errors="replace"))
+        elif not entry.extended_flags & EXTENDED_FLAG_INTEND_TO_ADD:
+            entries.update(_flatten(repository, path, (entry.mode, entry.sha, repository)))
     return entries, frozenset(conflicts)
+
+
+def _flatten(top: Repo, path: str, entry: _Entry) -> Iterator[tuple[str, _Entry]]:
+    """Yield an index entry or, if it is a submodule or directory, the entries below it."""
+    pending = [(path, _enter_submodule(top, path, entry))]
+    while pending:
+        path, entry = pending.pop()
+        if stat.S_ISDIR(entry[0]):
+            pending += [(f"{path}/{name}", child) for name, child in _read_tree(top, path, entry).items()]
+        else:
+            yield path, entry
 
 
 def _open_index(
@@ -252,15 +320,14 @@ class GitRevision:
         commit = resolve_commit(self._repository, revision)
         self.commit = commit.id.decode("ascii")
         self._root: str = commit.tree.decode("ascii")
-        self._trees: dict[str, dict[str, _Entry]] = {}
-        with translate_object_errors(revision):
-            self._trees[""] = _read_tree(self._repository, commit.tree)
+        self._trees = {"": _read_tree(self._repository, "", (stat.S_IFDIR, commit.tree, self._repository))}
 
     def files(self, directory: str = "", *, hidden: bool = False, without: Collection[str] = ()) -> Listing:
         """List the regular files under `directory`."""
         split_path(directory)
         paths: list[str] = []
         unreadable: list[ReadError] = []
+        skipped: list[SkippedEntry] = []
         pending = [directory]
         while pending:
             current = pending.pop()
@@ -270,25 +337,23 @@ class GitRevision:
             except ReadError as error:
                 unreadable.append(error)
                 continue
-            for name, (mode, _) in tree.items():
-                if stat.S_ISREG(mode):
+            for name, entry in tree.items():
+                if _is_file(name, entry):
                     paths.append(prefix + name)
-                elif (
-                    stat.S_ISDIR(mode)
-                    and (hidden or not name.startswith("."))
-                    and prefix + name not in without
-                ):
+                elif not stat.S_ISDIR(entry[0]) or not _is_utf8(name):
+                    skipped.append(_describe_skipped(self, prefix + name, entry))
+                elif (hidden or not name.startswith(".")) and prefix + name not in without:
                     pending.append(prefix + name)
-        return Listing(tuple(sorted(paths)), tuple(sorted(unreadable, key=lambda error: error.path)))
+        return Listing(
+            tuple(sorted(paths)), tuple(sorted(unreadable, key=lambda error: error.path)), tuple(skipped)
+        )
 
     def read(self, path: str, limit: int = MAX_READ_BYTES) -> bytes:
         """Return the content of a file."""
         entry = self._entry(path)
         if entry is None or not stat.S_ISREG(entry[0]):
             raise ReadError(path, "does not exist")
-        with translate_object_errors(path):
-            data = self._repository.object_store[entry[1]].as_raw_string()
-        return check_size(path, data, limit)
+        return check_size(path, _read_blob(path, entry), limit)
 
     def exists(self, path: str) -> bool:
         """Return whether `path` is a regular file."""
@@ -320,21 +385,55 @@ class GitRevision:
             entry = self._entry(directory)
             if entry is None or not stat.S_ISDIR(entry[0]):
                 return {}
-            with translate_object_errors(directory):
-                self._trees[directory] = _read_tree(self._repository, entry[1])
+            self._trees[directory] = _read_tree(self._repository, directory, entry)
         return self._trees[directory]
 
 
-def _read_tree(repository: Repo, identifier: ObjectID) -> dict[str, _Entry]:
-    """Read a tree's entries, skipping unsafe and non-UTF-8 names."""
+def _read_tree(top: Repo, directory: str, entry: _Entry) -> dict[str, _Entry]:
+    """Read a tree's entries, skipping unsafe names."""
     from dulwich.objects import Tree
 
-    tree = repository.object_store[identifier]
-    if not isinstance(tree, Tree):
-        raise KeyError(identifier)
-    entries: dict[str, _Entry] = {}
-    for item in tree.items():
-        name = item.path.decode(errors="ignore")
-        if name.encode() == item.path and name not in _UNSAFE and "/" not in name:
-            entries[name] = item.mode, item.sha
-    return entries
+    _, identifier, repository = entry
+    with translate_object_errors(repository, directory or "."):
+        tree = repository.object_store[identifier]
+        if not isinstance(tree, Tree):
+            raise KeyError(identifier)
+        items = tree.items()
+    prefix = f"{directory}/" if directory else ""
+    return {
+        name: _enter_submodule(top, prefix + name, (item.mode, item.sha, repository))
+        for item in items
+        if (name := item.path.decode(errors="surrogateescape")) not in _UNSAFE and "/" not in name
+    }
+
+
+def _enter_submodule(top: Repo, path: str, entry: _Entry) -> _Entry:
+    """Return the tree of a submodule's pinned commit if its checkout has that commit, or else `entry`."""
+    if entry[0] == _SUBMODULE_MODE and os.path.lexists(Path(top.path, path, ".git")):
+        with suppress(RepositoryError):
+            submodule = open_repository(Path(top.path, path))
+            return stat.S_IFDIR, resolve_commit(submodule, entry[1].decode()).tree, submodule
+    return entry
+
+
+def _read_blob(path: str, entry: _Entry) -> bytes:
+    _, identifier, repository = entry
+    with translate_object_errors(repository, path):
+        return repository.object_store[identifier].as_raw_string()
+
+
+def _is_file(path: str, entry: _Entry) -> bool:
+    return stat.S_ISREG(entry[0]) and _is_utf8(path)
+
+
+def _describe_skipped(reader: Reader, path: str, entry: _Entry) -> SkippedEntry:
+    if not _is_utf8(path):
+        return SkippedEntry(path.encode(errors="surrogateescape").decode(errors="replace"), SkipReason.NAME)
+    if entry[0] == _SUBMODULE_MODE:
+        return SkippedEntry(path, SkipReason.SUBMODULE)
+    try:
+        target = _read_blob(path, entry).decode(errors="replace")
+        is_file = reader.exists(posixpath.normpath(posixpath.join(posixpath.dirname(path), target)))
+    except RenderError:
+        return SkippedEntry(path, SkipReason.LINK)
+    return SkippedEntry(path, SkipReason.FILE_LINK if is_file else SkipReason.LINK, target)

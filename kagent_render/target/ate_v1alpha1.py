@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import json
 import re
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final
@@ -46,9 +47,13 @@ CONTAINER = "spec.containers[0]"
 _Identity = tuple[str, str, str, str]
 """Namespace, Harness, template and binding path."""
 
+_MAX_CLIENT_SIDE_BYTES: Final = 250_000
+"""Client-side apply copies an object into an annotation. This leaves room for metadata within its 256 KiB."""
+
+_SYNC_OPTIONS: Final = "argocd.argoproj.io/sync-options"
 _PROTECTION = {
     "argocd.argoproj.io/compare-options": "IgnoreExtraneous",
-    "argocd.argoproj.io/sync-options": "Prune=false",
+    _SYNC_OPTIONS: "Prune=false",
     "kustomize.toolkit.fluxcd.io/prune": "disabled",
 }
 
@@ -143,9 +148,17 @@ def _annotations(path: str, spec: dict[str, Any], protect: bool) -> dict[str, st
     annotations = dict(_PROTECTION) if protect else {}
     env = (variable for container in spec["containers"] for variable in container["env"])
     annotations.update(flux_annotations(variable["value"] for variable in env if "value" in variable))
+    if _applied_size(spec) > _MAX_CLIENT_SIDE_BYTES:
+        annotations[_SYNC_OPTIONS] = "Prune=false,ServerSideApply=true" if protect else "ServerSideApply=true"
     if path:
         annotations[BINDING_PATH] = path
     return annotations
+
+
+def _applied_size(spec: dict[str, Any]) -> int:
+    """Return an upper bound for the size of the spec in Go's JSON encoding, which escapes `<`, `>` and `&`."""
+    text = json.dumps(spec)
+    return len(text) + 5 * sum(map(text.count, "<>&"))
 
 
 def identity_fields(value: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
@@ -180,8 +193,8 @@ def toggle_protection(value: dict[str, Any]) -> dict[str, Any]:
     """Return a copy of the manifest with the prune protection annotations added or removed."""
     metadata = dict(value["metadata"])
     annotations = metadata.pop("annotations", {})
-    others = {name: text for name, text in annotations.items() if name not in _PROTECTION}
-    toggled = others if len(others) < len(annotations) else {**_PROTECTION, **others}
+    protected = _PROTECTION.keys() <= annotations.keys()
+    toggled = _annotations(annotations.get(BINDING_PATH, ""), value["spec"], not protected)
     return {**value, "metadata": {**metadata, **({"annotations": toggled} if toggled else {})}}
 
 

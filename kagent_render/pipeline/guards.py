@@ -1,0 +1,116 @@
+"""Checks that keep a run from dropping agents, or from ignoring files that affect them."""
+
+from __future__ import annotations
+
+import dataclasses
+import posixpath
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Sequence
+
+from kagent_render.api.paths import LOCK
+from kagent_render.api.source_identity import format_source, source_key
+from kagent_render.artifacts.errors import ArtifactError
+from kagent_render.artifacts.store import INDEX_PATH, open_store
+from kagent_render.compile.skills import artifact_fields
+from kagent_render.diagnostics.model import Diagnostic, Severity, SourcePosition
+from kagent_render.diagnostics.reasons import Reason
+from kagent_render.diagnostics.text import printable
+from kagent_render.errors import RenderError
+from kagent_render.formats.document import Document
+from kagent_render.output.layout import Owner, classify_path, manifest_path, parent_directories
+from kagent_render.output.plan import OutputPlan
+from kagent_render.output.sync import Comparison
+from kagent_render.pipeline.plan import find_rendered_owners
+from kagent_render.pipeline.prepare import Preparation
+from kagent_render.pipeline.roots import Root, open_output
+from kagent_render.pipeline.usage import collect_templates
+from kagent_render.source.config import RenderConfig
+from kagent_render.source.kustomize import Kustomizations
+from kagent_render.source.objects import PRIMARY_KINDS, walk_strings
+
+
+def escalate_unread_sources(
+    root: Root, config: RenderConfig, diagnostics: Sequence[Diagnostic], declared: Collection[Owner]
+) -> Sequence[Diagnostic]:
+    """Turn warnings about unread sources into errors if a rendered agent is no longer `declared`.
+
+    An unrelated link or submodule should not stop a run, but it may be where the missing agent is defined.
+    """
+    unread = [it for it in diagnostics if it.reason is Reason.SOURCE_UNREADABLE and not it.is_error]
+    if not unread:
+        return diagnostics
+    with open_output(root, config.output) as output:
+        missing = min(map(str, set(find_rendered_owners(output)).difference(declared)), default=None)
+    return [
+        dataclasses.replace(it, severity=Severity.ERROR, message=f"{it.message}; it may define `{missing}`")
+        if missing and it in unread
+        else it
+        for it in diagnostics
+    ]
+
+
+def find_removed_owners(comparison: Comparison) -> list[Owner]:
+    """List the pairs and PlatformAgents whose locks a write would delete."""
+    locks = (classify_path(path) for path in comparison.orphaned if path.endswith(f"/{LOCK}"))
+    return [lock.owner for lock in locks if lock and lock.owner]
+
+
+def removes_everything(plan: OutputPlan, comparison: Comparison) -> bool:
+    """Return whether a write would delete the last lock in the output directory."""
+    return not plan.locks and not plan.kept and bool(find_removed_owners(comparison))
+
+
+def empty_output_error(directory: str, command: str = "render") -> RenderError:
+    """Build the error for a run that would remove every agent without `--allow-empty`."""
+    return RenderError(
+        f"the input defines no agents, so every agent in `{printable(directory)}` would be removed",
+        f"check the input and `spec.sources`; if this is intended, run `kagent-render {command} --allow-empty`",
+    )
+
+
+def check_overlays(
+    kustomizations: Kustomizations, config: RenderConfig, preparation: Preparation
+) -> Iterator[Diagnostic]:
+    """Report kustomizations that would change a manifest, a ConfigMap that one names, or an ActorTemplate."""
+    if not kustomizations.has_transformations:
+        return
+    primary = [it for it in preparation.documents if (it.ref.group, it.ref.kind) in PRIMARY_KINDS]
+    named = {(it.ref.namespace, text) for it in primary for text in walk_strings(it.value.get("spec"))}
+    config_maps = [it.document for key, it in preparation.inventory.config_maps.items() if key in named]
+    objects: defaultdict[str, list[Document]] = defaultdict(list)
+    for document in (*primary, *config_maps):
+        objects[document.path].append(document)
+    for outcome in preparation.pairs:
+        for _, manifest in outcome.compiled.boundaries if outcome.compiled else ():
+            if "kind" in (value := manifest.built.value):
+                path = manifest_path(outcome.pair, manifest.name)
+                for listed in ("", *parent_directories(path), path):
+                    key = posixpath.normpath(f"{config.output}/{listed}")
+                    objects[key].append(Document(path, value, config.document.locator))
+    yield from kustomizations.report_changes(objects)
+
+
+def check_store_index(
+    root: Root, preparation: Preparation, severity: Severity = Severity.ERROR
+) -> Iterator[Diagnostic]:
+    """Report a vendored store that does not list exactly the artifacts in use. Having no store is fine."""
+    if preparation.failed or not root.files.exists(INDEX_PATH):
+        return
+    try:
+        vendored = open_store(root.files).digests.keys()
+    except ArtifactError as error:
+        yield Diagnostic(error.reason, error.message, severity=severity, hint=error.hint)
+        return
+    templates = collect_templates(outcome.graph for outcome in preparation.pairs).values()
+    used = {source_key(source): source for template in templates for _, source in artifact_fields(template)}
+    if used.keys() != vendored:
+        missing = [format_source(source) for key, source in used.items() if key not in vendored]
+        problem = f"lacks {missing[0]}" if missing else "contains artifacts that no template uses"
+        yield Diagnostic(
+            Reason.STORE_DRIFT,
+            f"the vendored store {problem}",
+            severity=severity,
+            hint="run `kagent-render vendor`, then `git add --force .kagent/artifacts`",
+            source=SourcePosition(INDEX_PATH, 1, 1),
+            sensitive=True,
+        )
