@@ -195,7 +195,7 @@ def _check_not_encrypted(document: Document) -> list[Diagnostic]:
     for key, value in document.value.items():
         if key != "sops" and any(map(_SOPS_VALUE.fullmatch, walk_strings(value))):
             message = f"{document.ref.kind} `{document.ref.name}` is encrypted with SOPS"
-            hint = "commit it decrypted, because its content is copied to the output; keep credentials in Secrets"
+            hint = "commit it decrypted, because it is copied to the output; keep credentials in Secrets"
             return [document.diagnostic(Reason.SOURCE_ENCRYPTED, (key,), message, hint=hint, sensitive=True)]
     return []
 

@@ -28,7 +28,10 @@ from kagent_render.pipeline.results import exit_code_for
     "--base", metavar="REV", help="Also remove retained revisions that the locks at REV do not list."
 )
 @click.option("--dry-run", is_flag=True, help="Show what would be removed without removing it.")
-def command(options: CliOptions, keep: int | None, base: str | None, dry_run: bool) -> None:
+@click.option("--allow-empty", is_flag=True, help="Allow removing every agent of a project.")
+def command(
+    options: CliOptions, keep: int | None, base: str | None, dry_run: bool, allow_empty: bool
+) -> None:
     """Remove retained ActorTemplates that are neither recent nor in use, without rendering.
 
     Also removes the output of deleted pairs and platform agents. ActorTemplates listed in the InUse documents
@@ -38,7 +41,7 @@ def command(options: CliOptions, keep: int | None, base: str | None, dry_run: bo
         raise click.UsageError("`prune` cannot be used with `--staged`, `--rev` or `-f`")
     dry_run = dry_run or options.locked
     with show_progress(options) as progress:
-        pruned = prune_roots(options, PruneRequest(keep, base, dry_run), progress)
+        pruned = prune_roots(options, PruneRequest(keep, base, dry_run, allow_empty), progress)
     if options.format == "json":
         _print_json(pruned)
     else:

@@ -17,7 +17,7 @@ import click
 from kagent_render.cli.check import check_roots, format_check_summary
 from kagent_render.cli.options import SOURCE_FLAGS, CliOptions, shared_options, update_images_option
 from kagent_render.cli.render import format_render_summary, render_roots
-from kagent_render.cli.report import print_diagnostics
+from kagent_render.cli.report import print_diagnostics, print_removals
 from kagent_render.cli.watcher import FileWatcher, PathKind, RootFilter, is_relevant, wait_for_changes
 from kagent_render.console import report_error
 from kagent_render.diagnostics.model import Diagnostic
@@ -123,6 +123,8 @@ class _WatchSession:
         unchanged = 0
         for report, text in zip(reports, texts, strict=True):
             self._print_new(report)
+            if not stopped:
+                print_removals(report, self._options)
             failed = stopped or any(diagnostic.is_error for diagnostic in report.diagnostics)
             if changed and len(reports) > 1 and not failed and not report.changed:
                 unchanged += 1

@@ -20,7 +20,7 @@ from kagent_render.diagnostics.model import (
 )
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.fs import OutputReader
-from kagent_render.output.layout import Owner
+from kagent_render.output.layout import Owner, classify_path
 from kagent_render.output.sync import keep_kustomization, report_unmanaged
 from kagent_render.pipeline.cache import open_render_cache, read_sources
 from kagent_render.pipeline.drift import AgentDriftReport, DriftReport, OutputDiff, changed_paths
@@ -77,12 +77,29 @@ class RootRun:
 
     @property
     def blockers(self) -> list[Diagnostic]:
-        """The errors that prevent writing, plus warnings about unmanaged files in the output directory."""
+        """The errors that prevent writing, plus warnings about unmanaged files and lost revisions."""
         errors = [error for findings in self.blocked.values() for error in findings]
         return [
             *errors,
+            *self._lost_histories(),
             *report_unmanaged(self.drift.comparison, self.config.output, severity=Severity.WARNING),
         ]
+
+    def _lost_histories(self) -> Iterator[Diagnostic]:
+        """Warn if ActorTemplates are deleted because the lock that retained them is beyond repair."""
+        shrinking = {info.pair for path in self.drift.comparison.orphaned if (info := classify_path(path))}
+        for pair, locked in self.planned.pairs.items():
+            if pair in shrinking and not locked.output.retained and self.config.retention.revisions > 1:
+                yield from (
+                    dataclasses.replace(
+                        diagnostic,
+                        severity=Severity.WARNING,
+                        message=f"the lock of `{pair}` is invalid, so its earlier revisions are not retained",
+                        hint="if instances use them, restore the pair's directory from Git and commit it",
+                    )
+                    for diagnostic in self.drift.by_pair[pair]
+                    if diagnostic.reason is Reason.LOCK_INVALID
+                )
 
     def _pair_blockers(self, pair: PairRef) -> Iterator[Diagnostic]:
         newer = pair in self.drift.newer

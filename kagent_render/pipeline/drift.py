@@ -84,7 +84,10 @@ class OutputDiff:
         pair = owner if isinstance(owner, PairRef) else None
         # PlatformAgent output includes literal values from plugins, which may be credentials.
         sensitive = isinstance(owner, PlatformAgentRef)
-        return Diagnostic(reason, message, hint=RENDER_HINT, source=source, pair=pair, sensitive=sensitive)
+        hint = RENDER_HINT
+        if not self._plan.locks and not self._plan.kept and _role(path) is FileRole.LOCK:
+            hint = "to remove every agent, run `kagent-render render --allow-empty` and commit the result"
+        return Diagnostic(reason, message, hint=hint, source=source, pair=pair, sensitive=sensitive)
 
     def report_drift(self, path: str, owner: Owner | None = None) -> Diagnostic:
         """Report a file as missing, conflicted or edited, pointing at the first line that differs."""

@@ -64,7 +64,7 @@ def empty_output_error(directory: str, command: str = "render") -> RenderError:
     """Build the error for a run that would remove every agent without `--allow-empty`."""
     return RenderError(
         f"the input defines no agents, so every agent in `{printable(directory)}` would be removed",
-        f"check the input and `spec.sources`; if this is intended, run `kagent-render {command} --allow-empty`",
+        f"check the input and `spec.sources`; if intended, run `kagent-render {command} --allow-empty`",
     )
 
 

@@ -34,8 +34,8 @@ class History(Protocol):
         """Return the revision history of a committed lock, or None if there is none."""
         ...
 
-    def current_lock(self, path: str) -> bytes | None:
-        """Return the working copy of a lock, or None if there is no separate working copy."""
+    def working_copy(self, path: str) -> bytes | None:
+        """Return the working copy of a file, or None if there is no separate working copy."""
         ...
 
     def manifest(self, path: str) -> bytes | None:
@@ -55,7 +55,7 @@ def effective_history(
         return committed
     from kagent_render.lock.io import LockProblem, read_lock  # slow to import and rarely needed
 
-    text = history.current_lock(path)
+    text = history.working_copy(path)
     current = read_history(text) if text is not None else None
     if text is None or current is None:
         return committed
@@ -86,8 +86,8 @@ class CommittedHistory:
         data = self._read(self._root.output_files, path)
         return read_history(data) if data is not None else None
 
-    def current_lock(self, path: str) -> bytes | None:
-        """Return the working copy of a lock, or None if the history does not come from HEAD alone.
+    def working_copy(self, path: str) -> bytes | None:
+        """Return the working copy of a file, or None if the history does not come from HEAD alone.
 
         During a merge the working copy comes from one side. The other side's revisions are missing from it,
         but that does not mean that they were pruned.
@@ -174,7 +174,7 @@ class MergedHistory:
         histories = [history for text in texts if (history := read_history(text)) is not None]
         return functools.reduce(merge_histories, histories) if histories else None
 
-    def current_lock(self, path: str) -> bytes | None:  # noqa: ARG002
+    def working_copy(self, path: str) -> bytes | None:  # noqa: ARG002
         """Return None, because commits have no working copy."""
         return None
 

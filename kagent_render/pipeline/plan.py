@@ -14,6 +14,7 @@ from kagent_render.api.syntax import is_dns_subdomain
 from kagent_render.diagnostics.model import Diagnostic, PairRef, SourcePosition
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.document import Document
+from kagent_render.formats.json import CanonicalFormError
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.formats.yaml_writer import dump_yaml
 from kagent_render.fs import OutputReader
@@ -193,11 +194,23 @@ class _PairPlanner:
         for name, content in contents.items():
             if content is None:
                 self.diagnostics.append(_retained_manifest_error(self._config, pair, name, "is missing"))
-            elif not self._is_intact(pair, name, content):
+            elif (intact := self._recover(pair, name, content)) is not None:
+                contents[name] = intact
+            else:
                 self.diagnostics.append(
                     _retained_manifest_error(self._config, pair, name, "was edited by hand")
                 )
         return {name: content for name, content in contents.items() if content is not None}
+
+    def _recover(self, pair: PairRef, name: str, content: bytes) -> bytes | None:
+        """Return a retained manifest as it was rendered, or None if its data has changed.
+
+        The name contains a hash of the data, so it is safe to undo formatting or use a restored working copy.
+        """
+        if self._is_intact(pair, name, content):
+            return content
+        candidates = _undo_formatting(content), self._history.working_copy(manifest_path(pair, name))
+        return next((it for it in candidates if it and self._is_intact(pair, name, it)), None)
 
     def _is_intact(self, pair: PairRef, name: str, content: bytes) -> bool:
         """Return True if a retained manifest belongs to the pair and has not been edited."""
@@ -228,6 +241,15 @@ class _PairPlanner:
             and classify_path(manifest_path(pair, name)) is not None
             and self._history.manifest(manifest_path(pair, name)) is not None
         )
+
+
+def _undo_formatting(content: bytes) -> bytes | None:
+    heading = content.splitlines()[0] + b"\n" if content.startswith(b"#") else b""
+    try:
+        documents = read_yaml(content)
+        return heading + dump_yaml(documents[0].value).encode() if len(documents) == 1 else None
+    except (YAMLInvalidError, CanonicalFormError):
+        return None
 
 
 def _retained_manifest_error(config: RenderConfig, pair: PairRef, name: str, problem: str) -> Diagnostic:

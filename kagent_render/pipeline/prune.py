@@ -36,8 +36,9 @@ from kagent_render.output.layout import (
     pair_directory,
 )
 from kagent_render.output.plan import OutputPlan, PairOutput, pair_kustomization, plan_output
-from kagent_render.output.sync import compare_output, write_plan
+from kagent_render.output.sync import compare_output, keep_kustomization, write_plan
 from kagent_render.pipeline.cache import InMemoryRenderCache, read_sources
+from kagent_render.pipeline.guards import empty_output_error, escalate_unread_sources, removes_everything
 from kagent_render.pipeline.history import CommittedHistory, History, MergedHistory
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.plan import (
@@ -64,11 +65,12 @@ _MAX_FILE_BYTES = 64 * 1024 * 1024
 
 @dataclass(frozen=True, slots=True)
 class PruneRequest:
-    """The values of `--keep`, `--base` and `--dry-run`."""
+    """The values of `--keep`, `--base`, `--dry-run` and `--allow-empty`."""
 
     keep: int | None
     base: str | None
     dry_run: bool
+    allow_empty: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,7 +137,8 @@ def _read_declared(
     progress("Reading manifests")
     with read_sources(root.reader, config, use_cache=options.uses_render_cache) as (sources, decode):
         declared = find_declared_owners(sources.documents, decode)
-    unread = (diagnostic for diagnostic in sources.diagnostics if diagnostic.is_error)
+    diagnostics = escalate_unread_sources(root, config, sources.diagnostics, declared.owners)
+    unread = (diagnostic for diagnostic in diagnostics if diagnostic.is_error)
     return sources.documents, dataclasses.replace(declared, source_errors=(*unread, *declared.source_errors))
 
 
@@ -162,8 +165,10 @@ def _prune_output(
         owners = {*declared.owners, *(_owners_with_files(output) if declared.source_errors else ())}
         history = CommittedHistory(root, config.output, options, InMemoryRenderCache())
         pruner = _Pruner(output, config.output, owners, history, policy)
-        plan = pruner.plan()
+        plan = keep_kustomization(pruner.plan(), output)
         comparison = compare_output(plan, output)
+        if not request.allow_empty and removes_everything(plan, comparison):
+            raise empty_output_error(config.output, "prune")
         if not dry_run and (comparison.stale or comparison.leftovers):
             progress("Writing")
             write_plan(plan, output)
@@ -351,7 +356,7 @@ class _Pruner:
     def _base_history(self, history: LockHistory, pair: PairRef, path: str) -> LockHistory | None:
         """Return the history that `render` would use, or None if the lock does not descend from HEAD."""
         committed = self._history.lock(path)
-        if committed is None or not history.retained or self._history.current_lock(path) is None:
+        if committed is None or not history.retained or self._history.working_copy(path) is None:
             return history
         if not descends_from(history, committed):
             return None

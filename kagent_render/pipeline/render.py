@@ -66,7 +66,10 @@ def plan_root(
     if not can_write(preparation, keep_going=keep_going):
         return PlannedRoot(report_failure(run))
     if not allow_empty and removes_everything(run.planned.plan, comparisons.disk.drift.comparison):
-        raise empty_output_error(os.path.relpath(root.directory / root.config.output))
+        command = (
+            "render --staged" if options.staged else "render" if options.stdin is None else "render -f -"
+        )
+        raise empty_output_error(os.path.relpath(root.directory / root.config.output), command)
     blocked = comparisons.blocked
     if keep_going and blocked:
         comparisons = _compare(root, root.config, options, preparation, skip=blocked)

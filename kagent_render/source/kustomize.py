@@ -43,6 +43,14 @@ class Kustomizations:
             for found in self._read(path)
             if isinstance(found.value, dict)
         }
+        # A selector may match through a label that any kustomization adds.
+        self._labels = {
+            key
+            for each in self._by_directory.values()
+            for entry in ({"pairs": each.value.get("commonLabels")}, *_list(each.value.get("labels")))
+            if isinstance(pairs := _get(entry, "pairs"), dict)
+            for key in pairs
+        }
 
     @property
     def has_transformations(self) -> bool:
@@ -105,12 +113,12 @@ class Kustomizations:
                 targets = (
                     target for group in loaded for it in group for target in _list(_get(it, "targets"))
                 )
-                changes = any(_selects(_get(target, "select"), item) for target in targets)
+                changes = any(_selects(_get(target, "select"), item, self._labels) for target in targets)
             case "transformers":
                 configs = (it for entry in entries for it in self._load(kustomization, entry) or [None])
                 changes = any(
                     not str(_get(config, "apiVersion")).startswith("render.kagent.dev/")
-                    and _selects(_get(config, "target"), item)
+                    and _selects(_get(config, "target"), item, self._labels)
                     for config in configs
                 )
             case _:
@@ -119,7 +127,7 @@ class Kustomizations:
 
     def _patches(self, kustomization: Document, entry: object, item: Document) -> bool:
         if (target := _get(entry, "target")) is not None:
-            return _selects(target, item)
+            return _selects(target, item, self._labels)
         patches = self._load(kustomization, _get(entry, "path") or _get(entry, "patch") or entry)
         return any(
             (_get(patch, "kind"), _get(patch, "metadata", "name")) == (item.ref.kind, item.ref.name)
@@ -161,7 +169,7 @@ def _resolve(kustomization: Document, name: str) -> str:
     return posixpath.normpath(posixpath.join(posixpath.dirname(kustomization.path), name))
 
 
-def _selects(selector: object, item: Document) -> bool:
+def _selects(selector: object, item: Document, added_labels: set[str]) -> bool:
     """Return False only if a kustomize selector certainly does not match the object."""
     for field in ("group", "kind", "name", "namespace"):
         pattern = str(_get(selector, field) or ".*")
@@ -169,8 +177,10 @@ def _selects(selector: object, item: Document) -> bool:
         if simple and not re.fullmatch(pattern, getattr(item.ref, field) or "default"):
             return False
     terms = filter(None, map(_LABEL_EQUALS.fullmatch, str(_get(selector, "labelSelector")).split(",")))
-    # A missing label proves nothing, because a kustomization may add it.
-    return all(_get(item.value, "metadata", "labels", term[1]) in (None, term[2]) for term in terms)
+    return all(
+        term[1] in added_labels or _get(item.value, "metadata", "labels", term[1]) == term[2]
+        for term in terms
+    )
 
 
 def _changes_metadata(item: Document, block: str, pairs: object) -> bool:

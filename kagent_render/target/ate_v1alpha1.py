@@ -156,7 +156,7 @@ def _annotations(path: str, spec: dict[str, Any], protect: bool) -> dict[str, st
 
 
 def _applied_size(spec: dict[str, Any]) -> int:
-    """Return an upper bound for the size of the spec in Go's JSON encoding, which escapes `<`, `>` and `&`."""
+    """Return an upper bound for the size of the spec in Go's JSON, which escapes `<`, `>` and `&`."""
     text = json.dumps(spec)
     return len(text) + 5 * sum(map(text.count, "<>&"))
 
