@@ -5,6 +5,7 @@ dulwich is imported on demand, because reading the working tree does not need it
 
 from __future__ import annotations
 
+import io
 import os
 import posixpath
 import stat
@@ -187,20 +188,31 @@ def _describe_os_error(error: OSError) -> str:
 
 def _find_absent(repository: Path, directory: str) -> list[SkippedEntry]:
     try:
-        with (git_directory(repository) / "index").open("rb") as file:
-            # Version 2 of the index format cannot mark files as sparse.
-            if file.read(8) == _PLAIN_INDEX_HEADER and not (repository / ".gitmodules").exists():
-                return []
-        entries = _open_index(open_repository(repository), None)
-    except (OSError, RepositoryError):
-        return []
-    from dulwich.index import EXTENDED_FLAG_SKIP_WORKTREE, IndexEntry
+        index = git_directory(repository) / "index"
+        data = index.read_bytes()
+        # Version 2 of the index format cannot mark files as sparse.
+        if data.startswith(_PLAIN_INDEX_HEADER) and not (repository / ".gitmodules").exists():
+            return []
+        from dulwich.index import EXTENDED_FLAG_SKIP_WORKTREE, read_index
 
+        # Unlike `Index`, `read_index` accepts sparse and split indexes. A split index names its shared part.
+        shared = [
+            it.read_bytes()
+            for it in index.parent.glob("sharedindex.*")
+            if bytes.fromhex(it.suffix[1:]) in data
+        ]
+        hashes = open_repository(repository).object_format
+        entries = [
+            it for part in (data, *shared) for it in read_index(io.BytesIO(part), object_format=hashes)
+        ]
+    except Exception:
+        # A working tree is usable without a valid index, and dulwich's errors share no base class.
+        return []
     absent = []
     prefix = f"{directory}/" if directory else ""
-    for raw, entry in entries:
-        path = raw.decode(errors="replace")
-        if not isinstance(entry, IndexEntry) or not path.startswith(prefix):
+    for entry in entries:
+        path = entry.name.decode(errors="replace")
+        if not path.startswith(prefix):
             continue
         if entry.mode == _SUBMODULE_MODE and not any((repository / path).glob("*")):
             absent.append(SkippedEntry(path.removeprefix(prefix), SkipReason.SUBMODULE))

@@ -101,7 +101,9 @@ def test_generate_prints_errors_of_all_roots_first(team: Path) -> None:
 def test_check_and_hook_notice_a_stale_store(incident: Path, change: str) -> None:
     index = incident / ".kagent/artifacts/index.yaml"
     head, entry = re.split(r"(?m)^(?= *- source)", index.read_text(), maxsplit=1)
-    index.write_text(head + entry.replace(".com", ".org") + (entry if change == "unused" else ""))
+    index.write_text(
+        head + entry.replace("versionId: ", "versionId: old") + (entry if change == "unused" else "")
+    )
     git(incident, "init", "--quiet")
     commit(incident)
     for command in (("check", "--frozen"), ("render", "--staged", "--offline")):

@@ -124,6 +124,8 @@ def test_submodule_is_read_or_reported(project: Path, tmp_path: Path) -> None:
     git(project, "submodule", "deinit", "more")
     for mode in MODES:
         assert ("error", "SourceUnreadable", "more") in findings(project, *mode), mode
+    git(project, "update-index", "--split-index")
+    assert run("render", cwd=project).status == 1
     assert (project / "rendered/team/runtime/extra").is_dir()
 
 
