@@ -17,8 +17,11 @@ inputs:
     description: Revision to compare with. Defaults to the target branch of the pull request
     default: ""
   fail-on:
-    description: Set to `widening` to fail if an agent gains access
-    default: ""
+    description: Fail if an agent gains access (`widening`), or only report it (`never`)
+    default: widening
+  approval-label:
+    description: Label with which a reviewer approves widening changes. A later push needs a new approval
+    default: agent-access-approved
   comment:
     description: Post the review as a pull request comment, if the token has permission
     default: "true"
@@ -56,6 +59,10 @@ runs:
       INPUT_PATH: ${{ inputs.path }}
       INPUT_BASE: ${{ inputs.base }}
       INPUT_FAIL_ON: ${{ inputs.fail-on }}
+      INPUT_APPROVAL_LABEL: ${{ inputs.approval-label }}
+      PULL_LABEL_ADDED: ${{ github.event.action == 'labeled' && github.event.label.name || '' }}
+      PULL_LABELED_BY: ${{ github.event.sender.login }}
+      PULL_AUTHOR: ${{ github.event.pull_request.user.login }}
       INPUT_COMMENT: ${{ inputs.comment }}
       COMMENT_AUTHOR: ${{ inputs.comment-author }}
       GH_TOKEN: ${{ inputs.token }}

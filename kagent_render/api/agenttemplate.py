@@ -42,7 +42,7 @@ HttpUrl = Annotated[
     Field(max_length=MAX_URL_LENGTH, pattern=r"^https?://[^[:space:]]+$"),
     dataclasses.replace(
         NoUserinfo,
-        hint="remove the part before `@`, and configure Git or AWS credentials instead",
+        hint="use `https://HOST/PATH` and configure Git or AWS credentials instead; SSH is not supported",
     ),
     CustomMessage(
         "the value must be an `http://` or `https://` URL without whitespace",

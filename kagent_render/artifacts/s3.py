@@ -5,11 +5,12 @@ boto3 is imported on first use, so that a cache hit does not load it.
 
 from __future__ import annotations
 
+import os
 import re
 import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from io import BytesIO
@@ -31,6 +32,7 @@ from kagent_render.net import (
     run_with_timeout,
     sanitize_text,
 )
+from kagent_render.trust import is_trusted, parse_origin, trust_hint
 
 DEFAULT_REGION: Final = "us-east-1"
 _MAX_ERROR_BYTES: Final = 1 << 16
@@ -46,6 +48,10 @@ _NOT_FOUND: Final = {
 _CREDENTIAL_CODES: Final = frozenset({"ExpiredToken", "InvalidToken", "TokenRefreshRequired"})
 _REGION_CODES: Final = frozenset({"PermanentRedirect", "TemporaryRedirect", "AuthorizationHeaderMalformed"})
 _REGION: Final = re.compile(r"[a-z0-9-]{1,63}")
+# Other hosts under amazonaws.com, such as EC2 instances and API gateways, belong to AWS customers.
+_AMAZON_S3: Final = re.compile(
+    r"https://s3(-fips)?(\.dualstack)?([.-][a-z]{2}(-[a-z]+)+-[0-9]+)?\.amazonaws\.com(\.cn)?"
+)
 _NOT_FOUND_STATUS: Final = frozenset({404, 405, 410})
 _CREDENTIALS_HINT: Final = "check that your AWS credentials are valid and allow `s3:GetObjectVersion`"
 _SETTINGS_HINT: Final = "check `endpoint` and your AWS credentials and configuration"
@@ -66,6 +72,7 @@ class S3Fetcher:
 
     def __init__(self, settings: S3Settings | None = None) -> None:
         self._settings = settings or S3Settings()
+        self._user_settings = read_aws_settings(os.environ)
         self._clients: dict[tuple[str | None, str | None, Timeouts], Any] = {}
         self._lock = threading.Lock()
 
@@ -96,7 +103,7 @@ class S3Fetcher:
             client = _create_with_timeout(
                 partial(self._get_client, origin, context.timeouts), origin, context.timeouts
             )
-            request = _describe_request(client, origin)
+            request = _describe_request(client, origin, trusted=self._is_trusted(origin))
             return _download_object(client, request.origin, context)
         except ArtifactError:
             raise
@@ -112,14 +119,21 @@ class S3Fetcher:
         key = self._endpoint(origin), self._region(origin), timeouts
         with self._lock:
             if key not in self._clients:
-                self._clients[key] = create_client(*key)
+                self._clients[key] = create_client(*key, trusted=self._is_trusted(origin))
             return self._clients[key]
 
+    def _is_trusted(self, origin: S3Source) -> bool:
+        """Check whether the endpoint is the service that the user's credentials are for, or is trusted."""
+        endpoint, configured = self._endpoint(origin), self._user_settings.endpoint
+        if endpoint is None or is_trusted(endpoint, configured or ""):
+            return True
+        return configured is None and _AMAZON_S3.fullmatch(parse_origin(endpoint) or "") is not None
+
     def _endpoint(self, origin: S3Source) -> str | None:
-        return origin.endpoint or self._settings.endpoint
+        return origin.endpoint or self._settings.endpoint or self._user_settings.endpoint
 
     def _region(self, origin: S3Source) -> str | None:
-        return origin.region or self._settings.region
+        return origin.region or self._settings.region or self._user_settings.region
 
 
 def _create_with_timeout(make: Callable[[], Any], origin: S3Source, timeouts: Timeouts) -> Any:
@@ -194,17 +208,49 @@ class _RequestInfo:
     origin: S3Source
     region: str | None = None
     signed: bool = True
+    trusted: bool = True
 
 
-def aws_endpoint(environment: Mapping[str, str]) -> str | None:
-    """Return the S3 endpoint from the standard AWS environment variables, if one is set."""
-    if environment.get("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "").lower() == "true":
-        return None
-    return environment.get("AWS_ENDPOINT_URL_S3") or environment.get("AWS_ENDPOINT_URL") or None
+def read_aws_settings(environment: Mapping[str, str]) -> S3Settings:
+    """Return the endpoint and region that boto3 would take from the environment and the AWS profile.
+
+    They are part of the cache key, and creating a client to find them would make every cache hit slow.
+    """
+    profile, service = _read_profile(environment)
+    region = environment.get("AWS_DEFAULT_REGION") or profile.get("region")
+    ignore = environment.get(
+        "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", profile.get("ignore_configured_endpoint_urls")
+    )
+    endpoint = (
+        environment.get("AWS_ENDPOINT_URL_S3")
+        or environment.get("AWS_ENDPOINT_URL")
+        or service.get("endpoint_url")
+        or profile.get("endpoint_url")
+    )
+    return S3Settings(
+        str(endpoint) if endpoint and str(ignore).lower() != "true" else None, str(region) if region else None
+    )
 
 
-def create_client(endpoint: str | None, region: str | None, timeouts: Timeouts) -> Any:
-    """Create an S3 client, which sends anonymous requests if no credentials are found.
+def _read_profile(environment: Mapping[str, str]) -> tuple[dict[str, Any], dict[str, Any]]:
+    """Return the active AWS profile and the S3 entry of its `services` section."""
+    from botocore.configloader import load_config, raw_config_parse
+    from botocore.exceptions import BotoCoreError
+
+    # The files are optional. If one is invalid, creating the client reports it.
+    config, credentials = {}, {}
+    with suppress(BotoCoreError):
+        config = load_config(environment.get("AWS_CONFIG_FILE", "~/.aws/config"))
+    with suppress(BotoCoreError):
+        credentials = raw_config_parse(environment.get("AWS_SHARED_CREDENTIALS_FILE", "~/.aws/credentials"))
+    name = environment.get("AWS_DEFAULT_PROFILE") or environment.get("AWS_PROFILE") or "default"
+    profile = {**config.get("profiles", {}).get(name, {}), **credentials.get(name, {})}
+    service = config.get("services", {}).get(str(profile.get("services")), {}).get("s3")
+    return profile, service if isinstance(service, dict) else {}
+
+
+def create_client(endpoint: str | None, region: str | None, timeouts: Timeouts, *, trusted: bool) -> Any:
+    """Create an S3 client. Its requests are anonymous unless it is `trusted` and credentials are found.
 
     The credential lookup can run programs and use the network, so callers must apply a timeout.
     """
@@ -224,7 +270,7 @@ def create_client(endpoint: str | None, region: str | None, timeouts: Timeouts) 
         request_checksum_calculation="when_required",
         response_checksum_validation="when_required",
     )
-    credentials = session.get_credentials()
+    credentials = session.get_credentials() if trusted else None
     if credentials is None:
         config = config.merge(Config(signature_version=UNSIGNED))
     else:
@@ -233,7 +279,7 @@ def create_client(endpoint: str | None, region: str | None, timeouts: Timeouts) 
     client: Any = session.client(
         "s3",
         endpoint_url=endpoint,
-        region_name=region or session.region_name or DEFAULT_REGION,
+        region_name=region or DEFAULT_REGION,
         config=config,
     )
     client.meta.events.register_last("before-parameter-build.s3", _disable_redirects)
@@ -242,12 +288,12 @@ def create_client(endpoint: str | None, region: str | None, timeouts: Timeouts) 
     return client
 
 
-def _describe_request(client: Any, origin: S3Source) -> _RequestInfo:
+def _describe_request(client: Any, origin: S3Source, *, trusted: bool) -> _RequestInfo:
     from botocore import UNSIGNED
 
     meta = client.meta
     signed = meta.config.signature_version is not UNSIGNED
-    return _RequestInfo(replace(origin, endpoint=meta.endpoint_url), meta.region_name, signed)
+    return _RequestInfo(replace(origin, endpoint=meta.endpoint_url), meta.region_name, signed, trusted)
 
 
 def _disable_redirects(context: dict[str, Any], **_: object) -> None:
@@ -353,6 +399,9 @@ def _response_error(error: object, request: _RequestInfo) -> ArtifactError:
             f"{format_origin(origin)} cannot be found: {problem}",
             hint="check `bucket`, `key`, `versionId` and `endpoint`",
         )
+    if status in {400, 401, 403} and not request.trusted:
+        problem = f"access was denied{suffix}, and no credentials were sent to this untrusted endpoint"
+        return _fetch_error(origin, problem, trust_hint(origin.endpoint or ""))
     if status in {401, 403} or code in _CREDENTIAL_CODES:
         unsigned = "" if request.signed else ", and no AWS credentials were found"
         return _fetch_error(origin, f"access was denied{suffix}{unsigned}", _CREDENTIALS_HINT)

@@ -8,7 +8,6 @@ from __future__ import annotations
 import contextlib
 import netrc
 import os
-import shutil
 import signal
 import subprocess
 from base64 import b64encode
@@ -21,6 +20,7 @@ from urllib.parse import SplitResult, unquote, urlsplit
 
 from kagent_render.git.errors import fetch_error
 from kagent_render.net import run_with_timeout
+from kagent_render.trust import PROBE_HOST
 
 _MAX_OUTPUT_BYTES: Final = 1 << 16
 _MAX_NETRC_BYTES: Final = 1 << 20
@@ -50,25 +50,29 @@ def find_credentials(url: str, timeout: float) -> GitCredentials | None:
     return _query_helpers(parts, timeout) or _read_netrc(parts.hostname or "")
 
 
+def has_catch_all_helper(url: str, timeout: float) -> bool:
+    """Return whether a credential helper would also answer if `url` had an unknown host."""
+    return _query_helpers(urlsplit(url)._replace(netloc=PROBE_HOST), timeout) is not None
+
+
 def _query_helpers(parts: SplitResult, timeout: float) -> GitCredentials | None:
-    git = shutil.which("git")
     query = {"protocol": parts.scheme, "host": parts.netloc, "path": unquote(parts.path).strip("/")}
     # A newline in the URL could inject a query for another host's credentials.
-    if git is None or not all(value.isprintable() for value in query.values()):
+    if not all(value.isprintable() for value in query.values()):
         return None
     text = "".join(f"{name}={value}\n" for name, value in query.items())
-    output = _run_helper([git, "credential", "fill"], f"{text}\n".encode(), timeout)
+    output = query_git(["credential", "fill"], f"{text}\n".encode(), timeout)
     found = dict(line.partition("=")[::2] for line in output.decode(errors="replace").split("\n"))
     if not found.get("password"):
         return None
     return GitCredentials(found.get("username", ""), found["password"])
 
 
-def _run_helper(command: list[str], query: bytes, timeout: float) -> bytes:
-    """Return the helper's output, or empty bytes if it fails or times out."""
+def query_git(arguments: list[str], query: bytes, timeout: float) -> bytes:
+    """Run Git outside any repository. Return its output, or empty bytes if it fails or times out."""
     try:
-        process = subprocess.Popen(  # noqa: S603  (fixed command; the query goes to stdin)
-            command,
+        process = subprocess.Popen(  # noqa: S603  (no shell is involved)
+            ["git", *arguments],  # noqa: S607  (found on PATH)
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=subprocess.DEVNULL,
@@ -76,7 +80,7 @@ def _run_helper(command: list[str], query: bytes, timeout: float) -> bytes:
             env=_helper_environment(os.environ),
             start_new_session=True,
         )
-    except OSError:
+    except (OSError, ValueError):
         return b""
     with process:
         try:
@@ -120,7 +124,7 @@ def _read_netrc(host: str) -> GitCredentials | None:
     """Return the netrc entry for `host`. Ignore `default`, which any server could request."""
     path = Path(os.environ.get("NETRC") or "~/.netrc").expanduser()
     try:
-        if not path.is_file() or path.stat().st_size > _MAX_NETRC_BYTES:
+        if host == "default" or not path.is_file() or path.stat().st_size > _MAX_NETRC_BYTES:
             return None
         login = netrc.netrc(str(path)).hosts.get(host)
     except (OSError, ValueError, RuntimeError, netrc.NetrcParseError) as error:

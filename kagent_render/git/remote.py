@@ -211,7 +211,7 @@ class RemoteRepository:
         self._ref = ref
         self._names = expand_ref(ref)
         self._context = context or FetchContext(REMOTE_LIMITS)
-        self._connections = ConnectionPools()
+        self._connections = ConnectionPools(trusted_url=url)
         self._objects = RemoteObjects()
         self._server: UploadPackClient | None = None
         self._tip: Commit | None = None

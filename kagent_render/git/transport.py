@@ -5,19 +5,19 @@ See gitprotocol-http(5).
 
 from __future__ import annotations
 
-import os
 import threading
 import time
 import zlib
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
-from functools import partial
+from functools import cache, partial
 from typing import TYPE_CHECKING, Final, TypeVar
 from urllib.parse import unquote, urljoin, urlsplit
 
 from kagent_render import __version__
-from kagent_render.git.credentials import find_credentials
+from kagent_render.git.config import RemoteConfig, read_remote_config
+from kagent_render.git.credentials import GitCredentials, find_credentials, has_catch_all_helper
 from kagent_render.git.errors import (
     GitFetchError,
     TruncatedResponseError,
@@ -42,6 +42,7 @@ from kagent_render.net import (
     redact_url,
     run_with_timeout,
 )
+from kagent_render.trust import is_confidential, is_trusted, parse_origin, trust_hint
 
 if TYPE_CHECKING:
     import ssl
@@ -50,6 +51,7 @@ if TYPE_CHECKING:
 
 
 T = TypeVar("T")
+_CaBundles = tuple[tuple[str, str], ...]
 
 _MAX_ADVERTISEMENT_BYTES: Final = 16 << 20
 _REFS_PATH: Final = "/info/refs?service=git-upload-pack"
@@ -81,8 +83,9 @@ class HttpTransport:
     """Sends requests to one repository, reusing redirects and credentials for later requests."""
 
     def __init__(self, url: str, connections: ConnectionPools, context: FetchContext) -> None:
-        self._base = url.rstrip("/")
-        if not is_repository_url(url):
+        self._config = connections.config_for(url)
+        self._base = self._config.url.rstrip("/")
+        if not is_repository_url(self._base):
             raise protocol_error("the repository URL is invalid")
         self._connections = connections
         self._context = context
@@ -93,7 +96,16 @@ class HttpTransport:
     def get_advertisement(self, read: Callable[[PktLineReader], T]) -> T:
         """Request the server's advertisement and parse it with `read`."""
         request = _Request("GET", _REFS_PATH, "application/x-git-upload-pack-advertisement")
-        return self._exchange(request, _ByteBudget(_MAX_ADVERTISEMENT_BYTES), read)
+        try:
+            return self._exchange(request, _ByteBudget(_MAX_ADVERTISEMENT_BYTES), read)
+        except GitFetchError as error:
+            if self._config.mirror:
+                error.message += f" (`insteadOf` changed the URL to `{redact_url(self._config.url)}`)"
+            if self._config.ignored:
+                error.message += (
+                    f" (unsupported Git settings were ignored: {', '.join(self._config.ignored)})"
+                )
+            raise
 
     def list_refs(self, body: bytes, read: Callable[[PktLineReader], T]) -> T:
         """Send an `ls-refs` request and parse the response with `read`."""
@@ -143,10 +155,28 @@ class HttpTransport:
                 "the server does not support Basic authentication",
                 "enable Basic authentication on the server and use a token as the password",
             )
-        found = find_credentials(self._base, self._context.timeouts.headers)
+        self._authorizations[self._origin] = self._find_credentials().header
+
+    def _find_credentials(self) -> GitCredentials:
+        """Return the credentials for the current server, if it may receive them."""
+        url, config, timeout = self._base, self._config, self._context.timeouts.headers
+        embedded = config.credentials if parse_origin(url) == config.mirror else None
+        if embedded is not None and embedded.password:
+            return embedded
+        found = find_credentials(url, timeout) or embedded
         if found is None:
             raise _status_error(401, authorized=False)
-        self._authorizations[self._origin] = found.header
+        if is_trusted(url, config.mirror, self._connections.trusted_url):
+            return found
+        if not is_confidential(url, proxied=_find_proxy(url, config) is not None):
+            problem = "the connection does not use TLS"
+        elif has_catch_all_helper(url, timeout):
+            problem = "your credential helper answers for every host"
+        else:
+            return found
+        raise fetch_error(
+            f"the server requires credentials, but none were sent because {problem}", trust_hint(url)
+        )
 
     def _send_with_timeout(self, request: _Request) -> BaseHTTPResponse:
         try:
@@ -195,7 +225,7 @@ class HttpTransport:
         headers = {**_HEADERS, **request.headers, "Accept": request.response_type}
         if authorization := self._authorizations.get(self._origin):
             headers["Authorization"] = authorization
-        return self._connections.pool_for(self._base).urlopen(
+        return self._connections.pool_for(self._base, self._config).urlopen(
             request.method,
             self._base + request.path,
             body=request.body,
@@ -318,26 +348,31 @@ def _limit_chunks(chunks: Iterator[bytes], budget: _ByteBudget) -> Iterator[byte
 
 
 class ConnectionPools:
-    """Thread-safe HTTP connection pools, shared between repositories."""
+    """Thread-safe HTTP connection pools, shared between repositories.
 
-    def __init__(self) -> None:
-        self._managers: dict[tuple[bool, str | None], PoolManager] = {}
+    `trusted_url` is a URL that the user supplied, as opposed to one from a manifest.
+    """
+
+    def __init__(self, trusted_url: str = "") -> None:
+        self.trusted_url = trusted_url
+        self.config_for = cache(read_remote_config)
+        self._managers: dict[tuple[bool, str | None, _CaBundles], PoolManager] = {}
         self._lock = threading.Lock()
 
-    def pool_for(self, url: str) -> PoolManager:
-        """Return the pool manager for `url`, using the proxy settings from the environment."""
-        key = urlsplit(url).scheme == "https", _find_proxy(url)
+    def pool_for(self, url: str, config: RemoteConfig) -> PoolManager:
+        """Return the pool manager for `url`, with the proxy and CAs that Git would use."""
+        key = urlsplit(url).scheme == "https", _find_proxy(url, config), config.ca_bundles
         with self._lock:
             if key not in self._managers:
                 self._managers[key] = _create_pool(*key)
             return self._managers[key]
 
 
-def _create_pool(encrypted: bool, proxy: str | None) -> PoolManager:
+def _create_pool(encrypted: bool, proxy: str | None, bundles: _CaBundles) -> PoolManager:
     from urllib3 import PoolManager, ProxyManager
 
     # An HTTPS proxy needs certificate verification even if the target uses plain HTTP.
-    context = _tls_context() if encrypted or (proxy or "").startswith("https:") else None
+    context = _tls_context(bundles) if encrypted or (proxy or "").startswith("https:") else None
     if proxy is None:
         return PoolManager(_POOL_SIZE, maxsize=_POOL_SIZE, ssl_context=context)
     return ProxyManager(
@@ -350,34 +385,36 @@ def _create_pool(encrypted: bool, proxy: str | None) -> PoolManager:
     )
 
 
-def _tls_context() -> ssl.SSLContext:
-    """Create a TLS context that trusts the system CAs and `GIT_SSL_CAINFO`."""
+def _tls_context(bundles: _CaBundles) -> ssl.SSLContext:
+    """Create a TLS context that trusts the system CAs and `bundles`."""
     context = create_tls_context()
-    if bundle := os.environ.get("GIT_SSL_CAINFO"):
+    for setting, bundle in bundles:
         try:
             add_ca_bundle(context, bundle)
         except OSError:
             raise fetch_error(
-                "cannot load CA certificates from `GIT_SSL_CAINFO`",
+                f"cannot load CA certificates from `{setting}`",
                 "set it to a PEM file that contains the server's CA certificate, or unset it",
             ) from None
     return context
 
 
-def _find_proxy(url: str) -> str | None:
-    """Return the proxy URL that the environment configures for `url`, if any."""
+def _find_proxy(url: str, config: RemoteConfig) -> str | None:
+    """Return the proxy URL that Git or the environment configures for `url`, if any."""
     from urllib.request import getproxies_environment, proxy_bypass
 
     proxies: Mapping[str, str] = getproxies_environment()
     parts = urlsplit(url)
-    proxy = proxies.get(parts.scheme) or proxies.get("all")
+    setting, proxy = "http.proxy", config.proxy
+    if proxy is None:
+        setting, proxy = f"{parts.scheme}_proxy", proxies.get(parts.scheme) or proxies.get("all")
     if not proxy or proxy_bypass(parts.netloc):
         return None
     proxy = proxy if "://" in proxy else f"http://{proxy}"
     if not _is_http_url(proxy):
         raise fetch_error(
             f"`{redact_url(proxy)}` is not the URL of an HTTP proxy",
-            f"set `{parts.scheme}_proxy` to an `http://` URL, or add the server to `no_proxy`",
+            f"set `{setting}` to an `http://` URL, or add the server to `no_proxy`",
         )
     return proxy
 
@@ -422,7 +459,10 @@ def _connection_error(error: Exception) -> GitFetchError:
     if isinstance(cause, exceptions.SSLError):
         return _tls_error(cause)
     if isinstance(error, exceptions.ProxyError):
-        return fetch_error("the proxy connection failed", "check `http_proxy`, `https_proxy` and `no_proxy`")
+        return fetch_error(
+            "the proxy connection failed",
+            "check Git's `http.proxy`, `http_proxy`, `https_proxy` and `no_proxy`",
+        )
     # NewConnectionError covers refused connections and DNS failures, but subclasses TimeoutError.
     refused = isinstance(error, exceptions.NewConnectionError)
     if isinstance(error, exceptions.TimeoutError) and not refused:
@@ -457,7 +497,10 @@ def _status_error(status: int, *, authorized: bool) -> GitFetchError:
             "check `url`; if the repository is private, also check your credentials",
         )
     if status == 407:
-        return fetch_error("the proxy requires credentials", "add them to `http_proxy` or `https_proxy`")
+        return fetch_error(
+            "the proxy requires credentials",
+            "add them to the URL in `http.proxy`, `http_proxy` or `https_proxy`",
+        )
     return fetch_error(
         f"the server returned HTTP {status}", "try again later" if is_transient_status(status) else None
     )

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import dataclasses
-import os
 import threading
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -145,9 +144,9 @@ def _git_fetcher(_: RenderConfig) -> Fetcher:
 
 
 def _s3_fetcher(config: RenderConfig) -> Fetcher:
-    from kagent_render.artifacts.s3 import S3Fetcher, S3Settings, aws_endpoint
+    from kagent_render.artifacts.s3 import S3Fetcher, S3Settings
 
-    return S3Fetcher(S3Settings(config.s3.endpoint or aws_endpoint(os.environ), config.s3.region))
+    return S3Fetcher(S3Settings(config.s3.endpoint, config.s3.region))
 
 
 _FETCHER_FACTORIES = {OciSource: _oci_fetcher, GitSource: _git_fetcher, S3Source: _s3_fetcher}

@@ -32,6 +32,7 @@ MAX_TEXT_FILE_BYTES: Final = 256 * 1024
 
 REDACTED_ADDITION_NOTE: Final = "the added text is redacted and cannot be reviewed"
 HIDDEN_CHANGE_NOTE: Final = "the part that changed is not shown"
+UNVERIFIED_SOURCE_NOTE: Final = "the pinned content was not read from the new source"
 CONTENT_UNAVAILABLE_NOTE: Final = "content is not cached or vendored; compared by digest"
 
 # The topics that fully describe each manifest field. If a listed field changes but none of its topics do,
@@ -62,13 +63,13 @@ _INPUT_TOPICS: Final[TopicsByField] = {
     "MCPServer": _SERVER_TOPICS,
     "ConfigMap": (topics.PROMPT, topics.HEADER, topics.ENDPOINT),
     **dict.fromkeys(("Secret", "SealedSecret", "ExternalSecret"), (topics.CREDENTIAL,)),
-    "RenderConfig": (topics.ADDRESS, topics.SUBSTRATE, topics.IMAGE, topics.HOST, topics.SOURCE),
+    "RenderConfig": (topics.ADDRESS, topics.SUBSTRATE, topics.IMAGE, topics.HOST, topics.S3_ENDPOINT),
 }
 _AGENT_TOPICS: Final = (topics.SETTING, topics.LIMIT)
 _PLUGIN_TOPICS: Final[TopicsByField] = {
     "agentRef": (topics.PLUGIN,),
     "image": (topics.IMAGE, topics.REFERENCE),
-    "imagePullPolicy": (topics.REFERENCE,),
+    "imagePullPolicy": (topics.PULL_POLICY,),
     "targetProfile": (topics.PROFILE,),
     "env": (topics.VARIABLE, topics.CREDENTIAL),
     "config": (topics.CONFIG_KEY,),
@@ -145,7 +146,19 @@ def compare_facts(before: Iterable[Fact], after: Iterable[Fact]) -> tuple[Change
         *(_classify_removed(fact, new_scopes) for fact in _unmatched_facts(old, new, new_scopes)),
         *_classify_changed(old, new),
     ]
-    return tuple(sorted(changes, key=change_sort_key))
+    return tuple(sorted(_drop_redundant_merged(changes), key=change_sort_key))
+
+
+def _drop_redundant_merged(changes: list[Change]) -> list[Change]:
+    """Keep changes to merged values only if they widen access and an edit that looks harmless may cause them.
+
+    For example, removing a plugin can restore a value that it overrode.
+    """
+    edits = [change for change in changes if change.topic != topics.MERGED]
+    effects = {change.effect for change in edits}
+    if Effect.WIDENS in effects and Effect.NARROWS not in effects:
+        return edits
+    return [change for change in changes if change.topic != topics.MERGED or change.widens]
 
 
 def _index_facts(facts: Iterable[Fact]) -> dict[tuple[str, str, str], Fact]:

@@ -13,6 +13,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
+from kagent_render.agentplugin.config import ALLOWED_SUBTREES
+from kagent_render.agentplugin.configmap import config_map_values
+from kagent_render.agentplugin.environment import operator_defaults
 from kagent_render.agentplugin.lock import AgentLock, LockedPlugin
 from kagent_render.agentplugin.model import DEFAULT_PROFILE, CompiledAgent
 from kagent_render.api.credentials import may_be_credential
@@ -21,12 +24,14 @@ from kagent_render.api.hub import (
     ConfigMapKeyRef,
     McpServer,
     PlatformAgent,
+    S3Source,
     SecretKeyRef,
     Variant,
 )
 from kagent_render.api.source_identity import format_source, parse_safe_identity
 from kagent_render.compile.assemble import RESERVED_NAMES
 from kagent_render.compile.bundle import AgentConfiguration, DedicatedTool, McpTool
+from kagent_render.compile.origins import s3_endpoint
 from kagent_render.compile.policy import Policy
 from kagent_render.compile.providers import Provider
 from kagent_render.formats.json import compact_json
@@ -237,12 +242,16 @@ def _artifact_facts(artifact: LockedArtifact) -> Iterator[Fact]:
     source = parse_safe_identity(dict(artifact.source))
     text = format_source(source).replace("`", "") if source is not None else ""
     for skill in artifact.skills:
-        parent = f"skill {skill.path} {skill.name}"
+        parent = _skill_scope(skill.path, skill.name)
         yield Fact(topics.SKILL, skill.path, skill.name, skill.digest, parent=parent)
         yield Fact(topics.SOURCE, skill.path, skill.name, text, str(artifact.source), parent)
         if (manifest := artifact.manifest) is not None:
             package = f"{manifest.name} {manifest.version or ''}".strip()
             yield Fact(topics.PACKAGE, skill.path, skill.name, package, artifact.tree_digest, parent)
+
+
+def _skill_scope(path: str, name: str) -> str:
+    return f"skill {path} {name}"
 
 
 def _boundary_facts(lock: Lock) -> Iterator[Fact]:
@@ -295,7 +304,7 @@ def pair_facts(compiled: CompiledPair, policy: Policy) -> Iterator[Fact]:
             yield _url_fact(topics.ADDRESS, boundary.bundle.path, "tools", policy.tools_url, parent)
         yield from _env_facts(boundary, frozenset(variable.name for variable in target.variables(policy)))
         for agent in boundary.bundle.agent.members():
-            yield from _member_facts(agent)
+            yield from _member_facts(agent, policy)
 
 
 def _env_facts(boundary: CompiledBoundary, builtin_names: frozenset[str]) -> Iterator[Fact]:
@@ -307,7 +316,14 @@ def _env_facts(boundary: CompiledBoundary, builtin_names: frozenset[str]) -> Ite
             yield literal_fact(topics.VARIABLE, path, variable.name, variable.value, parent)
 
 
-def _member_facts(agent: AgentConfiguration) -> Iterator[Fact]:
+def _member_facts(agent: AgentConfiguration, policy: Policy) -> Iterator[Fact]:
+    for skill in agent.skills:
+        origin = skill.source.origin
+        if isinstance(origin, S3Source) and not origin.endpoint:
+            url = s3_endpoint(origin, policy.s3_endpoint, policy.s3_region)
+            yield _url_fact(
+                topics.S3_ENDPOINT, agent.path, skill.name, url, _skill_scope(agent.path, skill.name)
+            )
     yield from _model_facts(agent.path, agent.provider)
     for tool in agent.tools:
         if not isinstance(tool, DedicatedTool):
@@ -418,6 +434,8 @@ def _locked_plugin_facts(plugin: LockedPlugin) -> Iterator[Fact]:
 def agent_facts(compiled: CompiledAgent) -> Iterator[Fact]:
     """Yield the facts about a compiled PlatformAgent that its lock records only as digests."""
     yield from _platform_agent_spec_facts(compiled.agent)
+    yield from _merged_env_facts(compiled)
+    yield from _merged_config_facts(compiled)
     for plugin in compiled.selected:
         yield from _plugin_env_facts(plugin)
         yield from _plugin_metadata_facts(plugin)
@@ -427,6 +445,37 @@ def agent_facts(compiled: CompiledAgent) -> Iterator[Fact]:
     for volume in compiled.volumes:
         name, path = volume.plugin.name, volume.mount_path
         yield Fact(topics.VOLUME, name, "", path, parent=_plugin_scope(name))
+
+
+def _merged_env_facts(compiled: CompiledAgent) -> Iterator[Fact]:
+    """Yield the container's variables. Removing one is harmless unless the operator's value replaces it."""
+    defaults = operator_defaults(compiled.agent)
+    for entry in compiled.env:
+        name = f"variable {entry.name}"
+        value = _hash_nested((entry.variable.value or "", entry.variable.source))
+        yield redacted_fact(topics.MERGED, "", name, value, "" if entry.name in defaults else name)
+
+
+def _merged_config_facts(compiled: CompiledAgent) -> Iterator[Fact]:
+    """Yield the merged value of each key that plugins can set.
+
+    A removed key falls back to an unknown default. Toolsets and platforms get their own scopes, because
+    removing a whole one is harmless.
+    """
+    for file, config in config_map_values(compiled.agent, compiled.configured).items():
+        for subtree in (name for name in ALLOWED_SUBTREES if name in config):
+            entries = config[subtree]
+            for key, entry in entries.items() if isinstance(entries, dict) else [("*", entries)]:
+                path = _child_path(f"{file}: {subtree}", key)
+                if subtree == "platform_toolsets" and isinstance(entry, list) and entry:
+                    for name in (f"{path}[sha256:{_hash_nested(item)}]" for item in entry):
+                        yield redacted_fact(topics.MERGED, "", name, "", name)
+                    continue
+                is_platform = (
+                    subtree == "platforms" and isinstance(entry, dict) and entry.get("enabled", True)
+                )
+                for field, value in flatten(entry, path):
+                    yield redacted_fact(topics.MERGED, "", field, value, path if is_platform else "")
 
 
 def _platform_agent_spec_facts(agent: PlatformAgent) -> Iterator[Fact]:
@@ -455,7 +504,7 @@ def _plugin_env_facts(plugin: AgentPlugin) -> Iterator[Fact]:
 def _plugin_metadata_facts(plugin: AgentPlugin) -> Iterator[Fact]:
     parent = _plugin_scope(plugin.name)
     if plugin.pull_policy is not None:
-        yield Fact(topics.REFERENCE, plugin.name, "pull policy", plugin.pull_policy, parent=parent)
+        yield Fact(topics.PULL_POLICY, plugin.name, "", plugin.pull_policy, parent=parent)
     if plugin.generation is not None:
         yield Fact(topics.VERSION, plugin.name, "generation", str(plugin.generation), parent=parent)
 
@@ -473,6 +522,8 @@ def config_facts(config: RenderConfig) -> Iterator[Fact]:
     for field, value in flatten(spec if isinstance(spec, dict) else {}):
         if field == "target":  # target names can resemble credentials but are safe to show
             yield Fact(topics.CONFIGURATION, "", field, value)
+        elif field.startswith("artifacts.oci."):  # these select the server or image behind a reference
+            yield literal_fact(topics.SETTING, "", field, value)
         elif field != "output" and not field.startswith("retention."):
             yield literal_fact(topics.CONFIGURATION, "", field, value)
 

@@ -10,10 +10,12 @@ import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from enum import IntEnum, auto
 from typing import Final
 
 from kagent_render.review.changes import Change, ChangeKind, Patch
-from kagent_render.review.model import BASE, HEAD, Caveat, Review, Subject, SubjectType, format_verdict
+from kagent_render.review.model import BASE, HEAD, Caveat, Review, Subject, format_verdict
+from kagent_render.review.sections import Section, build_sections, subject_title
 from kagent_render.review.text import (
     EFFECT_ORDER,
     SIGNS,
@@ -25,7 +27,7 @@ from kagent_render.review.text import (
     patch_title,
     summarize_changes,
 )
-from kagent_render.review.topics import Effect
+from kagent_render.review.topics import PRIORITY, Effect
 
 _TABLE_HEADER: Final = "| agent | what changed | effect |\n|---|---|---|\n"
 _DETAILS_END: Final = "\n</details>\n"
@@ -34,7 +36,7 @@ _MAX_MESSAGES: Final = 5
 _FOOTER_CHARS: Final = 300
 """Space reserved for the line that lists omitted content."""
 
-_ROW, _CAVEAT, _CHANGE, _PATCH = "row", "caveat", "change", "patch"
+_ROW, _CAVEAT, _CHANGE, _AGENT, _PATCH = "row", "caveat", "change", "agent", "patch"
 _EFFECTS: Final = {
     Effect.WIDENS: "\N{WARNING SIGN}\N{VARIATION SELECTOR-16} **widens**",
     Effect.NARROWS: "narrows",
@@ -42,8 +44,28 @@ _EFFECTS: Final = {
 }
 
 _BACKTICKS = re.compile(r"`+")
-_PLURALS: Final = {_ROW: "table rows", _CAVEAT: "caveats", _CHANGE: "changes", _PATCH: "text diffs"}
-_STAGES: Final = {_ROW: 0, _CAVEAT: 1, _CHANGE: 2, _PATCH: 3}
+_PLURALS: Final = {
+    _ROW: "table rows",
+    _CAVEAT: "caveats",
+    _CHANGE: "changes",
+    _AGENT: "agent names",
+    _PATCH: "text diffs",
+}
+_MAX_LEADING_AGENTS: Final = 20
+
+
+class _Stage(IntEnum):
+    """The order in which blocks get space in the comment."""
+
+    PRIORITY_ROW = auto()
+    WIDENING_ROW = auto()
+    PRIORITY_CHANGE = auto()
+    ROW = auto()
+    CAVEAT = auto()
+    CHANGE = auto()
+    LEADING_AGENT = auto()
+    PATCH = auto()
+    AGENT = auto()
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,7 +73,7 @@ class _Block:
     """A part of the comment that is included or omitted as a whole. Lower ranks are included first."""
 
     kind: str
-    subject: int
+    section: int
     text: str
     rank: tuple[int, int]
 
@@ -61,19 +83,18 @@ def format_markdown(review: Review, limit: int) -> str:
     head = f"{_format_verdict(review)}\n"
     if not review.subjects:
         return head
-    blocks = list(_build_blocks(review))
+    sections = build_sections(review)
+    blocks = list(_build_blocks(review, sections))
     kept = _select_blocks(
-        blocks, review, limit - utf16_length(head) - utf16_length(_TABLE_HEADER) - 2 - _FOOTER_CHARS
+        blocks, sections, limit - utf16_length(head) - utf16_length(_TABLE_HEADER) - 2 - _FOOTER_CHARS
     )
     parts = [head, "", _TABLE_HEADER + "".join(block.text for block in kept if block.kind == _ROW)]
-    by_subject: defaultdict[int, list[_Block]] = defaultdict(list)
+    by_section: defaultdict[int, list[_Block]] = defaultdict(list)
     for block in kept:
         if block.kind != _ROW:
-            by_subject[block.subject].append(block)
-    for index in sorted(by_subject):
-        parts.append(
-            _format_summary(review.subjects[index]) + "".join(block.text for block in by_subject[index])
-        )
+            by_section[block.section].append(block)
+    for index in sorted(by_section):
+        parts.append(_format_summary(sections[index]) + "".join(block.text for block in by_section[index]))
         parts[-1] += _DETAILS_END
     omitted = Counter(block.kind for block in blocks) - Counter(block.kind for block in kept)
     if omitted:
@@ -88,22 +109,20 @@ def _format_verdict(review: Review) -> str:
     )
 
 
-def _select_blocks(blocks: Sequence[_Block], review: Review, budget: int) -> list[_Block]:
+def _select_blocks(blocks: Sequence[_Block], sections: Sequence[Section], budget: int) -> list[_Block]:
     """Choose the most important blocks that fit in `budget`, and return them in document order."""
     chosen: set[int] = set()
     opened: set[int] = set()
     for position in sorted(range(len(blocks)), key=lambda at: (blocks[at].rank, at)):
         block = blocks[position]
         cost = utf16_length(block.text)
-        if block.kind != _ROW and block.subject not in opened:
-            cost += (
-                utf16_length(_format_summary(review.subjects[block.subject])) + utf16_length(_DETAILS_END) + 1
-            )
+        if block.kind != _ROW and block.section not in opened:
+            cost += utf16_length(_format_summary(sections[block.section])) + utf16_length(_DETAILS_END) + 1
         if cost <= budget:
             budget -= cost
             chosen.add(position)
             if block.kind != _ROW:
-                opened.add(block.subject)
+                opened.add(block.section)
     return [block for position, block in enumerate(blocks) if position in chosen]
 
 
@@ -115,20 +134,27 @@ def _format_omissions(counts: Mapping[str, int], blocks: Sequence[_Block], limit
     return f"**Omitted to stay within {limit:,} characters: {', '.join(parts)}**\n"
 
 
-def _build_blocks(review: Review) -> Iterator[_Block]:
+def _build_blocks(review: Review, sections: Sequence[Section]) -> Iterator[_Block]:
     sides = {BASE: str(review.base), HEAD: str(review.head)}
-    for index, subject in enumerate(review.subjects):
+    for index, section in enumerate(sections):
+        subject = section.subject
         weight = EFFECT_ORDER[subject.effect]
-        yield _Block(_ROW, index, _format_row(subject), (_STAGES[_ROW], weight))
+        stage = _Stage.WIDENING_ROW if subject.effect is Effect.WIDENS else _Stage.ROW
+        if section.has_priority:
+            stage = _Stage.PRIORITY_ROW
+        yield _Block(_ROW, index, _format_row(subject), (stage, weight))
         for caveat in subject.caveats:
-            yield _Block(_CAVEAT, index, _format_caveat(caveat, sides), (_STAGES[_CAVEAT], weight))
-        for change in subject.changes:
-            rank = EFFECT_ORDER[change.effect]
-            yield _Block(_CHANGE, index, _format_change(change), (_STAGES[_CHANGE], rank))
-        for change in subject.changes:
+            yield _Block(_CAVEAT, index, _format_caveat(caveat, sides), (_Stage.CAVEAT, weight))
+        for change in section.changes:
+            stage = _Stage.PRIORITY_CHANGE if change.topic in PRIORITY else _Stage.CHANGE
+            yield _Block(_CHANGE, index, _format_change(change), (stage, EFFECT_ORDER[change.effect]))
+        for position, agent in enumerate(section.agents):
+            stage = _Stage.LEADING_AGENT if position < _MAX_LEADING_AGENTS else _Stage.AGENT
+            yield _Block(_AGENT, index, f"- in {code_span(agent)}\n", (stage, weight))
+        for change in section.changes:
             for patch in change.patches:
                 rank = EFFECT_ORDER[change.effect]
-                yield _Block(_PATCH, index, _format_patch(change, patch), (_STAGES[_PATCH], rank))
+                yield _Block(_PATCH, index, _format_patch(change, patch), (_Stage.PATCH, rank))
 
 
 def _format_row(subject: Subject) -> str:
@@ -137,18 +163,13 @@ def _format_row(subject: Subject) -> str:
     )
     unsure = ", uncertain" if subject.is_uncertain else ""
     summary = f"{summarize_changes(subject)}{unsure}"
-    name = code_span(_subject_title(subject))
+    name = code_span(subject_title(subject))
     return f"| {sign}{escape_cell(name)} | {escape_cell(summary)} | {_EFFECTS[subject.effect]} |\n"
 
 
-def _subject_title(subject: Subject) -> str:
-    root = f" in {subject.root}" if subject.root and subject.type is not SubjectType.ROOT else ""
-    kind = f"{subject.type} " if subject.type is not SubjectType.PAIR else ""
-    return f"{kind}{subject.name}{root}"
-
-
-def _format_summary(subject: Subject) -> str:
-    return f"<details><summary>{html_code(_subject_title(subject))}: {subject.effect.value}</summary>\n\n"
+def _format_summary(section: Section) -> str:
+    subject, note = section.subject, f" ({section.note})" if section.note else ""
+    return f"<details><summary>{html_code(subject_title(subject))}: {subject.effect}{note}</summary>\n\n"
 
 
 def _format_caveat(caveat: Caveat, sides: Mapping[str, str]) -> str:

@@ -20,6 +20,7 @@ from kagent_render.review.model import (
     SubjectType,
     format_verdict,
 )
+from kagent_render.review.sections import Section, build_sections
 from kagent_render.review.text import (
     SIGNS,
     count_effects,
@@ -44,8 +45,8 @@ _CLASSES: Final = {"+": "added", "-": "removed", "@": "hunk"}
 
 
 @dataclass(frozen=True, slots=True)
-class _Section:
-    """The template's data for one subject."""
+class _Entry:
+    """The template's data for one section."""
 
     subject: Subject
     anchor: str
@@ -55,6 +56,8 @@ class _Section:
     caveats: tuple[tuple[Caveat, str], ...]
     picture: str
     changes_by_path: tuple[tuple[str, tuple[Change, ...]], ...]
+    agents: tuple[str, ...]
+    note: str
 
 
 def format_html(review: Review) -> str:
@@ -79,33 +82,38 @@ def format_html(review: Review) -> str:
     return environment.get_template(_TEMPLATE).render(
         review=review,
         verdict=format_verdict(review),
-        entries=[_build_section(index, subject, review) for index, subject in enumerate(review.subjects)],
+        entries=[
+            _build_entry(index, section, review) for index, section in enumerate(build_sections(review))
+        ],
         signs=SIGNS,
         style=STYLE,
     )
 
 
-def _build_section(index: int, subject: Subject, review: Review) -> _Section:
+def _build_entry(index: int, section: Section, review: Review) -> _Entry:
+    subject = section.subject
     sides = {BASE: str(review.base), HEAD: str(review.head)}
     kind = f"{subject.type} " if subject.type is not SubjectType.PAIR else ""
     root = subject.root if subject.type is not SubjectType.ROOT else ""
-    return _Section(
+    return _Entry(
         subject,
         f"s{index}",
         f"{kind}{one_line(subject.name)}",
         one_line(root),
         summarize_changes(subject),
         tuple((caveat, describe_caveat(caveat, sides)) for caveat in subject.caveats),
-        _draw_subject(index, subject),
-        _group_by_path(subject),
+        "" if section.agents else _draw_subject(index, subject),
+        _group_by_path(section),
+        section.agents,
+        section.note,
     )
 
 
-def _group_by_path(subject: Subject) -> tuple[tuple[str, tuple[Change, ...]], ...]:
+def _group_by_path(section: Section) -> tuple[tuple[str, tuple[Change, ...]], ...]:
     by_path: dict[str, list[Change]] = {}
-    for change in subject.changes:
+    for change in section.changes:
         by_path.setdefault(change.path, []).append(change)
-    return tuple((path, tuple(changes)) for path, changes in sorted(by_path.items()))
+    return tuple((path, tuple(changes)) for path, changes in by_path.items())
 
 
 def _draw_subject(index: int, subject: Subject) -> str:

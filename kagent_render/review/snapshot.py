@@ -28,9 +28,11 @@ from kagent_render.pipeline.roots import GitOutputReader, Root, open_output, tra
 from kagent_render.review import topics
 from kagent_render.review.changes import (
     CONTENT_UNAVAILABLE_NOTE,
+    UNVERIFIED_SOURCE_NOTE,
     Change,
     ChangeKind,
     agent_fields,
+    change_sort_key,
     compare_skill_files,
     lock_fields,
 )
@@ -279,19 +281,35 @@ class _SubjectLoader:
 
 
 class SkillReader:
-    """Reads one side's skills from vendored or cached artifacts, without using the network."""
+    """Reads one side's skills and checks where their content comes from."""
 
     def __init__(self, side: RootSnapshot | None, options: RunOptions, progress: Progress) -> None:
         self._side = side
-        self._options = dataclasses.replace(options, offline=True)
+        self._options = options
         self._progress = progress
-        self._packages: dict[ArtifactSource, Package | None] = {}
+        self._packages: dict[tuple[ArtifactSource, bool], Package | None] = {}
 
-    def find(self, pair: PairRef, path: str, name: str, digest: str | None) -> Package | None:
-        """Return the files of an agent's skill, or None if no local copy matches `digest`."""
+    def is_from_source(self, pair: PairRef, path: str, name: str) -> bool:
+        """Return whether a download from the skill's source, new or cached, has the pinned content.
+
+        The vendored store and the locks prove nothing, because the change under review can edit them.
+        """
+        assert self._side is not None
+        load_facts = self._side.subjects[pair].prepared
+        facts = {fact.key: fact.value for fact in load_facts()} if load_facts else {}
+        digest = facts.get((topics.SKILL.name, path, name))
+        return self.find(pair, path, name, digest, from_source=True) is not None
+
+    def find(
+        self, pair: PairRef, path: str, name: str, digest: str | None, *, from_source: bool = False
+    ) -> Package | None:
+        """Return the files of an agent's skill, or None if they are unavailable or do not match `digest`.
+
+        This reads the vendored store and the cache or, with `from_source`, the cache and the network.
+        """
         for template in self._templates(pair, path):
             for source, directory in _skill_sources(template, name):
-                package = self._package(source)
+                package = self._package(source, from_source)
                 content = package.directory(directory) if package is not None and directory else package
                 if content is not None and tree_digest(content) == digest:
                     return content
@@ -303,14 +321,19 @@ class SkillReader:
             if outcome.pair == pair and outcome.graph.tree is not None:
                 yield from (node.template for node in outcome.graph.tree.nodes if node.path == path)
 
-    def _package(self, source: ArtifactSource) -> Package | None:
+    def _package(self, source: ArtifactSource, from_source: bool) -> Package | None:
         assert self._side is not None
         assert self._side.root.config is not None
-        if source not in self._packages:
+        key = source, from_source
+        if key not in self._packages:
             root, config = self._side.root, self._side.root.config
-            content = fetch_artifacts(root, config, self._options, [source], self._progress)[source]
-            self._packages[source] = content if isinstance(content, Package) else None
-        return self._packages[source]
+            options = self._options if from_source else dataclasses.replace(self._options, offline=True)
+            found = fetch_artifacts(
+                root, config, options, [source], self._progress, skip_vendored=from_source
+            )
+            content = found[source]
+            self._packages[key] = content if isinstance(content, Package) else None
+        return self._packages[key]
 
 
 def _skill_sources(template: AgentTemplate, name: str) -> Iterator[tuple[ArtifactSource, str]]:
@@ -324,9 +347,20 @@ def _skill_sources(template: AgentTemplate, name: str) -> Iterator[tuple[Artifac
 
 
 def add_skill_patches(subject: Subject, pair: PairRef, before: SkillReader, after: SkillReader) -> Subject:
-    """Return `subject` with file diffs added to its skill changes."""
-    changes = tuple(_patch_skill_changes(subject.changes, pair, before, after))
-    return dataclasses.replace(subject, changes=changes)
+    """Return `subject` with file diffs added to its skill changes, and with changed sources verified."""
+    patched = _patch_skill_changes(subject.changes, pair, before, after)
+    changes = sorted((_verify_source(change, pair, after) for change in patched), key=change_sort_key)
+    widening = {change.path for change in changes if change.widens}
+    tree = tuple(dataclasses.replace(node, widens=node.path in widening) for node in subject.tree)
+    return dataclasses.replace(subject, changes=tuple(changes), tree=tree)
+
+
+def _verify_source(change: Change, pair: PairRef, skills: SkillReader) -> Change:
+    if change.topic not in (topics.SOURCE, topics.S3_ENDPOINT) or not change.widens:
+        return change
+    if not change.lock_only and skills.is_from_source(pair, change.path, change.name):
+        return dataclasses.replace(change, effect=topics.Effect.NEUTRAL)
+    return dataclasses.replace(change, note=UNVERIFIED_SOURCE_NOTE)
 
 
 def _patch_skill_changes(

@@ -17,10 +17,10 @@ from kagent_render.review.model import (
     DiffNode,
     Review,
     Subject,
-    SubjectType,
     format_verdict,
 )
-from kagent_render.review.topics import RANK, Effect
+from kagent_render.review.sections import Section, build_sections, subject_title
+from kagent_render.review.topics import PRIORITY, RANK, Effect
 
 SIGNS: Final[Mapping[ChangeKind | None, str]] = {
     ChangeKind.ADDED: "+",
@@ -102,12 +102,18 @@ def summarize_changes(subject: Subject) -> str:
     if subject.kind is ChangeKind.REMOVED:
         return "removed"
     ordered = sorted(
-        subject.changes, key=lambda change: (EFFECT_ORDER[change.effect], RANK[change.topic.name])
+        subject.changes,
+        key=lambda change: (
+            change.topic not in PRIORITY,
+            EFFECT_ORDER[change.effect],
+            RANK[change.topic.name],
+        ),
     )
-    counts = Counter(change.topic.title for change in ordered)
-    shown = [f"{title} ×{number}" if number > 1 else title for title, number in counts.items()]
-    more = f", and {len(shown) - _MAX_SUMMARY_TOPICS} more" if len(shown) > _MAX_SUMMARY_TOPICS else ""
-    return ", ".join(shown[:_MAX_SUMMARY_TOPICS]) + more if shown else "no manifest changes"
+    counts = Counter(change.topic for change in ordered)
+    shown = [f"{topic.title} ×{number}" if number > 1 else topic.title for topic, number in counts.items()]
+    limit = max(_MAX_SUMMARY_TOPICS, sum(topic in counts for topic in PRIORITY))
+    more = f", and {len(shown) - limit} more" if len(shown) > limit else ""
+    return ", ".join(shown[:limit]) + more if shown else "no manifest changes"
 
 
 def describe_caveat(caveat: Caveat, sides: Mapping[str, str]) -> str:
@@ -135,23 +141,25 @@ def format_text(review: Review, style: Style) -> Iterator[str]:
     if review.needs_render:
         yield f"  {style.hint('hint')}: {_RENDER_HINT}"
     sides = {BASE: str(review.base), HEAD: str(review.head)}
-    for subject in review.subjects:
+    for section in build_sections(review):
         yield ""
-        yield from _format_subject(subject, sides, style)
+        yield from _format_section(section, sides, style)
 
 
-def _format_subject(subject: Subject, sides: Mapping[str, str], style: Style) -> Iterator[str]:
-    root = f" in {one_line(subject.root)}" if subject.root and subject.type is not SubjectType.ROOT else ""
-    kind = f"{subject.type} " if subject.type is not SubjectType.PAIR else ""
-    head = f"{_format_sign(subject.kind, style)} {style.bold(f'{kind}{one_line(subject.name)}{root}')}"
-    yield f"{head}  {_format_effect(subject.effect, style)}"
+def _format_section(section: Section, sides: Mapping[str, str], style: Style) -> Iterator[str]:
+    subject = section.subject
+    head = f"{_format_sign(subject.kind, style)} {style.bold(one_line(subject_title(subject)))}"
+    note = f"  {style.dim(f'({section.note})')}" if section.note else ""
+    yield f"{head}  {_format_effect(subject.effect, style)}{note}"
     for caveat in subject.caveats:
         yield from _format_caveat(caveat, sides, style)
     yield from _format_tree(subject.tree, style)
-    path_width = max((len(one_line(change.path)) for change in subject.changes), default=0)
-    title_width = max((len(change.topic.title) for change in subject.changes), default=0)
-    for change in subject.changes:
+    path_width = max((len(one_line(change.path)) for change in section.changes), default=0)
+    title_width = max((len(change.topic.title) for change in section.changes), default=0)
+    for change in section.changes:
         yield from _format_change(change, title_width, path_width, style)
+    for agent in section.agents:
+        yield f"  {style.dim('in')} {one_line(agent)}"
 
 
 def _format_caveat(caveat: Caveat, sides: Mapping[str, str], style: Style) -> Iterator[str]:

@@ -64,6 +64,12 @@ def _classify_limit(before: str, after: str) -> Effect:
     return Effect.NARROWS if old is not None and new is not None and 0 < new < old else Effect.WIDENS
 
 
+def _classify_reference(before: str, after: str) -> Effect:
+    """Treat a new tag as neutral, because images are pulled by digest."""
+    old, new = (re.sub(r":[^:/]*$", "", reference) for reference in (before, after))
+    return Effect.NEUTRAL if old == new else Effect.WIDENS
+
+
 def _parse_number(text: str) -> float | None:
     match = re.fullmatch(r"-?\d{1,15}(?:\.\d{1,15})?", text)
     return float(text) if match else None
@@ -77,6 +83,8 @@ LIMIT_CHANGE: Final = Classifier("narrows if lowered to a positive value, otherw
 CREDENTIAL_CHANGE: Final = Classifier(
     "narrows if moved to the gateway, otherwise widens", _classify_credential
 )
+SOURCE_CHANGE: Final = Classifier("widens unless the content was read from the new source", WIDENS.classify)
+REFERENCE_CHANGE: Final = Classifier("neutral if only the tag differs, otherwise widens", _classify_reference)
 EGRESS_CHANGE: Final = _on_transition_to(
     EGRESS_ENFORCED, Effect.NARROWS, "narrows if now enforced, otherwise widens"
 )
@@ -158,6 +166,19 @@ TOOL: Final = Topic("tool", "tool", "an enabled MCP tool", GRANT)
 HEADER: Final = Topic("header", "header", "a header sent to an MCP server", ALWAYS_WIDENS)
 TLS: Final = Topic("tls", "TLS unchecked", "disabled certificate verification", GRANT)
 SKILL: Final = Topic("skill", "skill", "a skill's content", GRANT)
+SOURCE: Final = Topic(
+    "source", "source", "where a skill is downloaded from", EffectRule(NEUTRAL, NEUTRAL, SOURCE_CHANGE)
+)
+S3_ENDPOINT: Final = Topic(
+    "s3Endpoint",
+    "S3 endpoint",
+    "the endpoint of an S3 skill that names none",
+    SOURCE.rule,
+    implied_by_scope=True,
+)
+REFERENCE: Final = Topic(
+    "reference", "reference", "a plugin image's name", EffectRule(NEUTRAL, NEUTRAL, REFERENCE_CHANGE)
+)
 LIMIT: Final = Topic(
     "limit",
     "limit",
@@ -168,6 +189,9 @@ VARIABLE: Final = Topic("variable", "variable", "a literal environment variable"
 SETTING: Final = Topic("setting", "setting", "any setting with no specific rule", ALWAYS_WIDENS)
 PROFILE: Final = Topic("profile", "profile", "a plugin's target profile", ALWAYS_WIDENS)
 CONFIG_KEY: Final = Topic("configKey", "config key", "a plugin configuration value", ALWAYS_WIDENS)
+MERGED: Final = Topic(
+    "merged", "merged value", "a config key or variable after all plugins are merged", ALWAYS_WIDENS
+)
 VOLUME: Final = Topic("volume", "mount path", "where a plugin's image is mounted", GRANT)
 IMAGE_VOLUMES: Final = Topic(
     "imageVolumes",
@@ -199,9 +223,8 @@ TUNING: Final = Topic("tuning", "tuning", "sampling and reasoning parameters", A
 DESCRIPTION: Final = Topic(
     "description", "description", "a template or binding description", ALWAYS_NEUTRAL, is_text=True
 )
-SOURCE: Final = Topic("source", "source", "where a skill is downloaded from", ALWAYS_NEUTRAL)
 PACKAGE: Final = Topic("package", "package", "plugin package metadata", ALWAYS_NEUTRAL)
-REFERENCE: Final = Topic("reference", "reference", "an image's name and pull policy", ALWAYS_NEUTRAL)
+PULL_POLICY: Final = Topic("pullPolicy", "pull policy", "a plugin image's pull policy", ALWAYS_NEUTRAL)
 REQUIREMENT: Final = Topic(
     "requirement", "requirement", "a capability that agents need", ALWAYS_NEUTRAL, implied_by_scope=True
 )
@@ -226,5 +249,8 @@ RETAINED: Final = Topic("retained", "retained", "a retained revision", ALWAYS_NE
 
 TOPICS: Final = tuple(topic for topic in tuple(globals().values()) if isinstance(topic, Topic))
 """All topics, most important first."""
+
+PRIORITY: Final = (SKILL, SOURCE, S3_ENDPOINT, TOOL, CREDENTIAL, BINDING)
+"""The topics that a review shows first and always names in a summary."""
 
 RANK: Final = {topic.name: rank for rank, topic in enumerate(TOPICS)}

@@ -19,6 +19,7 @@ from kagent_render.compile.capabilities import CapabilityRecord
 from kagent_render.compile.credentials import CredentialBinding, bind_credentials
 from kagent_render.compile.egress import check_egress
 from kagent_render.compile.env import EnvVar
+from kagent_render.compile.placeholders import check_placeholders
 from kagent_render.compile.policy import Policy
 from kagent_render.compile.requirements import check_requirements
 from kagent_render.diagnostics.model import Diagnostic
@@ -64,6 +65,7 @@ def compile_boundary(
     )
     diagnostics = [
         *output.diagnostics,
+        *check_placeholders(bundle.agent, output),
         *_drop_already_reported(output.diagnostics, check_requirements(bundle.requirements, record, adapter)),
         *check_harness_env(output.env, harness_env, adapter, target.RESERVED),
         *check_collisions(output.models, frozenset(variable.name for variable in harness_env)),

@@ -22,6 +22,7 @@ from oras.provider import Registry as OrasRegistry
 from requests import Response, exceptions
 from requests.adapters import HTTPAdapter
 from requests.auth import HTTPBasicAuth
+from requests.utils import get_environ_proxies, select_proxy
 from urllib3.exceptions import HTTPError
 from urllib3.exceptions import TimeoutError as Urllib3Timeout
 
@@ -42,6 +43,7 @@ from kagent_render.net import (
     redact_url,
     sanitize_text,
 )
+from kagent_render.trust import is_confidential, is_trusted, trust_hint
 
 _CHALLENGE_PART: Final = re.compile(
     r"""(?P<scheme>[A-Za-z][A-Za-z0-9-]*)(?=\s*(?:,|$|\s[A-Za-z_]+\s*=))
@@ -71,6 +73,8 @@ class RegistryClient(OrasRegistry):  # type: ignore[misc]  # oras has no types
             self.session.request, timeout=(timeouts.connect, timeouts.read), allow_redirects=False
         )
         self.has_login = False
+        self.withheld_error: OciError | None = None
+        """The error to report if credentials were withheld and anonymous access is denied."""
         self.set_header("Accept-Encoding", "identity")
         # Stop requests from adding credentials from `.netrc`.
         self.session.auth = _no_auth
@@ -110,10 +114,14 @@ class RegistryClient(OrasRegistry):  # type: ignore[misc]  # oras has no types
 
     def authorize(self, response: Response, login: Login | None) -> None:
         """Set up authentication for later requests after a 401 response. Raises OciError on failure."""
-        host, self.has_login = self.endpoint.host, login is not None
+        host = self.endpoint.host
         challenge = select_challenge(response.headers.get("WWW-Authenticate") or "")
         if challenge is None or not self.endpoint.is_same_origin(response.url):
             raise fetch_error(f"`{host}` sent an unsupported authentication challenge", rejected=True)
+        self.withheld_error = _check_recipients(login, self.endpoint, challenge) if login else None
+        if self.withheld_error is not None:
+            login = None
+        self.has_login = login is not None
         if challenge.scheme == "bearer":
             self.auth = oras.auth.get_auth_backend("token", self.session)
             self.auth.set_token_auth(request_token(self._send, challenge, self.endpoint, login))
@@ -134,6 +142,21 @@ class RegistryClient(OrasRegistry):  # type: ignore[misc]  # oras has no types
                 _INSECURE_HINT,
             )
         return target
+
+
+def _check_recipients(login: Login, endpoint: Endpoint, challenge: Challenge) -> OciError | None:
+    """Return an error if the registry or its token server must not receive the credentials."""
+    denied = f"access was denied by `{endpoint.host}`, and no credentials were sent because"
+    if not login.is_scoped and not is_trusted(endpoint.url):
+        return fetch_error(
+            f"{denied} your credential helper answers for every host", trust_hint(endpoint.url)
+        )
+    realm = challenge.parameters.get("realm", "") if challenge.scheme == "bearer" else ""
+    for url in filter(endpoint.allows_url, (endpoint.url, realm)):
+        proxy = select_proxy(url, get_environ_proxies(url))
+        if not is_trusted(url) and not is_confidential(url, proxied=bool(proxy)):
+            return fetch_error(f"{denied} the connection does not use TLS", trust_hint(url))
+    return None
 
 
 def _no_auth(request: Any) -> Any:

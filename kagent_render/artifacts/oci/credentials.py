@@ -10,7 +10,7 @@ import signal
 import subprocess
 import threading
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Final
 
@@ -18,6 +18,7 @@ from kagent_render.artifacts.oci.errors import OciError, fetch_error
 from kagent_render.artifacts.oci.reference import DOCKER_HUB, HUB_NAMES, Endpoint
 from kagent_render.formats.json import InvalidJsonError, read_json
 from kagent_render.net import run_with_timeout, sanitize_text
+from kagent_render.trust import PROBE_HOST
 
 _HELPER_TIMEOUT_SECONDS: Final = 10
 _HUB_SERVER: Final = "https://index.docker.io/v1/"
@@ -58,9 +59,17 @@ class Keychain:
         hosts = _host_aliases(endpoint)
         suffix = next((config.helpers[host] for host in hosts if host in config.helpers), config.store)
         if suffix and (login := self._query_helper(suffix, endpoint.host)):
-            return login
+            is_scoped = any(host in config.helpers for host in hosts) or not self._is_catch_all(suffix)
+            return replace(login, is_scoped=is_scoped)
         logins = (config.find_login(key) for host in hosts for key in _lookup_keys(host, endpoint.repository))
         return next((login for login in logins if login), None)
+
+    def _is_catch_all(self, suffix: str) -> bool:
+        try:
+            login = self._query_helper(suffix, PROBE_HOST)
+        except OciError:
+            return False  # some helpers fail for a registry that they do not know
+        return login is not None and bool(login.secret)
 
     def _query_helper(self, suffix: str, host: str) -> Login | None:
         server = _HUB_SERVER if host == DOCKER_HUB else host
@@ -83,11 +92,17 @@ def _lookup_keys(host: str, repository: str) -> tuple[str, ...]:
 
 @dataclass(frozen=True, slots=True)
 class Login:
-    """Registry credentials. If `is_token` is set, `secret` is an identity token instead of a password."""
+    """Registry credentials.
+
+    Attributes:
+        is_token: `secret` is an identity token instead of a password.
+        is_scoped: False if the credentials come from a helper that answers for every registry.
+    """
 
     username: str
     secret: str = field(repr=False)
     is_token: bool = False
+    is_scoped: bool = field(default=True, compare=False)
 
 
 @dataclass(frozen=True, slots=True)

@@ -162,6 +162,8 @@ class Registry:
                 response = self._send_with_auth(client, send, budget)
                 check_status(response, client.endpoint.host, target, login=client.has_login)
             except OciError as error:
+                if client.withheld_error and error.rejected and error.reason is Reason.ARTIFACT_FETCH_FAILED:
+                    raise client.withheld_error from None
                 delay = backoff.next_delay()
                 if not error.transient or delay >= deadline.remaining():
                     raise

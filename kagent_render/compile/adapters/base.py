@@ -263,7 +263,7 @@ def document_variables(bundle: Bundle, documents: Mapping[str, Mapping[str, Any]
 
 def largest_field(bundle: Bundle) -> Provenance:
     """Return the source field that contributes the most bytes to a boundary's configuration."""
-    texts = [text for member in bundle.agent.members() for text in _agent_strings(member)]
+    texts = [text for member in bundle.agent.members() for text in agent_strings(member)]
     if bundle.harness.variant is not Variant.CLAUDE:  # Claude keeps model headers in a separate variable
         texts += (text for member in bundle.agent.members() for text in _model_headers(member.provider.model))
     return max(texts, key=lambda text: len(compact_json(text[0]).encode()))[1]
@@ -281,7 +281,8 @@ def description_field(agent: AgentConfiguration) -> Provenance:
     return Provenance(agent.provenance.document, (*agent.provenance.field, "description"))
 
 
-def _agent_strings(agent: AgentConfiguration) -> Iterator[tuple[str, Provenance]]:
+def agent_strings(agent: AgentConfiguration) -> Iterator[tuple[str, Provenance]]:
+    """Yield an agent's prompt, description, model name and MCP strings, each with its source field."""
     model = agent.provider.model
     yield agent.instruction, prompt_field(agent)
     yield agent.description, description_field(agent)

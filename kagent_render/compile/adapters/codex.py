@@ -428,6 +428,13 @@ def _header_problem(name: str, literal: str | None, seen: set[str]) -> str | Non
 def _check_connection(resolved: ResolvedServer) -> Iterator[Diagnostic]:
     server, tls = resolved.server, resolved.server.tls
     yield from check_ignored_path(server, "codex")
+    if "${" in server.url:
+        yield server.document.diagnostic(
+            Reason.CAPABILITY_UNSUPPORTED,
+            ("spec", "url"),
+            "the runtime could expand `${...}` in the URL as a variable",
+            hint="encode `${` as `%24{`",
+        )
     if tls is not None and tls.disable_verify:
         yield _tls_option_error(server, "disableVerify")
     if tls is not None and tls.disable_system_cas:

@@ -1,0 +1,59 @@
+"""Reject authored text that a runtime would replace with the value of an environment variable.
+
+kagent's runtimes expand `__KAGENT_ENV[NAME]__` in any configuration string, and the syntax has no escape.
+The `claude` and `codex` adapters separately reject `${` in MCP connections, the only place that expands it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from kagent_render.api.hub import SecretKeyRef
+from kagent_render.compile.adapters import python
+from kagent_render.compile.adapters.base import AdapterOutput, agent_strings, all_tools
+from kagent_render.compile.bundle import AgentConfiguration, McpTool
+from kagent_render.compile.env import Provenance
+from kagent_render.diagnostics.model import Diagnostic, FieldPath
+from kagent_render.diagnostics.reasons import Reason
+
+_MARKER: Final = "__KAGENT_ENV["
+
+
+def check_placeholders(agent: AgentConfiguration, output: AdapterOutput) -> Iterator[Diagnostic]:
+    """Report an error if a boundary's configuration has more placeholders than Secret headers.
+
+    Counting in the output covers every field, including text that a prompt template assembles.
+    """
+    found = sum(str(document.value).count(_MARKER) for document in output.documents)
+    if found > (_count_secret_headers(agent) if output.name == python.NAME else 0):
+        source = next(_find_sources(agent), agent.provenance)
+        yield source.document.diagnostic(
+            Reason.CAPABILITY_UNSUPPORTED,
+            source.field,
+            f"the runtime could replace `{_MARKER}...]__` with the value of an environment variable",
+            hint=f"remove `{_MARKER}`; to send a Secret to an MCP server, use `headersFrom` with `valueFrom`",
+        )
+
+
+def _count_secret_headers(agent: AgentConfiguration) -> int:
+    headers = (dict(tool.server.headers) for tool in all_tools(agent) if isinstance(tool, McpTool))
+    return sum(isinstance(value, SecretKeyRef) for by_name in headers for value in by_name.values())
+
+
+def _find_sources(agent: AgentConfiguration) -> Iterator[Provenance]:
+    """Yield the source fields whose resolved or literal text contains a placeholder."""
+    for member in agent.members():
+        yield from (source for text, source in agent_strings(member) if _MARKER in text)
+        servers = (tool.server.server for tool in member.tools if isinstance(tool, McpTool))
+        for manifest in (member.template, member.provider.model, *servers):
+            for field in _find_fields(manifest.document.value.get("spec"), ("spec",)):
+                yield Provenance(manifest.document, field)
+
+
+def _find_fields(value: object, field: FieldPath) -> Iterator[FieldPath]:
+    if isinstance(value, dict | list):
+        for key, item in value.items() if isinstance(value, dict) else enumerate(value):
+            yield from _find_fields(item, (*field, key))
+    elif _MARKER in str(value) or _MARKER in str(field[-1]):
+        yield field

@@ -1,0 +1,113 @@
+"""Arrange a review for reading: shared changes appear once, and the most important changes come first.
+
+The text, Markdown and HTML formats show these sections. JSON output lists every change of every subject.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
+from typing import Final
+
+from kagent_render.diagnostics.wording import plural
+from kagent_render.review import topics
+from kagent_render.review.changes import Change, ChangeKind, change_sort_key
+from kagent_render.review.model import Review, Subject, SubjectType
+from kagent_render.review.topics import Effect
+
+_MIN_GROUP_SIZE: Final = 3
+_ROUTINE_TOPICS: Final = (topics.REQUIREMENT, topics.RETAINED)
+"""Topics that change as a result of other edits."""
+
+_Places = tuple[tuple[int, str], ...]
+"""The subject index and binding path of each occurrence of a change."""
+
+
+@dataclass(frozen=True, slots=True)
+class Section:
+    """One subject, or a group of agents with the changes that they share.
+
+    Attributes:
+        subject: Provides the overall effect and summary, which include changes that a group shows.
+        changes: The changes to show in this section.
+        agents: The members of a group. Empty for a single subject.
+        note: Refers to the changes that a group shows instead.
+    """
+
+    subject: Subject
+    changes: tuple[Change, ...]
+    agents: tuple[str, ...] = ()
+    note: str = ""
+
+    @property
+    def has_priority(self) -> bool:
+        """Whether the section shows a change to a skill, tool or credential."""
+        return any(change.topic in topics.PRIORITY for change in self.changes)
+
+
+def subject_title(subject: Subject) -> str:
+    """Return a subject's unescaped name, with its type and root if they are not obvious."""
+    root = f" in {subject.root}" if subject.root and subject.type is not SubjectType.ROOT else ""
+    kind = f"{subject.type} " if subject.type is not SubjectType.PAIR else ""
+    return f"{kind}{subject.name}{root}"
+
+
+def build_sections(review: Review) -> list[Section]:
+    """Return the sections in display order. An agent with only shared changes appears only in its groups."""
+    groups = _find_shared_changes(review.subjects)
+    shared: defaultdict[int, dict[Change, _Places]] = defaultdict(dict)
+    for places, changes in groups.items():
+        for index, path in places:
+            shared[index].update({replace(change, path=path): places for change in changes})
+
+    singles = []
+    for index, subject in enumerate(review.subjects):
+        moved = shared[index]
+        rest = [change for change in subject.changes if change not in moved]
+        if moved and not subject.caveats and all(map(_is_routine, rest)):
+            groups[next(iter(moved.values()))] += rest
+        else:
+            note = f"also has {plural(len(moved), 'shared change')}" if moved else ""
+            singles.append(Section(subject, _arrange(rest), note=note))
+    grouped = [_group_section(review.subjects, places, changes) for places, changes in groups.items()]
+    return sorted([*grouped, *singles], key=lambda section: not section.has_priority)
+
+
+def _find_shared_changes(subjects: Sequence[Subject]) -> dict[_Places, list[Change]]:
+    """Group the changes that several existing agents share by where they occur."""
+    occurrences: defaultdict[Change, list[tuple[int, str]]] = defaultdict(list)
+    for index, subject in enumerate(subjects):
+        if subject.kind is ChangeKind.CHANGED and subject.type in (SubjectType.PAIR, SubjectType.AGENT):
+            for change in subject.changes:
+                if not _is_routine(change):
+                    occurrences[replace(change, path="")].append((index, change.path))
+    groups: defaultdict[_Places, list[Change]] = defaultdict(list)
+    for change, places in occurrences.items():
+        if len({index for index, _ in places}) >= _MIN_GROUP_SIZE:
+            groups[tuple(places)].append(change)
+    return groups
+
+
+def _group_section(subjects: Sequence[Subject], places: _Places, changes: Iterable[Change]) -> Section:
+    agents = tuple(subject_title(subjects[index]) + (f" at {path}" if path else "") for index, path in places)
+    arranged = _arrange(changes)
+    subject = Subject(SubjectType.PAIR, plural(len(agents), "agent"), "", ChangeKind.CHANGED, arranged)
+    return Section(subject, arranged, agents)
+
+
+def _is_routine(change: Change) -> bool:
+    return change.topic in _ROUTINE_TOPICS and change.effect is Effect.NEUTRAL and not change.lock_only
+
+
+def _arrange(changes: Iterable[Change]) -> tuple[Change, ...]:
+    """Put skills, tools and credentials first, and end with one row of counts for each routine topic."""
+    ordered = sorted(
+        changes, key=lambda change: (change.topic not in topics.PRIORITY, change_sort_key(change))
+    )
+    rows = [change for change in ordered if not _is_routine(change)]
+    for topic in _ROUTINE_TOPICS:
+        counts = Counter(change.kind for change in ordered if change.topic == topic and _is_routine(change))
+        if text := ", ".join(f"{counts[kind]:,} {kind}" for kind in ChangeKind if counts[kind]):
+            rows.append(Change(topic, "", text, ChangeKind.CHANGED, Effect.NEUTRAL, None, None))
+    return tuple(rows)
