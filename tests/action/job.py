@@ -127,7 +127,7 @@ class Job:
 
 
 def open_job(directory: Path, checkout: Path) -> Job:
-    """Set up a job with default inputs."""
+    """Set up a job whose review only reports."""
     for name in ("bin", "temp", "gh", "pages", "diff"):
         (directory / name).mkdir(parents=True)
     for name, text in (("gh", _GH), ("kagent-render", _KAGENT_RENDER)):
@@ -144,7 +144,11 @@ _INPUTS = {
     "INPUT_PATH": ".",
     "INPUT_STRICT": "false",
     "INPUT_BASE": "",
-    "INPUT_FAIL_ON": "",
+    "INPUT_FAIL_ON": "never",
+    "INPUT_APPROVAL_LABEL": "approved",
+    "PULL_LABEL_ADDED": "",
+    "PULL_LABELED_BY": "reviewer",
+    "PULL_AUTHOR": "author",
     "INPUT_COMMENT": "true",
     "COMMENT_AUTHOR": "github-actions[bot]",
     "PULL_REQUEST": "7",

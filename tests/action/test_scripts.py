@@ -194,6 +194,22 @@ def test_fail_on_applies_after_comment_is_posted(job: Job, status: int) -> None:
     assert ("::error::" in result.stdout) == bool(status)
 
 
+@pytest.mark.parametrize(
+    ("event", "status"),
+    [
+        ({"PULL_LABEL_ADDED": "approved"}, 0),
+        ({"PULL_LABEL_ADDED": "approved", "PULL_LABELED_BY": "author"}, 1),
+        ({"PULL_LABEL_ADDED": "bug"}, 1),
+        ({"PULL_LABEL_ADDED": ""}, 1),
+        ({"INPUT_APPROVAL_LABEL": ""}, 1),
+    ],
+    ids=["reviewer", "author", "other-label", "push", "approval-disabled"],
+)
+def test_only_a_reviewer_adding_the_label_approves(job: Job, event: dict[str, str], status: int) -> None:
+    job.fails(1)
+    assert job.run("review", INPUT_FAIL_ON="widening", INPUT_COMMENT="false", **event).returncode == status
+
+
 @pytest.mark.parametrize("script", ["install", "check", "review", "comment"])
 def test_script_is_executable_and_valid_bash(script: str) -> None:
     path = ACTION / script

@@ -49,8 +49,10 @@ def aws(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> pytest.MonkeyPatch:
 
 
 @pytest.fixture
-def credentials(aws: pytest.MonkeyPatch) -> pytest.MonkeyPatch:
-    """Set the credentials of the test S3 server in the environment."""
+def credentials(aws: pytest.MonkeyPatch, request: pytest.FixtureRequest) -> pytest.MonkeyPatch:
+    """Set the credentials of the test S3 server in the environment, and trust it if the test uses it."""
+    if "s3_server" in request.fixturenames:
+        aws.setenv("KAGENT_TRUSTED_ORIGINS", request.getfixturevalue("s3_server").endpoint)
     aws.setenv("AWS_ACCESS_KEY_ID", ACCESS_KEY)
     aws.setenv("AWS_SECRET_ACCESS_KEY", SECRET_KEY)
     return aws

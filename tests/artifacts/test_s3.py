@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import os
 import re
 import socket
 import ssl
@@ -17,7 +18,7 @@ from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.api.hub import S3Source
 from kagent_render.artifacts.errors import ArtifactError
-from kagent_render.artifacts.s3 import S3Fetcher, S3Settings, _is_transient, aws_endpoint
+from kagent_render.artifacts.s3 import S3Fetcher, S3Settings, _is_transient, read_aws_settings
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.net import FetchContext, SizeLimits, Timeouts
 from kagent_render.pipeline.fetch import LazyFetchers
@@ -40,8 +41,9 @@ def running() -> Iterator[ScriptedServer]:
 
 
 @pytest.fixture
-def server(running: ScriptedServer) -> ScriptedServer:
-    """Return the shared server with an empty request log."""
+def server(running: ScriptedServer, aws: pytest.MonkeyPatch) -> ScriptedServer:
+    """Return the shared server, trusted and with an empty request log."""
+    aws.setenv("KAGENT_TRUSTED_ORIGINS", running.url)
     running.requests.clear()
     return running
 
@@ -549,7 +551,7 @@ def test_endpoint_variables_match_boto3(
 ) -> None:
     for name, value in environment.items():
         aws.setenv(name, value)
-    assert aws_endpoint(environment) == endpoint
+    assert read_aws_settings(os.environ).endpoint == endpoint
     client = S3Fetcher()._get_client(S3Source("b", "a.zip", "v"), Timeouts())
     assert client.meta.endpoint_url == (endpoint or "https://s3.us-east-1.amazonaws.com")
 

@@ -55,7 +55,7 @@ def helper(directory: Path, script: str) -> None:
 
 def answering(login: str) -> str:
     user, _, password = login.partition(":")
-    return f'[ "$1" = get ] && echo username={user} && echo password={password}'
+    return f'[ "$1" = get ] && grep -q host=127.0.0.1 && echo username={user} && echo password={password}'
 
 
 @pytest.mark.server
