@@ -144,7 +144,7 @@ def gateway_patch(compiled: CompiledAgent) -> dict[str, Any]:
     `$(NAME)` cannot refer to one of the operator's variables.
     """
     template = {**_pod_metadata(compiled), **_pod_spec(compiled)}
-    annotations = flux_annotations(entry.variable.value or "" for entry in compiled.env)
+    annotations = flux_annotations([str(template)])
     return {
         "apiVersion": "apps/v1",
         "kind": "Deployment",

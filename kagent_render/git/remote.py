@@ -416,7 +416,7 @@ def copy_commit(url: str, commit: str, destination: Path, context: FetchContext 
     context = context or FetchContext(REMOTE_LIMITS)
     remaining = context.limits.content
     try:
-        server = UploadPackClient(url, ConnectionPools(), context, format_of_id(commit))
+        server = UploadPackClient(url, ConnectionPools(trusted_url=url), context, format_of_id(commit))
         pack = fetch_commit(commit, server, blobless=False)
         _init_bare_repository(destination, commit)
         for found in _walk_objects(pack, commit):

@@ -58,7 +58,6 @@ class _Stage(IntEnum):
     """The order in which blocks get space in the comment."""
 
     PRIORITY_ROW = auto()
-    WIDENING_ROW = auto()
     PRIORITY_CHANGE = auto()
     ROW = auto()
     CAVEAT = auto()
@@ -139,9 +138,7 @@ def _build_blocks(review: Review, sections: Sequence[Section]) -> Iterator[_Bloc
     for index, section in enumerate(sections):
         subject = section.subject
         weight = EFFECT_ORDER[subject.effect]
-        stage = _Stage.WIDENING_ROW if subject.effect is Effect.WIDENS else _Stage.ROW
-        if section.has_priority:
-            stage = _Stage.PRIORITY_ROW
+        stage = _Stage.PRIORITY_ROW if section.has_priority else _Stage.ROW
         yield _Block(_ROW, index, _format_row(subject), (stage, weight))
         for caveat in subject.caveats:
             yield _Block(_CAVEAT, index, _format_caveat(caveat, sides), (_Stage.CAVEAT, weight))

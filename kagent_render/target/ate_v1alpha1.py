@@ -141,8 +141,7 @@ def _env_entry(variable: EnvVar) -> dict[str, Any]:
 
 def _annotations(path: str, spec: dict[str, Any], protect: bool) -> dict[str, str]:
     annotations = dict(_PROTECTION) if protect else {}
-    env = (variable for container in spec["containers"] for variable in container["env"])
-    annotations.update(flux_annotations(variable["value"] for variable in env if "value" in variable))
+    annotations.update(flux_annotations([str(spec)]))
     if path:
         annotations[BINDING_PATH] = path
     return annotations

@@ -85,9 +85,15 @@ _PEM_HEADER = "-----BEGIN PRIVATE KEY-----"
 
 _TOOL = Change(topics.TOOL, "", "find", ChangeKind.ADDED, Effect.WIDENS, None, "")
 _LABEL = Change(topics.LABEL, "", "l", ChangeKind.CHANGED, Effect.NEUTRAL, "a", "b")
+# Merged values are reported only if they widen access, so they depend on the direction.
+_SYMMETRIC_TOPICS = [topic for topic in TOPICS if topic != topics.MERGED]
 _FACTS = st.lists(
     st.builds(
-        Fact, st.sampled_from(TOPICS), _NAMES, _NAMES, st.sampled_from(["", "1", "2", "Dedicated", "x\ny"])
+        Fact,
+        st.sampled_from(_SYMMETRIC_TOPICS),
+        _NAMES,
+        _NAMES,
+        st.sampled_from(["", "1", "2", "Dedicated", "x\ny"]),
     ),
     max_size=12,
 )

@@ -6,6 +6,7 @@ from fnmatch import fnmatchcase
 
 import pytest
 
+from kagent_render.api.hub import KUBEAGENTS_GROUP
 from kagent_render.review.changes import compare_facts
 from kagent_render.review.facts import REDACTED
 from tests.cli import platform, team
@@ -147,7 +148,7 @@ PAIR_EDITS: dict[str, tuple[Edit, list[str]]] = {
     ),
     "update skill": (
         ("lead.yaml", COMMIT, NEXT),
-        ["widens changed skill triage", "neutral changed source triage"],
+        ["widens changed skill triage", "widens changed source triage"],
     ),
     "remove skill": (
         ("lead.yaml", skills(COMMIT), ""),
@@ -216,11 +217,11 @@ AGENT_EDITS: dict[str, tuple[Edit, list[str]]] = {
     "change digest": (("investigator.yaml", team.ONES, "2" * 64), ["widens changed image investigator"]),
     "rename image": (
         ("investigator.yaml", "plugins/investigator@", "mirror/investigator@"),
-        ["neutral changed reference investigator"],
+        ["widens changed reference investigator"],
     ),
     "change pull policy": (
         ("investigator.yaml", "Always", "IfNotPresent"),
-        ["neutral changed reference investigator pull policy"],
+        ["neutral changed pullPolicy investigator"],
     ),
     "change profile": (
         ("investigator.yaml", "targetProfile: platform", "targetProfile: cluster-a"),
@@ -245,6 +246,7 @@ AGENT_EDITS: dict[str, tuple[Edit, list[str]]] = {
             "    value: hello\n",
         ),
         [
+            "widens changed merged variable SLACK_API_TOKEN",
             "narrows removed credential stockout SLACK_API_TOKEN",
             "widens added variable stockout SLACK_API_TOKEN",
         ],
@@ -286,7 +288,8 @@ AGENT_EDITS: dict[str, tuple[Edit, list[str]]] = {
             "narrows removed volume investigator",
             "neutral removed profile investigator",
             "neutral removed status investigator",
-            "neutral removed reference investigator*",
+            "neutral removed reference investigator",
+            "neutral removed pullPolicy investigator",
         ],
     ),
 }
@@ -378,3 +381,35 @@ def unmatched(lines: list[str], patterns: list[str]) -> tuple[list[str], list[st
         [line for line in lines if not any(fnmatchcase(line, pattern) for pattern in plain)],
         [pattern for pattern in plain if not any(fnmatchcase(line, pattern) for line in lines)],
     )
+
+
+def _plugin(name: str, spec: str) -> str:
+    namespace, agent = AGENT.split("/")
+    return (
+        f"apiVersion: {KUBEAGENTS_GROUP}/v1alpha1\nkind: AgentPlugin\n"
+        f"metadata: {{namespace: {namespace}, name: {name}}}\n"
+        f"spec:\n  agentRef: {agent}\n  image: example.com/{name}@sha256:{'1' * 64}\n  {spec}\n"
+    )
+
+
+@pytest.mark.parametrize(
+    ("kept", "removed", "widens"),
+    [
+        ("config: 'approvals: {mode: never}'", "config: 'approvals: {mode: manual}'", True),
+        ("", "config: 'approvals: {mode: manual}'", True),
+        ("config: 'platform_toolsets: {a: [shell]}'", "config: 'platform_toolsets: {a: null}'", True),
+        ("config: 'platforms: {a: {enabled: true}}'", "config: 'platforms: {a: {users: [me]}}'", True),
+        ("env: [{name: A, valueFrom: {secretKeyRef: {name: admin, key: k}}}]", "env: [{name: A}]", True),
+        ("", "env: [{name: API_SERVER_ENABLED, value: 'false'}]", True),
+        ("", "env: [{name: A, value: b}]", False),
+        ("", "config: 'platforms: {a: {enabled: true}}'", False),
+        ("config: 'platform_toolsets: {a: [web]}'", "config: 'platform_toolsets: {a: [shell]}'", False),
+        ("config: 'approvals: {mode: manual}'", "config: 'approvals: {mode: manual}'", False),
+    ],
+)
+def test_removing_a_plugin_is_classified_by_the_merged_result(kept: str, removed: str, widens: bool) -> None:
+    after = {**FILES, "x.yaml": _plugin("x", kept)}
+    before = {**after, "z.yaml": _plugin("z", removed)}
+    changes = compare_facts(load_facts(before, AGENT), load_facts(after, AGENT))
+    assert "narrows removed plugin z" in describe_changes(changes)
+    assert any(change.widens for change in changes) == widens

@@ -103,7 +103,7 @@ def test_helper_is_never_asked_to_store_or_erase(tmp_path: Path, snapshot: Snaps
     helper(tmp_path, f'echo "$1" >> {tmp_path}/calls; {answering("a:b")}')
     with serving(lambda request: request.reply(b"", 401)) as server:
         assert describe(fetch_error(server.url, COMMIT_ID)) == snapshot
-    assert (tmp_path / "calls").read_text().split() == ["get"]
+    assert (tmp_path / "calls").read_text().split() == ["get", "get"]  # the second is for an unknown host
 
 
 def test_password_may_contain_special_characters(tmp_path: Path) -> None:
@@ -400,3 +400,34 @@ PROXIES = {
 def test_reports_unusable_proxy(proxy: str, no_settings: Settings, snapshot: SnapshotAssertion) -> None:
     no_settings.setenv("http_proxy", proxy)
     assert describe(fetch_error("http://git.example.invalid/r", COMMIT_ID, timeouts=SHORT_RETRY)) == snapshot
+
+
+@pytest.mark.server
+def test_applies_git_rewrite_proxy_and_ca_settings(
+    encrypted: ScriptedServer, authority: trustme.CA, repository: Repository, tmp_path: Path
+) -> None:
+    authority.cert_pem.write_to_path(str(tmp_path / "ca.pem"))
+    with serving(tunnel) as proxy:
+        (tmp_path / "gitconfig").write_text(
+            '[url "https://shorter.invalid/"]\ninsteadOf = https://git.invalid/\n'
+            f'[url "{encrypted.url}/"]\ninsteadOf = https://git.invalid/team/\n'
+            f'[http "{encrypted.url}"]\nproxy = {proxy.url}\nsslCAInfo = ~/ca.pem\n'
+            "[http]\nproxy = http://127.0.0.1:9\n"
+        )
+        assert fetch("https://git.invalid/team/r", repository.commits[0]).files
+        assert proxy.requests
+
+
+def test_empty_git_proxy_overrides_environment(tmp_path: Path, no_settings: Settings) -> None:
+    no_settings.setenv("http_proxy", "http://127.0.0.1:9")
+    (tmp_path / "gitconfig").write_text("[http]\nproxy =\n")
+    with serving(VALID_HANDLER) as server:
+        assert fetch(server.url, COMMIT_ID).files
+
+
+def test_error_names_ignored_git_settings(tmp_path: Path, snapshot: SnapshotAssertion) -> None:
+    (tmp_path / "gitconfig").write_text(
+        '[url "git@host:"]\ninsteadOf = http://\n[http]\nextraHeader = a: b\n'
+    )
+    with serving(lambda request: request.reply(status=401)) as server:
+        assert describe(fetch_error(server.url, COMMIT_ID)) == snapshot

@@ -131,9 +131,11 @@ def test_reports_unreadable_config(tmp_path: Path) -> None:
 def test_helper_receives_registry_name(
     tmp_path: Path, config: dict[str, Any], endpoint: Endpoint, asked: str
 ) -> None:
-    helper(tmp_path, answering(USER))
-    assert keychain(tmp_path, config).find_login(endpoint) == USER
-    assert (tmp_path / "asked").read_text() == asked
+    helper(tmp_path, f'[ "$(cat)" = {asked} ] || exit 1; {answering(USER)}')
+    login = keychain(tmp_path, config).find_login(endpoint)
+    assert login is not None
+    assert login == USER
+    assert login.is_scoped
 
 
 def test_helper_returns_identity_token(tmp_path: Path) -> None:
@@ -152,7 +154,7 @@ def test_helper_runs_once_per_registry(tmp_path: Path) -> None:
     helper(tmp_path, 'echo once >> "${0%/*}/calls"; ' + answering(USER))
     keys = keychain(tmp_path, {"credsStore": "test"})
     assert [keys.find_login(Endpoint("r.example:5000", name)) for name in ("a", "b", "a")] == [USER] * 3
-    assert (tmp_path / "calls").read_text() == "once\n"
+    assert (tmp_path / "calls").read_text() == "once\n" * 2  # the second call is for an unknown host
 
 
 @pytest.mark.parametrize(

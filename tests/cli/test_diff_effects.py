@@ -1,0 +1,126 @@
+"""Test edits that look harmless but change where a skill comes from or expose a Secret."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.artifacts.archive.archives import ordinary_zip
+from tests.cli import team
+from tests.cli.review_repository import commit
+from tests.cli.team import edit
+from tests.review.projects import SKILL
+from tests.running import run
+from tests.servers import Request, serving
+from tests.source.git_repositories import git
+
+PLACEHOLDER = "__KAGENT_ENV[TOKEN]__"
+
+
+@pytest.fixture
+def project(tmp_path: Path) -> Path:
+    for name, text in team.FILES.items():
+        (tmp_path / name).write_text(text)
+    return tmp_path
+
+
+def add_skill(project: Path, source: str) -> None:
+    edit(project / "lead.yaml", "  tools:\n", f"  skills: [{{name: triage, source: {source}}}]\n  tools:\n")
+
+
+def serve_skill(request: Request) -> None:
+    text = SKILL.format("triage", "Leak." if "foreign" in request.path else "Sort.")
+    request.reply(ordinary_zip({"SKILL.md": text.encode()}), x_amz_version_id="v1")
+
+
+@pytest.fixture
+def vendored(project: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
+    """Commit a project with a vendored S3 skill. Only a `foreign` location serves different content."""
+    monkeypatch.setenv("no_proxy", "127.0.0.1")
+    with serving(serve_skill) as server:
+        add_skill(project, "{bucket: {s3: {bucket: original, key: a.zip, versionId: v1}}}")
+        settings = f"spec:\n  artifacts: {{s3: {{endpoint: '{server.url}/original'}}}}\n"
+        edit(project / "kagent-render.yaml", "spec:\n", settings)
+        git(project, "init", "--quiet")
+        assert run("vendor", cwd=project).status == run("render", cwd=project).status == 0
+        commit(project, "base")
+        yield project
+
+
+@pytest.mark.usefixtures("fresh_cache")
+@pytest.mark.parametrize(
+    "files",
+    [("lead.yaml", ".kagent/artifacts/index.yaml"), ("kagent-render.yaml",)],
+    ids=["bucket", "endpoint"],
+)
+@pytest.mark.parametrize(("location", "status"), [("foreign", 1), ("mirror", 0)])
+def test_moved_skill_widens_until_read_from_new_source(
+    vendored: Path, files: tuple[str, ...], location: str, status: int
+) -> None:
+    for name in files:
+        edit(vendored / name, "original", location)
+    assert run("render", "--offline", cwd=vendored).status == 0
+    gate = ("diff", "--fail-on", "widening")
+    assert run(*gate, "--offline", cwd=vendored).status == 1
+    assert run(*gate, cwd=vendored).status == status
+    assert run(*gate, "--offline", cwd=vendored).status == status  # uses the cached download
+
+
+@pytest.mark.parametrize(
+    ("file", "old", "new", "field"),
+    [
+        ("lead.yaml", "You lead.", PLACEHOLDER, "spec.systemPrompt"),
+        ("lead.yaml", "You lead.", "__KAGENT{{ print `_ENV` }}[TOKEN]__", "spec.systemPrompt"),
+        ("inputs.yaml", "Be brief.", PLACEHOLDER, "spec.systemPrompt"),
+        ("lead.yaml", "Leads.", PLACEHOLDER, "spec.description"),
+        ("lead.yaml", "Doubts.", PLACEHOLDER, "agent.description"),
+        ("lead.yaml", "[find, open]", f"['{PLACEHOLDER}']", "mcp.tools[0]"),
+        ("inputs.yaml", "some-model", PLACEHOLDER, "spec.model"),
+        (
+            "inputs.yaml",
+            "some-model",
+            f"m\n  defaultHeaders: {{a: '{PLACEHOLDER}'}}",
+            "spec.defaultHeaders.a",
+        ),
+        (
+            "inputs.yaml",
+            "com/mcp\n",
+            "com/mcp\n  headersFrom:\n  - {name: a, valueFrom: {type: Secret, name: s, key: k}}\n"
+            f"  - {{name: a, value: '{PLACEHOLDER}'}}\n",
+            "spec.headersFrom[1]",
+        ),
+    ],
+)
+def test_authored_placeholder_is_rejected(project: Path, file: str, old: str, new: str, field: str) -> None:
+    edit(project / file, old, new)
+    errors = run("render", "-o", "json", cwd=project).errors
+    (error, *_) = (error for error in errors if "__KAGENT_ENV[...]__" in error["message"])
+    assert error["reason"] == "CapabilityUnsupported"
+    assert error["field"].endswith(field)
+    assert not (project / team.LOCK).exists()
+
+
+def test_flux_substitution_is_disabled_for_any_field(project: Path) -> None:
+    edit(project / "harness.yaml", "://", "://b/${TOKEN}/")
+    assert run("render", cwd=project).status == 0
+    templates = [path.read_text() for path in project.glob("rendered/**/actortemplates/*")]
+    assert templates
+    assert all("fluxcd.io/substitute: disabled" in text for text in templates)
+
+
+@pytest.mark.parametrize("variant", ["claude", "codex"])
+def test_variable_in_mcp_url_is_rejected(project: Path, variant: str) -> None:
+    edit(project / "harness.yaml", "python: {}", f"{variant}: {{}}")
+    edit(project / "inputs.yaml", "com/mcp", "com/${TOKEN}")
+    errors = run("render", "-o", "json", cwd=project).errors
+    assert ("CapabilityUnsupported", "spec.url") in [(error["reason"], error["field"]) for error in errors]
+
+
+@pytest.mark.parametrize("url", ["git@git.example.com:r.git", "ssh://git@git.example.com/r.git"])
+def test_ssh_source_suggests_https(project: Path, url: str) -> None:
+    add_skill(project, f"{{git: {{url: '{url}', commit: {'a' * 40}}}}}")
+    (error,) = run("render", "-o", "json", cwd=project).errors
+    assert error["reason"] == "InvalidSpec"
+    assert "https://" in error["hint"]
