@@ -38,6 +38,7 @@ nav:
   - guides/local-backend.md
   - guides/operating.md
   - guides/access-control.md
+  - guides/other-tools.md
   - guides/python-api.md
 - Reference:
   - reference/kagent-render.md

@@ -110,3 +110,16 @@ def test_check_and_hook_notice_a_stale_store(incident: Path, change: str) -> Non
         result = run(*command, cwd=incident)
         assert result.status == 1
         assert "error[StoreDrift]" in result.err
+
+
+def test_output_branch_mirrors_the_store_with_file_modes(committed: Path) -> None:
+    git(committed, "config", "user.name", "Test")
+    git(committed, "config", "user.email", "test@example.com")
+    script = committed / ".kagent/artifacts/skill/run.sh"
+    script.parent.mkdir(parents=True)
+    for change in (script.touch, lambda: script.chmod(0o755), script.unlink):
+        change()
+        commit(committed)
+        assert run("commit", "--branch", "deploy", cwd=committed).status == 0
+        source, copy = (git(committed, "ls-tree", ref, ".kagent/artifacts") for ref in ("HEAD", "deploy"))
+        assert copy == source
