@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import glob
 import os
 import sys
 from collections.abc import Iterator
@@ -14,7 +13,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from kagent_apply.cli.names import resolve_instance
+from kagent_apply.cli.names import matches_id, resolve_instance
 from kagent_apply.cli.options import (
     INSTANCE_HELP,
     ClientOptions,
@@ -136,8 +135,8 @@ def logs(instance_id: str, state: Path | None) -> None:
 
     home = state_home(os.environ, Path.home())
     directories = [state] if state else [*home.glob("*"), *home.glob("*/conversations/*")]
-    pattern = f"substrate/logs/ai-{glob.escape(instance_id)}*.log"
-    paths = [path for directory in directories for path in directory.glob(pattern) if path.exists()]
+    links = [path for directory in directories for path in directory.glob("substrate/logs/ai-*.log")]
+    paths = [it for it in links if matches_id(instance_id, it.stem.removeprefix("ai-")[:36]) and it.exists()]
     if not paths:
         raise ConfigError(
             f"there are no logs for `{printable(instance_id)}` in `{state or home}`",

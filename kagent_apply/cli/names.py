@@ -12,7 +12,7 @@ from kagent_render.diagnostics.text import printable
 if TYPE_CHECKING:
     from kagent_apply.client import Client
 
-_MIN_PREFIX: Final = 4
+_MIN_SHORT_ID: Final = 4
 _MAX_CHOICES: Final = 10
 _UUID_GROUPS: Final = [8, 4, 4, 4, 12]
 
@@ -38,7 +38,7 @@ def resolve_agent(client: Client, namespace: str, name: str) -> list[str]:
 
 
 def resolve_instance(client: Client, namespace: str, name: str) -> tuple[str, str]:
-    """Return the namespace and ID of the caller's only instance with this ID prefix or agent name.
+    """Return the namespace and ID of the caller's only instance with this short ID or agent name.
 
     A full ID with a namespace needs no request, so it also works for callers who may not list instances.
     """
@@ -47,14 +47,13 @@ def resolve_instance(client: Client, namespace: str, name: str) -> tuple[str, st
     matches = [
         instance
         for instance in client.list_instances(namespace).agent_instances
-        if (len(name) >= _MIN_PREFIX and instance.id.startswith(name.lower()))
-        or _matches_agent(name, _agent_name(instance))
+        if matches_id(name, instance.id) or _matches_agent(name, _agent_name(instance))
     ]
     if not matches:
         scope = f" in namespace `{namespace}`" if namespace else ""
         raise RequestError(
             f"none of your instances{scope} matches `{printable(name)}` (NOT_FOUND)",
-            f"run `kagent-apply list -A`, and use at least {_MIN_PREFIX} characters of an ID",
+            f"run `kagent-apply list -A`, and use at least {_MIN_SHORT_ID} characters of an ID",
             code="NOT_FOUND",
             reason="INSTANCE_NOT_FOUND",
         )
@@ -70,6 +69,11 @@ def resolve_namespace(client: Client, namespace: str) -> str:
     if len(names) != 1:
         raise ConfigError("`--namespace` is required", _format_choices(names) if names else None)
     return names[0]
+
+
+def matches_id(short: str, full: str) -> bool:
+    """Return whether `short` starts or ends an ID. IDs start with a timestamp, so their ends differ more."""
+    return len(short) >= _MIN_SHORT_ID and (full.startswith(short.lower()) or full.endswith(short.lower()))
 
 
 def _agent_name(instance: AgentInstance) -> str:

@@ -93,7 +93,7 @@ _OPTIONS: Final = (
     color_option,
 )
 
-INSTANCE_HELP: Final = "ID is an instance's ID, a unique prefix of it, or its agent's name if that is unique."
+INSTANCE_HELP: Final = "ID can be shortened to its start or end, or be the agent's name, if that is unique."
 
 instance_argument = click.argument("instance_id", metavar="ID")
 namespace_option = click.option(

@@ -101,7 +101,7 @@ def format_tasks(tasks: Sequence[Task], now: datetime, screen: Screen) -> str:
         error = "".join(part.text for part in task.status.message.parts)
         rows.append(
             [
-                Cell(task.id[:8] if screen.width else task.id, "dim"),
+                Cell(task.id[-8:] if screen.width else task.id, "dim"),
                 Cell(state, _STATE_STYLES.get(state, "")),
                 Cell(format_age(_to_datetime(task.status.timestamp), now)),
                 Cell(_excerpt(message, width)),

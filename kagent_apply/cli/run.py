@@ -134,7 +134,7 @@ def command(
                 err=True,
             )
         if message is None:
-            click.echo(f"Logs: kagent-apply logs {instance.id[:8]}", err=True)
+            click.echo(f"Logs: kagent-apply logs {instance.id[-8:]}", err=True)
         converse(
             Terminal(session.client, instance.namespace, instance.id, detect_screen(color), output), message
         )

@@ -51,7 +51,7 @@ def _create(agent: str = "red/assistant") -> str:
 
 def test_send_and_list_tasks(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("kagent_apply.client._PAGE_SIZE", 1)
-    short = _create()[:4]
+    short = _create()[-4:]
     assert "first" in call("send", short, "first", "--message-id", "1").out
     repeated = _json("send", short, "first", "--message-id", "1")["task"]
     assert "second\N{REPLACEMENT CHARACTER}" in call("send", "assistant", "second\x1b").out
@@ -64,9 +64,10 @@ def test_ambiguous_and_unknown_names_change_nothing() -> None:
     red, blue = _create(), _create("blue/python-runtime/assistant")
     ambiguous = call("delete", "assistant")
     assert (ambiguous.status, red in ambiguous.err, blue in ambiguous.err) == (2, True, True)
+    assert _json("get", red[:-1])["agentInstance"]["id"] == red
     assert call("create", "assistant").status == 2
     assert call("create", "-n", "red", "blue/python-runtime/assistant").status == 2
-    assert [call("delete", "-n", "red", name).status for name in ("", red[:3], blue[:8])] == [1, 1, 1]
+    assert [call("delete", "-n", "red", name).status for name in ("", red[:3], blue[-8:])] == [1, 1, 1]
     assert [instance["id"] for instance in _json("list")["agentInstances"]] == [blue, red]
 
 

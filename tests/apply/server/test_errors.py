@@ -225,7 +225,7 @@ NOT_MESSAGES = [b"\xff", b"\x0a\xff", text(1, "payments")[:-1], b"\x0a\x02\xff\x
 
 
 @pytest.mark.parametrize("data", NOT_MESSAGES, ids=["no field", "too short", "cut off", "no UTF-8"])
-@pytest.mark.parametrize("name", CALLS)
+@pytest.mark.parametrize("name", [name for name in CALLS if VALID[name]])  # Requests that have fields.
 def test_rejects_undecodable_request(fakes: Fakes, client: Client, name: str, data: bytes) -> None:
     reply = client.send(name, data)
     assert reply.code == "INVALID_ARGUMENT"
