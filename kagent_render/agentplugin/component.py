@@ -80,9 +80,9 @@ def _kustomization_text(compiled: CompiledAgent, upstream: str) -> str:
     agent = compiled.agent
     return (
         f"{HEADER}"
-        f"# What the operator of {upstream} makes of\n"
+        f"# The changes that the {upstream} operator would make for\n"
         f"# PlatformAgent {agent.namespace}/{agent.name} and its plugins.\n"
-        "# Where that operator reconciles the agent, this is a preview of what it does.\n"
+        "# If the operator manages this agent, use this Component only as a preview.\n"
         f"{dump_yaml(_component(compiled))}"
     )
 

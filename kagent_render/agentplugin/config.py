@@ -64,8 +64,7 @@ def read_config(text: str) -> PluginConfig:
     if not isinstance(value, dict):
         kind = _TYPE_NAMES.get(type(value), "a number")
         hint = "use a mapping with the keys `approvals`, `platforms` or `platform_toolsets`"
-        # Committed `status.yaml` files contain this wording.
-        return PluginConfig(problem=f"the root is {kind} and no mapping", hint=hint)
+        return PluginConfig(problem=f"the root is {kind}, not a mapping", hint=hint)
     kept = {name: value[name] for name in ALLOWED_SUBTREES if name in value}
     if _minimum_size(kept, {}) > MAX_CONFIG_BYTES:
         problem = "it exceeds the 1 MiB limit of a ConfigMap"

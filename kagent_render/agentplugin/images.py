@@ -27,7 +27,7 @@ from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.net import FetchContext, sanitize_text
 
-_UNINSPECTED_NOTE: Final = "it was not looked at when it was pinned"
+_UNINSPECTED_NOTE: Final = "the image was pinned without being inspected"
 _NO_NETWORK: Final = "network access is disabled"
 _UNREADABLE: Final = frozenset({Reason.ARTIFACT_UNSAFE, Reason.ARTIFACT_TOO_LARGE})
 """Errors that prevent inspection here, although a kubelet may still be able to mount the image."""

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
 
-from kagent_render.api.hub import AgentBinding, Harness, Isolation
+from kagent_render.api.hub import AgentBinding, Harness, Isolation, Variant
 from kagent_render.compile.adapters import get_adapter
 from kagent_render.compile.adapters.base import (
     CARD_VARIABLE,
@@ -45,24 +46,28 @@ def assemble_bundle(
     image: str,
     resolved: Mapping[str, ResolvedTemplate],
     policy: Policy,
+    runtime: str,
     binding: Provenance | None = None,
 ) -> Bundle:
     """Build the bundle for the boundary that starts at the tree node `head`.
 
     `resolved` is keyed by template name. `binding` is the field that binds `head` as a Dedicated agent, or
-    None if `head` is the pair's root.
+    None if `head` is the pair's root. `runtime` is the runtime name in the image's capability record.
     """
     agent = _configure_agent(head, resolved, binding)
-    return Bundle(
+    bundle = Bundle(
         namespace=pair.namespace,
         root_template=pair.template,
         path=head.path,
         harness=harness,
         image=image,
         agent=agent,
-        egress=tuple(sorted(set(_egress_origins(agent, get_adapter(harness.variant), policy)))),
+        egress=(),
         requirements=derive_requirements(agent),
+        # The `kagent` variant uses the same records, but runs kagent's own image.
+        on_kagent_runtime=harness.variant is Variant.PYTHON and runtime == "kagent-runtime",
     )
+    return replace(bundle, egress=tuple(sorted(set(_egress_origins(bundle, policy)))))
 
 
 def _configure_agent(
@@ -98,18 +103,17 @@ def _configure_agent(
     )
 
 
-def _egress_origins(agent: AgentConfiguration, adapter: Adapter, policy: Policy) -> Iterator[str]:
-    yield from filter(
-        None, (url_origin(policy.controller_url), url_origin(f"http://{policy.controller_grpc}"))
-    )
-    for member in agent.members():
-        yield from adapter.origins(member.provider)
+def _egress_origins(bundle: Bundle, policy: Policy) -> Iterator[str]:
+    if not bundle.on_kagent_runtime:
+        yield from filter(None, map(url_origin, (policy.controller_url, f"http://{policy.controller_grpc}")))
+    for member in bundle.agent.members():
+        yield from get_adapter(bundle.harness.variant).origins(member.provider)
         for tool in member.tools:
             if isinstance(tool, DedicatedTool):
                 yield from filter(None, (url_origin(policy.tools_url),))
             elif tool.server.origin:
                 yield tool.server.origin
-        for skill in member.skills:
+        for skill in bundle.fetched_skills(member):
             origin = artifact_origin(
                 skill.source.origin, policy.s3_endpoint, policy.s3_region, policy.insecure_registries
             )

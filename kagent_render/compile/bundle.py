@@ -107,6 +107,7 @@ class Bundle:
     """The resolved configuration of one boundary.
 
     `path` is the binding path of the boundary's top agent, and is empty for the pair's root.
+    `on_kagent_runtime` is set if it runs on kagent-runtime, which contacts no controller or skill source.
     """
 
     namespace: str
@@ -117,6 +118,11 @@ class Bundle:
     agent: AgentConfiguration
     egress: tuple[str, ...]
     requirements: tuple[Requirement, ...]
+    on_kagent_runtime: bool
+
+    def fetched_skills(self, member: AgentConfiguration) -> tuple[ResolvedSkill, ...]:
+        """Return the skills that the runtime downloads for an agent."""
+        return () if self.on_kagent_runtime else member.skills
 
     @property
     def dedicated(self) -> tuple[DedicatedTool, ...]:

@@ -54,13 +54,13 @@ def egress_uses(bundle: Bundle, adapter: Adapter, policy: Policy | None = None) 
 
     Destinations from RenderConfig are included only if `policy` is given.
     """
-    if policy is not None:
+    if policy is not None and not bundle.on_kagent_runtime:
         yield from _url_uses(policy.controller_url, None, None)
         yield from _url_uses(f"http://{policy.controller_grpc}", None, None)
     for member in bundle.agent.members():
         yield from model_uses(member.provider, adapter)
         yield from _tool_uses(member, policy)
-        for skill in member.skills:
+        for skill in bundle.fetched_skills(member):
             yield from _skill_uses(skill, policy)
 
 

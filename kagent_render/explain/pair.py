@@ -398,7 +398,7 @@ def egress_sources(bundle: Bundle, adapter: Adapter, policy: Policy, origin: str
         for tool in member.tools:
             if not isinstance(tool, DedicatedTool) and tool.server.origin == origin:
                 yield server_address(tool.server.server)
-        for skill in member.skills:
+        for skill in bundle.fetched_skills(member):
             skill_origin = artifact_origin(
                 skill.source.origin, policy.s3_endpoint, policy.s3_region, policy.insecure_registries
             )

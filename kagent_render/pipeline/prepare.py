@@ -326,7 +326,9 @@ def _compile_boundaries(
     boundaries = []
     for boundary in graph.boundaries:
         binding = _find_binding(boundary.head, graph.tree)
-        bundle = assemble_bundle(pair, boundary.head, harness, image, resolved, policy, binding)
+        bundle = assemble_bundle(
+            pair, boundary.head, harness, image, resolved, policy, record.runtime_name, binding
+        )
         compiled, boundary_diagnostics = compile_boundary(bundle, record, policy)
         diagnostics += boundary_diagnostics
         diagnostics += target.check_environment(compiled.env, compiled.adapter.documents)

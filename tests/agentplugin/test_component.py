@@ -33,9 +33,9 @@ PLUGIN = agent_plugin(
 )
 
 KUSTOMIZATION = r"""# Written by kagent-render: edits are replaced.
-# What the operator of gke-labs/kube-agents@f4e8b934 makes of
+# The changes that the gke-labs/kube-agents@f4e8b934 operator would make for
 # PlatformAgent kubeagents-system/platform-agent and its plugins.
-# Where that operator reconciles the agent, this is a preview of what it does.
+# If the operator manages this agent, use this Component only as a preview.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:

@@ -187,7 +187,7 @@ def test_mcp_only_template_needs_no_agent_support(project: Path) -> None:
 def test_unknown_image_uses_default_record(project: Path) -> None:
     edit(project / "harness.yaml", ZEROS, ONES)
     assert run("render", cwd=project).status == 0
-    assert lock_spec(project)["capabilities"]["record"] == "python-reference"
+    assert lock_spec(project)["capabilities"]["record"] == "kagent-runtime"
 
 
 INVALID: dict[str, tuple[str, str, str]] = {
@@ -257,9 +257,9 @@ INVALID: dict[str, tuple[str, str, str]] = {
     "no images": (f"images: ['{DIGEST}']", "images: []", "spec.images"),
     "invalid image": (DIGEST, "latest", "spec.images[0]"),
     "default": ("  version: '1'", "  version: '1'\n  default: true", "spec.default"),
-    "built-in name": ("{name: ours}", "{name: python-reference}", "metadata.name"),
+    "built-in name": ("{name: ours}", "{name: kagent-runtime}", "metadata.name"),
     "sameAs with version": (
-        "  version: '1'", "  sameAs: python-reference\n  version: '1'", "spec.version",
+        "  version: '1'", "  sameAs: kagent-runtime\n  version: '1'", "spec.version",
     ),
 }  # fmt: skip
 
@@ -285,7 +285,7 @@ def test_unknown_same_as_lists_built_in_records(project: Path) -> None:
     )
     (diagnostic,) = check(project).errors
     assert diagnostic["field"] == "spec.sameAs"
-    assert "`python-reference`" in diagnostic["hint"]
+    assert "`kagent-runtime`" in diagnostic["hint"]
 
 
 def test_rejects_two_records_for_one_image(project: Path) -> None:

@@ -243,7 +243,7 @@ def test_reports_changed_capability_record(team: Path, monkeypatch: pytest.Monke
     monkeypatch.setattr("kagent_render.pipeline.check.load_catalog", lambda: changed)
     result = check(team, "--no-cache")
     assert stale(result) == [CRITIC, HELPER, LEAD]
-    assert all("capability record `python-reference`" in error["message"] for error in result.errors)
+    assert all("capability record `kagent-runtime`" in error["message"] for error in result.errors)
 
 
 def test_reports_reduced_retention(team: Path) -> None:

@@ -151,13 +151,12 @@ def test_corrupt_head_stops_render(committed: Path) -> None:
 
 def test_map_key_order_does_not_affect_output(tmp_path: Path) -> None:
     assert run("init", cwd=tmp_path).status == 0
-    before = (
-        "provider: OpenAI\n  model: gpt-5-mini\n  apiKeySecret: model-credentials\n  apiKeySecretKey: token\n"
-    )
+    before = "provider: OpenAI\n  model: gpt-6.1-terra\n"
+    before += "  apiKeySecret: model-credentials\n  apiKeySecretKey: token\n"
     after = "provider: Ollama\n  model: m\n  ollama: {{host: 'http://o', options: {{{}}}}}\n"
-    edit(tmp_path / "agents/assistant.yaml", before, after.format("z: '1', a: '2'"))
+    edit(tmp_path / "agents/assistant.yaml", before, after.format("top_p: '1', seed: '2'"))
     assert run("render", cwd=tmp_path).status == 0
-    edit(tmp_path / "agents/assistant.yaml", "z: '1', a: '2'", "a: '2', z: '1'")
+    edit(tmp_path / "agents/assistant.yaml", "top_p: '1', seed: '2'", "seed: '2', top_p: '1'")
     assert run("check", cwd=tmp_path).status == 0
     assert run("check", "--no-cache", cwd=tmp_path).status == 0
 

@@ -60,10 +60,11 @@ def bundle(
     packages: Packages | None = None,
     variant: str = "python",
     env: str = "",
+    runtime: str = "runtime",
 ) -> Bundle:
     """Assemble the boundary at `path` under the root template `name`. `env` sets the Harness's `spec.env`."""
-    runtime = HARNESS.replace("python: {}", f"{variant}: {{}}") + (f"  env: {env}\n" if env else "")
-    digested, _ = digest_specs(inventory(runtime, MODEL, *texts))
+    manifest = HARNESS.replace("python: {}", f"{variant}: {{}}") + (f"  env: {env}\n" if env else "")
+    digested, _ = digest_specs(inventory(manifest, MODEL, *texts))
     found = digested.inventory
     graph = next(graph for graph in resolve_pairs(found) if graph.candidate.pair.template == name)
     assert graph.is_valid, graph.diagnostics
@@ -76,7 +77,9 @@ def bundle(
         assert outcome.resolved is not None, outcome.diagnostics
         resolved[node.template.name] = outcome.resolved
     head = next(boundary.head for boundary in graph.boundaries if boundary.path == path)
-    return assemble_bundle(graph.candidate.pair, head, harness, harness.image or "", resolved, policy)
+    return assemble_bundle(
+        graph.candidate.pair, head, harness, harness.image or "", resolved, policy, runtime
+    )
 
 
 def record(**values: Any) -> CapabilityRecord:

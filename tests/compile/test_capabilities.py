@@ -35,7 +35,7 @@ def test_every_adapter_has_one_default() -> None:
 
 def test_every_pinned_runtime_has_a_record() -> None:
     assert {record.runtime for record in RECORDS} == {
-        "python reference runtime 0.1.0",
+        "kagent-runtime 0.1.0",
         "kagent-adk 0.10.4",
         "Claude Code 2.1.332",
         "Codex 0.171.0",

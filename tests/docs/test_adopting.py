@@ -23,7 +23,7 @@ def _file(path: str) -> Any:
 
 def _edit(root: Path) -> None:
     template = root / "agents" / "assistant.yaml"
-    template.write_text(template.read_text().replace("gpt-5-mini", "gpt-5"))
+    template.write_text(template.read_text().replace("gpt-6.1-terra", "gpt-6.2-sol"))
 
 
 @pytest.fixture

@@ -84,7 +84,7 @@ def test_merge_example(tmp_path: Path, environment: dict[str, str]) -> None:
     )
     ((install, expected),) = console_commands(_PAGE, "install")
     assert shell(install) == expected
-    for branch, edit in (("topic", "s/gpt-5-mini/gpt-5/"), ("main", "s/Say so/Say it/")):
+    for branch, edit in (("topic", "s/gpt-6.1-terra/gpt-6.2-sol/"), ("main", "s/Say so/Say it/")):
         shell(f"git checkout -q -B {branch} && sed -i '{edit}' agents/assistant.yaml")
         shell(f"kagent-render render && git add . && git commit -qm {branch}")
         if branch == "topic":

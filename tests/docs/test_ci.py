@@ -48,7 +48,7 @@ def root(tmp_path: Path) -> Path:
     for command in ("git init --quiet", "git add .", "git commit --quiet --message start"):
         assert run_command(command, tmp_path)[0] == 0
     template = tmp_path / "agents/assistant.yaml"
-    template.write_text(template.read_text().replace("gpt-5-mini", "gpt-5"))
+    template.write_text(template.read_text().replace("gpt-6.1-terra", "gpt-6.2-sol"))
     return tmp_path
 
 

@@ -56,7 +56,7 @@ def test_layout_covers_every_example_file(repository: Path) -> None:
 def test_prune_example(tmp_path: Path) -> None:
     run("init", ".", cwd=tmp_path)
     git(tmp_path, "init", "--quiet", ".")
-    for model in ("gpt-5-mini", "gpt-5"):
+    for model in ("gpt-6.1-terra", "gpt-6.2-sol"):
         path = tmp_path / "agents/assistant.yaml"
         path.write_text(re.sub("model: .*", f"model: {model}", path.read_text()))
         run("render", cwd=tmp_path)

@@ -31,7 +31,8 @@ def _unsupported(field: str, at: str, spec: str, reason: str = "ProviderUnsuppor
     """Replace the provider and Secret of the example's ModelConfig with `spec`."""
     return Fault(
         reason, _NAME, field, at,
-        (Edit(MODEL, f"{_PROVIDER}  model: gpt-5-mini\n{_SECRET}", f"  model: some-model\n{spec}"),), **more,
+        (Edit(MODEL, f"{_PROVIDER}  model: gpt-6.1-terra\n{_SECRET}", f"  model: some-model\n{spec}"),),
+        **more,
     )  # fmt: skip
 
 
@@ -70,7 +71,7 @@ MODELS = {
         "spec.anthropic", "anthropic:", _PROVIDER, f"{_PROVIDER}  anthropic: {{maxTokens: 100}}\n",
     ),
     "an unknown provider": _model("spec.provider", "provider:", "OpenAI", "OpenAi"),
-    "no model name": _model("spec.model", "spec:", "  model: gpt-5-mini\n", ""),
+    "no model name": _model("spec.model", "spec:", "  model: gpt-6.1-terra\n", ""),
     "a Secret without its key": _model("spec.apiKeySecretKey", "spec:", "  apiKeySecretKey: token\n", ""),
     "a key without its Secret": _model(
         "spec.apiKeySecret", "spec:", "  apiKeySecret: model-credentials\n", ""

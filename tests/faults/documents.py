@@ -71,7 +71,7 @@ FILES = {
     ),
     "a broken document that pairs need": Fault(
         "InvalidSpec", "ModelConfig/default-model", "spec.model", "model: 5",
-        (Edit(MODEL, "gpt-5-mini", "5"),),
+        (Edit(MODEL, "gpt-6.1-terra", "5"),),
     ),
     "a broken template that a tree needs": Fault(
         "UnknownField", "AgentTemplate/incident-reviewer", "spec.prompt", "prompt:",

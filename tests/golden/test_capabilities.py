@@ -49,7 +49,7 @@ def _requires(capability: str, requirement: str) -> bool:
 @pytest.mark.parametrize(
     ("name", "file"),
     [
-        ("ten-trees-python", "python-reference.yaml"),
+        ("ten-trees-python", "kagent-runtime.yaml"),
         ("ten-trees-claude", "claude-code.yaml"),
         ("ten-trees-codex", "codex.yaml"),
     ],

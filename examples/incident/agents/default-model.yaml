@@ -6,6 +6,6 @@ metadata:
   name: default-model
 spec:
   provider: OpenAI
-  model: gpt-5-mini
+  model: gpt-6.1-terra
   apiKeySecret: model-credentials
   apiKeySecretKey: token

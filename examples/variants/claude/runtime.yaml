@@ -18,6 +18,6 @@ metadata:
   name: default-model
 spec:
   provider: Anthropic
-  model: claude-sonnet-4-5
+  model: claude-sonnet-5-5
   apiKeySecret: model-credentials
   apiKeySecretKey: token

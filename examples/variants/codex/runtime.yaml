@@ -18,7 +18,7 @@ metadata:
   name: default-model
 spec:
   provider: OpenAI
-  model: gpt-5-mini
+  model: gpt-6.1-terra
   apiKeySecret: model-credentials
   apiKeySecretKey: token
   openAI:

@@ -52,7 +52,7 @@ class ModelConfig(_Connection):
     ]
     model: str
     base_url: str = ""
-    api_format: Literal["chatCompletions", "responses"] | None = None
+    api_format: Literal["chatCompletions", "responses"] = "chatCompletions"
     endpoint: str = ""
     deployment: str = ""
     api_version: str = ""

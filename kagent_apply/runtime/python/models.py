@@ -82,12 +82,15 @@ def _openai(config: ModelConfig) -> Model:
     )
     provider, sampling = OpenAIProvider(openai_client=client), _sampling(config)
     settings = _settings(config, extra_body=sampling, openai_reasoning_effort=config.reasoning_effort)
-    # OpenAI's current models reject tools in Chat Completions, but other servers often have only that API.
-    prefer_responses = client.base_url.host == "api.openai.com" and sampling.keys() <= {
-        "temperature",
-        "top_p",
-    }
-    if config.api_format == "responses" or (config.api_format is None and prefer_responses):
+    # OpenAI's current models reject tools in Chat Completions, which is the default of `apiFormat`.
+    needs_responses = (
+        client.base_url.host == "api.openai.com"
+        and (provider.model_profile(config.model) or {}).get(
+            "openai_chat_function_tools_require_reasoning_off"
+        )
+        and sampling.keys() <= {"temperature", "top_p"}
+    )
+    if config.api_format == "responses" or needs_responses:
         return OpenAIResponsesModel(
             config.model, provider=provider, settings=cast(ModelSettings, {**settings, "openai_store": False})
         )
@@ -127,6 +130,7 @@ def _ollama(config: ModelConfig) -> Model:
 
 def _anthropic(config: ModelConfig) -> Model:
     from pydantic_ai.models.anthropic import AnthropicModel
+    from pydantic_ai.profiles.anthropic import AnthropicModelProfile
     from pydantic_ai.providers.anthropic import AnthropicProvider
 
     provider = AnthropicProvider(
@@ -135,11 +139,15 @@ def _anthropic(config: ModelConfig) -> Model:
         http_client=_http_client(config),
     )
     sampling = _sampling(config)
-    version = (
-        {"anthropic-version": "2023-06-01"} if sampling else {}
-    )  # later versions reject sampling options
+    # Later API versions reject all sampling options.
+    version = {"anthropic-version": "2023-06-01"} if sampling else {}
     settings = _settings(config, extra_body=sampling, extra_headers=version | config.headers)
-    return AnthropicModel(config.model, provider=provider, settings=settings)
+    profile = AnthropicModelProfile(
+        anthropic_disallows_sampling_settings=False,
+        anthropic_restricts_sampling_with_thinking=False,
+        anthropic_disallows_temperature_with_top_p=False,
+    )
+    return AnthropicModel(config.model, provider=provider, settings=settings, profile=profile)
 
 
 def _anthropic_vertex(config: ModelConfig) -> Model:
@@ -187,9 +195,8 @@ def _bedrock(config: ModelConfig) -> Model:
         aws_connect_timeout=config.connect_timeout,
     )
     names = {"identifier": "guardrailIdentifier", "version": "guardrailVersion", "trace": "trace"}
-    cache = config.prompt_caching and (
-        config.cache_ttl == "5m" or config.cache_ttl
-    )  # some models reject a TTL
+    # Some models reject an explicit TTL, so leave out the default.
+    cache = config.prompt_caching and (True if config.cache_ttl == "5m" else config.cache_ttl)
     settings = _settings(
         config,
         bedrock_additional_model_requests_fields=config.additional_model_request_fields,

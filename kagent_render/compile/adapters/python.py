@@ -1,4 +1,4 @@
-"""The adapter for the `python` and `kagent` variants, which read an ADK AgentConfig.
+"""The adapter for the `python` and `kagent` variants, which read kagent's AgentConfig format.
 
 Key names and their order match the output of the kagent controller.
 """
@@ -25,6 +25,7 @@ from kagent_render.compile.adapters.base import (
     skill_resource,
 )
 from kagent_render.compile.adapters.checks import check_ignored_model_fields, check_ignored_server_fields
+from kagent_render.compile.adapters.python_limits import check_runtime_limits
 from kagent_render.compile.bundle import (
     AgentConfiguration,
     Bundle,
@@ -154,6 +155,10 @@ def adapt(
     diagnostics = list(check_agent_name(bundle))
     members = bundle.agent.members()
     config = _agent_config(bundle.agent, policy, diagnostics)
+    for member in members:
+        diagnostics += check_tool_names(member, bundle)
+        if bundle.on_kagent_runtime:
+            diagnostics += check_runtime_limits(member)
     return AdapterOutput(
         NAME,
         FORMAT,
@@ -220,7 +225,7 @@ def _mcp_env(agent: AgentConfiguration) -> list[EnvVar]:
 
 def _agent_config(agent: AgentConfiguration, policy: Policy, diagnostics: list[Diagnostic]) -> dict[str, Any]:
     settings, model_diagnostics = model_settings(agent.provider)
-    diagnostics.extend((*model_diagnostics, *check_tool_names(agent)))
+    diagnostics.extend(model_diagnostics)
     config: dict[str, Any] = {
         "model": settings,
         "description": agent.description,
@@ -364,14 +369,10 @@ def check_agent_name(bundle: Bundle) -> Iterator[Diagnostic]:
     )
 
 
-def check_tool_names(agent: AgentConfiguration) -> Iterator[Diagnostic]:
-    """Report duplicate names among an agent's MCP tools and Shared agents.
-
-    ADK identifies tools by name and would call only the last one. Dedicated agents are exempt: their tools
-    are all named `invoke`, and the runtime distinguishes them by binding.
-    """
-    first: dict[str, str] = {}
-    for name, description, provenance in _tool_names(agent):
+def check_tool_names(agent: AgentConfiguration, bundle: Bundle) -> Iterator[Diagnostic]:
+    """Report tools that the model would see under the same name."""
+    first = {"load_skill": "the tool that reads skills"} if bundle.on_kagent_runtime and agent.skills else {}
+    for name, description, provenance in _tool_names(agent, bundle):
         if name not in first:
             first[name] = description
         else:
@@ -384,7 +385,7 @@ def check_tool_names(agent: AgentConfiguration) -> Iterator[Diagnostic]:
             )
 
 
-def _tool_names(agent: AgentConfiguration) -> Iterator[tuple[str, str, Provenance]]:
+def _tool_names(agent: AgentConfiguration, bundle: Bundle) -> Iterator[tuple[str, str, Provenance]]:
     """Yield the name, description and source field of each tool."""
     for tool in agent.tools:
         if isinstance(tool, McpTool):
@@ -393,6 +394,9 @@ def _tool_names(agent: AgentConfiguration) -> Iterator[tuple[str, str, Provenanc
                 field = (*origin.field, "tools", index)
                 description = f"a tool of the MCP server `{tool.server.server.name}`"
                 yield name, description, Provenance(origin.document, field)
+        elif bundle.on_kagent_runtime:
+            origin = Provenance(tool.provenance.document, (*tool.provenance.field, "name"))
+            yield runtime_name(tool.name), f"the Dedicated agent `{tool.name}`", origin
     for child in agent.children:
         origin = child.provenance
         description = f"the Shared agent `{child.name}`"

@@ -30,7 +30,7 @@ from tests.artifacts.oci.test_registry_server import mounted, write
 from tests.artifacts.oci.test_tag import replying, tagged
 from tests.servers import Request, serving
 
-UNSEEN = "it was not looked at when it was pinned"
+UNSEEN = "the image was pinned without being inspected"
 PLUGIN = {"plugin.yaml": "name: triage\nversion: v1\nrequires_env: [TOKEN]\n", "__init__.py": ""}
 MANIFEST = HermesManifest("triage", "v1", requires_env=("TOKEN",))
 

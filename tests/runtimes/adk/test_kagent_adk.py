@@ -53,14 +53,14 @@ def turn(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Turn]:
         yield Turn(model_server, search, events, task, streamed, directory)
 
 
-def test_the_selected_tools_are_called_and_the_answer_comes_back(turn: Turn) -> None:
+def test_calls_selected_tools_and_replies(turn: Turn) -> None:
     assert turn.search.calls == [ToolCall("find", {"task": "outage"})] * 2
     assert turn.events.calls == [ToolCall("watch", {"task": "metrics"})] * 2
     assert turn.task["status"]["state"] == "completed"
     assert "I am lead <Help.> heard: " in str(turn.task["artifacts"])
 
 
-def test_a_turn_is_streamed_as_it_comes(turn: Turn) -> None:
+def test_streams_reply(turn: Turn) -> None:
     updates = [event["status"] for event in turn.streamed if event["kind"] == "status-update"]
     texts = [
         [part.get("text") for part in (update.get("message") or {}).get("parts", ())] for update in updates
@@ -69,7 +69,7 @@ def test_a_turn_is_streamed_as_it_comes(turn: Turn) -> None:
     assert updates[-1]["state"] == "completed"
 
 
-def test_no_tool_but_the_selected_ones_is_offered_and_one_of_its_own(turn: Turn) -> None:
+def test_offers_selected_tools_and_one_built_in_tool(turn: Turn) -> None:
     assert {model_request.tools for model_request in turn.model.requests} == {("find", "watch", "ask_user")}
 
 

@@ -102,9 +102,7 @@ def test_covers_every_provider() -> None:
 
 
 @pytest.mark.parametrize("provider", [name for name in MODELS if name != "Foundry"])
-def test_the_settings_of_a_provider_are_read_and_used_but_these(
-    analysis: dict[str, dict[str, Any]], provider: str
-) -> None:
+def test_uses_provider_settings_except_known_gaps(analysis: dict[str, dict[str, Any]], provider: str) -> None:
     found = analysis[provider]
     assert not found["refused"]
     assert set(found["unread"]) == {"name", *UNREAD.get(provider, ())}

@@ -29,7 +29,7 @@ def team(model_server: ModelServer, description: str = "Finds out.", name: str =
     ]
 
 
-def test_a_shared_child_is_called_and_its_answer_reaches_the_root(tmp_path: Path) -> None:
+def test_root_receives_shared_agent_reply(tmp_path: Path) -> None:
     with serving_model(by_agent(FOUND)) as model_server:
         turn = render_actor(tmp_path, *team(model_server)).start(tmp_path)
     assert (turn.status, turn.errors, turn.text) == (0, [], "Done.")
@@ -38,7 +38,7 @@ def test_a_shared_child_is_called_and_its_answer_reaches_the_root(tmp_path: Path
     assert "Found it." in str(model_server.of("You lead.")[-1].results)
 
 
-def test_every_agent_has_its_own_description_prompt_and_model(tmp_path: Path) -> None:
+def test_each_agent_has_its_own_prompt_and_model(tmp_path: Path) -> None:
     with serving_model(by_agent(FOUND)) as model_server:
         turn = render_actor(tmp_path, *team(model_server, "Finds\n- out: (Tools: *) ü")).start(tmp_path)
     root, (child,) = model_server.of("You lead.")[0], model_server.of("You help.")
@@ -49,7 +49,7 @@ def test_every_agent_has_its_own_description_prompt_and_model(tmp_path: Path) ->
     assert turn.init["agents"] == ["kagent.root", "near-by"]
 
 
-def test_a_shared_child_calls_no_agents(tmp_path: Path) -> None:
+def test_shared_agent_cannot_call_other_agents(tmp_path: Path) -> None:
     script: Replies = {**FOUND, "You help.": [delegate("near-by"), "No."]}
     with serving_model(by_agent(script)) as model_server:
         render_actor(tmp_path, *team(model_server)).start(tmp_path)

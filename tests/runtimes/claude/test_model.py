@@ -24,7 +24,7 @@ VERTEX = (
 SCRIPT: Replies = {"You lead.": [delegate("near"), "Done."], "You help.": ["Found it."]}
 
 
-def test_the_options_of_a_model_reach_every_request(tmp_path: Path) -> None:
+def test_every_request_includes_model_options(tmp_path: Path) -> None:
     headers = "defaultHeaders: {X-Team: 'platform, \"eu\"', X-Cost: '7'}"
     with serving_model(by_agent(SCRIPT)) as model_server:
         manifests = [
@@ -69,7 +69,7 @@ def test_sends_model_name_unchanged(name: str, tmp_path: Path) -> None:
         ),
     ],
 )
-def test_a_cloud_s_model_is_called_with_the_provider_s_settings(
+def test_cloud_provider_receives_its_settings(
     spec: str, overrides: dict[str, str], path: str, authorization: str | None, tmp_path: Path
 ) -> None:
     config = (

@@ -23,7 +23,7 @@ headersFrom:
 
 
 @pytest.mark.parametrize(("transport", "protocol"), [("streamable-http", "STREAMABLE_HTTP"), ("sse", "SSE")])
-def test_a_tool_is_called_over_every_transport(transport: str, protocol: str, tmp_path: Path) -> None:
+def test_calls_tool_over_each_transport(transport: str, protocol: str, tmp_path: Path) -> None:
     script: Replies = {"You lead.": [call("search_v2", "find"), "Done."]}
     with (
         serving_mcp(["find"], transport=transport) as search,

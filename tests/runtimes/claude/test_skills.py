@@ -39,7 +39,7 @@ def team(model_server: ModelServer) -> list[str]:
     ]
 
 
-def test_the_root_has_its_own_skills_and_no_others(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_root_has_only_its_own_skills(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     serve(monkeypatch, SKILLS)
     others = ["review", "doctor", "plugin-authoring", "design", "init", "code-review"]
     script: Replies = {"You lead.": [load("triage"), *map(load, others), "Done."], "You help.": ["Found it."]}
@@ -56,9 +56,7 @@ def test_the_root_has_its_own_skills_and_no_others(tmp_path: Path, monkeypatch: 
     assert "Body of review." not in last.conversation
 
 
-def test_a_shared_child_has_its_own_skills_and_no_others(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_shared_agent_has_only_its_own_skills(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     serve(monkeypatch, SKILLS)
     script: Replies = {"You lead.": [delegate("near"), "Done."], "You help.": [load("triage"), "Found it."]}
     with serving_model(by_agent(script)) as model_server:

@@ -21,7 +21,7 @@ TOOL_FLAGS = [("--tools", "Agent,Skill"), ()]
 
 
 @pytest.mark.parametrize("tool_flags", TOOL_FLAGS, ids=["with --tools", "without --tools"])
-def test_every_agent_has_exactly_its_selected_tools(tool_flags: tuple[str, ...], tmp_path: Path) -> None:
+def test_each_agent_has_only_selected_tools(tool_flags: tuple[str, ...], tmp_path: Path) -> None:
     unselected = [call("tickets", "close"), call("search", "find"), *map(ToolUse, BUILT_IN)]
     script: Replies = {
         "You lead.": [call("search", "find"), delegate("near"), *unselected[:1], *unselected[2:], "Done."],
@@ -83,7 +83,7 @@ def test_calls_dedicated_agent_on_loopback(tmp_path: Path) -> None:
     assert not is_tool_error(model_server.requests[-1], 0)
 
 
-def test_a_parent_s_dedicated_agent_is_out_of_reach_of_its_shared_child(tmp_path: Path) -> None:
+def test_shared_agent_cannot_call_dedicated_agent_of_parent(tmp_path: Path) -> None:
     script: Replies = {
         "You lead.": [delegate("near"), "Done."],
         "You help.": [call("expert", "invoke"), "No."],

@@ -28,7 +28,7 @@ def team(model_server: ModelServer, *more: str, tools: str = "") -> list[str]:
     ]
 
 
-def test_a_shared_agent_is_spawned_by_its_name_and_answers_its_parent(tmp_path: Path) -> None:
+def test_parent_spawns_shared_agent_and_receives_reply(tmp_path: Path) -> None:
     with serving_model(delegation("near-by", [Text("Found it.")])) as model_server:
         turn = render_actor(tmp_path, *team(model_server)).start(tmp_path)
     assert (turn.status, turn.errors) == (0, [])
@@ -36,7 +36,7 @@ def test_a_shared_agent_is_spawned_by_its_name_and_answers_its_parent(tmp_path: 
     assert answer == {"completed": "Found it."}
 
 
-def test_a_shared_agent_has_its_own_model_effort_and_prompt(tmp_path: Path) -> None:
+def test_shared_agent_has_its_own_model_effort_and_prompt(tmp_path: Path) -> None:
     with serving_model(delegation("near-by", [Text("Found it.")])) as model_server:
         actor = render_actor(tmp_path, *team(model_server))
         actor.start(tmp_path)
@@ -50,7 +50,7 @@ def test_a_shared_agent_has_its_own_model_effort_and_prompt(tmp_path: Path) -> N
     assert len(shared.messages) == 3
 
 
-def test_a_shared_agent_cannot_spawn_agents_itself(tmp_path: Path) -> None:
+def test_shared_agent_cannot_spawn_agents(tmp_path: Path) -> None:
     steps: list[Step] = [
         Call("spawn_agent", {"agent_type": "near-by", "message": "m"}, "multi_agent_v1"),
         Text("No."),

@@ -19,7 +19,7 @@ pytestmark = pytest.mark.server
 
 
 @pytest.mark.parametrize("effort", ["none", "minimal", "low", "medium", "high", "xhigh", "max"])
-def test_the_options_of_a_model_reach_its_request(tmp_path: Path, effort: str) -> None:
+def test_request_includes_model_options(tmp_path: Path, effort: str) -> None:
     with serving_model(by_turn([Text("Done.")])) as model_server:
         spec = "defaultHeaders: {X-Team: 'a=b, \"c\"'}"
         llm = model(model_server.url, spec=spec, block=f"reasoningEffort: {effort}, organization: acme")
@@ -47,7 +47,7 @@ def test_contacts_only_configured_hosts(tmp_path: Path) -> None:
     assert model_server.others == []
 
 
-def test_bedrock_is_called_at_the_origin_that_is_derived_for_it_with_its_key_and_headers(
+def test_bedrock_request_has_expected_origin_key_and_headers(
     tmp_path: Path,
 ) -> None:
     host = "bedrock-mantle.eu-central-1.api.aws"

@@ -27,7 +27,7 @@ pytestmark = pytest.mark.server
         pytest.param("x" * 60_000, id="long"),
     ],
 )
-def test_the_model_is_sent_the_prompt_and_the_task_and_nothing_else(tmp_path: Path, prompt: str) -> None:
+def test_model_receives_only_prompt_and_task(tmp_path: Path, prompt: str) -> None:
     with serving_model(by_turn([Text("Done. ü")])) as model_server:
         turn = render_actor(tmp_path, model(model_server.url), template("lead", prompt)).start(
             tmp_path, "Go on."

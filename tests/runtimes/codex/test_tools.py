@@ -35,7 +35,7 @@ UNSELECTED: list[Step] = [
 
 
 @pytest.mark.parametrize("llm", ["some-model", "gpt-5.5", "gpt-6.2-sol"])
-def test_an_agent_is_offered_the_selected_tools_and_no_others(tmp_path: Path, llm: str) -> None:
+def test_agent_has_only_selected_tools(tmp_path: Path, llm: str) -> None:
     with (
         serving_mcp(["search", "fetch"]) as server,
         serving_mcp(["other"]) as unbound,
@@ -73,7 +73,7 @@ def test_rejects_calls_to_unselected_tools(tmp_path: Path) -> None:
     assert [output.partition(":")[0] for output in rejected] == ["unsupported call"] * len(UNSELECTED)
 
 
-def test_headers_arrive_and_a_secret_s_value_is_in_none_of_the_files(tmp_path: Path) -> None:
+def test_secret_headers_are_sent_but_not_written_to_files(tmp_path: Path) -> None:
     headers = (
         "headersFrom:\n- {name: X-Literal, value: 'a ${HOME} b'}\n"
         "- {name: Authorization, valueFrom: {type: Secret, name: tools, key: token}}"

@@ -13,52 +13,52 @@ spec:
   capabilities:
     nativeAgentTools:
       value: true
-      evidence: tests/runtimes/claude/test_agents.py::test_a_shared_child_is_called_and_its_answer_reaches_the_root
+      evidence: tests/runtimes/claude/test_agents.py::test_root_receives_shared_agent_reply
     maxNativeAgentDepth:
       value: 1
-      evidence: tests/runtimes/claude/test_agents.py::test_a_shared_child_calls_no_agents
+      evidence: tests/runtimes/claude/test_agents.py::test_shared_agent_cannot_call_other_agents
     dedicatedAgentTools: {value: unproven}
     mcpInjection:
       value: true
-      evidence: tests/runtimes/claude/test_tools.py::test_every_agent_has_exactly_its_selected_tools
+      evidence: tests/runtimes/claude/test_tools.py::test_each_agent_has_only_selected_tools
     streaming: {value: unproven}
     interruption: {value: unproven}
     inputRequired: {value: unproven}
     approvals: {value: unproven}
     inputModalities:
       value: [text]
-      evidence: tests/runtimes/claude/test_agents.py::test_a_shared_child_is_called_and_its_answer_reaches_the_root
+      evidence: tests/runtimes/claude/test_agents.py::test_root_receives_shared_agent_reply
     outputModalities:
       value: [text]
-      evidence: tests/runtimes/claude/test_agents.py::test_a_shared_child_is_called_and_its_answer_reaches_the_root
+      evidence: tests/runtimes/claude/test_agents.py::test_root_receives_shared_agent_reply
     resume: {value: unproven}
     checkpoint: {value: unproven}
     skills:
       value: true
-      evidence: tests/runtimes/claude/test_skills.py::test_the_root_has_its_own_skills_and_no_others
+      evidence: tests/runtimes/claude/test_skills.py::test_root_has_only_its_own_skills
     childSkills:
       value: true
-      evidence: tests/runtimes/claude/test_skills.py::test_a_shared_child_has_its_own_skills_and_no_others
+      evidence: tests/runtimes/claude/test_skills.py::test_shared_agent_has_only_its_own_skills
     childTools:
       value: [own, fewer]
-      evidence: tests/runtimes/claude/test_tools.py::test_every_agent_has_exactly_its_selected_tools
+      evidence: tests/runtimes/claude/test_tools.py::test_each_agent_has_only_selected_tools
     privateDedicatedTools:
       value: true
-      evidence: tests/runtimes/claude/test_tools.py::test_a_parent_s_dedicated_agent_is_out_of_reach_of_its_shared_child
+      evidence: tests/runtimes/claude/test_tools.py::test_shared_agent_cannot_call_dedicated_agent_of_parent
     childModels:
       value: true
-      evidence: tests/runtimes/claude/test_agents.py::test_every_agent_has_its_own_description_prompt_and_model
+      evidence: tests/runtimes/claude/test_agents.py::test_each_agent_has_its_own_prompt_and_model
     mcpTransports:
       value: [streamable-http, sse]
-      evidence: tests/runtimes/claude/test_servers.py::test_a_tool_is_called_over_every_transport
+      evidence: tests/runtimes/claude/test_servers.py::test_calls_tool_over_each_transport
     mcpCredentials:
       value: true
-      evidence: tests/runtimes/claude/test_servers.py::test_a_tool_is_called_over_every_transport
+      evidence: tests/runtimes/claude/test_servers.py::test_calls_tool_over_each_transport
     modelProviders:
       value: [Anthropic, AnthropicVertexAI, Bedrock]
       evidence:
-        tests/runtimes/claude/test_model.py::test_the_options_of_a_model_reach_every_request and
-        tests/runtimes/claude/test_model.py::test_a_cloud_s_model_is_called_with_the_provider_s_settings
+        tests/runtimes/claude/test_model.py::test_every_request_includes_model_options and
+        tests/runtimes/claude/test_model.py::test_cloud_provider_receives_its_settings
     modelOptions:
       value:
         - Anthropic.maxTokens
@@ -67,5 +67,5 @@ spec:
         - AnthropicVertexAI.defaultHeaders
         - Bedrock.defaultHeaders
       evidence:
-        tests/runtimes/claude/test_model.py::test_the_options_of_a_model_reach_every_request and
-        tests/runtimes/claude/test_model.py::test_a_cloud_s_model_is_called_with_the_provider_s_settings
+        tests/runtimes/claude/test_model.py::test_every_request_includes_model_options and
+        tests/runtimes/claude/test_model.py::test_cloud_provider_receives_its_settings

@@ -13,54 +13,54 @@ spec:
   capabilities:
     nativeAgentTools:
       value: false
-      evidence: its AgentConfig has no `sub_agents`, and drops them in silence
+      evidence: the runtime silently ignores `sub_agents`
     maxNativeAgentDepth:
       value: false
-      evidence: its AgentConfig has no `sub_agents`, and drops them in silence
+      evidence: the runtime silently ignores `sub_agents`
     dedicatedAgentTools:
       value: false
-      evidence: it serves no endpoint for Dedicated agents
+      evidence: the runtime has no endpoint for Dedicated agents
     mcpInjection:
       value: true
-      evidence: tests/runtimes/adk/test_kagent_adk.py::test_no_tool_but_the_selected_ones_is_offered_and_one_of_its_own
+      evidence: tests/runtimes/adk/test_kagent_adk.py::test_offers_selected_tools_and_one_built_in_tool
     streaming:
       value: true
-      evidence: tests/runtimes/adk/test_kagent_adk.py::test_a_turn_is_streamed_as_it_comes
+      evidence: tests/runtimes/adk/test_kagent_adk.py::test_streams_reply
     interruption: {value: unproven}
     inputRequired: {value: unproven}
     approvals: {value: unproven}
     inputModalities:
       value: [text]
-      evidence: tests/runtimes/adk/test_kagent_adk.py::test_the_selected_tools_are_called_and_the_answer_comes_back
+      evidence: tests/runtimes/adk/test_kagent_adk.py::test_calls_selected_tools_and_replies
     outputModalities:
       value: [text]
-      evidence: tests/runtimes/adk/test_kagent_adk.py::test_the_selected_tools_are_called_and_the_answer_comes_back
+      evidence: tests/runtimes/adk/test_kagent_adk.py::test_calls_selected_tools_and_replies
     resume: {value: unproven}
     checkpoint: {value: unproven}
     skills:
       value: false
-      evidence: its AgentConfig has no `agent_plugins`, and drops them in silence
+      evidence: the runtime silently ignores `agent_plugins`
     childSkills:
       value: false
-      evidence: it has no Shared agents
+      evidence: the runtime does not support Shared agents
     childTools:
       value: false
-      evidence: it has no Shared agents
+      evidence: the runtime does not support Shared agents
     privateDedicatedTools:
       value: false
-      evidence: it has no Shared agents
+      evidence: the runtime does not support Shared agents
     childModels:
       value: false
-      evidence: it has no Shared agents
+      evidence: the runtime does not support Shared agents
     mcpTransports:
       value: [streamable-http, sse]
-      evidence: tests/runtimes/adk/test_kagent_adk.py::test_the_selected_tools_are_called_and_the_answer_comes_back
+      evidence: tests/runtimes/adk/test_kagent_adk.py::test_calls_selected_tools_and_replies
     mcpCredentials:
       value: false
-      evidence: it sends the placeholder of a Secret's value as the header
+      evidence: the runtime sends Secret placeholders without expanding them
     modelProviders:
       value: [OpenAI, Anthropic, AzureOpenAI, Ollama, Gemini, GeminiVertexAI, AnthropicVertexAI, Bedrock, SAPAICore]
-      evidence: tests/runtimes/adk/test_kagent_adk_reading.py::test_the_settings_of_a_provider_are_read_and_used_but_these
+      evidence: tests/runtimes/adk/test_kagent_adk_reading.py::test_uses_provider_settings_except_known_gaps
     modelOptions:
       value:
       - OpenAI.temperature
@@ -84,4 +84,4 @@ spec:
       - Bedrock.cacheTTL
       - Bedrock.readTimeout
       - Bedrock.connectTimeout
-      evidence: tests/runtimes/adk/test_kagent_adk_reading.py::test_the_settings_of_a_provider_are_read_and_used_but_these
+      evidence: tests/runtimes/adk/test_kagent_adk_reading.py::test_uses_provider_settings_except_known_gaps

@@ -60,7 +60,7 @@ spec: {model: gpt-5, apiKeySecret: llm, apiKeySecretKey: token, openAI: {organiz
 apiVersion: kagent.dev/v1alpha2
 kind: ModelConfig
 metadata: {namespace: team, name: small}
-spec: {provider: Ollama, model: qwen3, ollama: {host: "ollama.models:11434", options: {num_ctx: "8192", seed: "1"}}}
+spec: {provider: Ollama, model: qwen3, ollama: {host: "ollama.models:11434", options: {num_predict: "8192", seed: "1"}}}
 ---
 apiVersion: kagent.dev/v1alpha1
 kind: MCPServer

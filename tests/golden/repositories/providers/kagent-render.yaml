@@ -6,6 +6,7 @@ spec:
     workerPool: shared
     snapshotLocation: s3://snapshots/golden
     pauseImage: registry.example.com/pause@sha256:0000000000000000000000000000000000000000000000000000000000000000
+  capabilities: [.kagent/runtime.yaml]
   retention:
     revisions: 1
     protect: false

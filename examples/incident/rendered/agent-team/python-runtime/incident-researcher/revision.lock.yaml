@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:e6e238a81d46bfc3338dc62082f42fcacc5c5010794d0113c428d3dbc04681de
+  revision: sha256:5510e7a7518e0e27928c05b17123c917f057698db2686e16cf8060af2ccefd3a
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -40,7 +40,7 @@ spec:
   - apiVersion: kagent.dev/v1alpha2
     kind: ModelConfig
     name: default-model
-    digest: sha256:46f42c488c7baf2d8840831a7232a97d244328689899cc95181d45d2ff1923f7
+    digest: sha256:ce4887757470334c2c427f0b1c7eaa08a8f7000948579959dda928b60f055da6
     usedBy:
     - ""
   - apiVersion: render.kagent.dev/v1alpha1
@@ -87,13 +87,11 @@ spec:
   egress:
   - boundary: ""
     origins:
-    - http://kagent-controller.kagent:8083
-    - http://kagent-controller.kagent:8084
     - https://api.openai.com:443
   capabilities:
-    record: python-reference
-    version: "2"
-    digest: sha256:e78b2f5708ff12a79d41f7ba88069e26263a8ec7a153c9de4120d2f264aba694
+    record: kagent-runtime
+    version: "1"
+    digest: sha256:03362bf05e5fd7e4cf58677bb3f50b223d70a57477e5ff5ac9b1c813e0338dc0
   boundaries:
   - path: ""
     adapter:
@@ -103,7 +101,7 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: incident-researcher-python-runtime-b3e4a75a392b
-    specDigest: sha256:4f8555272aca3187a8d4c480195579d65728c0e970f7e49b3420f311e8b5feb8
-    manifest: actortemplates/incident-researcher-python-runtime-b3e4a75a392b.yaml
+    actorTemplate: incident-researcher-python-runtime-4e2e80835ead
+    specDigest: sha256:79d6d89db6125ec9d15f9ba7f6ef4eb7daba4d2fb3a4a2637e164f7b130a8384
+    manifest: actortemplates/incident-researcher-python-runtime-4e2e80835ead.yaml
   retained: []

@@ -2,4 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/incident-reviewer-python-runtime-1e8392ffb1fe.yaml
+- actortemplates/incident-reviewer-python-runtime-86c5492f96fd.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:9a1d209e02ad2b577f2e4a3ca73720e4417f4db308a22cd644f4eff1b4a7e603
+  revision: sha256:0f2445d6f03c1e5c354746de25e1203f80449ff747ffc968c0c3f884f9c49e93
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -40,7 +40,7 @@ spec:
   - apiVersion: kagent.dev/v1alpha2
     kind: ModelConfig
     name: default-model
-    digest: sha256:46f42c488c7baf2d8840831a7232a97d244328689899cc95181d45d2ff1923f7
+    digest: sha256:ce4887757470334c2c427f0b1c7eaa08a8f7000948579959dda928b60f055da6
     usedBy:
     - ""
   - apiVersion: render.kagent.dev/v1alpha1
@@ -87,13 +87,11 @@ spec:
   egress:
   - boundary: ""
     origins:
-    - http://kagent-controller.kagent:8083
-    - http://kagent-controller.kagent:8084
     - https://api.openai.com:443
   capabilities:
-    record: python-reference
-    version: "2"
-    digest: sha256:e78b2f5708ff12a79d41f7ba88069e26263a8ec7a153c9de4120d2f264aba694
+    record: kagent-runtime
+    version: "1"
+    digest: sha256:03362bf05e5fd7e4cf58677bb3f50b223d70a57477e5ff5ac9b1c813e0338dc0
   boundaries:
   - path: ""
     adapter:
@@ -103,7 +101,7 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: incident-reviewer-python-runtime-1e8392ffb1fe
-    specDigest: sha256:274e6c8161d554740cb67fc3713a3743ee53fcc109837ccd6d5acd49778bc836
-    manifest: actortemplates/incident-reviewer-python-runtime-1e8392ffb1fe.yaml
+    actorTemplate: incident-reviewer-python-runtime-86c5492f96fd
+    specDigest: sha256:d5c01bc11918c06eae16939712d025431624de96c5f5135e8e8ad7fcbb0d9cce
+    manifest: actortemplates/incident-reviewer-python-runtime-86c5492f96fd.yaml
   retained: []

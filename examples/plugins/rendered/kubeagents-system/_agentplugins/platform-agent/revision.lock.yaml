@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:94dcb690ccdd05aea143ff4d4fb8d79c53fa85dbf991b300cb07709a5f31e28e
+  revision: sha256:b0e5f8734cb66343b11051432e0a5ece7820ed636d8635f72f79e5077bc7ae63
   upstream: gke-labs/kube-agents@f4e8b934
   agent:
     apiVersion: kubeagents.x-k8s.io/v1alpha1
@@ -33,7 +33,7 @@ spec:
     image:
       reference: registry.example.com/plugins/pubsub-adapter:2.0.1@sha256:2222222222222222222222222222222222222222222222222222222222222222
       digest: sha256:2222222222222222222222222222222222222222222222222222222222222222
-      note: it was not looked at when it was pinned
+      note: the image was pinned without being inspected
     configDigest: sha256:b09267514dbb1e26e9a2289b74e69c54343d72b56625881c95a28bd4c9f280b5
     status:
       phase: Ready
@@ -49,7 +49,7 @@ spec:
     image:
       reference: registry.example.com/plugins/runbooks:1.4.0@sha256:1111111111111111111111111111111111111111111111111111111111111111
       digest: sha256:1111111111111111111111111111111111111111111111111111111111111111
-      note: it was not looked at when it was pinned
+      note: the image was pinned without being inspected
     configDigest: sha256:da4462a3507139978a1782765301ab0c160c2b456344c914a91db1dd14fe4716
     status:
       phase: Ready
@@ -67,7 +67,7 @@ spec:
     image:
       reference: registry.example.com/plugins/stockout-investigator:0.9.2@sha256:3333333333333333333333333333333333333333333333333333333333333333
       digest: sha256:3333333333333333333333333333333333333333333333333333333333333333
-      note: it was not looked at when it was pinned
+      note: the image was pinned without being inspected
     configDigest: sha256:3b9621c5d078bab15e05fcf050c9cf28452cd175ac39e7b103803168e4e68175
     status:
       phase: Ready

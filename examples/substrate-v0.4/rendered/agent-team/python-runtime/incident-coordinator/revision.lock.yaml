@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:61ac05b19cbe7c2d1a6e710b8ac46ec2c05e65b140be22463368c9f0f1f98b69
+  revision: sha256:f04540f2554339824c13fb657df8ce3bc88dfa1ec95a2991ed71231e36d57e36
   target: ateapi/v0.4
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -80,7 +80,7 @@ spec:
   - apiVersion: kagent.dev/v1alpha2
     kind: ModelConfig
     name: default-model
-    digest: sha256:46f42c488c7baf2d8840831a7232a97d244328689899cc95181d45d2ff1923f7
+    digest: sha256:ce4887757470334c2c427f0b1c7eaa08a8f7000948579959dda928b60f055da6
     usedBy:
     - ""
     - researcher
@@ -172,24 +172,9 @@ spec:
   egress:
   - boundary: ""
     origins:
-    - http://kagent-controller.kagent:8083
-    - http://kagent-controller.kagent:8084
     - https://api.openai.com:443
     - https://kagent-apply.kagent:8085
-    - https://s3.eu-central-1.amazonaws.com:443
     rules:
-    - http:
-        hostnames:
-        - kagent-controller.kagent
-        ports:
-          numbers:
-          - 8083
-    - http:
-        hostnames:
-        - kagent-controller.kagent
-        ports:
-          numbers:
-          - 8084
     - https:
         hostnames:
         - api.openai.com
@@ -207,30 +192,10 @@ spec:
         ports:
           numbers:
           - 8085
-    - https:
-        hostnames:
-        - s3.eu-central-1.amazonaws.com
-        ports:
-          numbers:
-          - 443
   - boundary: reviewer
     origins:
-    - http://kagent-controller.kagent:8083
-    - http://kagent-controller.kagent:8084
     - https://api.openai.com:443
     rules:
-    - http:
-        hostnames:
-        - kagent-controller.kagent
-        ports:
-          numbers:
-          - 8083
-    - http:
-        hostnames:
-        - kagent-controller.kagent
-        ports:
-          numbers:
-          - 8084
     - https:
         hostnames:
         - api.openai.com
@@ -243,9 +208,9 @@ spec:
             prefix: "Bearer "
             credentialUri: ate-secret://k8s.io/default/agent-team/model-credentials/token
   capabilities:
-    record: python-reference
-    version: "2"
-    digest: sha256:e78b2f5708ff12a79d41f7ba88069e26263a8ec7a153c9de4120d2f264aba694
+    record: kagent-runtime
+    version: "1"
+    digest: sha256:03362bf05e5fd7e4cf58677bb3f50b223d70a57477e5ff5ac9b1c813e0338dc0
   boundaries:
   - path: ""
     adapter:
@@ -262,9 +227,9 @@ spec:
     - outputModalities=text
     - privateDedicatedTools
     - skills
-    actorTemplate: incident-coordinator-python-runtime-1c28c1172116
-    specDigest: sha256:e79b617f4fca8d62970ee83b5fd836ac9d92c45989ae73b1c3d59c307fd6a304
-    manifest: actortemplates/incident-coordinator-python-runtime-1c28c1172116.yaml
+    actorTemplate: incident-coordinator-python-runtime-ac1ade1761cd
+    specDigest: sha256:438b54925928d5420f91699d0c19c0dc033e562ff2f9f0cd99e0b98a96e37a99
+    manifest: actortemplates/incident-coordinator-python-runtime-ac1ade1761cd.yaml
   - path: reviewer
     adapter:
       name: python
@@ -273,7 +238,7 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: incident-coordinator-python-runtime-reviewer-6be15b1df56c
-    specDigest: sha256:5818068192635bf7c03f27a67e9a493220eb4dd52e52056227e45fb8bab4def1
-    manifest: actortemplates/incident-coordinator-python-runtime-reviewer-6be15b1df56c.yaml
+    actorTemplate: incident-coordinator-python-runtime-reviewer-d145266c8d61
+    specDigest: sha256:41b880fc9aa6957d6e6bc91b41cd94b50f44fd381496da426576177af5c3ff0f
+    manifest: actortemplates/incident-coordinator-python-runtime-reviewer-d145266c8d61.yaml
   retained: []

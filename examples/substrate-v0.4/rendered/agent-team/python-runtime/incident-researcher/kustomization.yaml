@@ -15,5 +15,5 @@ configMapGenerator:
       argocd.argoproj.io/sync-options: ServerSideApply=true
       render.kagent.dev/pair: agent-team/python-runtime/incident-researcher
   files:
-  - actortemplates/incident-researcher-python-runtime-fee1a9caaa7b.yaml
+  - actortemplates/incident-researcher-python-runtime-5d106275c5ff.yaml
   - revision.lock.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:34aaea4fc692bd2f3dd6c374333d6972fed24e7fc46b610284d9fbc480a9709f
+  revision: sha256:33f2090aaa20159b98f6c63752ed8bf2ecdec2828f267f8608e12f8a21fbeaed
   target: ateapi/v0.4
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -40,7 +40,7 @@ spec:
   - apiVersion: kagent.dev/v1alpha2
     kind: ModelConfig
     name: default-model
-    digest: sha256:46f42c488c7baf2d8840831a7232a97d244328689899cc95181d45d2ff1923f7
+    digest: sha256:ce4887757470334c2c427f0b1c7eaa08a8f7000948579959dda928b60f055da6
     usedBy:
     - ""
   - apiVersion: render.kagent.dev/v1alpha1
@@ -84,22 +84,8 @@ spec:
   egress:
   - boundary: ""
     origins:
-    - http://kagent-controller.kagent:8083
-    - http://kagent-controller.kagent:8084
     - https://api.openai.com:443
     rules:
-    - http:
-        hostnames:
-        - kagent-controller.kagent
-        ports:
-          numbers:
-          - 8083
-    - http:
-        hostnames:
-        - kagent-controller.kagent
-        ports:
-          numbers:
-          - 8084
     - https:
         hostnames:
         - api.openai.com
@@ -112,9 +98,9 @@ spec:
             prefix: "Bearer "
             credentialUri: ate-secret://k8s.io/default/agent-team/model-credentials/token
   capabilities:
-    record: python-reference
-    version: "2"
-    digest: sha256:e78b2f5708ff12a79d41f7ba88069e26263a8ec7a153c9de4120d2f264aba694
+    record: kagent-runtime
+    version: "1"
+    digest: sha256:03362bf05e5fd7e4cf58677bb3f50b223d70a57477e5ff5ac9b1c813e0338dc0
   boundaries:
   - path: ""
     adapter:
@@ -124,7 +110,7 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: incident-researcher-python-runtime-fee1a9caaa7b
-    specDigest: sha256:ff9a7ab86c4634346b8aa57c65d55717b22856a23a00071c7edc20e90203e013
-    manifest: actortemplates/incident-researcher-python-runtime-fee1a9caaa7b.yaml
+    actorTemplate: incident-researcher-python-runtime-5d106275c5ff
+    specDigest: sha256:0d11942bd0e47648138ca4064c78b42b52ce8a80e0c6fa96a2c436a069905235
+    manifest: actortemplates/incident-researcher-python-runtime-5d106275c5ff.yaml
   retained: []

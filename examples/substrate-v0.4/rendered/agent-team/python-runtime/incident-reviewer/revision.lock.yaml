@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:987b39d4845dc0649e2df48526d0a92949c981a3a796250b331c45d60c207fd5
+  revision: sha256:e945530f3c2d20258843a334995e923acf8237d05863c239db9cd360fa9f8b1b
   target: ateapi/v0.4
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -40,7 +40,7 @@ spec:
   - apiVersion: kagent.dev/v1alpha2
     kind: ModelConfig
     name: default-model
-    digest: sha256:46f42c488c7baf2d8840831a7232a97d244328689899cc95181d45d2ff1923f7
+    digest: sha256:ce4887757470334c2c427f0b1c7eaa08a8f7000948579959dda928b60f055da6
     usedBy:
     - ""
   - apiVersion: render.kagent.dev/v1alpha1
@@ -84,22 +84,8 @@ spec:
   egress:
   - boundary: ""
     origins:
-    - http://kagent-controller.kagent:8083
-    - http://kagent-controller.kagent:8084
     - https://api.openai.com:443
     rules:
-    - http:
-        hostnames:
-        - kagent-controller.kagent
-        ports:
-          numbers:
-          - 8083
-    - http:
-        hostnames:
-        - kagent-controller.kagent
-        ports:
-          numbers:
-          - 8084
     - https:
         hostnames:
         - api.openai.com
@@ -112,9 +98,9 @@ spec:
             prefix: "Bearer "
             credentialUri: ate-secret://k8s.io/default/agent-team/model-credentials/token
   capabilities:
-    record: python-reference
-    version: "2"
-    digest: sha256:e78b2f5708ff12a79d41f7ba88069e26263a8ec7a153c9de4120d2f264aba694
+    record: kagent-runtime
+    version: "1"
+    digest: sha256:03362bf05e5fd7e4cf58677bb3f50b223d70a57477e5ff5ac9b1c813e0338dc0
   boundaries:
   - path: ""
     adapter:
@@ -124,7 +110,7 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: incident-reviewer-python-runtime-3621aa81e882
-    specDigest: sha256:95943dd9790d68b0c1992a155cc1a0f705cdb830570b313daf3e1e132fe6941b
-    manifest: actortemplates/incident-reviewer-python-runtime-3621aa81e882.yaml
+    actorTemplate: incident-reviewer-python-runtime-3991221810f0
+    specDigest: sha256:712d614e7df0cf0fc143e0787fab92d3a568efecea74eb9fb7b317eebee3e092
+    manifest: actortemplates/incident-reviewer-python-runtime-3991221810f0.yaml
   retained: []

@@ -2,4 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/change-summarizer-runtime-a943771da824.yaml
+- actortemplates/change-summarizer-runtime-db875570dbf1.yaml

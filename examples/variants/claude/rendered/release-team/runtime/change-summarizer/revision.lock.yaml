@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:65c9c49cb992192b0c135e93e2b0f63e4c124cb81849cfcf37acbd89f310ff65
+  revision: sha256:cd5d90b6cdc869b2988e5658039472399871ef3b7169947634a36fd11048df3e
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -39,7 +39,7 @@ spec:
   - apiVersion: kagent.dev/v1alpha2
     kind: ModelConfig
     name: default-model
-    digest: sha256:41acdbd1d8f27d9dc7c8a987dae31b4e984add91a134753dfdb89aa4c2921dbf
+    digest: sha256:14d4f71d548fc8608bdff09212b0126226bec2b83f286b11cf394c4c4b12f840
     usedBy:
     - ""
   - apiVersion: kagent.dev/v1alpha2
@@ -103,7 +103,7 @@ spec:
   capabilities:
     record: claude-code-2.1.332
     version: "1"
-    digest: sha256:f8e0d61c1e3cbd572a3b4c778cd866ceed49aebc0f8ba8d3f33e4a47c2e506ca
+    digest: sha256:6375e8bf1f9e95a0dbef5635359970d1f1dedb41a22d6c5097dd8fb4ec7d49f7
   boundaries:
   - path: ""
     adapter:
@@ -116,7 +116,7 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=Anthropic
     - outputModalities=text
-    actorTemplate: change-summarizer-runtime-a943771da824
-    specDigest: sha256:0cd281d3c4f917e9ddecb66dfab0003e5528ea7fd6c37fd6fe993ed6043fb218
-    manifest: actortemplates/change-summarizer-runtime-a943771da824.yaml
+    actorTemplate: change-summarizer-runtime-db875570dbf1
+    specDigest: sha256:b94bc567fc2e362382a03dd80f7c40745095f61f8e0cb9e92b3737002ddc9ef7
+    manifest: actortemplates/change-summarizer-runtime-db875570dbf1.yaml
   retained: []

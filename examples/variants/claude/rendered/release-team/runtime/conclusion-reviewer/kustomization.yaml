@@ -2,4 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/conclusion-reviewer-runtime-bae6ce07a4ac.yaml
+- actortemplates/conclusion-reviewer-runtime-fe7faed1a6a4.yaml

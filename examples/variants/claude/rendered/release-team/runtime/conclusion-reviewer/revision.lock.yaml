@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:e02c597aaa5bee1c0fb345a78172d2870aa85d63b8bb223ac667a63964d427ae
+  revision: sha256:1933a55a3e55753d51e9131b0e8d9b0ad4d589246b246c194968cbdf28c150c1
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -38,7 +38,7 @@ spec:
   - apiVersion: kagent.dev/v1alpha2
     kind: ModelConfig
     name: default-model
-    digest: sha256:41acdbd1d8f27d9dc7c8a987dae31b4e984add91a134753dfdb89aa4c2921dbf
+    digest: sha256:14d4f71d548fc8608bdff09212b0126226bec2b83f286b11cf394c4c4b12f840
     usedBy:
     - ""
   - apiVersion: render.kagent.dev/v1alpha1
@@ -91,7 +91,7 @@ spec:
   capabilities:
     record: claude-code-2.1.332
     version: "1"
-    digest: sha256:f8e0d61c1e3cbd572a3b4c778cd866ceed49aebc0f8ba8d3f33e4a47c2e506ca
+    digest: sha256:6375e8bf1f9e95a0dbef5635359970d1f1dedb41a22d6c5097dd8fb4ec7d49f7
   boundaries:
   - path: ""
     adapter:
@@ -101,7 +101,7 @@ spec:
     - inputModalities=text
     - modelProviders=Anthropic
     - outputModalities=text
-    actorTemplate: conclusion-reviewer-runtime-bae6ce07a4ac
-    specDigest: sha256:e2ad6ee563b5188bc56449b39d63513cb809bae44976d3cdf36443ba53af58aa
-    manifest: actortemplates/conclusion-reviewer-runtime-bae6ce07a4ac.yaml
+    actorTemplate: conclusion-reviewer-runtime-fe7faed1a6a4
+    specDigest: sha256:e3c294aeeae1c858d32da4c62a038657b55f05c41252556ea9025aff14c8bfef
+    manifest: actortemplates/conclusion-reviewer-runtime-fe7faed1a6a4.yaml
   retained: []

@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/release-manager-runtime-850997844cd4.yaml
-- actortemplates/release-manager-runtime-reviewer-b909d5708d96.yaml
+- actortemplates/release-manager-runtime-7e0795181c86.yaml
+- actortemplates/release-manager-runtime-reviewer-8aaa4d2773fe.yaml

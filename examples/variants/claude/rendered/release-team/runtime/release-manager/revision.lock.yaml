@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:89459d14dc17ae5687f1302892eabb4b902ece7a2faed5350ae2576c803510b2
+  revision: sha256:bfc56f09434c1293f1081ac7062620b48c34c3a6988893886725b6906adafd07
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -95,7 +95,7 @@ spec:
   - apiVersion: kagent.dev/v1alpha2
     kind: ModelConfig
     name: default-model
-    digest: sha256:41acdbd1d8f27d9dc7c8a987dae31b4e984add91a134753dfdb89aa4c2921dbf
+    digest: sha256:14d4f71d548fc8608bdff09212b0126226bec2b83f286b11cf394c4c4b12f840
     usedBy:
     - ""
     - assessor
@@ -186,7 +186,7 @@ spec:
   capabilities:
     record: claude-code-2.1.332
     version: "1"
-    digest: sha256:f8e0d61c1e3cbd572a3b4c778cd866ceed49aebc0f8ba8d3f33e4a47c2e506ca
+    digest: sha256:6375e8bf1f9e95a0dbef5635359970d1f1dedb41a22d6c5097dd8fb4ec7d49f7
   boundaries:
   - path: ""
     adapter:
@@ -203,9 +203,9 @@ spec:
     - nativeAgentTools
     - outputModalities=text
     - privateDedicatedTools
-    actorTemplate: release-manager-runtime-850997844cd4
-    specDigest: sha256:36f9778d09168c3f9907c16456635d399969ee074f948152d50fd1e543e38479
-    manifest: actortemplates/release-manager-runtime-850997844cd4.yaml
+    actorTemplate: release-manager-runtime-7e0795181c86
+    specDigest: sha256:cff1427b7b36dc13772532e6e40c5c2e50d859d2beca79bc0d8d25175200bf97
+    manifest: actortemplates/release-manager-runtime-7e0795181c86.yaml
   - path: reviewer
     adapter:
       name: claude
@@ -214,7 +214,7 @@ spec:
     - inputModalities=text
     - modelProviders=Anthropic
     - outputModalities=text
-    actorTemplate: release-manager-runtime-reviewer-b909d5708d96
-    specDigest: sha256:60c85fbdfebdf8d9fceec716498643683bf63be0cba2b6f1bdf0c31b4aa66fb4
-    manifest: actortemplates/release-manager-runtime-reviewer-b909d5708d96.yaml
+    actorTemplate: release-manager-runtime-reviewer-8aaa4d2773fe
+    specDigest: sha256:71a3c04c51c19c393eecbb0575eabb5c2a5e28eefef8d61f49e23395f4de2093
+    manifest: actortemplates/release-manager-runtime-reviewer-8aaa4d2773fe.yaml
   retained: []

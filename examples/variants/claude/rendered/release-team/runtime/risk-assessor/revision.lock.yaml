@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:88e4f13fb3c0e72680b957b7f99f5d8a1d397d5c6c0d92f647cad4858866c5ca
+  revision: sha256:c884d51cdee7bea86b09bbd2c99a87d0ab0445c89b1dfed983f44bfe9f81d615
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -39,7 +39,7 @@ spec:
   - apiVersion: kagent.dev/v1alpha2
     kind: ModelConfig
     name: default-model
-    digest: sha256:41acdbd1d8f27d9dc7c8a987dae31b4e984add91a134753dfdb89aa4c2921dbf
+    digest: sha256:14d4f71d548fc8608bdff09212b0126226bec2b83f286b11cf394c4c4b12f840
     usedBy:
     - ""
   - apiVersion: kagent.dev/v1alpha2
@@ -103,7 +103,7 @@ spec:
   capabilities:
     record: claude-code-2.1.332
     version: "1"
-    digest: sha256:f8e0d61c1e3cbd572a3b4c778cd866ceed49aebc0f8ba8d3f33e4a47c2e506ca
+    digest: sha256:6375e8bf1f9e95a0dbef5635359970d1f1dedb41a22d6c5097dd8fb4ec7d49f7
   boundaries:
   - path: ""
     adapter:
@@ -116,7 +116,7 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=Anthropic
     - outputModalities=text
-    actorTemplate: risk-assessor-runtime-6016a329cf3e
-    specDigest: sha256:eb02202d98c05f6e06b8f4e940b87510cc8d44dee4e98199fecdb4351a21a40c
-    manifest: actortemplates/risk-assessor-runtime-6016a329cf3e.yaml
+    actorTemplate: risk-assessor-runtime-be94922658a3
+    specDigest: sha256:6329f8c70fc69acd89c15a8ad254f65d0ee95e0cb37515a90138e99f103d4790
+    manifest: actortemplates/risk-assessor-runtime-be94922658a3.yaml
   retained: []

@@ -2,4 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/change-summarizer-runtime-72fd90b07107.yaml
+- actortemplates/change-summarizer-runtime-2b59550e4a5f.yaml

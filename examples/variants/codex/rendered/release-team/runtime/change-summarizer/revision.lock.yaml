@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:db2f8511ca12e42d302909965909976bfefd90a0dae390d57e3726651b55a1ee
+  revision: sha256:4b88c2e3b21879b38b357e4f8de645ad49b4ead50b58331f432f56bc7348fb63
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -39,7 +39,7 @@ spec:
   - apiVersion: kagent.dev/v1alpha2
     kind: ModelConfig
     name: default-model
-    digest: sha256:6a9610b03783f4c607184f4b05a494c764d9075f20b60ad740144dd76555f278
+    digest: sha256:02fa959012b9b595bc27f640a6108bca62dd64ba5dfdd4f455a5f4ccfc09b969
     usedBy:
     - ""
   - apiVersion: kagent.dev/v1alpha2
@@ -103,7 +103,7 @@ spec:
   capabilities:
     record: codex-0.171.0
     version: "1"
-    digest: sha256:c74cd9b62df659cccb3774300a6f2708bc60ab251aed5d630e68fbd6c43cfc4c
+    digest: sha256:742e00607feb7ca937fee54bedb98778d6cbebc957c62d92dc61bcb5a2ba3c1c
   boundaries:
   - path: ""
     adapter:
@@ -116,7 +116,7 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: change-summarizer-runtime-72fd90b07107
-    specDigest: sha256:4b9bc85b10c065e8737b4db29427f2d80d1c68982a461a12daf6553ebc01a8d7
-    manifest: actortemplates/change-summarizer-runtime-72fd90b07107.yaml
+    actorTemplate: change-summarizer-runtime-2b59550e4a5f
+    specDigest: sha256:4d7c0d3676ec6788c997b7c06db7456465a800be3276f901d845ba45c4731ff5
+    manifest: actortemplates/change-summarizer-runtime-2b59550e4a5f.yaml
   retained: []

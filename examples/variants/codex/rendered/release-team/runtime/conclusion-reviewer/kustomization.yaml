@@ -2,4 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/conclusion-reviewer-runtime-db26c76f8e85.yaml
+- actortemplates/conclusion-reviewer-runtime-781460646469.yaml

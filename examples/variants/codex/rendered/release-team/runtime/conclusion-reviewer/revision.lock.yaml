@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:1ffc21e12dff4fdeb66b691f9b101b37b28bf1d1e5f49a41ef0c5c9e976d4f3d
+  revision: sha256:f48b9c1e5275daffac61cb041f3e5cac247dd1f94e4a698ca9671496556bb421
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -38,7 +38,7 @@ spec:
   - apiVersion: kagent.dev/v1alpha2
     kind: ModelConfig
     name: default-model
-    digest: sha256:6a9610b03783f4c607184f4b05a494c764d9075f20b60ad740144dd76555f278
+    digest: sha256:02fa959012b9b595bc27f640a6108bca62dd64ba5dfdd4f455a5f4ccfc09b969
     usedBy:
     - ""
   - apiVersion: render.kagent.dev/v1alpha1
@@ -91,7 +91,7 @@ spec:
   capabilities:
     record: codex-0.171.0
     version: "1"
-    digest: sha256:c74cd9b62df659cccb3774300a6f2708bc60ab251aed5d630e68fbd6c43cfc4c
+    digest: sha256:742e00607feb7ca937fee54bedb98778d6cbebc957c62d92dc61bcb5a2ba3c1c
   boundaries:
   - path: ""
     adapter:
@@ -101,7 +101,7 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: conclusion-reviewer-runtime-db26c76f8e85
-    specDigest: sha256:3eccb51f48b88b62d1317fec2bcbb5b0acec53d65bb0815b01f42175f98c8f4b
-    manifest: actortemplates/conclusion-reviewer-runtime-db26c76f8e85.yaml
+    actorTemplate: conclusion-reviewer-runtime-781460646469
+    specDigest: sha256:019551ac753cd2de25334b496d9d45a436e41a8af07232c6ad5314f75ab53f58
+    manifest: actortemplates/conclusion-reviewer-runtime-781460646469.yaml
   retained: []

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:d2bb99db937076188d5e4f16769834daaaca23766e0d86f2f62175442d919793
+  revision: sha256:b07cc821ff261f0840a61a6882bbaddf5bb01e8fe07112092fcfa2f4651fb9f9
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -95,7 +95,7 @@ spec:
   - apiVersion: kagent.dev/v1alpha2
     kind: ModelConfig
     name: default-model
-    digest: sha256:6a9610b03783f4c607184f4b05a494c764d9075f20b60ad740144dd76555f278
+    digest: sha256:02fa959012b9b595bc27f640a6108bca62dd64ba5dfdd4f455a5f4ccfc09b969
     usedBy:
     - ""
     - assessor
@@ -186,7 +186,7 @@ spec:
   capabilities:
     record: codex-0.171.0
     version: "1"
-    digest: sha256:c74cd9b62df659cccb3774300a6f2708bc60ab251aed5d630e68fbd6c43cfc4c
+    digest: sha256:742e00607feb7ca937fee54bedb98778d6cbebc957c62d92dc61bcb5a2ba3c1c
   boundaries:
   - path: ""
     adapter:
@@ -203,9 +203,9 @@ spec:
     - nativeAgentTools
     - outputModalities=text
     - privateDedicatedTools
-    actorTemplate: release-manager-runtime-9b571c6e6c0c
-    specDigest: sha256:7c44c9edd96c8b4ddac989ed0632dc0308bb9d5a40f64fa649d004897ffa56ce
-    manifest: actortemplates/release-manager-runtime-9b571c6e6c0c.yaml
+    actorTemplate: release-manager-runtime-032cc8fe7524
+    specDigest: sha256:899c6f3837175917f6dea50c005754b67244e7f62e9c33590361cac32048484e
+    manifest: actortemplates/release-manager-runtime-032cc8fe7524.yaml
   - path: reviewer
     adapter:
       name: codex
@@ -214,7 +214,7 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: release-manager-runtime-reviewer-57eb64c10281
-    specDigest: sha256:6cbfdd9bffea52289e786bc0104fe30e763d232696a7c5318aaeccbfa841cabc
-    manifest: actortemplates/release-manager-runtime-reviewer-57eb64c10281.yaml
+    actorTemplate: release-manager-runtime-reviewer-44a54d250bbb
+    specDigest: sha256:dc7835fab473d3d8c7fb3e238ad33b3f4db50a3205b668218aa623e4c490a344
+    manifest: actortemplates/release-manager-runtime-reviewer-44a54d250bbb.yaml
   retained: []

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:161f79faad1766c8b359cdb6809d34923a9a84b9b161d4f2cf60efbc20cf56df
+  revision: sha256:cf77307321e1ef0ad0d1c816dcf6a95381587821a987f4959d29d41c6dc3060e
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -39,7 +39,7 @@ spec:
   - apiVersion: kagent.dev/v1alpha2
     kind: ModelConfig
     name: default-model
-    digest: sha256:6a9610b03783f4c607184f4b05a494c764d9075f20b60ad740144dd76555f278
+    digest: sha256:02fa959012b9b595bc27f640a6108bca62dd64ba5dfdd4f455a5f4ccfc09b969
     usedBy:
     - ""
   - apiVersion: kagent.dev/v1alpha2
@@ -103,7 +103,7 @@ spec:
   capabilities:
     record: codex-0.171.0
     version: "1"
-    digest: sha256:c74cd9b62df659cccb3774300a6f2708bc60ab251aed5d630e68fbd6c43cfc4c
+    digest: sha256:742e00607feb7ca937fee54bedb98778d6cbebc957c62d92dc61bcb5a2ba3c1c
   boundaries:
   - path: ""
     adapter:
@@ -116,7 +116,7 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: risk-assessor-runtime-47e230627ed1
-    specDigest: sha256:326672b4863ddcfcc309146e14bab4ff2e8b5c8db0ec7e76ebbaa99b65e45e89
-    manifest: actortemplates/risk-assessor-runtime-47e230627ed1.yaml
+    actorTemplate: risk-assessor-runtime-383e70e358fb
+    specDigest: sha256:25d8c462cfdfa8c2d05468ef56d139ade556e68e3da57b803f02978d7bcd9b77
+    manifest: actortemplates/risk-assessor-runtime-383e70e358fb.yaml
   retained: []

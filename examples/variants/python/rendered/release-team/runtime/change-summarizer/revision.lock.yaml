@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:3226791d89ae7c41e3c48e816b36b64511378d9027fdd721b7275dd63c493e0a
+  revision: sha256:7cd966107ca03dca2c3cac521ca8a92983680c9f743590a40b103a5796bef895
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -39,7 +39,7 @@ spec:
   - apiVersion: kagent.dev/v1alpha2
     kind: ModelConfig
     name: default-model
-    digest: sha256:46f42c488c7baf2d8840831a7232a97d244328689899cc95181d45d2ff1923f7
+    digest: sha256:ce4887757470334c2c427f0b1c7eaa08a8f7000948579959dda928b60f055da6
     usedBy:
     - ""
   - apiVersion: kagent.dev/v1alpha2
@@ -96,14 +96,12 @@ spec:
   egress:
   - boundary: ""
     origins:
-    - http://kagent-controller.kagent:8083
-    - http://kagent-controller.kagent:8084
     - https://api.openai.com:443
     - https://repository-tools.example.com:443
   capabilities:
-    record: python-reference
-    version: "2"
-    digest: sha256:e78b2f5708ff12a79d41f7ba88069e26263a8ec7a153c9de4120d2f264aba694
+    record: kagent-runtime
+    version: "1"
+    digest: sha256:03362bf05e5fd7e4cf58677bb3f50b223d70a57477e5ff5ac9b1c813e0338dc0
   boundaries:
   - path: ""
     adapter:
@@ -116,7 +114,7 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: change-summarizer-runtime-c93cfc36852f
-    specDigest: sha256:dcf690f0ad2093abe33907e5bb9c06a8b06d29677ee09ecff4324f4fcbdbbe5a
-    manifest: actortemplates/change-summarizer-runtime-c93cfc36852f.yaml
+    actorTemplate: change-summarizer-runtime-4dba5ebe2bae
+    specDigest: sha256:be0241fc41691263bac5f49ed45e01d88c39b9c8827d478e6604b3447e88f64c
+    manifest: actortemplates/change-summarizer-runtime-4dba5ebe2bae.yaml
   retained: []

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:15719ab9e8f6cf16e7ae6ecace2dff1c15ecb02886779a5d4de3c010be4362b4
+  revision: sha256:3de983a289d28b34348b2d0af5837434bf156fee561bd3c1e1a8dabb8b2d4a8d
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -38,7 +38,7 @@ spec:
   - apiVersion: kagent.dev/v1alpha2
     kind: ModelConfig
     name: default-model
-    digest: sha256:46f42c488c7baf2d8840831a7232a97d244328689899cc95181d45d2ff1923f7
+    digest: sha256:ce4887757470334c2c427f0b1c7eaa08a8f7000948579959dda928b60f055da6
     usedBy:
     - ""
   - apiVersion: render.kagent.dev/v1alpha1
@@ -85,13 +85,11 @@ spec:
   egress:
   - boundary: ""
     origins:
-    - http://kagent-controller.kagent:8083
-    - http://kagent-controller.kagent:8084
     - https://api.openai.com:443
   capabilities:
-    record: python-reference
-    version: "2"
-    digest: sha256:e78b2f5708ff12a79d41f7ba88069e26263a8ec7a153c9de4120d2f264aba694
+    record: kagent-runtime
+    version: "1"
+    digest: sha256:03362bf05e5fd7e4cf58677bb3f50b223d70a57477e5ff5ac9b1c813e0338dc0
   boundaries:
   - path: ""
     adapter:
@@ -101,7 +99,7 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: conclusion-reviewer-runtime-c0b6846aaab6
-    specDigest: sha256:c1b9ed8e42ebc526712a9f5c3ea8ae5d632b403396f48effab24d8d6e1f20f2f
-    manifest: actortemplates/conclusion-reviewer-runtime-c0b6846aaab6.yaml
+    actorTemplate: conclusion-reviewer-runtime-e76bdbb8e1d8
+    specDigest: sha256:82a026573cabdd758a4cf676f7ce08eec5c75524e4e14768fb91f45d8423b742
+    manifest: actortemplates/conclusion-reviewer-runtime-e76bdbb8e1d8.yaml
   retained: []

@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/release-manager-runtime-ba1e154d2530.yaml
-- actortemplates/release-manager-runtime-reviewer-984e907cdad1.yaml
+- actortemplates/release-manager-runtime-cfaf48ccb4b4.yaml
+- actortemplates/release-manager-runtime-reviewer-b425345e7655.yaml

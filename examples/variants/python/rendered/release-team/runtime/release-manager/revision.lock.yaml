@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:0959fbc55d00fb6de0c743b282fc77e2985c868331ef26eb70593a7025e4f5e8
+  revision: sha256:c0b1e297bb2737961ec2b7575d5d8522189dfa8edb5fe2604258afd93c25ed1d
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -95,7 +95,7 @@ spec:
   - apiVersion: kagent.dev/v1alpha2
     kind: ModelConfig
     name: default-model
-    digest: sha256:46f42c488c7baf2d8840831a7232a97d244328689899cc95181d45d2ff1923f7
+    digest: sha256:ce4887757470334c2c427f0b1c7eaa08a8f7000948579959dda928b60f055da6
     usedBy:
     - ""
     - assessor
@@ -173,20 +173,16 @@ spec:
   egress:
   - boundary: ""
     origins:
-    - http://kagent-controller.kagent:8083
-    - http://kagent-controller.kagent:8084
     - https://api.openai.com:443
     - https://kagent-apply.kagent:8085
     - https://repository-tools.example.com:443
   - boundary: reviewer
     origins:
-    - http://kagent-controller.kagent:8083
-    - http://kagent-controller.kagent:8084
     - https://api.openai.com:443
   capabilities:
-    record: python-reference
-    version: "2"
-    digest: sha256:e78b2f5708ff12a79d41f7ba88069e26263a8ec7a153c9de4120d2f264aba694
+    record: kagent-runtime
+    version: "1"
+    digest: sha256:03362bf05e5fd7e4cf58677bb3f50b223d70a57477e5ff5ac9b1c813e0338dc0
   boundaries:
   - path: ""
     adapter:
@@ -203,9 +199,9 @@ spec:
     - nativeAgentTools
     - outputModalities=text
     - privateDedicatedTools
-    actorTemplate: release-manager-runtime-ba1e154d2530
-    specDigest: sha256:5282f18c3843d846516ca5c1c22b8652cc9d2f9889b51ba1069928eb25195027
-    manifest: actortemplates/release-manager-runtime-ba1e154d2530.yaml
+    actorTemplate: release-manager-runtime-cfaf48ccb4b4
+    specDigest: sha256:bd9bc286ad727d68c5431262dbf3672542e43a47b45a1135d964213b0e82a3ad
+    manifest: actortemplates/release-manager-runtime-cfaf48ccb4b4.yaml
   - path: reviewer
     adapter:
       name: python
@@ -214,7 +210,7 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: release-manager-runtime-reviewer-984e907cdad1
-    specDigest: sha256:04cc7f9d1e0b99d52692fe1d6edfb3f7ee3594a5f51ee06c3f1d00667d5c59d2
-    manifest: actortemplates/release-manager-runtime-reviewer-984e907cdad1.yaml
+    actorTemplate: release-manager-runtime-reviewer-b425345e7655
+    specDigest: sha256:262fb47d4d4becc8073e854b6f209a5f7ba9c1888f005a84ea14a2ef8403ace4
+    manifest: actortemplates/release-manager-runtime-reviewer-b425345e7655.yaml
   retained: []

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:81a58052d935559a791bd215f77c64c0f517e72b84ebd8220b8c5a92ebfbd070
+  revision: sha256:f1727949866a50e19d87259f7a7f44ecf2ac9762a6f72697325c1fca564afd59
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -39,7 +39,7 @@ spec:
   - apiVersion: kagent.dev/v1alpha2
     kind: ModelConfig
     name: default-model
-    digest: sha256:46f42c488c7baf2d8840831a7232a97d244328689899cc95181d45d2ff1923f7
+    digest: sha256:ce4887757470334c2c427f0b1c7eaa08a8f7000948579959dda928b60f055da6
     usedBy:
     - ""
   - apiVersion: kagent.dev/v1alpha2
@@ -96,14 +96,12 @@ spec:
   egress:
   - boundary: ""
     origins:
-    - http://kagent-controller.kagent:8083
-    - http://kagent-controller.kagent:8084
     - https://api.openai.com:443
     - https://repository-tools.example.com:443
   capabilities:
-    record: python-reference
-    version: "2"
-    digest: sha256:e78b2f5708ff12a79d41f7ba88069e26263a8ec7a153c9de4120d2f264aba694
+    record: kagent-runtime
+    version: "1"
+    digest: sha256:03362bf05e5fd7e4cf58677bb3f50b223d70a57477e5ff5ac9b1c813e0338dc0
   boundaries:
   - path: ""
     adapter:
@@ -116,7 +114,7 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: risk-assessor-runtime-e7c5ee83cac1
-    specDigest: sha256:c5bdf82154860b4754a8f05cc399347dacefd745f1fec89352d4e0b7662e3c2b
-    manifest: actortemplates/risk-assessor-runtime-e7c5ee83cac1.yaml
+    actorTemplate: risk-assessor-runtime-3c1db10fa268
+    specDigest: sha256:a76ea44d00035cd626391c9691957e82620ef3dd3d9acd643ef59304a09e2f39
+    manifest: actortemplates/risk-assessor-runtime-3c1db10fa268.yaml
   retained: []

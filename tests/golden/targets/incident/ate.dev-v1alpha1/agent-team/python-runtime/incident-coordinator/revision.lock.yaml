@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:afc6eae4845f29c6811471123a2f5427d7add5695a77efbe36509c33221de286
+  revision: sha256:b18a93c925345561f826102eb3f117f2e2a9a872acd434540bd91884b7c9008d
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -80,7 +80,7 @@ spec:
   - apiVersion: kagent.dev/v1alpha2
     kind: ModelConfig
     name: default-model
-    digest: sha256:46f42c488c7baf2d8840831a7232a97d244328689899cc95181d45d2ff1923f7
+    digest: sha256:ce4887757470334c2c427f0b1c7eaa08a8f7000948579959dda928b60f055da6
     usedBy:
     - ""
     - researcher
@@ -172,20 +172,15 @@ spec:
   egress:
   - boundary: ""
     origins:
-    - http://kagent-controller.kagent:8083
-    - http://kagent-controller.kagent:8084
     - https://api.openai.com:443
     - https://kagent-apply.kagent:8085
-    - https://s3.eu-central-1.amazonaws.com:443
   - boundary: reviewer
     origins:
-    - http://kagent-controller.kagent:8083
-    - http://kagent-controller.kagent:8084
     - https://api.openai.com:443
   capabilities:
-    record: python-reference
-    version: "2"
-    digest: sha256:e78b2f5708ff12a79d41f7ba88069e26263a8ec7a153c9de4120d2f264aba694
+    record: kagent-runtime
+    version: "1"
+    digest: sha256:03362bf05e5fd7e4cf58677bb3f50b223d70a57477e5ff5ac9b1c813e0338dc0
   boundaries:
   - path: ""
     adapter:
@@ -202,9 +197,9 @@ spec:
     - outputModalities=text
     - privateDedicatedTools
     - skills
-    actorTemplate: incident-coordinator-python-runtime-66d353eb69b6
-    specDigest: sha256:041161102a80dcf74020d4612653064734d5bcd30d95cadd4719b39259752216
-    manifest: actortemplates/incident-coordinator-python-runtime-66d353eb69b6.yaml
+    actorTemplate: incident-coordinator-python-runtime-0dd58d4fa043
+    specDigest: sha256:3931a16b270683d3ec97541f91be92159ca907b7bcf465691d898b3ac72a978c
+    manifest: actortemplates/incident-coordinator-python-runtime-0dd58d4fa043.yaml
   - path: reviewer
     adapter:
       name: python
@@ -213,7 +208,7 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: incident-coordinator-python-runtime-reviewer-94622919e233
-    specDigest: sha256:5cf11405f58ee85634eace3636744df67dce80e3e4a0d23fe52c8662911e40de
-    manifest: actortemplates/incident-coordinator-python-runtime-reviewer-94622919e233.yaml
+    actorTemplate: incident-coordinator-python-runtime-reviewer-2cfc9cdefd6a
+    specDigest: sha256:e6bcea32a21c20a97a09625c8c7d2bdcf65034d883b178e3f1b8d4ea21bcfeff
+    manifest: actortemplates/incident-coordinator-python-runtime-reviewer-2cfc9cdefd6a.yaml
   retained: []

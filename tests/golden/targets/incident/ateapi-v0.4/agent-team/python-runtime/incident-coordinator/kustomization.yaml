@@ -15,6 +15,6 @@ configMapGenerator:
       argocd.argoproj.io/sync-options: ServerSideApply=true
       render.kagent.dev/pair: agent-team/python-runtime/incident-coordinator
   files:
-  - actortemplates/incident-coordinator-python-runtime-1c28c1172116.yaml
-  - actortemplates/incident-coordinator-python-runtime-reviewer-6be15b1df56c.yaml
+  - actortemplates/incident-coordinator-python-runtime-ac1ade1761cd.yaml
+  - actortemplates/incident-coordinator-python-runtime-reviewer-d145266c8d61.yaml
   - revision.lock.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:d6af7582acab5edc0deba0364d9628e9724b0f3f05712c4f25fe2f0984a1e337
+  revision: sha256:85c38cbc7bfa025c20b3addfdb79520e069ee183644d5d4e20f742e106f39013
   target: ateapi/v0.4
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -104,23 +104,9 @@ spec:
   egress:
   - boundary: ""
     origins:
-    - http://kagent-controller.kagent:8083
-    - http://kagent-controller.kagent:8084
     - https://api.openai.com:443
     - https://tickets.example.com:443
     rules:
-    - http:
-        hostnames:
-        - kagent-controller.kagent
-        ports:
-          numbers:
-          - 8083
-    - http:
-        hostnames:
-        - kagent-controller.kagent
-        ports:
-          numbers:
-          - 8084
     - https:
         hostnames:
         - api.openai.com
@@ -143,9 +129,9 @@ spec:
           - header: authorization
             credentialUri: ate-secret://k8s.io/default/team/tickets/token
   capabilities:
-    record: python-reference
-    version: "2"
-    digest: sha256:e78b2f5708ff12a79d41f7ba88069e26263a8ec7a153c9de4120d2f264aba694
+    record: kagent-runtime
+    version: "1"
+    digest: sha256:03362bf05e5fd7e4cf58677bb3f50b223d70a57477e5ff5ac9b1c813e0338dc0
   boundaries:
   - path: ""
     adapter:

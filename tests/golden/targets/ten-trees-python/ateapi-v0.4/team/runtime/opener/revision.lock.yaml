@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:3a00cd809371a3ceeedb8d4beffe3fb1e54b79a99a668c6b7ebb5a4fa7739aba
+  revision: sha256:4b67a2fb65b3d9ee0b29d5d99e7de9457c4b65095b475dcea0fb6cac8777851c
   target: ateapi/v0.4
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -96,24 +96,10 @@ spec:
   egress:
   - boundary: ""
     origins:
-    - http://kagent-controller.kagent:8083
-    - http://kagent-controller.kagent:8084
     - https://api.openai.com:443
     - https://events.example.com:443
     - https://search.example.com:443
     rules:
-    - http:
-        hostnames:
-        - kagent-controller.kagent
-        ports:
-          numbers:
-          - 8083
-    - http:
-        hostnames:
-        - kagent-controller.kagent
-        ports:
-          numbers:
-          - 8084
     - https:
         hostnames:
         - api.openai.com
@@ -138,9 +124,9 @@ spec:
           numbers:
           - 443
   capabilities:
-    record: python-reference
-    version: "2"
-    digest: sha256:e78b2f5708ff12a79d41f7ba88069e26263a8ec7a153c9de4120d2f264aba694
+    record: kagent-runtime
+    version: "1"
+    digest: sha256:03362bf05e5fd7e4cf58677bb3f50b223d70a57477e5ff5ac9b1c813e0338dc0
   boundaries:
   - path: ""
     adapter:

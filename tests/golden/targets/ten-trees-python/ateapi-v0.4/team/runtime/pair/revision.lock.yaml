@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:51e842c93cc8c644e0f0f5d3fdc0dd0c24bbd03241e064fc30698001d6d7d5a9
+  revision: sha256:760bd7b1cb81891ba6d91be2bd2807e8c74b7fdfa7f0c76a55572981a3b9d29b
   target: ateapi/v0.4
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -122,22 +122,8 @@ spec:
   egress:
   - boundary: ""
     origins:
-    - http://kagent-controller.kagent:8083
-    - http://kagent-controller.kagent:8084
     - https://api.openai.com:443
     rules:
-    - http:
-        hostnames:
-        - kagent-controller.kagent
-        ports:
-          numbers:
-          - 8083
-    - http:
-        hostnames:
-        - kagent-controller.kagent
-        ports:
-          numbers:
-          - 8084
     - https:
         hostnames:
         - api.openai.com
@@ -150,9 +136,9 @@ spec:
             prefix: "Bearer "
             credentialUri: ate-secret://k8s.io/default/team/llm/token
   capabilities:
-    record: python-reference
-    version: "2"
-    digest: sha256:e78b2f5708ff12a79d41f7ba88069e26263a8ec7a153c9de4120d2f264aba694
+    record: kagent-runtime
+    version: "1"
+    digest: sha256:03362bf05e5fd7e4cf58677bb3f50b223d70a57477e5ff5ac9b1c813e0338dc0
   boundaries:
   - path: ""
     adapter:

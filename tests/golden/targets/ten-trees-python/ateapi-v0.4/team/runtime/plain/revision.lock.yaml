@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:fb67d6a328cb7548a66fe90920c18daaf9f364567a5a0d4be83d1d3260771ebe
+  revision: sha256:233df1fe255386f9aa68263561ed2822f8073ff7aefd8aee6a6413c6e8fdf413
   target: ateapi/v0.4
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -85,22 +85,8 @@ spec:
   egress:
   - boundary: ""
     origins:
-    - http://kagent-controller.kagent:8083
-    - http://kagent-controller.kagent:8084
     - https://api.openai.com:443
     rules:
-    - http:
-        hostnames:
-        - kagent-controller.kagent
-        ports:
-          numbers:
-          - 8083
-    - http:
-        hostnames:
-        - kagent-controller.kagent
-        ports:
-          numbers:
-          - 8084
     - https:
         hostnames:
         - api.openai.com
@@ -113,9 +99,9 @@ spec:
             prefix: "Bearer "
             credentialUri: ate-secret://k8s.io/default/team/llm/token
   capabilities:
-    record: python-reference
-    version: "2"
-    digest: sha256:e78b2f5708ff12a79d41f7ba88069e26263a8ec7a153c9de4120d2f264aba694
+    record: kagent-runtime
+    version: "1"
+    digest: sha256:03362bf05e5fd7e4cf58677bb3f50b223d70a57477e5ff5ac9b1c813e0338dc0
   boundaries:
   - path: ""
     adapter:

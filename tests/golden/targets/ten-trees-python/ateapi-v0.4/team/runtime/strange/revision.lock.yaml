@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:c037d37349c206f079125cf5f01c89703a3a48a31514e07b2472d0a79bbadfd2
+  revision: sha256:885cd2432f94fc352c868608a30a4ec124874d502979f5b2a9558182c546f225
   target: ateapi/v0.4
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -86,22 +86,8 @@ spec:
   egress:
   - boundary: ""
     origins:
-    - http://kagent-controller.kagent:8083
-    - http://kagent-controller.kagent:8084
     - https://api.openai.com:443
     rules:
-    - http:
-        hostnames:
-        - kagent-controller.kagent
-        ports:
-          numbers:
-          - 8083
-    - http:
-        hostnames:
-        - kagent-controller.kagent
-        ports:
-          numbers:
-          - 8084
     - https:
         hostnames:
         - api.openai.com
@@ -114,9 +100,9 @@ spec:
             prefix: "Bearer "
             credentialUri: ate-secret://k8s.io/default/team/llm/token
   capabilities:
-    record: python-reference
-    version: "2"
-    digest: sha256:e78b2f5708ff12a79d41f7ba88069e26263a8ec7a153c9de4120d2f264aba694
+    record: kagent-runtime
+    version: "1"
+    digest: sha256:03362bf05e5fd7e4cf58677bb3f50b223d70a57477e5ff5ac9b1c813e0338dc0
   boundaries:
   - path: ""
     adapter:

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:a5524599ef5d29e53eb1f7c366c6b84f22fda517707322ebd6310d6d716699cf
+  revision: sha256:082b65d5e3e30bd9ea00999bdf40b28286547966f4200b95b4c9c6470e116f95
   target: ateapi/v0.4
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -100,23 +100,9 @@ spec:
   egress:
   - boundary: ""
     origins:
-    - http://kagent-controller.kagent:8083
-    - http://kagent-controller.kagent:8084
     - https://api.openai.com:443
     - https://search.example.com:443
     rules:
-    - http:
-        hostnames:
-        - kagent-controller.kagent
-        ports:
-          numbers:
-          - 8083
-    - http:
-        hostnames:
-        - kagent-controller.kagent
-        ports:
-          numbers:
-          - 8084
     - https:
         hostnames:
         - api.openai.com
@@ -135,9 +121,9 @@ spec:
           numbers:
           - 443
   capabilities:
-    record: python-reference
-    version: "2"
-    digest: sha256:e78b2f5708ff12a79d41f7ba88069e26263a8ec7a153c9de4120d2f264aba694
+    record: kagent-runtime
+    version: "1"
+    digest: sha256:03362bf05e5fd7e4cf58677bb3f50b223d70a57477e5ff5ac9b1c813e0338dc0
   boundaries:
   - path: ""
     adapter:

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:2c1624d271f0beca8e474ac0ddfb2fc0d825e5e8cbad83cad1d4fa2c12368709
+  revision: sha256:28dd6cb4d16a2383454e70a891d685610fc3f23c3582fb95ac7b7c3cdaf72339
   target: ateapi/v0.4
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -85,22 +85,8 @@ spec:
   egress:
   - boundary: ""
     origins:
-    - http://kagent-controller.kagent:8083
-    - http://kagent-controller.kagent:8084
     - https://api.anthropic.com:443
     rules:
-    - http:
-        hostnames:
-        - kagent-controller.kagent
-        ports:
-          numbers:
-          - 8083
-    - http:
-        hostnames:
-        - kagent-controller.kagent
-        ports:
-          numbers:
-          - 8084
     - https:
         hostnames:
         - api.anthropic.com
@@ -115,9 +101,9 @@ spec:
           - header: x-api-key
             credentialUri: ate-secret://k8s.io/default/team/llm/token
   capabilities:
-    record: python-reference
-    version: "2"
-    digest: sha256:e78b2f5708ff12a79d41f7ba88069e26263a8ec7a153c9de4120d2f264aba694
+    record: kagent-runtime
+    version: "1"
+    digest: sha256:03362bf05e5fd7e4cf58677bb3f50b223d70a57477e5ff5ac9b1c813e0338dc0
   boundaries:
   - path: ""
     adapter:

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:e1a15daada5a670b2606048e46794df159def9a47b1e6d7f51a65518793deae2
+  revision: sha256:f82ad5266fd1c72b591b4ec0948e3ef1bc2e6895cdb868719a662a3360afa399
   target: ateapi/v0.4
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -110,24 +110,10 @@ spec:
   egress:
   - boundary: ""
     origins:
-    - http://kagent-controller.kagent:8083
-    - http://kagent-controller.kagent:8084
     - https://api.openai.com:443
     - https://search.example.com:443
     - https://tickets.example.com:443
     rules:
-    - http:
-        hostnames:
-        - kagent-controller.kagent
-        ports:
-          numbers:
-          - 8083
-    - http:
-        hostnames:
-        - kagent-controller.kagent
-        ports:
-          numbers:
-          - 8084
     - https:
         hostnames:
         - api.openai.com
@@ -156,9 +142,9 @@ spec:
           - header: authorization
             credentialUri: ate-secret://k8s.io/default/team/tickets/token
   capabilities:
-    record: python-reference
-    version: "2"
-    digest: sha256:e78b2f5708ff12a79d41f7ba88069e26263a8ec7a153c9de4120d2f264aba694
+    record: kagent-runtime
+    version: "1"
+    digest: sha256:03362bf05e5fd7e4cf58677bb3f50b223d70a57477e5ff5ac9b1c813e0338dc0
   boundaries:
   - path: ""
     adapter:

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:a8020f6e09e81196c1d1db5471a1015f80d296319ea060532c30b3587a06d4e6
+  revision: sha256:40b32c0ebf6f5dc69c11ce7d0cc31c855ac974622c672504918b621a01a9b04b
   target: ateapi/v0.4
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -107,22 +107,8 @@ spec:
   egress:
   - boundary: ""
     origins:
-    - http://kagent-controller.kagent:8083
-    - http://kagent-controller.kagent:8084
     - https://api.openai.com:443
     rules:
-    - http:
-        hostnames:
-        - kagent-controller.kagent
-        ports:
-          numbers:
-          - 8083
-    - http:
-        hostnames:
-        - kagent-controller.kagent
-        ports:
-          numbers:
-          - 8084
     - https:
         hostnames:
         - api.openai.com
@@ -135,9 +121,9 @@ spec:
             prefix: "Bearer "
             credentialUri: ate-secret://k8s.io/default/team/llm/token
   capabilities:
-    record: python-reference
-    version: "2"
-    digest: sha256:e78b2f5708ff12a79d41f7ba88069e26263a8ec7a153c9de4120d2f264aba694
+    record: kagent-runtime
+    version: "1"
+    digest: sha256:03362bf05e5fd7e4cf58677bb3f50b223d70a57477e5ff5ac9b1c813e0338dc0
   boundaries:
   - path: ""
     adapter:

@@ -1,0 +1,89 @@
+# binding path: reviewer
+metadata:
+  atespace: agent-team
+  name: incident-coordinator-python-runtime-reviewer-d145266c8d61
+workerSelector:
+  matchLabels:
+    kagent.dev/worker-pool: shared-pool
+containers:
+- name: kagent
+  image: registry.example.com/agent-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
+  env:
+  - name: OPENAI_API_KEY
+    value: kagent-credential-injected
+  - name: KAGENT_NAME
+    value: incident-coordinator-python-runtime-reviewer
+  - name: KAGENT_NAMESPACE
+    value: agent-team
+  - name: KAGENT_URL
+    value: http://kagent-controller.kagent:8083
+  - name: KAGENT_GRPC_URL
+    value: kagent-controller.kagent:8084
+  - name: PORT
+    value: "80"
+  - name: KAGENT_A2A_GRPC_ADDRESS
+    value: "[::]:80"
+  - name: KAGENT_PRE_RESPONSE_TRACE_FLUSH
+    value: "true"
+  - name: KAGENT_API_URL
+    value: http://kagent-controller.kagent:8083
+  - name: KAGENT_GATEWAY_URL
+    value: http://kagent-controller.kagent:8083
+  - name: KAGENT_PORT
+    value: "80"
+  - name: SSL_CERT_FILE
+    value: /run/kagent/egress/trust-bundle.pem
+  - name: REQUESTS_CA_BUNDLE
+    value: /run/kagent/egress/trust-bundle.pem
+  - name: AWS_CA_BUNDLE
+    value: /run/kagent/egress/trust-bundle.pem
+  - name: NODE_EXTRA_CA_CERTS
+    value: /run/kagent/egress/trust-bundle.pem
+  - name: CURL_CA_BUNDLE
+    value: /run/kagent/egress/trust-bundle.pem
+  - name: GIT_SSL_CAINFO
+    value: /run/kagent/egress/trust-bundle.pem
+  - name: KAGENT_CONFIG_JSON
+    value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"Review a proposed conclusion for unsupported claims.","instruction":"Review the investigation for unsupported conclusions.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"reviewer"}'
+  - name: KAGENT_AGENT_CARD_JSON
+    value: '{"name":"reviewer","description":"Review a proposed conclusion for unsupported claims.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+  wakeupProbe:
+    httpGet:
+      path: /readyz
+      port: 8081
+    timeoutSeconds: 30
+  volumeMounts:
+  - name: data
+    mountPath: /data
+  - name: egress-trust
+    mountPath: /run/kagent/egress
+  - name: actor-identity
+    mountPath: /run/kagent/identity
+volumes:
+- name: data
+  durableDir: {}
+- name: egress-trust
+  systemInfo:
+    dataSources:
+    - trustBundle:
+        path: trust-bundle.pem
+        names:
+        - egress-mitm.ate.dev
+        - system-roots.ate.dev
+- name: actor-identity
+  systemInfo:
+    dataSources:
+    - actorMetadata:
+        items:
+        - field: ACTOR_METADATA_FIELD_NAME
+          path: name
+        - field: ACTOR_METADATA_FIELD_ATESPACE
+          path: atespace
+        - field: ACTOR_METADATA_FIELD_UID
+          path: uid
+snapshotConfig:
+  onCommit: SNAPSHOT_CONTENT_SCOPE_DATA
+  storageLocation: s3://agent-snapshots/agent-team
+sandboxConfig:
+  sandboxClass: SANDBOX_CLASS_GVISOR
+  configName: gvisor-default

@@ -1,0 +1,90 @@
+"""Report settings that the `python` adapter can write but kagent-runtime cannot apply.
+
+The capability record cannot express these rules, because most of them depend on a field's value.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+from kagent_render.compile.bundle import AgentConfiguration, McpTool
+from kagent_render.compile.providers import Provider
+from kagent_render.diagnostics.model import Diagnostic, FieldPath
+from kagent_render.diagnostics.reasons import Reason
+
+_Problem = tuple[FieldPath, str, str]
+"""The field below `spec`, what is unsupported, and a hint."""
+
+_OLLAMA_OPTIONS: Final[Mapping[str, type]] = {
+    "frequency_penalty": float,
+    "num_predict": int,
+    "presence_penalty": float,
+    "seed": int,
+    "stop": str,
+    "temperature": float,
+    "top_p": float,
+}
+"""The options that Ollama's OpenAI-compatible API accepts."""
+
+_SYSTEM_CAS: Final[_Problem] = (
+    ("tls", "disableSystemCAs"),
+    "`disableSystemCAs`",
+    "remove it, and set SSL_CERT_FILE in the image to use other CAs",
+)
+
+
+def check_runtime_limits(agent: AgentConfiguration) -> Iterator[Diagnostic]:
+    """Report the unsupported settings of one agent's model and MCP servers."""
+    problems = [(agent.provider.model.document, problem) for problem in _model_problems(agent.provider)]
+    servers = [tool.server.server for tool in agent.tools if isinstance(tool, McpTool)]
+    problems += [(each.document, _SYSTEM_CAS) for each in servers if each.tls and each.tls.disable_system_cas]
+    for document, (field, feature, hint) in problems:
+        yield document.diagnostic(
+            Reason.CAPABILITY_UNSUPPORTED,
+            ("spec", *field),
+            f"kagent-runtime does not support {feature}",
+            hint=hint,
+        )
+
+
+def _model_problems(provider: Provider) -> Iterator[_Problem]:
+    spec = provider.model.spec
+    tls = spec.get("tls") or {}
+    if spec.get("apiKeyPassthrough"):
+        yield ("apiKeyPassthrough",), "forwarding the caller's credentials", "use `apiKeySecret` instead"
+    if tls.get("disableSystemCAs"):
+        yield _SYSTEM_CAS
+    match provider.model.provider:
+        case "SAPAICore":
+            yield ("provider",), "SAP AI Core", "use another provider, or an OpenAI-compatible proxy"
+        case "Bedrock" if tls.get("disableVerify"):
+            yield ("tls", "disableVerify"), "`disableVerify` for Bedrock", "remove it"
+        case "OpenAI":
+            yield from _openai_problems(provider.block)
+        case "Ollama":
+            yield from _ollama_problems(provider.block.get("options") or {})
+
+
+def _openai_problems(block: Mapping[str, object]) -> Iterator[_Problem]:
+    if block.get("n") not in (None, 0, 1):
+        yield ("openAI", "n"), "more than one completion per request", "remove `n`"
+    for name in ("seed", "frequencyPenalty", "presencePenalty"):
+        if block.get(name) and block.get("apiFormat") == "responses":
+            yield (
+                ("openAI", name),
+                f"`{name}` with the Responses API",
+                "remove it, or set `apiFormat: chatCompletions`",
+            )
+
+
+def _ollama_problems(options: Mapping[str, str]) -> Iterator[_Problem]:
+    for name, value in options.items():
+        field = ("ollama", "options", name)
+        if name not in _OLLAMA_OPTIONS:
+            yield field, f"the Ollama option `{name}`", "set it as a PARAMETER in the model's Modelfile"
+            continue
+        try:
+            _OLLAMA_OPTIONS[name](value)
+        except ValueError:
+            yield field, f"this value for `{name}`", 'write it as a quoted number, such as `"1"`'
