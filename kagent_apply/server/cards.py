@@ -34,6 +34,10 @@ class PublicEndpoint:
         card.CopyFrom(rendered)
         for name in ("supported_interfaces", "security_schemes", "security_requirements", "signatures"):
             card.ClearField(name)
+        # The specification requires these fields, but an AgentTemplate does not.
+        card.description = card.description or f"The agent {instance.agent.agent_template}."
+        if not card.skills:
+            card.skills.add(id="conversation", name=card.name, description=card.description, tags=["text"])
         card.capabilities.CopyFrom(
             AgentCapabilities(streaming=True, push_notifications=False, extended_agent_card=True)
         )

@@ -17,6 +17,7 @@ import pytest
 from a2a.client import A2ACardResolver, ClientCallContext, ClientConfig, ClientFactory
 from a2a.types import a2a_pb2 as a2a
 from a2a.utils.errors import TaskNotCancelableError, TaskNotFoundError
+from a2a.utils.proto_utils import validate_proto_required_fields
 from google.protobuf.json_format import ParseDict
 
 from kagent_apply import Client, RunningServer, Settings, serve
@@ -155,6 +156,7 @@ def test_python_sdk(agent: Agent, binding: str) -> None:
     async def converse() -> None:
         async with httpx.AsyncClient(headers=owner.headers, timeout=60, trust_env=False) as http:
             card = await A2ACardResolver(http, owner.url).get_agent_card()
+            validate_proto_required_fields(card)
             config = ClientConfig(
                 httpx_client=http,
                 grpc_channel_factory=grpc.aio.insecure_channel,

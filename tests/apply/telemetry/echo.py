@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from functools import partial
@@ -19,7 +19,7 @@ SERVICE = "test.Echo"
 
 @contextmanager
 def serving(
-    methods: dict[str, Callable[[Any, Any], bytes]], metrics: Metrics, tracer: Tracer
+    methods: Mapping[str, Callable[[Any, Any], bytes]], metrics: Metrics, tracer: Tracer
 ) -> Iterator[Any]:
     """Serve unary handlers by path, and yield a channel."""
 
