@@ -103,7 +103,7 @@ def test_authored_placeholder_is_rejected(project: Path, file: str, old: str, ne
 
 
 def test_flux_substitution_is_disabled_for_any_field(project: Path) -> None:
-    edit(project / "harness.yaml", "://", "://b/${TOKEN}/")
+    edit(project / "kagent-render.yaml", "://", "://b/${TOKEN}/")
     assert run("render", cwd=project).status == 0
     templates = [path.read_text() for path in project.glob("rendered/**/actortemplates/*")]
     assert templates

@@ -40,7 +40,7 @@ def helper(directory: Path, script: str, suffix: str = "test") -> None:
 
 def answering(login: Login, user: str | None = None) -> str:
     answer = json.dumps({"ServerURL": "x", "Username": user or login.username, "Secret": login.secret})
-    return f"cat > \"${{0%/*}}/asked\"; echo '{answer}'"
+    return f"echo '{answer}'"
 
 
 @pytest.mark.parametrize(
