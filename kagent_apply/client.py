@@ -245,6 +245,8 @@ class Client:
 
         from kagent_apply.runtime.protocol import event_number
 
+        if text.encode(errors="replace").decode() != text:
+            raise RequestError("the message is not valid UTF-8", "send only text", code="INVALID_ARGUMENT")
         message = a2a_pb2.Message(
             message_id=message_id or str(uuid.uuid4()),
             role=a2a_pb2.ROLE_USER,
@@ -410,7 +412,9 @@ def _convert_error(error: Any, address: str) -> RequestError:
         return _timeout_error()
     if info is None and code == "RESOURCE_EXHAUSTED" and "larger than max" in text:
         hint = "send less text, or increase the server's `--max-request-bytes`"
-        return RequestError(f"the message is too large: {printable(text)} ({code})", hint, code=code)
+        return RequestError(
+            f"the message is too large: {printable(text.removeprefix('SERVER: '))} ({code})", hint, code=code
+        )
     reason, hint = (info.reason, info.metadata.get("hint", "")) if info else ("", "")
     message = f"{printable(text.removesuffix(f'; {hint}'))} ({code})"
     return RequestError(

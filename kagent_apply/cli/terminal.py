@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import sys
 import uuid
@@ -51,7 +52,7 @@ class Terminal:
                     if self.output == "table" and (reply := reply_text(task)) != shown:
                         view.write(_sanitize(reply.removeprefix(shown)))
                         shown = reply
-        except KeyboardInterrupt:
+        except (KeyboardInterrupt, SystemExit):
             self._cancel(task.id or self._find_task(message_id))
             raise
         if self.output != "table":
@@ -67,11 +68,11 @@ class Terminal:
         interactive, succeeded = sys.stdin.isatty(), True
         if interactive:
             self._show_recent_turns()
-        for text in _prompt(self.screen) if interactive else sys.stdin:
+        for text in _prompt(self.screen) if interactive else map(os.fsdecode, sys.stdin.buffer):
             if not text.strip():
                 continue
             try:
-                succeeded &= self.send(text.rstrip("\n"))
+                succeeded &= self.send(text.rstrip("\r\n"))
             except RequestError as error:
                 print_error(error.message, error.hint)
                 succeeded = False

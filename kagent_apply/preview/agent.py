@@ -93,6 +93,7 @@ class RunOverrides:
                 continue
             # All agents in a process share the variable, so every one of them must use the provider's host.
             trusted = all(_uses_host(model, host) for model in models)
+            trusted &= f"{provider.upper()}_CUSTOM_HEADERS" not in variables  # It could set Host.
             if trusted and (key := next(filter(None, map(self.environment.get, names)), None)):
                 result[names[0]] = key
             elif names[0] not in result:

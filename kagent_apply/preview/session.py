@@ -23,10 +23,11 @@ from pydantic import BaseModel, ValidationError
 
 from kagent_apply.api.v1alpha1.agent_instances_pb2 import AgentInstance
 from kagent_apply.client import Client
-from kagent_apply.errors import ConfigError, describe_os_error
+from kagent_apply.errors import ConfigError, RequestError, describe_os_error
 from kagent_apply.local.driver import Preview
 from kagent_apply.model.instance import PreparedRevision
 from kagent_apply.preview.agent import RunOverrides
+from kagent_apply.runtime.protocol import TERMINAL_STATES
 from kagent_apply.server.app import serve
 from kagent_apply.settings.model import Settings, state_directory
 from kagent_apply.telemetry.logs import LogFormat, logging_to
@@ -108,6 +109,11 @@ def open_session(
         for path in _records(directory.parent)[KEPT_CONVERSATIONS:]:
             with suppress(OSError), _lock(path.parent):
                 shutil.rmtree(path.parent)
+        # If the previous `run` was killed during a turn, its task would block the next message.
+        for task in client.list_tasks(agent.namespace, instance.id, limit=1).tasks:
+            if task.status.state not in TERMINAL_STATES:
+                with suppress(RequestError):  # The server may have ended it first.
+                    client.cancel_task(agent.namespace, instance.id, task.id)
         yield Session(client, instance)
 
 

@@ -50,14 +50,11 @@ def test_getting_started(tmp_path: Path) -> None:
         server.until_line("ready on ")
         assert matches_output(normalize(startup_output), normalize(server.shown)), server.shown
         client_env = {**env, "KAGENT_APPLY_SERVER": server.shown.split()[-1]}
-        instance_id = ""
         for command, expected in console_commands(_GUIDE, "apply"):
             if not command.startswith("kagent-apply "):
                 assert run_command(command, repository)[0] == 0
                 continue
-            real = re.sub(_ID, instance_id, command)
-            with run_in_terminal((*_PROGRAM, *shlex.split(real)[1:]), repository, client_env) as client:
+            with run_in_terminal((*_PROGRAM, *shlex.split(command)[1:]), repository, client_env) as client:
                 output = client.rest()
+                assert client.process.wait() == 0, output
             assert matches_output(normalize(expected), normalize(output)), f"{command}\n{output}"
-            if found := re.search(rf"^id +({_ID})$", output, re.MULTILINE):
-                instance_id = found[1]

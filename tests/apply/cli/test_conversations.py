@@ -60,6 +60,14 @@ def test_send_and_list_tasks(monkeypatch: pytest.MonkeyPatch) -> None:
     assert ("second" in latest.out, "first" in latest.out, "--limit" in latest.err) == (True, False, True)
 
 
+def test_chat_continues_after_invalid_messages() -> None:
+    instance = _create()
+    done = call("chat", instance, stdin=b"x" * (2 << 20) + b"\n\xff\nlast\n")
+    assert done.status == 1
+    assert ("too large" in done.err, "UTF-8" in done.err, "last" in done.out) == (True, True, True)
+    assert "two\nlines" in call("send", instance, "-", stdin=b"two\nlines").out
+
+
 def test_ambiguous_and_unknown_names_change_nothing() -> None:
     red, blue = _create(), _create("blue/python-runtime/assistant")
     ambiguous = call("delete", "assistant")

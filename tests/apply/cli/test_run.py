@@ -109,14 +109,19 @@ def test_interactive_chat(project: Path) -> None:
         chat.until("Heard slow <pod>")
         chat.process.send_signal(signal.SIGINT)
         chat.until("task canceled")
-        finished.set()
         type_at_prompt(b"gain\x01a\r")  # Ctrl-A moves to the start of the line.
         chat.until("Heard again")
         assert "already open" in _run("--continue", "-m", "hello").stderr
-        log = (Conversation.latest(project).directory / "server.log").read_text()
-        with Client(re.findall(r"ready on (\S+)", log)[0]) as other, pytest.raises(RequestError) as denied:
+        directory = Conversation.latest(project).directory
+        [address] = re.findall(r"ready on (\S+)", (directory / "server.log").read_text())
+        with Client(address) as other, pytest.raises(RequestError) as denied:
             other.list_namespaces()
         assert denied.value.code == "UNAUTHENTICATED"
+        type_at_prompt(b"slow\r")
+        chat.until("Heard slow")
+        call("tasks", "assistant", "--cancel", "--server", address, "--token-file", str(directory / "token"))
+        chat.until("(CANCELED)")
+        finished.set()
         type_at_prompt(b"\x04")
         chat.rest()
         assert chat.process.wait() == 0
@@ -196,3 +201,8 @@ def test_provider_variable_is_used_if_there_is_no_secret(url: str) -> None:
 def test_provider_variable_is_not_sent_elsewhere(model: dict[str, Any]) -> None:
     with pytest.raises(DriverRejectedError):
         _variables(model)
+
+
+def test_provider_variable_is_not_sent_with_headers_from_the_harness() -> None:
+    with pytest.raises(DriverRejectedError):
+        _variables({}, OPENAI_CUSTOM_HEADERS="Host: example.com")
