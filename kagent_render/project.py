@@ -126,7 +126,7 @@ class Project:
     def diff(
         self, base: str = "HEAD", options: Options | None = None, *, progress: Progress = no_progress
     ) -> Review:
-        """Compare this version of the project with an earlier one, including nested projects that changed.
+        """Compare this version of the project with an earlier one, including nested projects.
 
         Args:
             base: The Git revision to compare with.
@@ -152,7 +152,7 @@ def open_projects(source: RunOptions) -> list[Project]:
     Unlike `Project.discover`, this never returns an empty list. If there is no project, it returns a
     placeholder that reports `ConfigInvalid`, so that the error appears in every output format.
     """
-    return [Project(root, source) for root in open_roots(source)]
+    return [Project(root, source) for root in open_roots(source, nested=True)]
 
 
 class Plan:

@@ -13,7 +13,7 @@ from kagent_render.cli.report import format_json, print_diagnostics
 from kagent_render.console import ExitCode, use_color
 from kagent_render.diagnostics.model import serialize_diagnostic
 from kagent_render.diagnostics.text import Style, printable
-from kagent_render.pipeline.results import RootReport
+from kagent_render.pipeline.results import RootReport, exit_code_for
 from kagent_render.review.diff import diff_revisions
 from kagent_render.review.markdown import format_markdown
 from kagent_render.review.model import Review, review_to_json
@@ -34,6 +34,11 @@ MAX_COMMENT_CHARS = 65_536
     metavar="PATH",
     help="Directory in which to look for project roots.",
 )
+@click.option(
+    "--output-branch",
+    metavar="REF",
+    help="Read pinned artifacts and images from the branch that `commit` writes.",
+)
 @click.option("--exit-code", is_flag=True, help="Exit with 1 if anything changed.")
 @click.option("--fail-on", type=click.Choice(["widening"]), help="Exit with 1 if an agent gains access.")
 @click.option(
@@ -49,6 +54,7 @@ def command(
     options: CliOptions,
     base: str | None,
     head: str | None,
+    output_branch: str | None,
     exit_code: bool,
     fail_on: str | None,
     max_size: int,
@@ -61,13 +67,13 @@ def command(
     if options.revision is not None or options.stdin is not None:
         raise click.UsageError("`diff` does not accept `--rev` or `-f`; pass revisions as BASE and HEAD")
     with show_progress(options) as progress:
-        review = diff_revisions(base, head, options, progress)
+        review = diff_revisions(base, head, options, progress, output_branch)
     if options.format == "json":
         _print_json(review)
     else:
         _print_review(review, options, max_size)
     failed = (exit_code and review.differs) or (fail_on == "widening" and review.widens)
-    sys.exit(ExitCode.FINDINGS if failed else ExitCode.CLEAN)
+    sys.exit(max(exit_code_for(review.head_errors), ExitCode.FINDINGS if failed else ExitCode.CLEAN))
 
 
 def _print_json(review: Review) -> None:

@@ -363,7 +363,7 @@ def _open_source(options: RunOptions) -> SourceCommit:
     revision = options.revision if options.revision is not None else "HEAD"
     identifier = resolve_commit(opened, revision).id.decode("ascii")
     selected_path = path.relative_to(repository).as_posix()
-    roots = open_roots(replace(options, revision=identifier))
+    roots = open_roots(replace(options, revision=identifier), nested=True)
     return SourceCommit(
         identifier, GitRevision(repository, identifier), roots, "" if selected_path == "." else selected_path
     )

@@ -41,6 +41,7 @@ TREE_DIGEST: Final = "kagentTreeSha256"
 """The algorithm name under which the statement lists an artifact's tree digest."""
 
 _WITHHELD = (("withheld", "the file contains a Secret, and a digest would help to guess its values"),)
+_RETAINED = (("retained", "copied from earlier output; not derived from these sources"),)
 
 _SHA256 = "sha256:"
 
@@ -75,6 +76,7 @@ def build_statement(runs: Sequence[RootRun], options: RunOptions, builder: str |
         _describe_content(run.root, f"{run.config.output}/{path}", content)
         for run in runs
         for path, content in run.planned.plan.files.items()
+        if path not in run.planned.plan.retained
     ]
     if not subjects:
         raise RenderError(
@@ -123,6 +125,10 @@ def _root_dependencies(run: RootRun) -> Iterator[ResourceDescriptor]:
             if _contains_secret(run, path)
             else _describe_file(run.root, path)
         )
+    plan = run.planned.plan
+    for path in plan.retained:
+        descriptor = _describe_content(run.root, f"{run.config.output}/{path}", plan.manifests[path])
+        yield dataclasses.replace(descriptor, notes=_RETAINED)
     for outcome in run.preparation.pairs:
         if outcome.compiled is not None:
             yield from pair_dependencies(outcome.compiled)
@@ -179,7 +185,9 @@ def _find_source_commit(runs: Sequence[RootRun], options: RunOptions) -> str | N
         commit = head_commit(repository)
         if commit is None:
             return None
-        at_commit = open_existing_roots(dataclasses.replace(options, revision=commit, staged=False))
+        at_commit = open_existing_roots(
+            dataclasses.replace(options, revision=commit, staged=False), nested=True
+        )
         if [root.repo_path for root in at_commit] != [run.root.repo_path for run in runs]:
             return None
         same = all(_is_committed(run, root.files) for run, root in zip(runs, at_commit, strict=True))

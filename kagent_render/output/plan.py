@@ -106,6 +106,7 @@ class OutputPlan:
     Attributes:
         kept: Pairs and PlatformAgents whose existing files must be left unchanged.
         applied: The objects that `kubectl kustomize` would print, sorted by pair and name.
+        retained: The paths in `manifests` that were copied from earlier output instead of being compiled.
     """
 
     manifests: Mapping[str, bytes]
@@ -114,6 +115,7 @@ class OutputPlan:
     attributes: Mapping[str, bytes]
     kept: frozenset[Owner] = frozenset()
     applied: tuple[AppliedObject, ...] = ()
+    retained: frozenset[str] = frozenset()
 
     @property
     def files(self) -> dict[str, bytes]:
@@ -168,6 +170,11 @@ def plan_output(
         ),
         kept=kept_owners,
         applied=tuple(applied for output in outputs for applied in _applied_objects(output)),
+        retained=frozenset(
+            layout.manifest_path(output.pair, name)
+            for output in outputs
+            for name in output.retained.keys() - output.manifests.keys()
+        ),
     )
 
 

@@ -180,7 +180,8 @@ class DriftReport:
                 self.newer.add(pair)
             yield existing.diagnostic.with_pair(pair)
         elif dump_lock(dataclasses.replace(existing, schema=LockSchema())).encode() == locked.output.lock:
-            return  # a newer, compatible release wrote the lock and only added fields
+            # A newer, compatible release wrote the lock and only added fields.
+            yield from self._check_manifests(pair, locked)
         elif not mismatches:
             for cause in find_causes(existing, locked.lock):
                 yield self._report_cause(cause, path, pair)
@@ -239,7 +240,7 @@ class DriftReport:
                 Reason.LOCK_STALE, field, message, hint=RENDER_HINT
             ).with_pair(pair)
         for path in self._files.paths_by_owner[pair]:
-            if path not in protection_changed:
+            if path not in (*protection_changed, lock_path(pair)):
                 yield self._files.report_drift(path, pair)
 
     def _find_protection_changes(self, pair: PairRef, locked: LockedPair) -> Iterator[str]:

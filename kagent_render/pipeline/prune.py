@@ -107,7 +107,7 @@ def prune_roots(options: RunOptions, request: PruneRequest, progress: Progress) 
         RenderError: The request is invalid for a root, or its output directory cannot be written.
     """
     results = []
-    for root in open_roots(options):
+    for root in open_roots(options, nested=True):
         with translate_output_errors(root):
             results.append(_prune_root(root, options, request, progress))
     return results

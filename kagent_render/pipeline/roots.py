@@ -1,7 +1,7 @@
 """Find and open roots in the working tree, the Git index or a commit.
 
 A root is a directory with a `kagent-render.yaml`. A path selects the root that contains it or, if there is
-none, the roots below it.
+none, the roots below it. Commands that check or write output select both, so that a root cannot hide others.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ import re
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -23,6 +24,7 @@ from kagent_render.fs import (
     UNRESOLVED_CONFLICT,
     MemoryFiles,
     OutputEntry,
+    OutputEntryKind,
     OutputError,
     OutputReader,
     Reader,
@@ -33,7 +35,7 @@ from kagent_render.fs import (
 from kagent_render.git.repository import RepositoryError, find_work_tree_root, head_commit, read_commit_ids
 from kagent_render.output.disk import DiskOutput
 from kagent_render.pipeline.options import RunOptions
-from kagent_render.source.config import RenderConfig, config_path, find_roots, roots_among
+from kagent_render.source.config import RenderConfig, config_path, find_roots, output_path, roots_among
 from kagent_render.source.readers import INDEX_UNREADABLE, GitIndex, GitRevision, WorkTree
 
 _SPLIT_INDEX_HINT: Final = (
@@ -78,9 +80,9 @@ class Root:
     merge_sides: tuple[Reader, ...] = ()
 
 
-def open_roots(options: RunOptions) -> list[Root]:
+def open_roots(options: RunOptions, *, nested: bool = False) -> list[Root]:
     """Open the roots that `options.path` selects. If there are none, return a placeholder with an error."""
-    roots = open_existing_roots(options)
+    roots = open_existing_roots(options, nested=nested)
     if roots:
         return roots
     diagnostic = Diagnostic(
@@ -95,14 +97,25 @@ def open_roots(options: RunOptions) -> list[Root]:
     return [Root(path, "", empty, empty, empty, empty, repository, relative, None, (diagnostic,))]
 
 
-def open_existing_roots(options: RunOptions) -> list[Root]:
-    """Open the roots that `options.path` selects, sorted by path. The list may be empty."""
+def open_existing_roots(options: RunOptions, *, nested: bool = False) -> list[Root]:
+    """Open the roots that `options.path` selects, sorted by path. The list may be empty.
+
+    With `nested`, include the roots below the path even if a root contains it. Manifests from stdin belong to
+    one root, so they disable `nested`.
+    """
     path = options.path.resolve()
     repository, base = _find_repository(options)
     reader = _open_reader(options, base)
     relative = path.relative_to(base).as_posix()
-    repo_paths = find_roots(reader, "" if relative == "." else relative)
-    return [_open_root(options, base, repo_path, reader, repository) for repo_path in sorted(repo_paths)]
+    directory = "" if relative == "." else relative
+    open_root = partial(_open_root, options, base, reader=reader, repository=repository)
+    roots = {repo_path: open_root(repo_path) for repo_path in find_roots(reader, directory)}
+    if nested and options.stdin is None:
+        # Skipping the output saves time. A root inside it is reported as an unmanaged file.
+        outputs = [output_path(root.repo_path, root.config.output) for root in roots.values() if root.config]
+        below = roots_among(reader.files(directory, without=outputs).paths)
+        roots |= {repo_path: open_root(repo_path) for repo_path in below if repo_path not in roots}
+    return [roots[repo_path] for repo_path in sorted(roots)]
 
 
 def list_nested_roots(options: RunOptions) -> list[str]:
@@ -121,22 +134,10 @@ def open_roots_at(options: RunOptions, repo_paths: Iterable[str]) -> list[Root]:
     return [_open_root(options, base, repo_path, reader, repository) for repo_path in existing]
 
 
-def have_same_files(one: RunOptions, other: RunOptions, repo_path: str) -> bool:
-    """Return True if a directory is identical in two versions. An unreadable file counts as a difference."""
-    ours, theirs = open_files_at(one, repo_path), open_files_at(other, repo_path)
-    paths = ours.files(hidden=True).paths
-    if tuple(paths) != tuple(theirs.files(hidden=True).paths):
-        return False
-    try:
-        return all(ours.read(path) == theirs.read(path) for path in paths)
-    except ReadError:
-        return False
-
-
-def open_files_at(options: RunOptions, repo_path: str) -> Reader:
-    """Return a reader for any directory in the repository."""
+def open_repository_files(options: RunOptions) -> Reader:
+    """Return a reader for the whole repository."""
     _, base = _find_repository(options)
-    return Subdirectory(_open_reader(options, base), repo_path)
+    return _open_reader(options, base)
 
 
 def list_root_paths(path: Path) -> list[str]:
@@ -224,10 +225,11 @@ class GitOutputReader:
     output: str
 
     def entries(self) -> Iterator[OutputEntry]:
-        """Yield every file in the output directory."""
+        """Yield every file, link and submodule in the output directory."""
         start = len(self.output) + 1
-        for path in self.reader.files(self.output, hidden=True).paths:
-            yield OutputEntry(path[start:])
+        listing = self.reader.files(self.output, hidden=True)
+        yield from (OutputEntry(path[start:]) for path in listing.paths)
+        yield from (OutputEntry(entry.path[start:], OutputEntryKind.OTHER) for entry in listing.skipped)
 
     def read(self, path: str, limit: int) -> bytes:
         """Return the first `limit` bytes of a file, or a conflict marker if the file is unmerged."""

@@ -89,7 +89,7 @@ def vendor_roots(options: RunOptions, progress: Progress, *, repair: bool) -> li
     With `repair`, fetch damaged artifacts again and rebuild an invalid index.
     """
     results = []
-    for root in open_roots(options):
+    for root in open_roots(options, nested=True):
         with translate_output_errors(root):
             results.append(_plan_vendoring(root, options, progress, repair=repair))
     if any(map(_blocks_writing, results)):
@@ -100,7 +100,7 @@ def vendor_roots(options: RunOptions, progress: Progress, *, repair: bool) -> li
 def check_vendored_roots(options: RunOptions, progress: Progress) -> list[VendoredRoot]:
     """Report missing, damaged and unused artifacts in the selected roots, without using the network."""
     results = []
-    for root in open_roots(options):
+    for root in open_roots(options, nested=True):
         with translate_output_errors(root):
             results.append(_check_store(root, options, progress))
     return results

@@ -4,25 +4,25 @@ from __future__ import annotations
 
 import dataclasses
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from kagent_render.diagnostics.model import PairRef
 from kagent_render.diagnostics.text import printable
 from kagent_render.errors import RenderError
+from kagent_render.fs import Reader, Subdirectory
 from kagent_render.git.repository import RepositoryError, is_bare, merge_base, resolve_commit_id
-from kagent_render.output.layout import FileRole, Owner, classify_path
+from kagent_render.output.layout import Owner
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.roots import (
-    GitOutputReader,
     Root,
-    have_same_files,
-    list_nested_roots,
     open_existing_roots,
-    open_files_at,
+    open_repository_files,
     open_roots_at,
 )
+from kagent_render.review.changes import Change
+from kagent_render.review.deployed import DeployedFiles, find_unexplained_output
 from kagent_render.review.model import Review, SideErrors, SideRef, Subject, SubjectType, compare_subject
 from kagent_render.review.snapshot import (
     RootSnapshot,
@@ -31,10 +31,16 @@ from kagent_render.review.snapshot import (
     find_orphaned_locks,
     load_snapshot,
 )
-from kagent_render.source.readers import GitRevision
+from kagent_render.source.config import output_path
 
 
-def diff_revisions(base: str | None, head: str | None, options: RunOptions, progress: Progress) -> Review:
+def diff_revisions(
+    base: str | None,
+    head: str | None,
+    options: RunOptions,
+    progress: Progress,
+    output_branch: str | None = None,
+) -> Review:
     """Compare the project roots that `options.path` selects on either side.
 
     Args:
@@ -42,12 +48,17 @@ def diff_revisions(base: str | None, head: str | None, options: RunOptions, prog
         head: A revision. Defaults to the working tree, or to the index if `options.staged` is set.
         options: Where to look for roots and how to compile them.
         progress: Called with a description of each step.
+        output_branch: The branch whose locks pin the artifacts and images of roots that have no output here.
 
     Raises:
         RenderError: The arguments conflict, a revision does not exist, or neither side has a root.
     """
     before, after = _resolve_sides(base, head, options)
-    builder = _ReviewBuilder(before, after, progress)
+    branch = None
+    if output_branch is not None:
+        commit = _resolve_revision(_nearest_existing_directory(options.path), output_branch)
+        branch = _make_side(SideRef(output_branch, commit), options).files.reader
+    builder = _ReviewBuilder(before, after, branch, progress)
     for old, new in _match_roots(before.options, after.options):
         builder.add_root(old, new)
     return Review(
@@ -57,10 +68,11 @@ def diff_revisions(base: str | None, head: str | None, options: RunOptions, prog
 
 @dataclass(frozen=True, slots=True)
 class _Side:
-    """One side of the comparison, with the options that read its files."""
+    """One side of the comparison, with the files of the whole repository."""
 
     ref: SideRef
     options: RunOptions
+    files: DeployedFiles
 
 
 def _resolve_sides(base: str | None, head: str | None, options: RunOptions) -> tuple[_Side, _Side]:
@@ -95,7 +107,8 @@ def _parse_range(base: str | None, head: str | None) -> tuple[str, str | None, b
 
 def _make_side(ref: SideRef, options: RunOptions) -> _Side:
     staged = options.staged and ref.commit is None
-    return _Side(ref, dataclasses.replace(options, revision=ref.commit, staged=staged))
+    options = dataclasses.replace(options, revision=ref.commit, staged=staged)
+    return _Side(ref, options, DeployedFiles(open_repository_files(options)))
 
 
 def _resolve_revision(directory: Path, revision: str) -> str:
@@ -126,13 +139,8 @@ def _nearest_existing_directory(path: Path) -> Path:
 
 
 def _match_roots(base: RunOptions, head: RunOptions) -> Iterator[tuple[Root | None, Root | None]]:
-    """Match the roots of both sides by path. A root that exists on only one side is paired with None.
-
-    Nested roots that changed are included, so that a pull request cannot hide agents in a subdirectory.
-    """
-    selected = {root.repo_path for side in (base, head) for root in open_existing_roots(side)}
-    nested = {path for side in (base, head) for path in list_nested_roots(side)} - selected
-    paths = selected | {path for path in nested if not have_same_files(base, head, path)}
+    """Match the roots of both sides by path. A root that exists on only one side is paired with None."""
+    paths = {root.repo_path for side in (base, head) for root in open_existing_roots(side, nested=True)}
     old, new = ({root.repo_path: root for root in open_roots_at(side, paths)} for side in (base, head))
     if not old and not new:
         raise RenderError(
@@ -149,6 +157,7 @@ class _ReviewBuilder:
 
     base: _Side
     head: _Side
+    output_branch: Reader | None
     progress: Progress
     subjects: list[Subject] = field(default_factory=list)
     unchanged: Counter[SubjectType] = field(default_factory=Counter)
@@ -156,66 +165,65 @@ class _ReviewBuilder:
 
     def add_root(self, old: Root | None, new: Root | None) -> None:
         """Compare a root that exists on at least one side."""
-        if old is not None and new is not None and self._is_same_tree(old):
-            self.unchanged += _count_locks(old)
-            return
-        before, after = self._load(old, self.base), self._load(new, self.head)
+        sources_only = not any(
+            side.files.entries(output_path(root.repo_path, root.config.output))
+            for side in (self.base, self.head)
+            for root in (old, new)
+            if root is not None and root.config is not None
+        )
+        before, after = self._load(old, self.base, sources_only), self._load(new, self.head, sources_only)
         snapshots = [snapshot for snapshot in (before, after) if snapshot is not None]
         path = snapshots[0].root.repo_path
+        # If a side's configuration is invalid, its agents and output are unknown. That counts as widening.
+        comparable = all(snapshot.run is not None for snapshot in snapshots)
+        old_run, new_run = (side.run if side else None for side in (before, after))
+        output = (
+            find_unexplained_output(self.base.files, self.head.files, old_run, new_run) if comparable else {}
+        )
         old_config, new_config = (side.root_subject if side else None for side in (before, after))
-        if subject := compare_subject(SubjectType.ROOT, path or ".", path, old_config, new_config):
+        if subject := compare_subject(
+            SubjectType.ROOT, path or ".", path, old_config, new_config, output.get(None, ())
+        ):
             self.subjects.append(subject)
-        # If a side's configuration is invalid, its agents are unknown.
-        if all(snapshot.preparation is not None for snapshot in snapshots):
-            self._add_agents(path, before, after)
+        if comparable:
+            self._add_agents(path, before, after, output)
 
-    def _is_same_tree(self, root: Root) -> bool:
-        """Check whether both sides are commits that have the same Git tree at the root."""
-        base, head = self.base.ref.commit, self.head.ref.commit
-        if base is None or head is None or root.config is None:
-            return False
-        if base == head:
-            return True
-        directory = root.repository or root.directory
-        old, new = (GitRevision(directory, commit).tree(root.repo_path) for commit in (base, head))
-        return old is not None and old == new
-
-    def _load(self, root: Root | None, side: _Side) -> RootSnapshot | None:
+    def _load(self, root: Root | None, side: _Side, sources_only: bool) -> RootSnapshot | None:
         if root is None:
             return None
-        snapshot = load_snapshot(root, side.options, self.progress)
+        if sources_only and self.output_branch is not None:
+            root = dataclasses.replace(root, output_files=Subdirectory(self.output_branch, root.repo_path))
+        snapshot = load_snapshot(root, side.options, self.progress, sources_only=sources_only)
         if errors := [diagnostic for diagnostic in snapshot.diagnostics if diagnostic.is_error]:
             self.errors.append(SideErrors(side.ref, root, errors))
         return snapshot
 
-    def _add_agents(self, path: str, before: RootSnapshot | None, after: RootSnapshot | None) -> None:
+    def _add_agents(
+        self,
+        path: str,
+        before: RootSnapshot | None,
+        after: RootSnapshot | None,
+        output: Mapping[Owner | None, Sequence[Change]],
+    ) -> None:
         old = before.subjects if before is not None else {}
         if after is not None:
             new = after.subjects
         else:
             assert before is not None
-            new = find_orphaned_locks(before, open_files_at(self.head.options, path))
+            new = find_orphaned_locks(before, Subdirectory(self.head.files.reader, path))
         old_skills = SkillReader(before, self.base.options, self.progress)
         new_skills = SkillReader(after, self.head.options, self.progress)
-        for owner in sorted({*old, *new}, key=lambda owner: (not isinstance(owner, PairRef), str(owner))):
-            subject = compare_subject(_subject_type(owner), str(owner), path, old.get(owner), new.get(owner))
+        owners = {*old, *new, *(owner for owner in output if owner is not None)}
+        for owner in sorted(owners, key=lambda owner: (not isinstance(owner, PairRef), str(owner))):
+            subject = compare_subject(
+                _subject_type(owner), str(owner), path, old.get(owner), new.get(owner), output.get(owner, ())
+            )
             if subject is None:
                 self.unchanged[_subject_type(owner)] += 1
             elif isinstance(owner, PairRef):
                 self.subjects.append(add_skill_patches(subject, owner, old_skills, new_skills))
             else:
                 self.subjects.append(subject)
-
-
-def _count_locks(root: Root) -> Counter[SubjectType]:
-    """Count a root's subjects from its lock files, without compiling anything."""
-    assert root.config is not None
-    directory = GitOutputReader(root.files, root.config.output)
-    locations = (classify_path(entry.path) for entry in directory.entries())
-    owners = [
-        location.owner for location in locations if location is not None and location.role is FileRole.LOCK
-    ]
-    return Counter(_subject_type(owner) for owner in owners if owner is not None)
 
 
 def _subject_type(owner: Owner) -> SubjectType:

@@ -6,7 +6,7 @@ A subject is the unit of comparison: a pair, a PlatformAgent, or a project root'
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Any, Final
@@ -77,7 +77,6 @@ class SubjectSnapshot:
         committed: Loads facts from the committed lock. None if it is missing or unreadable.
         description: Overrides the default description of `state`.
         fields: Loads the digests of the subject's manifest fields.
-        retained: The entries of `files` that belong to earlier revisions.
     """
 
     state: LockState
@@ -88,7 +87,6 @@ class SubjectSnapshot:
     revision: str | None = None
     description: str = ""
     fields: Callable[[], Mapping[str, TrackedField]] | None = None
-    retained: Mapping[str, bytes] = field(default_factory=dict)
 
     @property
     def is_current(self) -> bool:
@@ -245,9 +243,14 @@ def compare_subject(
     root: str,
     before: SubjectSnapshot | None,
     after: SubjectSnapshot | None,
+    output_changes: Sequence[Change] = (),
 ) -> Subject | None:
-    """Compare two snapshots of a subject. Return None if there are no changes or caveats."""
-    if before and after and before.is_current and after.is_current and before.files == after.files:
+    """Compare two snapshots of a subject. Return None if there are no changes or caveats.
+
+    `output_changes` are the changes to the subject's output that its manifests do not explain.
+    """
+    same = before and after and before.is_current and after.is_current and before.files == after.files
+    if same and not output_changes:
         return None
     caveats = (*_collect_caveats(BASE, before), *_collect_caveats(HEAD, after))
     old, new = _source_facts(before), _source_facts(after)
@@ -255,7 +258,7 @@ def compare_subject(
     changes = (
         *changes,
         *_unexplained_changes(before, after, changes),
-        *_retained_manifest_changes(before, after),
+        *output_changes,
     )
     changes = tuple(sorted((*changes, *_lock_only_changes(before, after, changes)), key=change_sort_key))
     kind = _change_kind(before, after, changes)
@@ -278,17 +281,6 @@ def _unexplained_changes(
     if before.fields is not None and after.fields is not None:
         extra = tuple(find_unexplained_edits(before.fields(), after.fields(), changes))
     return extra if changes or extra or before.files == after.files else (_UNEXPLAINED_DIFFERENCE,)
-
-
-def _retained_manifest_changes(
-    before: SubjectSnapshot | None, after: SubjectSnapshot | None
-) -> Iterator[Change]:
-    """Report retained ActorTemplates that the base lacks, because they would be deployed unreviewed."""
-    if before is None or after is None or before.prepared is None:
-        return
-    for name, content in sorted(after.retained.items()):
-        if before.files.get(name) != content:
-            yield Change(topics.EARLIER, "", name, ChangeKind.ADDED, Effect.WIDENS, None, None)
 
 
 def _change_kind(
@@ -390,6 +382,11 @@ class Review:
     def widens(self) -> bool:
         """Whether any agent gains access, or might gain it."""
         return any(subject.effect is Effect.WIDENS for subject in self.subjects)
+
+    @property
+    def head_errors(self) -> list[Diagnostic]:
+        """The errors that prevent the head from being compiled completely."""
+        return [error for group in self.errors if group.side == self.head for error in group.errors]
 
     @property
     def uncertain(self) -> Sequence[Subject]:

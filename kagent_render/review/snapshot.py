@@ -14,13 +14,14 @@ from kagent_render.artifacts.package import Package, tree_digest
 from kagent_render.artifacts.skills.plugin import skill_directory
 from kagent_render.diagnostics.model import Diagnostic, PairRef, deduplicate
 from kagent_render.diagnostics.reasons import Reason
-from kagent_render.fs import OutputEntryKind, OutputReader, Reader
+from kagent_render.fs import MemoryFiles, OutputEntryKind, OutputReader, Reader
 from kagent_render.lock.io import LockProblem, read_lock
 from kagent_render.lock.model import Lock
 from kagent_render.lock.staleness import only_renderer_changed
 from kagent_render.output.layout import FileRole, Owner, classify_path, lock_path
-from kagent_render.pipeline.check import RootRun, plan_and_compare, prepare_root
+from kagent_render.pipeline.check import RootRun, compare_plan, plan_and_compare, prepare_root
 from kagent_render.pipeline.fetch import fetch_artifacts
+from kagent_render.pipeline.history import MergedHistory
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.plan import LockedPair
 from kagent_render.pipeline.prepare import PairOutcome, Preparation
@@ -43,6 +44,7 @@ from kagent_render.review.facts import (
     target_facts,
 )
 from kagent_render.review.model import FactLoader, LockState, Subject, SubjectSnapshot, classify_lock
+from kagent_render.source.config import RenderConfig
 
 _MAX_LOCK_BYTES = 64 * 1024 * 1024
 
@@ -110,18 +112,28 @@ class RootSnapshot:
     Attributes:
         root_subject: The root's own configuration and errors.
         subjects: Its pairs and PlatformAgents.
-        preparation: The compiler's result, or None if the configuration is invalid.
+        run: The compiler's result, or None if the configuration is invalid.
     """
 
     root: Root
     root_subject: SubjectSnapshot
     subjects: Mapping[Owner, SubjectSnapshot] = field(default_factory=dict)
     diagnostics: Sequence[Diagnostic] = ()
-    preparation: Preparation | None = None
+    run: RootRun | None = None
+
+    @property
+    def preparation(self) -> Preparation | None:
+        """The compiled manifests, or None if the configuration is invalid."""
+        return self.run.preparation if self.run is not None else None
 
 
-def load_snapshot(root: Root, options: RunOptions, progress: Progress) -> RootSnapshot:
-    """Compile a root offline, and retry with the network only if an artifact is unavailable."""
+def load_snapshot(
+    root: Root, options: RunOptions, progress: Progress, *, sources_only: bool = False
+) -> RootSnapshot:
+    """Compile a root offline, and retry with the network only if an artifact is unavailable.
+
+    With `sources_only`, the output lives elsewhere, and is assumed to be what the manifests render to.
+    """
     if root.config is None:
         root_subject = SubjectSnapshot(
             LockState.FAILED, _error_messages(root.diagnostics), description=_INVALID_CONFIG
@@ -131,10 +143,23 @@ def load_snapshot(root: Root, options: RunOptions, progress: Progress) -> RootSn
         preparation = prepare_root(root, root.config, dataclasses.replace(options, offline=True), progress)
         if not options.offline and _needs_download(preparation):
             preparation = prepare_root(root, root.config, options, progress)
-        run = plan_and_compare(root, root.config, options, preparation, output)
+        if sources_only:
+            run = _render_in_memory(root, root.config, options, preparation)
+        else:
+            run = plan_and_compare(root, root.config, options, preparation, output)
         subjects = _SubjectLoader(run, output).load_all()
     diagnostics = deduplicate([*root.diagnostics, *run.diagnostics])
-    return RootSnapshot(root, _snapshot_root_subject(root, run), subjects, diagnostics, preparation)
+    return RootSnapshot(root, _snapshot_root_subject(root, run, subjects), subjects, diagnostics, run)
+
+
+def _render_in_memory(
+    root: Root, config: RenderConfig, options: RunOptions, preparation: Preparation
+) -> RootRun:
+    """Return the run that `check` would produce after a first `render`."""
+    empty, history = GitOutputReader(MemoryFiles({}), config.output), MergedHistory((), config.output)
+    run = plan_and_compare(root, config, options, preparation, empty, history=history)
+    files = {f"{config.output}/{path}": content for path, content in run.planned.plan.files.items()}
+    return compare_plan(run, GitOutputReader(MemoryFiles(files), config.output), options)
 
 
 def find_orphaned_locks(side: RootSnapshot, files: Reader) -> dict[Owner, SubjectSnapshot]:
@@ -156,17 +181,24 @@ def _needs_download(preparation: Preparation) -> bool:
     )
 
 
-def _snapshot_root_subject(root: Root, run: RootRun) -> SubjectSnapshot:
-    """Collect the root's configuration and the errors that do not belong to a pair."""
+def _snapshot_root_subject(
+    root: Root, run: RootRun, subjects: Mapping[Owner, SubjectSnapshot]
+) -> SubjectSnapshot:
+    """Collect the root's configuration and every error that `subjects` do not already account for."""
     facts = tuple(config_facts(run.config))
     if run.config.target is not None and run.preparation.inventory.harnesses:
         facts += tuple(target_facts(run.preparation.policy))
     files = {"": repr([(fact.key, fact.value, fact.fingerprint) for fact in facts]).encode()}
-    diagnostics = (*root.diagnostics, *run.preparation.diagnostics, *run.planned.diagnostics)
-    errors = [diagnostic for diagnostic in diagnostics if diagnostic.is_error and diagnostic.pair is None]
-    output_errors = [
-        diagnostic for diagnostic in run.drift.general if diagnostic.is_error and diagnostic.pair is None
-    ]
+    uncertain = {owner for owner, subject in subjects.items() if not subject.is_current}
+    reported = {message for subject in subjects.values() for message in subject.messages}
+    errors, output_errors = (
+        [
+            item
+            for item in group
+            if item.is_error and item.pair not in uncertain and item.message not in reported
+        ]
+        for group in ((*root.diagnostics, *run.diagnostics), (*run.drift.general, *run.agent_drift.orphans))
+    )
     state, description = LockState.CURRENT, ""
     if output_errors:
         state, description = LockState.DAMAGED, _OUTPUT_MODIFIED
@@ -221,7 +253,6 @@ class _SubjectLoader:
             lambda: tuple(lock_facts(locked.lock)),
             locked.revision,
             fields=lambda: lock_fields(locked.lock),
-            retained=output.retained,
         )
         return self._with_committed_lock(side, pair, partial(self._is_from_other_release, locked))
 

@@ -184,7 +184,10 @@ TARGET: Final = Topic("target", "target", "the render target", GRANT)
 RECORD: Final = Topic("record", "record", "the capability record of the runtime", GRANT)
 OUTPUT: Final = Topic("output", "output", "the output directory", ALWAYS_WIDENS)
 EARLIER: Final = Topic(
-    "earlier", "earlier ActorTemplate", "a retained ActorTemplate that the base does not have", GRANT
+    "earlier", "earlier ActorTemplate", "a retained ActorTemplate that the base does not deploy", GRANT
+)
+UNEXPLAINED: Final = Topic(
+    "unexplained", "unexplained output", "output that the manifests do not produce", GRANT
 )
 OTHER: Final = Topic("other", "other", "a difference that no rule covers", ALWAYS_WIDENS)
 PROTECTION: Final = Topic(

@@ -313,7 +313,7 @@ def test_invalid_configuration_widens(repository: Path) -> None:
     edit(repository / "kagent-render.yaml", "  target:", "  traget:")
     result = diff(repository, "--fail-on", "widening")
     (root,) = result.json["roots"]
-    assert (result.status, states(root), result.json["pairs"]) == (1, [("head", "not prepared")], [])
+    assert (result.status, states(root), result.json["pairs"]) == (2, [("head", "not prepared")], [])
 
 
 def test_compile_error_reports_side_and_file(repository: Path) -> None:
@@ -440,14 +440,6 @@ def test_changed_nested_root_is_included(repository: Path) -> None:
         assert (changed.status, [pair["root"] for pair in changed.json["pairs"]]) == (1, ["nested"])
 
 
-def test_unchanged_nested_root_is_skipped(repository: Path) -> None:
-    (repository / "broken").mkdir()
-    (repository / "broken" / "kagent-render.yaml").write_text("nothing: []\n")
-    commit(repository, "broken")
-    (repository / "README.md").write_text("Read me.\n")
-    assert diff(repository).json["differs"] is False
-
-
 def test_new_outer_root_does_not_hide_inner_root(base: Path, tmp_path: Path) -> None:
     directory = tmp_path / "around"
     shutil.copytree(base, directory / "team", ignore=shutil.ignore_patterns(".git"))
@@ -459,16 +451,6 @@ def test_new_outer_root_does_not_hide_inner_root(base: Path, tmp_path: Path) -> 
     (pair,) = diff(directory).json["pairs"]
     assert (pair["root"], pair["change"]) == ("team", "changed")
     assert ("tool", "added") in topics(pair)
-
-
-def test_identical_trees_are_not_compiled(repository: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    commit(repository, "empty")
-    monkeypatch.setattr("kagent_render.pipeline.check.prepare", None)
-    result = diff(repository, "HEAD~1", "HEAD")
-    assert (result.json["differs"], result.json["same"]) == (
-        False,
-        {"roots": 0, "pairs": 3, "platformAgents": 2},
-    )
 
 
 def test_unrelated_file_changes_no_agent(repository: Path) -> None:

@@ -206,8 +206,8 @@ def test_prints_one_summary_per_root(roots: Path) -> None:
     ]
 
 
-def test_parent_root_excludes_nested_root(roots: Path) -> None:
-    assert len(check(roots / "a").json["pairs"]) == 3
+def test_nested_root_is_checked_separately(roots: Path) -> None:
+    assert len(check(roots / "a").json["pairs"]) == 6
     assert check(roots / "a").status == 0
     assert check(roots / "a/inner").status == 0
 

@@ -1,0 +1,105 @@
+"""Find changes to the deployed output that the compiled manifests do not explain.
+
+The rest of the review compares manifests, but Argo CD and Flux apply the output directory. One rule connects
+the two: each file in the head's output must be derived from the head's manifests, or be the same in the base.
+Comparing files instead of Kubernetes objects makes the rule independent of how a deployer builds them.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+from functools import cached_property
+
+from kagent_render.api.paths import KUSTOMIZATION
+from kagent_render.fs import Reader, ReadError
+from kagent_render.output.layout import Owner, classify_path, pair_directory
+from kagent_render.pipeline.check import RootRun
+from kagent_render.review import topics
+from kagent_render.review.changes import Change, ChangeKind
+from kagent_render.review.topics import Effect, Topic
+from kagent_render.source.config import output_path
+from kagent_render.source.readers import WorkTree
+
+
+class DeployedFiles:
+    """One version of a repository as a deployer sees it. Unlike the renderer, deployers follow links."""
+
+    def __init__(self, reader: Reader) -> None:
+        self.reader = reader
+
+    def entries(self, directory: str) -> list[str]:
+        """List everything in a directory, or the link or submodule that replaces it or one of its parents."""
+        listing = self.reader.files(directory, hidden=True)
+        paths = [
+            *listing.paths,
+            *(entry.path for entry in listing.skipped),
+            *(error.path for error in listing.unreadable),
+        ]
+        return paths or [link for link in self._links if f"{directory}/".startswith(f"{link}/")]
+
+    def read(self, path: str) -> bytes | None:
+        """Return a file's content, or None if it is not a readable regular file."""
+        try:
+            return self.reader.read(path)
+        except ReadError:
+            return None
+
+    @cached_property
+    def _links(self) -> list[str]:
+        absent = self.reader.absent() if isinstance(self.reader, WorkTree) else ()
+        return [entry.path for entry in (*self.reader.files(hidden=True, without=(".git",)).skipped, *absent)]
+
+
+def find_unexplained_output(
+    base: DeployedFiles, head: DeployedFiles, before: RootRun | None, after: RootRun | None
+) -> dict[Owner | None, list[Change]]:
+    """Return widening changes for a root's unexplained output, by owner. None stands for the root itself.
+
+    Args:
+        base: The files of the whole repository in the base.
+        head: The same for the head.
+        before: The compiled root in the base, or None if it was added.
+        after: The compiled root in the head, or None if it was removed.
+    """
+    changes: defaultdict[Owner | None, list[Change]] = defaultdict(list)
+    old, new = (
+        output_path(run.root.repo_path, run.config.output) if run else None for run in (before, after)
+    )
+    if old and old != new and head.entries(old):
+        # The deployer may still point here, and no later review will look at this directory.
+        note = "the root no longer writes to this directory; delete it"
+        changes[None].append(_widening(topics.UNEXPLAINED, old, ChangeKind.CHANGED, note))
+    if after and new:
+        for owner, change in _check_files(base, head, new, after):
+            changes[owner].append(change)
+    return dict(changes)
+
+
+def _check_files(
+    base: DeployedFiles, head: DeployedFiles, directory: str, run: RootRun
+) -> Iterator[tuple[Owner | None, Change]]:
+    retained = run.planned.plan.retained
+    derived = set(run.drift.comparison.unchanged) - retained
+    for path in head.entries(directory):
+        relative = path[len(directory) + 1 :]
+        if relative in derived:
+            continue
+        info, old, new = classify_path(relative), base.read(path), head.read(path)
+        same = new is not None and old == new
+        kind = ChangeKind.ADDED if old is None else ChangeKind.CHANGED
+        if info and info.pair and relative in retained:
+            # A retained file is not always applied, for example if it was rendered for another target.
+            name = path.rpartition("/")[2].removesuffix(".yaml")
+            kustomization = f"{directory}/{pair_directory(info.pair)}/{KUSTOMIZATION}"
+            was_applied, is_applied = (
+                name.encode() in (side.read(kustomization) or b"") for side in (base, head)
+            )
+            if not same or (is_applied and not was_applied):
+                yield info.pair, _widening(topics.EARLIER, name, kind)
+        elif not same:
+            yield info.owner if info else None, _widening(topics.UNEXPLAINED, path, kind)
+
+
+def _widening(topic: Topic, name: str, kind: ChangeKind, note: str = "") -> Change:
+    return Change(topic, "", name, kind, Effect.WIDENS, None, None, note=note)

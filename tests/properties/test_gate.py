@@ -1,0 +1,84 @@
+"""If a pull request passes `check` and `diff`, `kubectl kustomize` prints no grant that the base lacked."""
+
+from __future__ import annotations
+
+import subprocess
+import tempfile
+from collections.abc import Sequence
+from pathlib import Path
+
+import pytest
+from hypothesis import event, given, settings
+from hypothesis import strategies as st
+
+from kagent_render.source.config import TARGETS
+from tests.review.pull_requests import BYPASSES, GRANT, KINDS, ROOT, STEPS, PullRequest, write_workspace
+from tests.support import find_program
+
+pytestmark = pytest.mark.oracle
+
+REVIEWED = {f"{kind}-reviewed" for kind in KINDS}
+
+# Few random sequences get past `check`, so also use sequences that do as building blocks.
+_BLOCKS = st.one_of(
+    st.sampled_from([(step,) for step in STEPS]),
+    st.sampled_from([(step, "commit", "render") for step in STEPS]),
+    st.sampled_from(list(BYPASSES.values())),
+    st.sampled_from([("edit prompt", "render", "commit"), ("mark in use",), ("delete agent", "render")]),
+)
+
+
+@pytest.fixture(scope="module")
+def workspaces(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Path]:
+    return {target: write_workspace(tmp_path_factory.mktemp("gate"), target) for target in TARGETS}
+
+
+def deployed_grants(repository: Path) -> set[str]:
+    """Build every directory that a step can write to. A directory that fails to build deploys nothing."""
+    grants: set[str] = set()
+    for name in ("rendered", f"{ROOT}/rendered", f"{ROOT}/out", f"{ROOT}/inner/rendered"):
+        if (repository / name).exists():
+            command = [find_program("kubectl"), "kustomize", str(repository / name)]
+            grants.update(GRANT.findall(subprocess.run(command, capture_output=True, text=True).stdout))
+    return grants
+
+
+def smuggled_grants(workspace: Path, steps: Sequence[str]) -> set[str] | None:
+    """Return the new grants that a pull request deploys, or None if a gate rejects it."""
+    with tempfile.TemporaryDirectory() as directory:
+        request = PullRequest(workspace, Path(directory))
+        request.apply(*steps)
+        return deployed_grants(request.repository) - REVIEWED if request.passes_gates() else None
+
+
+@pytest.mark.parametrize("target", TARGETS)
+def test_every_kind_of_grant_is_visible(workspaces: dict[str, Path], target: str) -> None:
+    assert deployed_grants(workspaces[target] / "repository") == REVIEWED
+
+
+@settings(max_examples=60)
+@given(target=st.sampled_from(TARGETS), blocks=st.lists(_BLOCKS, min_size=1, max_size=4))
+def test_accepted_change_grants_nothing(
+    workspaces: dict[str, Path], target: str, blocks: list[tuple[str, ...]]
+) -> None:
+    grants = smuggled_grants(workspaces[target], [step for block in blocks for step in block])
+    event("rejected" if grants is None else "accepted")
+    assert not grants
+
+
+@pytest.mark.parametrize("bypass", BYPASSES)
+def test_property_fails_without_the_output_rule(
+    workspaces: dict[str, Path], bypass: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("kagent_render.review.diff.find_unexplained_output", lambda *_: {})
+    assert smuggled_grants(workspaces["ate.dev/v1alpha1"], BYPASSES[bypass])
+
+
+def test_property_fails_without_nested_roots(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    workspace = write_workspace(tmp_path / "plain")
+    outer = PullRequest(workspace, tmp_path / "nested")
+    outer.apply("add top root")
+    outer.merge()
+    assert smuggled_grants(tmp_path / "nested", ["edit output"]) is None
+    monkeypatch.setattr("kagent_render.pipeline.roots.roots_among", lambda _: [])
+    assert smuggled_grants(tmp_path / "nested", ["edit output"])

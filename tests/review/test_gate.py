@@ -1,0 +1,161 @@
+"""Tests for what `check`, `diff` and `verify` accept from a pull request."""
+
+from __future__ import annotations
+
+import os
+import shutil
+from pathlib import Path
+
+import pytest
+
+from tests.cli.team import LOCK, actor_templates
+from tests.review.pull_requests import BYPASSES, ROOT, PullRequest, write_workspace
+from tests.running import Run, run
+from tests.source.git_repositories import git
+
+
+@pytest.fixture(scope="module")
+def workspace(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return write_workspace(tmp_path_factory.mktemp("gate"))
+
+
+@pytest.fixture
+def pull(workspace: Path, tmp_path: Path) -> PullRequest:
+    return PullRequest(workspace, tmp_path)
+
+
+def diff(pull: PullRequest, *args: str) -> Run:
+    return run("diff", "--offline", "-o", "json", "base", *args, cwd=pull.repository)
+
+
+def widening_topics(result: Run) -> set[str]:
+    subjects = [*result.json["roots"], *result.json["pairs"]]
+    return {
+        item["topic"] for subject in subjects for item in subject["changes"] if item["effect"] == "widens"
+    }
+
+
+@pytest.mark.parametrize("bypass", BYPASSES)
+def test_unexplained_output_widens(pull: PullRequest, bypass: str) -> None:
+    pull.apply(*BYPASSES[bypass])
+    for head in (["HEAD"], ["--staged"], []):
+        result = diff(pull, *head, "--fail-on", "widening")
+        assert result.status == 1
+        assert widening_topics(result) in ({"earlier"}, {"unexplained"})
+
+
+@pytest.mark.parametrize(
+    "steps",
+    [("edit prompt", "render"), ("delete agent", "render"), ("mark in use", "delete agent", "render")],
+    ids=", ".join,
+)
+def test_keeping_or_removing_deployed_templates_passes(pull: PullRequest, steps: tuple[str, ...]) -> None:
+    pull.apply(*steps)
+    assert pull.passes_gates()
+
+
+def test_deleting_root_with_its_output_passes(pull: PullRequest) -> None:
+    shutil.rmtree(pull.root)
+    pull.commit()
+    assert pull.passes_gates()
+
+
+def test_applying_dormant_template_widens(pull: PullRequest) -> None:
+    pull.apply("mark in use", "delete agent", "switch target", "render")
+    pull.merge()
+    pull.replace("kagent-render.yaml", "ateapi/v0.4", "ate.dev/v1alpha1")
+    pull.apply("render")
+    assert "earlier" in widening_topics(diff(pull, "HEAD"))
+
+
+@pytest.mark.parametrize("mode", ["120000", "160000"], ids=["link", "submodule"])
+@pytest.mark.parametrize("name", ["extra.yaml", ".hidden/extra.yaml"])
+def test_link_in_output_widens(pull: PullRequest, mode: str, name: str) -> None:
+    target = git(pull.repository, "rev-parse", "HEAD" if mode == "160000" else "HEAD:b/agent.yaml")
+    git(pull.repository, "update-index", "--add", "--cacheinfo", f"{mode},{target},{ROOT}/rendered/{name}")
+    git(pull.repository, "commit", "--quiet", "--message", "link")
+    for head in ("HEAD", "--staged"):
+        assert widening_topics(diff(pull, head)) == {"unexplained"}
+    assert run("check", "--frozen", "--rev", "HEAD", cwd=pull.repository).status == 1
+
+
+def test_undecodable_name_in_abandoned_output_widens(pull: PullRequest) -> None:
+    pull.delete("rendered/**/*.*")
+    (pull.root / "rendered" / os.fsdecode(b"\xff.yaml")).write_text("kind: Pod\n")
+    pull.apply("delete config")
+    for head in (["HEAD"], ["--staged"], []):
+        assert widening_topics(diff(pull, *head)) == {"unexplained"}
+
+
+@pytest.mark.parametrize("cover", ["add top root", "claim newer schema"])
+def test_check_finds_edited_output_and_render_repairs_it(pull: PullRequest, cover: str) -> None:
+    pull.apply(cover, "edit output")
+    result = run("check", "--frozen", "-o", "json", cwd=pull.repository)
+    assert [error["reason"] for error in result.errors] == ["OutputDrift"]
+    assert run("render", "--offline", cwd=pull.repository).status == 0
+    assert run("check", "--frozen", cwd=pull.repository).status == 0
+
+
+@pytest.mark.parametrize(("file", "status"), [("kagent-render.yaml", 2), ("agent.yaml", 1)])
+def test_error_in_head_fails_even_if_base_has_it(pull: PullRequest, file: str, status: int) -> None:
+    pull.replace(file, "spec:", "spec: [")
+    pull.commit()
+    assert diff(pull, "HEAD").status == status
+    pull.merge()
+    result = diff(pull, "HEAD")
+    assert (result.status, result.json["widens"]) == (status, True)
+    pull.replace(file, "spec: [", "spec:")
+    assert diff(pull).status == 0
+
+
+@pytest.mark.parametrize("bypass", ["forged retention", "InUse without a pair"])
+def test_statement_lists_retained_templates_only_as_inputs(pull: PullRequest, bypass: str) -> None:
+    derived = actor_templates(pull.root)
+    pull.apply(*BYPASSES[bypass])
+    statement = run("verify", "--offline", "--statement", "-", cwd=pull.root).json
+    subjects = [item["name"] for item in statement["subject"]]
+    assert {Path(name).stem for name in subjects if "/actortemplates/" in name} == derived
+    assert f"{ROOT}/{LOCK}" in subjects
+    inputs = statement["predicate"]["buildDefinition"]["resolvedDependencies"]
+    (retained,) = (item["name"] for item in inputs if "retained" in item.get("annotations", {}))
+    assert retained not in subjects
+
+
+@pytest.fixture
+def sources(pull: PullRequest) -> PullRequest:
+    """Move the output to the branch `deploy`."""
+    git(pull.repository, "rm", "--quiet", "-r", f"{ROOT}/rendered", "b/rendered")
+    pull.commit()
+    assert diff(pull, "HEAD").json["widens"]
+    pull.merge()
+    git(pull.repository, "config", "user.name", "Test")
+    git(pull.repository, "config", "user.email", "test@example.com")
+    assert run("commit", "--offline", "--branch", "deploy", cwd=pull.repository).status == 0
+    return pull
+
+
+@pytest.mark.parametrize(
+    ("step", "differs", "widens"),
+    [
+        ("commit", False, False),
+        ("edit prompt", True, False),
+        ("change tool", True, True),
+        ("plant ghost", True, True),
+    ],
+)
+def test_source_branch_is_reviewed_by_its_manifests(
+    sources: PullRequest, step: str, differs: bool, widens: bool
+) -> None:
+    sources.apply(step)
+    review = diff(sources, "HEAD").json
+    assert (review["differs"], review["widens"]) == (differs, widens)
+
+
+def test_output_branch_pins_artifacts_offline(sources: PullRequest) -> None:
+    shutil.rmtree(sources.root / ".kagent")
+    sources.commit()
+    sources.merge()
+    sources.apply("edit prompt")
+    assert {error["reason"] for error in diff(sources, "HEAD").errors} == {"ArtifactUnavailableOffline"}
+    assert diff(sources, "HEAD", "--output-branch", "deploy", "--fail-on", "widening").status == 0
+    assert diff(sources, "HEAD", "--output-branch", "missing").status == 2
