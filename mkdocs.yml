@@ -26,6 +26,7 @@ nav:
 - Guides:
   - guides/getting-started.md
   - guides/adopting.md
+  - guides/conversations.md
   - guides/review.md
   - guides/ci.md
   - guides/gitops.md
@@ -37,6 +38,7 @@ nav:
   - guides/local-backend.md
   - guides/operating.md
   - guides/access-control.md
+  - guides/other-tools.md
   - guides/python-api.md
 - Reference:
   - reference/kagent-render.md

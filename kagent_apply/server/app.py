@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from kagent_apply.local.driver import Preview
 from kagent_apply.server.components import Components, open_components
 from kagent_apply.server.listener import Server, build_server
 from kagent_apply.settings.loader import SettingsError, check_settings
@@ -15,7 +16,9 @@ from kagent_render.net import Deadline
 
 
 @contextmanager
-def serve(settings: Settings, *, on_start: Callable[[], None] | None = None) -> Iterator[RunningServer]:
+def serve(
+    settings: Settings, *, on_start: Callable[[], None] | None = None, preview: Preview | None = None
+) -> Iterator[RunningServer]:
     """Run a server in background threads for the duration of a `with` block.
 
     ```python
@@ -29,6 +32,7 @@ def serve(settings: Settings, *, on_start: Callable[[], None] | None = None) -> 
     Args:
         settings: The server's configuration.
         on_start: Called after initialization, just before the server starts to accept requests.
+        preview: Serve this revision instead of the repository. Used by `kagent-apply run`.
 
     Raises:
         ConfigError: The settings are inconsistent or insecure, or a file, address or store is unusable.
@@ -36,7 +40,7 @@ def serve(settings: Settings, *, on_start: Callable[[], None] | None = None) -> 
     if problems := check_settings(settings):
         raise SettingsError(problems)
     directory = state_directory(settings, os.environ, Path.home(), Path.cwd())
-    with open_components(settings, directory) as components:
+    with open_components(settings, directory, preview) as components:
         listener = build_server(components.dependencies, settings)
         server = RunningServer(settings, listener, components)
         if on_start:

@@ -20,10 +20,11 @@ from kagent_render.diagnostics.model import (
 )
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.fs import OutputReader
-from kagent_render.output.layout import Owner
-from kagent_render.output.sync import report_unmanaged
+from kagent_render.output.layout import Owner, classify_path
+from kagent_render.output.sync import keep_kustomization, report_unmanaged
 from kagent_render.pipeline.cache import open_render_cache, read_sources
 from kagent_render.pipeline.drift import AgentDriftReport, DriftReport, OutputDiff, changed_paths
+from kagent_render.pipeline.guards import check_overlays, check_store_index, escalate_unread_sources
 from kagent_render.pipeline.history import CommittedHistory, History
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.plan import (
@@ -76,12 +77,29 @@ class RootRun:
 
     @property
     def blockers(self) -> list[Diagnostic]:
-        """The errors that prevent writing, plus warnings about unmanaged files in the output directory."""
+        """The errors that prevent writing, plus warnings about unmanaged files and lost revisions."""
         errors = [error for findings in self.blocked.values() for error in findings]
         return [
             *errors,
+            *self._lost_histories(),
             *report_unmanaged(self.drift.comparison, self.config.output, severity=Severity.WARNING),
         ]
+
+    def _lost_histories(self) -> Iterator[Diagnostic]:
+        """Warn if ActorTemplates are deleted because the lock that retained them is beyond repair."""
+        shrinking = {info.pair for path in self.drift.comparison.orphaned if (info := classify_path(path))}
+        for pair, locked in self.planned.pairs.items():
+            if pair in shrinking and not locked.output.retained and self.config.retention.revisions > 1:
+                yield from (
+                    dataclasses.replace(
+                        diagnostic,
+                        severity=Severity.WARNING,
+                        message=f"the lock of `{pair}` is invalid, so its earlier revisions are not retained",
+                        hint="if instances use them, restore the pair's directory from Git and commit it",
+                    )
+                    for diagnostic in self.drift.by_pair[pair]
+                    if diagnostic.reason is Reason.LOCK_INVALID
+                )
 
     def _pair_blockers(self, pair: PairRef) -> Iterator[Diagnostic]:
         newer = pair in self.drift.newer
@@ -152,7 +170,13 @@ def check_root(root: Root, options: RunOptions, progress: Progress) -> CheckResu
     with open_output(root, root.config.output) as output:
         run = plan_and_compare(root, root.config, options, preparation, output)
     diagnostics = deduplicate(
-        [*root.diagnostics, *run.diagnostics, *run.drift.findings, *run.agent_drift.findings]
+        [
+            *root.diagnostics,
+            *run.diagnostics,
+            *run.drift.findings,
+            *run.agent_drift.findings,
+            *check_store_index(root, preparation),
+        ]
     )
     report = RootReport(
         root,
@@ -195,8 +219,17 @@ def prepare_root(root: Root, config: RenderConfig, options: RunOptions, progress
             incomplete=any(diagnostic.is_error for diagnostic in sources.diagnostics),
             decode_one=decode,
         )
+    declared: list[Owner] = [
+        *(it.pair for it in preparation.pairs),
+        *(it.ref for it in preparation.agents.outcomes),
+    ]
+    unread = escalate_unread_sources(root, config, sources.diagnostics, declared)
     diagnostics = deduplicate(
-        [*escalate_warnings(sources.diagnostics, strict=options.strict), *preparation.diagnostics]
+        [
+            *escalate_warnings(unread, strict=options.strict),
+            *check_overlays(sources.kustomizations, config, preparation),
+            *preparation.diagnostics,
+        ]
     )
     return dataclasses.replace(preparation, diagnostics=tuple(diagnostics))
 
@@ -236,6 +269,7 @@ def plan_and_compare(
             find_orphans_in_use(output, declared, in_use),
             [agent.output for agent in agents.values()],
         )
+    planned = dataclasses.replace(planned, plan=keep_kustomization(planned.plan, output))
     files = OutputDiff(planned.plan, output, config.output)
     return RootRun(
         root,

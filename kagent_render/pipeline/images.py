@@ -16,7 +16,7 @@ from kagent_render.artifacts.store import VendoredStore
 from kagent_render.diagnostics.model import Diagnostic, PlatformAgentRef
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import plural
-from kagent_render.fs import OutputReader
+from kagent_render.fs import OutputEntryKind, OutputReader
 from kagent_render.lock.io import LockProblem, LockProblemKind
 from kagent_render.output.layout import FileRole, classify_path
 from kagent_render.pipeline.fetch import build_fetch_context
@@ -153,7 +153,7 @@ def _read_locks(root: Root, config: RenderConfig) -> _LockedImages:
 
 
 def _add_locks(output: OutputReader, config: RenderConfig, locks: _LockedImages, *, merging: bool) -> None:
-    for path in sorted(entry.path for entry in output.entries()):
+    for path in sorted(entry.path for entry in output.entries() if entry.kind is OutputEntryKind.FILE):
         parsed = classify_path(path)
         if (
             parsed is None

@@ -12,6 +12,7 @@ from kagent_render.compile.adapters import get_adapter
 from kagent_render.compile.capabilities import CAPABILITY_TYPES, COUNT, FLAG, CapabilityRecord, choose_record
 from kagent_render.diagnostics.model import PairRef
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.fs import OutputEntryKind
 from kagent_render.lock.io import read_lock
 from kagent_render.lock.model import Lock
 from kagent_render.output.layout import FileRole, classify_path
@@ -96,7 +97,7 @@ def _add_output(summary: ProjectSummary, output: GitOutputReader) -> None:
     """Add the ActorTemplates in the output directory, including those retained for removed pairs."""
     for entry in output.entries():
         location = classify_path(entry.path)
-        if location is None or location.pair is None:
+        if location is None or location.pair is None or entry.kind is not OutputEntryKind.FILE:
             continue
         names = []
         if location.role is FileRole.MANIFEST:

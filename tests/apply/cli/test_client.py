@@ -161,8 +161,9 @@ def test_create_stops_retrying_at_timeout() -> None:
 
 ERRORS = {
     "unknown-instance": (("get", *IN, uuid(7)), 1),
-    "invalid-id": (("get", *IN, "7"), 1),
-    "no-namespace": (("get", uuid(7)), 2),
+    "invalid-id": (("get", *IN, f"x{uuid(7)[1:]}"), 1),
+    "short-id": (("get", *IN, "7"), 1),
+    "no-namespace": (("share", "revoke", uuid(7)), 2),
     "missing-token": (("list", *IN, "--token-file", "/nowhere"), 2),
     "missing-ca": (("list", *IN, "--tls-ca", "/nowhere"), 2),
     "no-key": (("list", *IN, "--tls-cert", "/nowhere"), 2),

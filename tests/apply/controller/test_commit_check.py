@@ -319,3 +319,13 @@ def _succeeds(check: RemoteCommitCheck) -> bool:
         return bool(check().commit)
     except CommitUnreadableError:  # Raised until the backoff ends.
         return False
+
+
+def test_other_roots_only_protect_their_templates(incident: Path) -> None:
+    expected = _read(incident)
+    copy_example(incident / "staging")
+    commit(incident)
+    assert CommitCheck(incident, "main", "staging")().pairs == expected.pairs
+    without_sources = CommitCheck(incident, "main", "missing")()
+    assert without_sources.problem
+    assert without_sources.actor_templates == expected.actor_templates
