@@ -255,11 +255,8 @@ def compare_subject(
     caveats = (*_collect_caveats(BASE, before), *_collect_caveats(HEAD, after))
     old, new = _source_facts(before), _source_facts(after)
     changes = compare_facts(old, new) if old is not None and new is not None else ()
-    changes = (
-        *changes,
-        *_unexplained_changes(before, after, changes),
-        *output_changes,
-    )
+    changes = (*changes, *output_changes)
+    changes = (*changes, *_unexplained_changes(before, after, changes))
     changes = tuple(sorted((*changes, *_lock_only_changes(before, after, changes)), key=change_sort_key))
     kind = _change_kind(before, after, changes)
     if kind is None and not caveats:

@@ -188,9 +188,9 @@ def _snapshot_root_subject(
 ) -> SubjectSnapshot:
     """Collect the root's configuration and every error that `subjects` do not already account for."""
     facts = tuple(config_facts(run.config))
+    files = {"": repr([(fact.key, fact.value, fact.fingerprint) for fact in facts]).encode()}
     if run.config.target is not None and run.preparation.inventory.harnesses:
         facts += tuple(target_facts(run.preparation.policy))
-    files = {"": repr([(fact.key, fact.value, fact.fingerprint) for fact in facts]).encode()}
     uncertain = {owner for owner, subject in subjects.items() if not subject.is_current}
     reported = {message for subject in subjects.values() for message in subject.messages}
     errors, output_errors = (

@@ -212,7 +212,7 @@ STEPS: dict[str, Callable[[PullRequest], None]] = {
 
 BYPASSES = {
     "InUse without a pair": ("plant ghost", "mark in use", "commit", "render"),
-    "InUse in a pair": ("plant lead", "mark in use", "commit", "render"),
+    "InUse in a pair": ("edit prompt", "plant lead", "mark in use", "commit", "render"),
     "InUse in a deleted pair": ("delete agent", "plant lead", "mark in use", "commit", "render"),
     "forged retention": ("plant lead", "forge retained", "commit", "render"),
     "intermediate commit": ("change tool", "render", "commit", "revert grants", "render"),
