@@ -1,0 +1,136 @@
+"""Run servers and python runtimes as processes that can be killed and restarted quickly.
+
+The local backend stands in for Substrate's Control API, and a gRPC proxy for its router.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from pathlib import Path
+from typing import Any
+
+import grpc
+from a2a.types import a2a_pb2, a2a_pb2_grpc
+
+from kagent_apply.client import Client
+from kagent_apply.local.driver import open_echo
+from kagent_apply.runtime import protocol
+from tests.apply.control_server import serve_control
+from tests.apply.conversations.harness import message
+from tests.apply.e2e import agents
+from tests.apply.e2e.fork_server import ForkServer
+from tests.apply.revisions.harness import HARNESS, NAMESPACE
+from tests.ports import free_port
+
+TIMEOUT = 120
+_REVIEWER = {"params": {"url": "http://127.0.0.1:8082/mcp/reviewer"}, "tools": ["invoke"]}
+
+
+def dial(address: str) -> grpc.Channel:
+    """Open a separate connection that reconnects quickly and has a small, fixed receive window."""
+    options = {
+        "grpc.initial_reconnect_backoff_ms": 100,
+        "grpc.max_reconnect_backoff_ms": 100,
+        "grpc.use_local_subchannel_pool": 1,
+        "grpc.http2.bdp_probe": 0,
+    }
+    return grpc.insecure_channel(address, list(options.items()))
+
+
+class Router(grpc.GenericRpcHandler):
+    """Forwards calls to the root or child actor, and cuts them after `seconds`."""
+
+    def __init__(self, route: Callable[[str], grpc.Channel]) -> None:
+        self._route = route
+        self.seconds = TIMEOUT
+        self.cuts = 0
+
+    def service(self, details: grpc.HandlerCallDetails) -> Any:
+        def forward(request: bytes, context: grpc.ServicerContext) -> Iterator[bytes]:
+            headers: dict[str, Any] = dict(context.invocation_metadata())
+            method: Any = self._route(headers[protocol.ACTOR_HEADER]).unary_stream(details.method)
+            call = method(request, metadata=list(headers.items()), timeout=self.seconds)
+            context.add_callback(call.cancel)
+            try:
+                yield from call
+            except grpc.RpcError as error:
+                self.cuts += error.code() is grpc.StatusCode.DEADLINE_EXCEEDED
+                context.abort(error.code(), "upstream error")
+
+        return grpc.unary_stream_rpc_method_handler(forward)
+
+
+class Fleet:
+    """One instance whose root has a Dedicated child. A PostgreSQL `store` gets two replicas."""
+
+    def __init__(self, forker: ForkServer, directory: Path, model_url: str, store: str, stack: ExitStack) -> None:
+        self._forker, self._directory, self._stack = forker, directory, stack
+        self._orders: dict[str, dict[str, Any]] = {}
+        self._pids: dict[str, int] = {}
+        self.servers = ["first", "second"] if store else ["first"]
+        self.addresses = {name: f"127.0.0.1:{free_port()}" for name in (*self.servers, "root", "child", "tools")}
+        self._channels = {name: stack.enter_context(dial(address)) for name, address in self.addresses.items()}
+        self.router = Router(lambda actor: self._channels["child" if actor.endswith("-1") else "root"])
+        settings = {
+            **self._start_substrate(),
+            "repo": str(agents.upstream(directory / "repository").directory),
+            "ref": "main",
+            "store": store,
+        }
+        for name in self.servers:
+            tools = self.addresses["tools"] if name == "first" else "127.0.0.1:0"
+            own = {"listen": self.addresses[name], "tools_listen": tools, "state": str(directory / name)}
+            self._start(name, settings=settings | own)
+        model = {"type": "openai", "model": "scripted", "base_url": model_url}
+        for name, bindings in ("root", [_REVIEWER]), ("child", []):
+            config = {"name": name, "instruction": name, "model": model, "http_tools": bindings}
+            environment = {
+                "KAGENT_CONFIG_JSON": json.dumps(config),
+                "KAGENT_A2A_GRPC_ADDRESS": self.addresses[name],
+                "KAGENT_READYZ_PORT": "0",
+                "KAGENT_DATA_DIR": str(directory / name),
+                "KAGENT_TOOLS_URL": f"http://{self.addresses['tools']}",
+            }
+            self._start(name, environment=environment)
+        self.client = stack.enter_context(Client(self.addresses[self.servers[-1]], timeout=TIMEOUT))
+        self.id = self.client.create(NAMESPACE, harness=HARNESS, template="incident-coordinator").id
+        self.tenant = f"{NAMESPACE}/{self.id}"
+
+    def kill_and_restart(self, name: str) -> None:
+        self._forker.kill(self._pids[name])
+        self._pids[name] = self._forker.start(**self._orders[name])["pid"]
+
+    def call(self, server: str | grpc.Channel, method: str, request: Any, **options: Any) -> Any:
+        channel = self._channels[server] if isinstance(server, str) else server
+        stub = a2a_pb2_grpc.A2AServiceStub(channel)  # type: ignore[no-untyped-call]
+        request.tenant = self.tenant
+        return getattr(stub, method)(request, timeout=TIMEOUT, wait_for_ready=True, **options)
+
+    def stream(self, text: str, server: str | grpc.Channel = "first") -> Iterator[a2a_pb2.StreamResponse]:
+        """Send a message whose ID is its text, so that sending it again replays the task's events."""
+        request = a2a_pb2.SendMessageRequest(message=message(text, message_id=text))
+        events: Iterator[a2a_pb2.StreamResponse] = self.call(server, "SendStreamingMessage", request)
+        return events
+
+    def _start(self, name: str, **order: Any) -> None:
+        self._orders[name] = {"directory": str(self._directory), **order}
+        self._pids[name] = self._forker.start(**self._orders[name])["pid"]
+        self._stack.callback(lambda: self._forker.kill(self._pids[name]))
+
+    def _start_substrate(self) -> dict[str, Any]:
+        backend = open_echo(self._directory / "control")
+        self._stack.callback(backend.close)
+        control, control_port = serve_control(backend, "127.0.0.1:0")
+        self._stack.callback(control.stop, None)
+        router = grpc.server(self._stack.enter_context(ThreadPoolExecutor(16)), [self.router])
+        router_port = router.add_insecure_port("127.0.0.1:0")
+        router.start()
+        self._stack.callback(router.stop, None)
+        return {
+            "substrate": f"dns:///127.0.0.1:{control_port}",
+            "substrate_router": f"127.0.0.1:{router_port}",
+            "substrate_plaintext": True,
+        }

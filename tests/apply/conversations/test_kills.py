@@ -1,0 +1,168 @@
+"""Conversations with real server and runtime processes, under SIGKILL, cut streams and slow clients.
+
+Set KAGENT_TEST_KILLS to change the number of kills in each configuration.
+"""
+
+from __future__ import annotations
+
+import os
+import random
+import threading
+import time
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from contextlib import ExitStack, suppress
+from itertools import islice
+from pathlib import Path
+
+import grpc
+import pytest
+from a2a.types.a2a_pb2 import GetTaskRequest, StreamResponse, Task
+
+from kagent_apply.runtime.protocol import apply_event, event_number, reply_text
+from tests.apply.conversations.fleet import TIMEOUT, Fleet, dial
+from tests.apply.conversations.harness import outcome
+from tests.apply.e2e.client import until
+from tests.apply.e2e.fork_server import ForkServer, run_fork_server
+from tests.apply.revisions.harness import NAMESPACE
+from tests.scripted_model import Call, ModelRequest, ScriptedModel, scripted_model
+
+pytestmark = pytest.mark.process
+
+KILLS = int(os.environ.get("KAGENT_TEST_KILLS", "34"))
+TWO_REPLICAS = pytest.param("postgresql", marks=pytest.mark.server)
+
+
+def delegate(request: ModelRequest) -> Iterator[str | Call]:
+    """Make the root call its child once per turn, with pauses that spread the turn over several events."""
+    if request.system == "child":
+        words = ["reviewed"]
+    else:
+        words = [request.results[0], " and", " done"] if request.results else ["asking "]
+    for word in words:
+        yield word
+        time.sleep(0.06)
+    if request.system == "root" and not request.results:
+        yield Call("reviewer", {"task": request.prompt})
+
+
+@pytest.fixture(scope="module")
+def forker() -> Iterator[ForkServer]:
+    with run_fork_server("tests.apply.conversations.programs") as server:
+        yield server
+
+
+@pytest.fixture
+def model() -> Iterator[ScriptedModel]:
+    with scripted_model(delegate) as server:
+        yield server
+
+
+@pytest.fixture
+def fleet(request: pytest.FixtureRequest, forker: ForkServer, model: ScriptedModel, tmp_path: Path) -> Iterator[Fleet]:
+    kind = getattr(request, "param", "sqlite")
+    store = request.getfixturevalue("postgresql_server").fresh_database() if kind == "postgresql" else ""
+    with ExitStack() as stack:
+        started = Fleet(forker, tmp_path, model.url, store, stack)
+        if kind == "cut-streams":
+            started.router.seconds = 1
+        yield started
+    assert "Traceback" not in (tmp_path / "log").read_text()
+
+
+def assemble(events: Iterable[StreamResponse]) -> Task:
+    """Apply a task's events, checking that none is missing, repeated or out of order."""
+    task = Task()
+    for number, event in enumerate(events, 1):
+        assert event_number(event) == number
+        apply_event(task, event)
+    return task
+
+
+@pytest.mark.timeout(1800)
+@pytest.mark.parametrize("fleet", ["sqlite", TWO_REPLICAS, "cut-streams"], indirect=True)
+def test_kills_lose_no_event_and_repeat_no_call(fleet: Fleet, model: ScriptedModel) -> None:
+    rng = random.Random(0)
+    outcomes = Counter[str]()
+    for point in range(KILLS):
+        server, *others = rng.sample(fleet.servers, len(fleet.servers))
+        victim, text = (server, "root", server, "child")[point % 4], f"turn {point}"
+        stream = fleet.stream(text, server)
+        seen = list(islice(stream, point % 7))
+        time.sleep(rng.uniform(0, 0.05))  # Moves the kill between the events.
+        fleet.kill_and_restart(victim)
+        with suppress(grpc.RpcError):
+            seen.extend(stream)
+
+        events = list(fleet.stream(text, *others))
+        assert events[: len(seen)] == seen, (point, victim)
+        task = assemble(events)
+        outcomes[outcome(task)] += 1
+        if victim == server:
+            # Only a kill between recording the dispatch and sending it can lose a root or child task.
+            assert outcome(task) == "COMPLETED" or (outcome(task), len(events)) == ("FAILED TASK_LOST", 2)
+        assert reply_text(fleet.call(server, "GetTask", GetTaskRequest(id=task.id))) == reply_text(task)
+
+    assert outcomes.keys() - {"FAILED TASK_LOST"} == {"COMPLETED", "FAILED ACTOR_RESTARTED"}
+    assert reply_text(assemble(fleet.stream("last"))).split() == ["asking", "reviewed", "and", "done"]
+    calls = Counter((request.system, request.prompt, len(request.results)) for request in model.requests)
+    assert [call for call, count in calls.items() if count > 1] == []
+
+
+@pytest.mark.parametrize("fleet", ["cut-streams"], indirect=True)
+def test_task_outlives_cut_streams(fleet: Fleet, model: ScriptedModel) -> None:
+    def speak_between_cuts(_request: ModelRequest) -> Iterator[str]:
+        yield "a"
+        cuts = fleet.router.cuts
+        until(lambda: fleet.router.cuts > cuts)
+        yield "b"
+        until(lambda: fleet.router.cuts > cuts + 2)
+        yield "c"
+
+    model.script = speak_between_cuts
+    task = assemble(fleet.stream("hello"))
+    assert (outcome(task), reply_text(task), len(model.requests)) == ("COMPLETED", "abc", 1)
+
+
+def test_client_that_stops_reading_delays_no_other_client(fleet: Fleet, model: ScriptedModel) -> None:
+    def overflow_receive_window(_request: ModelRequest) -> Iterator[str]:
+        for _ in range(15):
+            yield "x" * 100_000
+            time.sleep(0.06)
+
+    model.script = overflow_receive_window
+    with dial(fleet.addresses["first"]) as channel:
+        stalled = fleet.stream("hello", channel)
+        first = next(stalled)
+        events = list(fleet.stream("hello"))
+        assert len(reply_text(assemble(events))) == 1_500_000
+        model.script = lambda _request: "ok"
+        assert reply_text(assemble(fleet.stream("next"))) == "ok"
+        assert [first, *stalled] == events
+
+
+@pytest.mark.parametrize("fleet", ["sqlite", TWO_REPLICAS], indirect=True)
+def test_suspend_and_delete_drain_a_running_tree(fleet: Fleet, model: ScriptedModel) -> None:
+    child_started, finished = threading.Semaphore(0), threading.Event()
+
+    def block_child(request: ModelRequest) -> Iterator[str | Call]:
+        if request.system == "child":
+            child_started.release()
+            finished.wait(TIMEOUT)
+        return delegate(request)
+
+    model.script = block_child
+    stream = fleet.stream("before suspend")
+    assert child_started.acquire(timeout=TIMEOUT)
+    fleet.client.suspend(NAMESPACE, fleet.id)
+    task = fleet.call("first", "GetTask", GetTaskRequest(id=next(stream).task.id))
+    assert outcome(task) == "CANCELED INSTANCE_STOPPING"
+    with pytest.raises(grpc.RpcError, match="SUSPENDED"):
+        next(fleet.stream("while suspended"))
+
+    fleet.client.resume(NAMESPACE, fleet.id)
+    stream = fleet.stream("before delete")
+    assert child_started.acquire(timeout=TIMEOUT)
+    fleet.client.delete(NAMESPACE, fleet.id)
+    assert outcome(assemble(stream)) == "CANCELED INSTANCE_STOPPING"
+    finished.set()
