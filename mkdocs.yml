@@ -51,6 +51,7 @@ nav:
   - reference/runtimes.md
   - reference/targets.md
 - Design:
+  - design/conversations.md
   - design/architecture.md
   - design/controller.md
   - design/dependencies.md

@@ -66,13 +66,19 @@ class Router(grpc.GenericRpcHandler):
 class Fleet:
     """One instance whose root has a Dedicated child. A PostgreSQL `store` gets two replicas."""
 
-    def __init__(self, forker: ForkServer, directory: Path, model_url: str, store: str, stack: ExitStack) -> None:
+    def __init__(
+        self, forker: ForkServer, directory: Path, model_url: str, store: str, stack: ExitStack
+    ) -> None:
         self._forker, self._directory, self._stack = forker, directory, stack
         self._orders: dict[str, dict[str, Any]] = {}
         self._pids: dict[str, int] = {}
         self.servers = ["first", "second"] if store else ["first"]
-        self.addresses = {name: f"127.0.0.1:{free_port()}" for name in (*self.servers, "root", "child", "tools")}
-        self._channels = {name: stack.enter_context(dial(address)) for name, address in self.addresses.items()}
+        self.addresses = {
+            name: f"127.0.0.1:{free_port()}" for name in (*self.servers, "root", "child", "tools")
+        }
+        self._channels = {
+            name: stack.enter_context(dial(address)) for name, address in self.addresses.items()
+        }
         self.router = Router(lambda actor: self._channels["child" if actor.endswith("-1") else "root"])
         settings = {
             **self._start_substrate(),

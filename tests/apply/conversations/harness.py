@@ -51,7 +51,7 @@ async def rejection(call: Awaitable[object]) -> str:
 
 
 async def until(condition: Callable[[], object]) -> None:
-    while not condition():  # noqa: ASYNC110
+    while not condition():
         await asyncio.sleep(0.01)
 
 

@@ -17,7 +17,15 @@ from kagent_apply.server.app import serve
 from kagent_apply.settings.model import Settings
 from tests.apply.e2e import fork_server_program
 
-_WARM = ("kagent_apply.runtime.python.agent", "pydantic_ai.models.openai", "pydantic_ai.providers.openai", "openai.resources.chat", "kagent_apply.runtime.python.mcp", "mcp.server", "uvicorn")
+_WARM = (
+    "kagent_apply.runtime.python.agent",
+    "pydantic_ai.models.openai",
+    "pydantic_ai.providers.openai",
+    "openai.resources.chat",
+    "kagent_apply.runtime.python.mcp",
+    "mcp.server",
+    "uvicorn",
+)
 
 
 def run(child: fork_server_program.Child, order: dict[str, Any]) -> None:

@@ -59,7 +59,9 @@ def model() -> Iterator[ScriptedModel]:
 
 
 @pytest.fixture
-def fleet(request: pytest.FixtureRequest, forker: ForkServer, model: ScriptedModel, tmp_path: Path) -> Iterator[Fleet]:
+def fleet(
+    request: pytest.FixtureRequest, forker: ForkServer, model: ScriptedModel, tmp_path: Path
+) -> Iterator[Fleet]:
     kind = getattr(request, "param", "sqlite")
     store = request.getfixturevalue("postgresql_server").fresh_database() if kind == "postgresql" else ""
     with ExitStack() as stack:
@@ -79,7 +81,6 @@ def assemble(events: Iterable[StreamResponse]) -> Task:
     return task
 
 
-@pytest.mark.timeout(1800)
 @pytest.mark.parametrize("fleet", ["sqlite", TWO_REPLICAS, "cut-streams"], indirect=True)
 def test_kills_lose_no_event_and_repeat_no_call(fleet: Fleet, model: ScriptedModel) -> None:
     rng = random.Random(0)

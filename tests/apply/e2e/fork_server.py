@@ -54,9 +54,9 @@ class ForkServer:
 
 
 @contextmanager
-def run_fork_server() -> Iterator[ForkServer]:
+def run_fork_server(module: str = "tests.apply.e2e.fork_server_program") -> Iterator[ForkServer]:
     """Run the fork server for the duration of the block."""
-    command = [sys.executable, "-m", "tests.apply.e2e.fork_server_program"]
+    command = [sys.executable, "-m", module]
     env = {**os.environ, "PYTHONPATH": str(REPOSITORY), "PYDANTIC_DISABLE_PLUGINS": "__all__"}
     pipe = subprocess.PIPE
     with subprocess.Popen(command, stdin=pipe, stdout=pipe, text=True, cwd=REPOSITORY, env=env) as running:

@@ -11,6 +11,7 @@ import os
 import sys
 import tempfile
 import time
+from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 from importlib import import_module
@@ -69,7 +70,15 @@ def control(child: Child, address: str) -> None:
     server.stop(None)
 
 
-def fork(order: dict[str, Any]) -> dict[str, Any]:
+def serve_or_control(child: Child, order: dict[str, Any]) -> None:
+    """Run the program that a start command asks for."""
+    if "settings" in order:
+        serve(child, order["settings"])
+    else:
+        control(child, order["address"])
+
+
+def fork(order: dict[str, Any], run: Callable[[Child, dict[str, Any]], None]) -> dict[str, Any]:
     """Fork a child and wait for it to be ready. The result has no port if it died first."""
     reader, writer = os.pipe()
     directory = Path(order["directory"])
@@ -82,10 +91,7 @@ def fork(order: dict[str, Any]) -> dict[str, Any]:
         os.dup2(log, 2)
         child = Child(directory, writer, parent)
         try:
-            if "settings" in order:
-                serve(child, order["settings"])
-            else:
-                control(child, order["address"])
+            run(child, order)
         except BaseException:
             sys.excepthook(*sys.exc_info())
         finally:
@@ -104,13 +110,13 @@ def warm() -> None:
         open_store(f"sqlite:///{place}/store").close()
 
 
-def main() -> None:
+def main(run: Callable[[Child, dict[str, Any]], None] = serve_or_control) -> None:
     """Process commands until stdin closes."""
     warm()
     for line in sys.stdin:
         order = json.loads(line)
         if "start" in order:
-            reply = fork(order["start"])
+            reply = fork(order["start"], run)
         else:
             reply = {"status": os.waitstatus_to_exitcode(os.waitpid(order["wait"], 0)[1])}
         print(json.dumps(reply), flush=True)
