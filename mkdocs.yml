@@ -54,6 +54,7 @@ nav:
   - design/conversations.md
   - design/architecture.md
   - design/controller.md
+  - design/dedicated-tools.md
   - design/dependencies.md
   - design/instance-lifecycle.md
   - design/performance.md
