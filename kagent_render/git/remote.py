@@ -211,7 +211,7 @@ class RemoteRepository:
         self._ref = ref
         self._names = expand_ref(ref)
         self._context = context or FetchContext(REMOTE_LIMITS)
-        self._connections = ConnectionPools()
+        self._connections = ConnectionPools(trusted_url=url)
         self._objects = RemoteObjects()
         self._server: UploadPackClient | None = None
         self._tip: Commit | None = None
@@ -416,7 +416,7 @@ def copy_commit(url: str, commit: str, destination: Path, context: FetchContext 
     context = context or FetchContext(REMOTE_LIMITS)
     remaining = context.limits.content
     try:
-        server = UploadPackClient(url, ConnectionPools(), context, format_of_id(commit))
+        server = UploadPackClient(url, ConnectionPools(trusted_url=url), context, format_of_id(commit))
         pack = fetch_commit(commit, server, blobless=False)
         _init_bare_repository(destination, commit)
         for found in _walk_objects(pack, commit):

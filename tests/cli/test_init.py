@@ -47,7 +47,7 @@ def test_lists_created_files_and_next_step(tmp_path: Path, snapshot: SnapshotAss
 
 def test_explicit_target_omits_hint_about_other_targets(tmp_path: Path) -> None:
     result = run("init", "--target", "ateapi/v0.4", cwd=tmp_path)
-    assert result.err.splitlines()[-2:] == [
+    assert result.err.splitlines()[-3:-1] == [
         f"target: ateapi/v0.4 ({TARGETS['ateapi/v0.4']})",
         "next: kagent-render render .",
     ]

@@ -36,6 +36,7 @@ VALID: dict[str, dict[str, Any]] = {
     "RevokeAgentInstanceShare": {"namespace": "payments", "share_id": uuid(1)},
     "ListRevisions": {"namespace": "payments"},
     "ListActorTemplatesInUse": {"namespace": "payments"},
+    "ListNamespaces": {},
 }
 INVALID: list[tuple[str, dict[str, Any], list[str]]] = [
     ("CreateAgentInstance", {}, ["namespace", "harness", "agent_template", "request_id"]),
@@ -104,7 +105,7 @@ PERMISSIONS = {
 }
 
 
-@pytest.mark.parametrize("name", CALLS)
+@pytest.mark.parametrize("name", PERMISSIONS)
 def test_every_method_requires_its_verb(fakes: Fakes, client: Client, name: str) -> None:
     verb, resource = PERMISSIONS[name]
     fakes.store.rows = {uuid(1): instance()}
@@ -115,6 +116,14 @@ def test_every_method_requires_its_verb(fakes: Fakes, client: Client, name: str)
     assert f"`{verb}`" in reply.text
     assert "`payments`" in reply.text
     assert fakes.operations.calls == []
+
+
+def test_namespaces_are_filtered_by_permission(fakes: Fakes, client: Client) -> None:
+    fakes.store.templates = {"payments": ["a"], "other": ["b"]}
+    fakes.policy.forbidden = {"bob"}
+    assert client.call("ListNamespaces", token="ann").message.namespaces == ["other", "payments"]
+    assert fakes.policy.calls == [("list", "other", ""), ("list", "payments", "")]
+    assert client.call("ListNamespaces", token="bob").message.namespaces == []
 
 
 def test_all_creators_requires_permission(fakes: Fakes, client: Client) -> None:
@@ -216,7 +225,7 @@ NOT_MESSAGES = [b"\xff", b"\x0a\xff", text(1, "payments")[:-1], b"\x0a\x02\xff\x
 
 
 @pytest.mark.parametrize("data", NOT_MESSAGES, ids=["no field", "too short", "cut off", "no UTF-8"])
-@pytest.mark.parametrize("name", CALLS)
+@pytest.mark.parametrize("name", [name for name in CALLS if VALID[name]])  # Requests that have fields.
 def test_rejects_undecodable_request(fakes: Fakes, client: Client, name: str, data: bytes) -> None:
     reply = client.send(name, data)
     assert reply.code == "INVALID_ARGUMENT"
@@ -310,5 +319,5 @@ def test_error_wording(fakes: Fakes, client: Client, snapshot: SnapshotAssertion
 
 
 def test_tables_cover_every_method() -> None:
-    assert set(VALID) == set(PERMISSIONS) == set(CALLS)
+    assert set(VALID) == {*PERMISSIONS, "ListNamespaces"} == set(CALLS)
     assert len(INSTANCES.methods) == 9

@@ -1,0 +1,101 @@
+"""Follow each documented Git workflow from an edit to the agent's reply."""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+import yaml
+
+from kagent_apply import Settings, serve
+from tests.apply.agents.harness import commit_agents, open_chat, template
+from tests.cli.team import edit
+from tests.running import run
+from tests.scripted_model import Call, ModelRequest, Reply, scripted_model
+from tests.source.git_repositories import git
+from tests.support import REPOSITORY
+
+pytestmark = pytest.mark.process
+
+
+def _answer(request: ModelRequest) -> Reply:
+    """Reply with the system prompt and the content of a vendored skill."""
+    if not request.results:
+        return Call("load_skill", {"name": "code-review"})
+    return f"{request.system}\n{request.results[0]}"
+
+
+@pytest.fixture
+def repo(tmp_path: Path) -> Iterator[Path]:
+    with scripted_model(_answer) as model:
+        commit_agents(tmp_path, model.url, template("solo", skill=True))
+        directory = tmp_path / "source"
+        git(directory, "init", "--quiet")
+        git(directory, "config", "user.name", "Test")
+        git(directory, "config", "user.email", "test@example.com")
+        _commit(directory)
+        yield directory
+
+
+def _commit(repo: Path) -> None:
+    git(repo, "add", "--all")
+    git(repo, "commit", "--quiet", "--message", "change")
+
+
+def _edit_prompt(project: Path) -> None:
+    edit(project / "agents/agents.yaml", "You are the solo.", "You are edited.")
+
+
+def _settings(repo: Path, ref: str = "HEAD", root: str = "") -> Settings:
+    state, secrets = repo.parent / "state" / root, repo.parent / "secrets.yaml"
+    return Settings(repo=str(repo), ref=ref, root=root, state=state, secrets=secrets, listen="127.0.0.1:0")
+
+
+def _served_prompt(settings: Settings) -> str:
+    with serve(settings) as server, open_chat(server.address, "solo") as chat:
+        prompt, _, skill = chat.ask("Hello.").partition("\n")
+    assert "name: code-review" in skill
+    return prompt
+
+
+def test_hook(repo: Path) -> None:
+    entry = yaml.safe_load((REPOSITORY / ".pre-commit-hooks.yaml").read_text())[0]["entry"]
+    hook = repo / ".git/hooks/pre-commit"
+    hook.parent.mkdir(exist_ok=True)
+    hook.write_text(f"#!/bin/sh\nexec '{Path(sys.executable).parent}'/{entry} --no-cache\n")
+    hook.chmod(0o755)
+    _edit_prompt(repo)
+    with pytest.raises(subprocess.CalledProcessError):
+        _commit(repo)
+    _commit(repo)
+    assert _served_prompt(_settings(repo)) == "You are edited."
+
+
+def test_output_branch(repo: Path) -> None:
+    shutil.rmtree(repo / "rendered")
+    _commit(repo)
+    assert run("commit", "--branch", "deploy", cwd=repo).status == 0
+    _edit_prompt(repo)
+    _commit(repo)
+    assert run("commit", "--branch", "deploy", cwd=repo).status == 0
+    assert _served_prompt(_settings(repo, "deploy")) == "You are edited."
+
+
+def test_two_environments(repo: Path) -> None:
+    (repo / "envs/staging").mkdir(parents=True)
+    git(repo, "mv", "agents", "rendered", ".kagent", "kagent-render.yaml", "envs/staging")
+    shutil.copytree(repo / "envs/staging", repo / "envs/production")
+    _edit_prompt(repo / "envs/staging")
+    assert run("render", cwd=repo).status == 0
+    _commit(repo)
+    assert _served_prompt(_settings(repo, root="./envs/staging/")) == "You are edited."
+    assert _served_prompt(_settings(repo, root="envs/production")) == "You are the solo."
+
+
+def test_serving_no_agents_is_a_warning(repo: Path, caplog: pytest.LogCaptureFixture) -> None:
+    with serve(_settings(repo, root="typo")):
+        assert [it.levelname for it in caplog.records if "no agents" in it.getMessage()] == ["WARNING"]
