@@ -33,7 +33,11 @@ CHILD = "find/logs"
 
 
 def message(text: str, **fields: Any) -> a2a_pb2.Message:
-    defaults = {"message_id": str(uuid4()), "role": a2a_pb2.ROLE_USER, "parts": [a2a_pb2.Part(text=text)]}
+    defaults: dict[str, Any] = {
+        "message_id": str(uuid4()),
+        "role": a2a_pb2.ROLE_USER,
+        "parts": [a2a_pb2.Part(text=text)],
+    }
     return a2a_pb2.Message(**(defaults | fields))
 
 

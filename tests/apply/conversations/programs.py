@@ -2,30 +2,37 @@
 
 from __future__ import annotations
 
+import asyncio
 import gc
 import os
 import threading
 from functools import partial
 from importlib import import_module
+from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Any
 from unittest.mock import patch
 
 from kagent_apply.gateway.reader import TaskLimits
 from kagent_apply.runtime import process
+from kagent_apply.runtime.engine import Turn
+from kagent_apply.runtime.python.agent import PythonEngine
+from kagent_apply.runtime.python.config import AgentConfig, ModelConfig
 from kagent_apply.server import components
 from kagent_apply.server.app import serve
 from kagent_apply.settings.model import Settings
 from tests.apply.e2e import fork_server_program
+from tests.scripted_model import scripted_model
 
-_WARM = (
-    "kagent_apply.runtime.python.agent",
-    "pydantic_ai.models.openai",
-    "pydantic_ai.providers.openai",
-    "openai.resources.chat",
-    "kagent_apply.runtime.python.mcp",
-    "mcp.server",
-    "uvicorn",
-)
+
+def warm_runtime() -> None:
+    """Run one turn, so that forked actors inherit what the model's client loads on first use."""
+    import_module("kagent_apply.runtime.python.mcp")
+    with scripted_model() as model, TemporaryDirectory() as directory:
+        config = AgentConfig(
+            name="warm", model=ModelConfig(type="openai", model="scripted", base_url=model.url)
+        )
+        asyncio.run(PythonEngine(config).run(Turn("hello", Path(directory), lambda _: None, lambda _: None)))
 
 
 def run(child: fork_server_program.Child, order: dict[str, Any]) -> None:
@@ -40,7 +47,6 @@ def run(child: fork_server_program.Child, order: dict[str, Any]) -> None:
 
 
 if __name__ == "__main__":
-    for name in _WARM:
-        import_module(name)
+    warm_runtime()
     gc.freeze()
     fork_server_program.main(run)

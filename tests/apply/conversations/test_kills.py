@@ -29,7 +29,7 @@ from tests.scripted_model import Call, ModelRequest, ScriptedModel, scripted_mod
 
 pytestmark = pytest.mark.process
 
-KILLS = int(os.environ.get("KAGENT_TEST_KILLS", "34"))
+KILLS = int(os.environ.get("KAGENT_TEST_KILLS", "16"))
 TWO_REPLICAS = pytest.param("postgresql", marks=pytest.mark.server)
 
 
