@@ -53,6 +53,7 @@ nav:
   - reference/runtimes.md
   - reference/targets.md
 - Design:
+  - design/conversations.md
   - design/architecture.md
   - design/controller.md
   - design/dedicated-tools.md

@@ -1,0 +1,52 @@
+"""The real server and runtime, for a fork server that has already imported them."""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+import os
+import threading
+from functools import partial
+from importlib import import_module
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any
+from unittest.mock import patch
+
+from kagent_apply.gateway.reader import TaskLimits
+from kagent_apply.runtime import process
+from kagent_apply.runtime.engine import Turn
+from kagent_apply.runtime.python.agent import PythonEngine
+from kagent_apply.runtime.python.config import AgentConfig, ModelConfig
+from kagent_apply.server import components
+from kagent_apply.server.app import serve
+from kagent_apply.settings.model import Settings
+from tests.apply.e2e import fork_server_program
+from tests.scripted_model import scripted_model
+
+
+def warm_runtime() -> None:
+    """Run one turn, so that forked actors inherit what the model's client loads on first use."""
+    import_module("kagent_apply.runtime.python.mcp")
+    with scripted_model() as model, TemporaryDirectory() as directory:
+        config = AgentConfig(
+            name="warm", model=ModelConfig(type="openai", model="scripted", base_url=model.url)
+        )
+        asyncio.run(PythonEngine(config).run(Turn("hello", Path(directory), lambda _: None, lambda _: None)))
+
+
+def run(child: fork_server_program.Child, order: dict[str, Any]) -> None:
+    if "environment" in order:
+        os.environ.update(order["environment"])
+        threading.Thread(target=partial(child.ready, port=0), daemon=True).start()
+        process.run("python")
+    else:
+        limits = partial(TaskLimits, lease_seconds=0.6, poll_interval=0.03)
+        with patch.object(components, "TaskLimits", limits), serve(Settings(**order["settings"])):
+            child.ready(port=0)
+
+
+if __name__ == "__main__":
+    warm_runtime()
+    gc.freeze()
+    fork_server_program.main(run)
