@@ -54,16 +54,22 @@ class Actors:
         self._locks: WeakValueDictionary[tuple[str, str], asyncio.Lock] = WeakValueDictionary()
         self._channels: dict[_ChannelKey, grpc.aio.Channel] = {}
         self._users: Counter[_ChannelKey] = Counter()
+        # A revert must still be reported if the connection attempt that caused it fails.
+        self._reverted: set[ActorName] = set()
 
     @asynccontextmanager
     async def connect(self, instance: Instance, path: str) -> AsyncIterator[ActorConnection]:
         """Yield a connection to an actor that is ready for a task, resuming or restarting it if needed."""
         async with self._lock(instance, path):
             name, member, route, reverted = await self._run(partial(self._wake, instance, path))
+        if reverted:
+            self._reverted.add(name)
         async with self._channel(route) as channel:
             client = ActorClient(channel, [(ACTOR_HEADER, f"{name.atespace}/{name.name}")])
             if member.skills:
                 await self._deliver_skills(client, instance, member)
+            reverted = name in self._reverted
+            self._reverted.discard(name)
             yield ActorConnection(client, reverted)
 
     async def suspend(self, instance: Instance, path: str) -> None:

@@ -15,11 +15,11 @@ from google.protobuf.message import Message
 from kagent_apply.local.commands import list_images
 from kagent_apply.local.database import ControlError, Key, ResourceDatabase
 from kagent_apply.local.directories import ActorDirectories, lock_directory
-from kagent_apply.local.lifecycle import ActorLifecycle, ActorLocks, Endpoint, Runner, RunSpec
+from kagent_apply.local.lifecycle import ActorLifecycle, ActorLocks, Runner, RunSpec
 from kagent_apply.local.resources import Actors, ActorTemplates, Atespaces, EgressPolicies
+from kagent_apply.substrate.driver import Route
 from kagent_render.target.messages import ateapi_pb2
 
-_AUTHORITY_SUFFIX: Final = "actors.resources.substrate.ate.dev"
 _PAGE_SIZE: Final = 500
 _MAX_TIMEOUT_SECONDS: Final = 86_400.0
 """Upper limit for call timeouts, because very large values overflow some platforms' timers."""
@@ -75,13 +75,13 @@ class LocalControl:
         """Return the images in an ActorTemplate manifest that the backend cannot run."""
         return self._runner.missing_commands(list_images(manifest))
 
-    def endpoint(self, atespace: str, name: str, timeout: float) -> Endpoint:
+    def endpoint(self, atespace: str, name: str, timeout: float) -> Route:
         """Return the endpoint of a RUNNING actor, restarting its process if needed."""
         try:
             actor = self._lifecycle.ensure_running(Key("actor", atespace, name), time.monotonic() + timeout)
         except OSError as error:
             raise ControlError("UNAVAILABLE", "cannot access the local backend's directory") from error
-        return Endpoint(self._runner.target(actor.metadata.uid), authority(atespace, name))
+        return Route(self._runner.target(actor.metadata.uid))
 
     def get_running_actor(
         self, atespace: str, name: str
@@ -160,11 +160,6 @@ def _create_and_lock(directory: Path, lock_timeout: float) -> int:
         return lock_directory(directory, lock_timeout)
     except OSError as error:
         raise ControlError("UNAVAILABLE", "cannot access the local backend's directory") from error
-
-
-def authority(atespace: str, name: str) -> str:
-    """Return the gRPC `:authority` that routes a request to an actor."""
-    return f"{name}.{atespace}.{_AUTHORITY_SUFFIX}"
 
 
 def _without_deadline(handler: Callable[[Any], Message]) -> Callable[[Any, float], Message]:

@@ -25,7 +25,7 @@ from kagent_apply.model.errors import DriverRejectedError, DriverUnavailableErro
 from kagent_apply.model.instance import AgentName, PreparedMember, PreparedRevision
 from kagent_apply.revisions.status import NotServed, PairStatus, Revisions
 from kagent_apply.settings.model import Settings
-from kagent_apply.substrate.driver import Actor, Route
+from kagent_apply.substrate.driver import Actor, ActorName, ActorState, Route
 from kagent_apply.substrate.templates import committed_document, committed_template, template_variables
 from kagent_apply.substrate.transport import Transport
 from kagent_apply.substrate.v0_4 import IdentityCache, V04Driver
@@ -117,6 +117,15 @@ class LocalDriver(V04Driver):
             member, None, lambda: self._control.missing_commands(committed_document(member))
         )
 
+    def actor(self, name: ActorName, timeout: float) -> Actor | None:
+        """Read an actor. A crashed one becomes suspended."""
+        found = super().actor(name, timeout)
+        return found and self._recover(found, timeout)
+
+    def suspend(self, actor: Actor, timeout: float) -> Actor:
+        """Suspend an actor, even if it crashes first."""
+        return self._recover(super().suspend(actor, timeout), timeout)
+
     def restrict(self, actor: Actor, member: PreparedMember, timeout: float) -> Actor:
         """Store the egress policy and supply the credentials, which Substrate would inject by that policy."""
         self._control.variables[actor.uid] = self._variables(actor.name.atespace, member)
@@ -130,7 +139,7 @@ class LocalDriver(V04Driver):
         if not self._start(actor, member, timeout):
             raise DriverRejectedError("the agent's process failed to start", hint)
         try:
-            return Route(self._control.endpoint(actor.name.atespace, actor.name.name, timeout).target), False
+            return self._control.endpoint(actor.name.atespace, actor.name.name, timeout), False
         except ControlError:
             raise DriverUnavailableError("the agent's process is not running", hint) from None
 
@@ -138,6 +147,10 @@ class LocalDriver(V04Driver):
         """Delete an actor and discard its credentials."""
         super().delete(actor, timeout, any_state=any_state)
         self._control.variables.pop(actor.uid, None)
+
+    def _recover(self, actor: Actor, timeout: float) -> Actor:
+        """Revert a crashed actor. Its data directory is intact, so the crash need not fail the instance."""
+        return self._revert(actor, self._begin(timeout)) if actor.state is ActorState.CRASHED else actor
 
     def _variables(self, namespace: str, member: PreparedMember) -> dict[str, str | None]:
         """Return the overrides for a member's variables. Raise DriverRejectedError for a missing key."""

@@ -47,14 +47,6 @@ _SUSPENDABLE: Final = (*_RESUMABLE, ACTOR_STATE_SUSPENDING, ACTOR_STATE_PAUSING)
 
 
 @dataclass(frozen=True, slots=True)
-class Endpoint:
-    """The gRPC target and `:authority` for reaching an actor."""
-
-    target: str
-    authority: str
-
-
-@dataclass(frozen=True, slots=True)
 class RunSpec:
     """The identity and template of an actor to start."""
 
