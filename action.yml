@@ -16,6 +16,9 @@ inputs:
   base:
     description: Revision to compare with. Defaults to the target branch of the pull request
     default: ""
+  output-branch:
+    description: Fetched ref that holds the output, such as `origin/deploy`. The review then replaces the check
+    default: ""
   fail-on:
     description: Fail if an agent gains access (`widening`), or only report it (`never`)
     default: widening
@@ -46,6 +49,7 @@ runs:
     run: '"$GITHUB_ACTION_PATH/action/install"'
   - name: Check
     id: check
+    if: ${{ inputs.output-branch == '' }}
     shell: bash
     env:
       INPUT_PATH: ${{ inputs.path }}
@@ -58,6 +62,7 @@ runs:
     env:
       INPUT_PATH: ${{ inputs.path }}
       INPUT_BASE: ${{ inputs.base }}
+      INPUT_OUTPUT_BRANCH: ${{ inputs.output-branch }}
       INPUT_FAIL_ON: ${{ inputs.fail-on }}
       INPUT_APPROVAL_LABEL: ${{ inputs.approval-label }}
       PULL_LABEL_ADDED: ${{ github.event.action == 'labeled' && github.event.label.name || '' }}

@@ -19,7 +19,7 @@ from kagent_render.artifacts.skills.plugin import select_plugin_files
 from kagent_render.artifacts.store import VendoredStore, open_store, verify_against_store
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import plural
-from kagent_render.fs import OutputReader
+from kagent_render.fs import OutputEntryKind, OutputReader
 from kagent_render.lock.io import read_lock
 from kagent_render.lock.model import Lock, LockedArtifact
 from kagent_render.output.layout import FileRole, classify_path
@@ -195,7 +195,7 @@ def read_locked_selections(*outputs: OutputReader) -> dict[str, tuple[PinnedSele
 
 
 def _locked_artifacts(output: OutputReader) -> Iterator[LockedArtifact]:
-    for path in sorted(entry.path for entry in output.entries()):
+    for path in sorted(entry.path for entry in output.entries() if entry.kind is OutputEntryKind.FILE):
         parsed = classify_path(path)
         if parsed is None or parsed.pair is None or parsed.role is not FileRole.LOCK:
             continue

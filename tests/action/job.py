@@ -144,6 +144,7 @@ _INPUTS = {
     "INPUT_PATH": ".",
     "INPUT_STRICT": "false",
     "INPUT_BASE": "",
+    "INPUT_OUTPUT_BRANCH": "",
     "INPUT_FAIL_ON": "never",
     "INPUT_APPROVAL_LABEL": "approved",
     "PULL_LABEL_ADDED": "",

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from tests.action.conftest import widen
+from tests.action.conftest import commit, widen
 from tests.action.job import ACTION, Job
 from tests.cli.team import edit
 from tests.source.git_repositories import git
@@ -33,6 +33,18 @@ def marker(job: Job) -> str:
 
 def method(call: list[str]) -> str:
     return call[call.index("--method") + 1] if "--method" in call else "GET"
+
+
+def test_review_replaces_check_with_output_branch(job: Job) -> None:
+    git(job.checkout, "rm", "--quiet", "-r", "rendered")
+    commit(job.checkout, "sources")
+    commit(job.checkout, "notes")
+    job.inputs.update(INPUT_BASE="HEAD~1", INPUT_OUTPUT_BRANCH="topic", INPUT_COMMENT="false")
+    assert job.run("review", INPUT_FAIL_ON="widening").returncode == 0
+    assert all("--output-branch" in call for call in job.diffs)
+    edit(job.checkout / "lead.yaml", "name: aws", "name: missing")
+    commit(job.checkout, "broken")
+    assert job.run("review", INPUT_FAIL_ON="never").returncode == 1
 
 
 def test_clean_check_writes_summary_and_sarif(job: Job) -> None:
