@@ -63,10 +63,11 @@ golden: .venv/.ready ## Record the expected output of the golden repositories
 bench: .venv/.ready ## Measure speed and memory against the budgets
 	$(BIN)/python -m bench
 
-lock: ## Pin the dependencies for development, for the renderer and for the service
+lock: ## Pin the dependencies for development and for each image
 	$(COMPILE) --extra dev --output-file requirements.lock
 	$(COMPILE) --constraint requirements.lock --output-file action/requirements.lock
 	$(COMPILE) --constraint requirements.lock --extra apply --output-file kustomize/apply/requirements.lock
+	$(COMPILE) --constraint requirements.lock --extra runtime --output-file images/runtime/requirements.lock
 
 proto: .venv/.ready ## Regenerate the Python code for proto/
 	$(BIN)/python -m tests.target.generation

@@ -42,6 +42,7 @@ jobs:
         include:
         - {name: kagent-render, file: kustomize/argocd-cmp/Containerfile}
         - {name: kagent-apply, file: kustomize/apply/Containerfile}
+        - {name: kagent-runtime, file: images/runtime/Containerfile}
     steps:
     - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       with:
