@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 import random
 import sys
 import time
@@ -98,6 +99,7 @@ async def sdk(address: str, database: str) -> list[Any]:
     url = database.replace("postgresql:", "postgresql+psycopg:")
     store = DatabaseTaskStore(create_async_engine(url, max_overflow=0, pool_timeout=600))
     await store.initialize()
+    logging.getLogger("a2a").setLevel(logging.ERROR)  # It would warn that this card is incomplete.
     card = a2a.AgentCard(capabilities=a2a.AgentCapabilities(streaming=True))
     return [_streaming(GrpcHandler(DefaultRequestHandler(Forward(), store, card)).SendStreamingMessage)]
 

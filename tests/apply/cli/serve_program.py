@@ -15,7 +15,6 @@ from unittest.mock import patch
 
 from kagent_apply.cli.main import main
 from kagent_apply.server.components import Components
-from kagent_apply.settings.model import Settings
 from tests.apply.server.fakes import Fakes, succeed
 
 
@@ -34,7 +33,7 @@ def run(go: Path, refreshed: Path) -> None:
             file.write("refreshed\n")
 
     @contextmanager
-    def assemble(settings: Settings, directory: Path) -> Iterator[Components]:
+    def assemble(*_arguments: object) -> Iterator[Components]:
         yield Components(fakes.dependencies(), reload=refresh)
         refreshed.write_text("closed\n")
 

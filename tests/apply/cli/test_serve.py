@@ -114,10 +114,11 @@ def serving(
 def test_sigterm_drains_requests(tmp_path: Path) -> None:
     with serving(tmp_path, *HERE) as served:
         address = served.address
-        serving_line, ready = (line.partition("INFO    ")[2] for line in served.lines)
+        serving_line, http, ready = (line.partition("INFO    ")[2] for line in served.lines)
         assert serving_line.startswith('serving repository=. ref=HEAD commits="polled every 30 s')
         assert 'calls="127.0.0.1:0, without TLS' in serving_line
         assert f"store={tmp_path}/kagent-apply/" in serving_line
+        assert http.startswith("A2A over HTTP: http://127.0.0.1:")
         assert ready == f"ready on {address}"
         results: list[Run] = []
         thread = threading.Thread(target=lambda: results.append(call(*CREATE, "--server", address)))

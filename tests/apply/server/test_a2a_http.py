@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import socket
-from collections.abc import Iterator
+from collections.abc import AsyncIterator, Iterator
 from contextlib import suppress
 from functools import partial
 from typing import Any
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 from a2a.types.a2a_pb2 import AgentCard
@@ -15,12 +15,14 @@ from opentelemetry.trace import NoOpTracer
 
 from kagent_apply.auth.limits import LimitExceededError
 from kagent_apply.auth.model import UnauthenticatedError
+from kagent_apply.runtime.protocol import text_event
 from kagent_apply.server import http_listener
+from kagent_apply.server.a2a_access import ConversationAccess
 from kagent_apply.server.cards import PublicEndpoint
 from kagent_apply.settings.loader import check_settings
 from kagent_apply.settings.model import Settings
 from kagent_apply.telemetry.instrumentation import measure_rpc
-from tests.apply.server.a2a_calls import HTTP, error_reason
+from tests.apply.server.a2a_calls import BINDINGS, HTTP, Caller, error_reason
 from tests.apply.server.fakes import Fakes, uuid
 from tests.apply.server.serving import serving, wait_until
 from tests.apply.telemetry.scraping import new_metrics, scrape, value
@@ -120,6 +122,28 @@ def test_closes_connection_with_unfinished_request(
     with socket.create_connection(address, 20) as connection, suppress(ConnectionError):
         connection.sendall(sent)
         assert connection.recv(1) == b""
+
+
+@pytest.mark.parametrize("binding", BINDINGS)
+def test_stalled_reader_is_not_buffered_and_does_not_block_drain(
+    binding: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    fakes, sent = Fakes(), []
+
+    async def follow(*_arguments: object, after: None) -> AsyncIterator[Any]:
+        for number in range(1_000):
+            sent.append(number)
+            yield text_event("task", "context", "x" * 100_000, append=True)
+
+    monkeypatch.setattr(ConversationAccess, "authorize", AsyncMock())
+    with serving(fakes, conversations=Mock(follow=follow)) as (server, _):
+        addresses = Mock(address=f"127.0.0.1:{server.port}", http_url=server.http_url)
+        stream = Caller(addresses, binding, "").stream("SubscribeToTask", id="task")
+        next(stream)
+        assert not server.drain(0.2)
+        assert fakes.records.wait(1).status == "UNAVAILABLE"
+        assert len(sent) < 500
+        stream.close()
 
 
 @pytest.mark.parametrize(
