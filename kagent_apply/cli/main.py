@@ -55,6 +55,7 @@ _EXTRA_PACKAGES: Final = (
     "grpc",
     "grpc_health",
     "grpc_reflection",
+    "httpx2",
     "jwt",
     "kubernetes",
     "mcp",

@@ -77,11 +77,7 @@ SOURCES: dict[str, tuple[str, str, list[tuple[str, str]]]] = {
         [("inputs.yaml", "provider:")],
     ),
     "egress to an MCP server": ("", "egress[https://search.example.com:443]", [("inputs.yaml", "url:")]),
-    "egress to the controller": (
-        "",
-        "egress[http://kagent-controller.kagent:8083]",
-        [("kagent-render.yaml", "controller:")],
-    ),
+    "egress to Dedicated agents": ("", "egress[https://kagent-apply.kagent:8085]", []),
     "a requirement": ("", "requirements[nativeAgentTools]", [("lead.yaml", "- agent:\n      name: helper")]),
 }
 
@@ -132,7 +128,7 @@ def explain_fields(directory: Path, field: str) -> list[str]:
     [
         pytest.param("spec.containers[0].image", 2, "spec.containers[0].image", id="a whole field"),
         pytest.param("spec.containers[0].env[LEVEL]", 2, "env[LEVEL]", id="a variable by name"),
-        pytest.param("egress", 8, "egress[", id="a part"),
+        pytest.param("egress", 4, "egress[", id="a part"),
         pytest.param("instruction", 3, ".instruction", id="a word"),
         pytest.param(f"{CONFIG}.sub_agents[0]", 4, "sub_agents[0].", id="nested fields"),
         pytest.param("INSTRUCTION", 3, ".instruction", id="case-insensitive"),

@@ -63,10 +63,10 @@ VALUES: dict[str, tuple[str, str, str | None, list[tuple[str, str]]]] = {
         [("inputs.yaml", "provider:")],
     ),
     "host without credential": (
-        "egress[http://kagent-controller.kagent:8083]",
+        "egress[https://kagent-apply.kagent:8085]",
         "allowed",
-        None,
-        [("kagent-render.yaml", "controller:")],
+        "the default of RenderConfig's spec.tools.url",
+        [],
     ),
     "fixed variable": (
         "containers[0].env[SSL_CERT_FILE]",

@@ -422,6 +422,10 @@ def test_vendored_artifacts_of_the_root_are_used(incident: Path) -> None:
 
 @pytest.mark.parametrize("function", [root_config(strict=True), root_config()], ids=["field", "flag"])
 def test_strict_makes_warnings_errors(function: dict[str, Any], incident: Path) -> None:
+    model = incident / "agents/default-model.yaml"
+    vertex = "  provider: GeminiVertexAI\n  model: m\n  geminiVertexAI: {projectID: p, location: global}\n"
+    model.write_text(model.read_text().partition("  provider:")[0] + vertex)
+    assert run("render", "--offline", cwd=incident).status == 0
     flags = () if "strict" in function["spec"] else ("--strict",)
     response = run_krm(incident, [], function, *flags)
     assert {error["tags"]["reason"] for error in response.errors} == {"CapabilityUnproven"}

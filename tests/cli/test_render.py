@@ -167,6 +167,7 @@ def test_hand_edits_are_replaced(team: Path) -> None:
 
 
 def test_strict_turns_warnings_into_errors(team: Path) -> None:
+    edit(team / "inputs.yaml", "  bedrock:\n", "  bedrock:\n    readTimeout: 60\n")
     before = tree(team)
     for command in ("render", "check"):
         result = run(command, "--strict", "-o", "json", cwd=team)
@@ -272,11 +273,9 @@ def test_prints_agent_trees_and_summary(tmp_path: Path) -> None:
         f"team/runtime/lead    {revision}",
         "├─ helper            Shared     helper, in its parent's runtime",
         "└─ critic            Dedicated  critic, in a separate runtime",
-        "✓ 3 pairs prepared, wrote 13 files (4 warnings)",
+        "✓ 3 pairs prepared, wrote 13 files",
     ]
-    assert run("render", cwd=directory).err.splitlines()[-1] == (
-        "✓ 3 pairs prepared, nothing to write (4 warnings)"
-    )
+    assert run("render", cwd=directory).err.splitlines()[-1] == ("✓ 3 pairs prepared, nothing to write")
 
 
 def test_indents_nested_sub_agents(tmp_path: Path) -> None:

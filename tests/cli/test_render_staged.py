@@ -66,13 +66,13 @@ def test_lists_files_to_stage(committed: Path) -> None:
     rewritten = run("render", "--staged", "--exit-code", cwd=committed).err.splitlines()
     assert f"  rewritten   {LOCK}" in rewritten
     assert rewritten[-2:] == [
-        "✗ 3 pairs prepared, 3 files rewritten: git add them (4 warnings)",
+        "✗ 3 pairs prepared, 3 files rewritten: git add them",
         "  hint: run `git add rendered`",
     ]
     git(committed, "add", LOCK)
     waiting = run("render", "--staged", "--exit-code", cwd=committed).err.splitlines()
     assert f"  not staged  {PAIR_DIRECTORY}/kustomization.yaml" in waiting
-    assert "✗ 3 pairs prepared, 2 files not staged: git add them (4 warnings)" in waiting
+    assert "✗ 3 pairs prepared, 2 files not staged: git add them" in waiting
 
 
 def test_git_add_hint_excludes_unrelated_files(committed: Path) -> None:

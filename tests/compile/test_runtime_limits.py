@@ -9,7 +9,7 @@ import pytest
 from kagent_render.api.hub import ArtifactSource, GitSource
 from tests.compile import boundaries
 from tests.running import run
-from tests.runtimes.adk.repository import agent, manifest, mcp, template
+from tests.runtimes.python_manifests import agent, manifest, mcp, template
 from tests.runtimes.repository import CONFIG, harness
 
 

@@ -166,7 +166,7 @@ def test_every_format_includes_the_main_changes(repository: Path, form: str) -> 
         PLACEHOLDER_SUFFIX,
         "authorization of api.openai.com",
         EGRESS_ENFORCED,
-        "https://s3.eu-central-1.amazonaws.com:443",
+        "https://kagent-apply.kagent:8085",
         "injected by the egress gateway",
         "snapshotConfig.storageLocation",
     ):
@@ -186,7 +186,7 @@ def test_edit_without_a_target_switch_reports_no_target_changes(repository: Path
     git(root, "add", "--all", "--force", ".")
     git(root, "commit", "--quiet", "--message", "start")
     model = root / "agents" / "default-model.yaml"
-    model.write_text(model.read_text().replace("gpt-5-mini", "gpt-5"))
+    model.write_text(model.read_text().replace("gpt-6.1-terra", "gpt-6.2-sol"))
     assert run("render", "--offline", cwd=root).status == 0
     found = run("diff", "-o", "json", cwd=root).json
     assert found["roots"] == []

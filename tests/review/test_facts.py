@@ -155,7 +155,6 @@ PAIR_EDITS: dict[str, tuple[Edit, list[str]]] = {
         [
             "narrows removed skill triage",
             "neutral removed source triage",
-            "narrows removed host https://git.example.com:443",
             "neutral removed requirement *",
         ],
     ),
@@ -198,11 +197,7 @@ PAIR_EDITS: dict[str, tuple[Edit, list[str]]] = {
     "change pause image": ((_CONFIG, team.ZEROS, team.ONES), ["widens changed substrate pause image"]),
     "change controller": (
         (_CONFIG, "name: kagent-controller", "name: other"),
-        [
-            "widens changed address controller",
-            "widens added host*http://other.kagent:808*",
-            "narrows removed host*http://kagent-controller.kagent:808*",
-        ],
+        ["widens changed address controller"],
     ),
 }
 

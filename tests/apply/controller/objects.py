@@ -14,7 +14,7 @@ from kagent_render.target.base import identity_hash
 from tests.running import EXAMPLE
 
 NAMESPACE: Final = "agent-team"
-COORDINATOR: Final = "incident-coordinator-python-runtime-66d353eb69b6"
+COORDINATOR: Final = "incident-coordinator-python-runtime-0dd58d4fa043"
 _PAIR: Final = "rendered/agent-team/python-runtime/incident-coordinator"
 
 

@@ -29,7 +29,7 @@ from kagent_apply.controller.objects import (
 from kagent_render.target.ate_v1alpha1 import BINDING_PATH
 from tests.apply.controller.objects import actor_template, coordinator_lock
 
-REVIEWER = "incident-coordinator-python-runtime-reviewer-94622919e233"
+REVIEWER = "incident-coordinator-python-runtime-reviewer-2cfc9cdefd6a"
 
 
 _JSON = st.recursive(

@@ -6,6 +6,7 @@ import contextlib
 import io
 import json
 import socket
+import threading
 import zipfile
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -13,15 +14,16 @@ from pathlib import Path
 
 import grpc
 import pytest
+import requests
 
 from kagent_apply.loop import run_on_loop
 from kagent_apply.runtime.protocol import CALL_ID_KEY
 from kagent_render.api.hub import ArtifactSource, S3Source
 from kagent_render.artifacts.package import Package, PackageFile, tree_digest
-from tests.apply.runtime.actors import TOKEN, Caller, running
-from tests.runtimes.adk.repository import SECRETS, agent, manifest, mcp, render, server, template
+from tests.apply.runtime.actors import TOKEN, Caller, Outcome, running
 from tests.runtimes.environments import actor_environments
 from tests.runtimes.mcp_server import McpServer, serving_mcp
+from tests.runtimes.python_manifests import SECRETS, agent, manifest, mcp, render, server, template
 from tests.scripted_model import Call, ModelRequest, Raw, Reply, ScriptedModel, scripted_model
 from tests.vendored import vendor_package
 
@@ -171,6 +173,28 @@ def test_dedicated_call_sends_token_and_call_id(project: Project, actor: Caller,
     visible = json.dumps(project.model.requests[-1].body) + (tmp_path / "history/main.json").read_text()
     for hidden in (TOKEN, project.gateway.calls[-1].meta[CALL_ID_KEY], project.env["KAGENT_TOOLS_URL"]):
         assert hidden not in visible
+
+
+def test_dedicated_retry_keeps_call_id_and_uses_new_token(project: Project, tmp_path: Path) -> None:
+    attempts, was_cut = [], threading.Event()
+
+    def proxy(request: ModelRequest) -> Raw:
+        if request.body["method"] == "tools/call":
+            attempts.append(request.body["params"]["_meta"][CALL_ID_KEY])
+            if request.headers["authorization"] != "Bearer new":
+                was_cut.set()
+                return Raw(200, "", "text/event-stream") if len(attempts) == 1 else Raw(401)
+        response = requests.post(project.gateway.url, json=request.body, headers=request.headers)
+        return Raw(response.status_code, response.content, response.headers["content-type"])
+
+    with (
+        scripted_model(proxy) as flaky,
+        project.run(tmp_path, project.env["KAGENT_TOOLS_URL"], flaky.url) as actor,
+    ):
+        actor.begin(call("the_judge", task="Judge."), "t", events=2)
+        assert was_cut.wait(60)
+        assert "Judge." in Outcome(actor.subscribe("t", token="new")).text
+    assert len(attempts) > len(set(attempts)) == 1
 
 
 def test_main_and_shared_agents_read_skills(project: Project, actor: Caller) -> None:

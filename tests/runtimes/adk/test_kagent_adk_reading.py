@@ -11,8 +11,8 @@ import pytest
 from kagent_render.api.hub import PROVIDER_BLOCKS, ArtifactSource, S3Source
 from tests.compile.boundaries import skill
 from tests.runtimes.adk.environment import run_script
-from tests.runtimes.adk.repository import agent, manifest, mcp, render, template
 from tests.runtimes.environments import actor_environments
+from tests.runtimes.python_manifests import agent, manifest, mcp, render, template
 from tests.vendored import vendor_package
 
 pytestmark = pytest.mark.server
@@ -85,6 +85,7 @@ def analysis(tmp_path_factory: pytest.TempPathFactory) -> dict[str, dict[str, An
         manifest("RemoteMCPServer", "http", _SERVER.format("STREAMABLE_HTTP")),
         manifest("RemoteMCPServer", "sse", _SERVER.format("SSE")),
         lead,
+        allow_everything=True,
     )
     actors = actor_environments(root, defaultdict(str))
     names = [*models, "lead"]

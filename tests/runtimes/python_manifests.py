@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 
+from kagent_render.compile.capabilities import CAPABILITY_TYPES
 from tests.running import run
 from tests.runtimes.repository import CONFIG, harness
 
@@ -98,8 +100,24 @@ def agent(name: str, of: str, isolation: str = "Shared") -> str:
     )
 
 
-def render(root: Path, *manifests: str) -> Path:
-    (root / "kagent-render.yaml").write_text(CONFIG)
+_OTHER_RUNTIME = f"""\
+apiVersion: render.kagent.dev/v1alpha1
+kind: CapabilityRecord
+metadata: {{name: untested}}
+spec:
+  sameAs: kagent-adk-0.10.4
+  images: ["sha256:{"0" * 64}"]
+  capabilities: {json.dumps({name: {"value": "unproven"} for name in CAPABILITY_TYPES})}
+"""
+
+
+def render(root: Path, *manifests: str, allow_everything: bool = False) -> Path:
+    """Render for kagent-runtime, or for a runtime whose capability record rejects nothing."""
+    config = CONFIG
+    if allow_everything:
+        (root / "record.yaml").write_text(_OTHER_RUNTIME)
+        config += "  capabilities: [record.yaml]\n"
+    (root / "kagent-render.yaml").write_text(config)
     (root / "agents.yaml").write_text(harness("python") + "".join(manifests))
     done = run("render", "--offline", cwd=root)
     assert done.status == 0, done.err
