@@ -10,6 +10,7 @@ import pytest
 import yaml
 from syrupy.assertion import SnapshotAssertion
 
+from kagent_render.api.paths import BRANCH_CONFIG
 from tests.cli.branches import (
     BRANCH,
     LOCK,
@@ -54,7 +55,7 @@ def repository(base_repository: Path, tmp_path: Path) -> Path:
 def test_branch_contains_rendered_output_and_records(repository: Path, rendered_team: Path) -> None:
     written = {f"rendered/{path}" for path in tree(rendered_team / "rendered")}
     records = {f".kagent/rendered-from/team/runtime/{name}.yaml" for name in ("lead", "helper", "critic")}
-    assert set(list_files(repository)) == written | records
+    assert set(list_files(repository)) == written | records | {BRANCH_CONFIG}
     assert read_file(repository, LOCK) == (rendered_team / LOCK).read_text().strip()
 
 
@@ -216,7 +217,7 @@ def test_moved_root_with_same_output_directory_loses_no_files(tmp_path: Path) ->
     (root / "kagent-render.yaml").write_text(config)
     git(tmp_path, "add", "--all")
     git(tmp_path, "commit", "--quiet", "--message", "move the configuration")
-    assert commit_ok(tmp_path)["changed"] == []
+    assert commit_ok(tmp_path)["changed"] == [BRANCH_CONFIG, f"a/{BRANCH_CONFIG}"]
     edit_and_commit(tmp_path, "You lead.", "You lead them.", "a/lead.yaml")
     commit_ok(tmp_path)
     paths = list_files(tmp_path)
@@ -345,7 +346,9 @@ def test_multiple_roots_have_separate_output_and_records(tmp_path: Path) -> None
     git(tmp_path, "commit", "--quiet", "--all", "--message", "without a")
     narrow = commit_ok(tmp_path, "teams/b")
     assert all(path.startswith("teams/b/") for path in narrow["changed"])
-    result = commit_ok(tmp_path)
+    with pytest.raises(AssertionError, match="--allow-empty"):
+        commit_ok(tmp_path)
+    result = commit_ok(tmp_path, "--allow-empty")
     assert {path.split("/")[1] for path in result["changed"]} == {"a"}
     assert [path for path in list_files(tmp_path) if path.startswith("teams/a")] == []
 

@@ -117,7 +117,8 @@ def test_output_branch_mirrors_the_store_with_file_modes(committed: Path) -> Non
     git(committed, "config", "user.email", "test@example.com")
     script = committed / ".kagent/artifacts/skill/run.sh"
     script.parent.mkdir(parents=True)
-    for change in (script.touch, lambda: script.chmod(0o755), script.unlink):
+    changes: list[Callable[[], None]] = [script.touch, lambda: script.chmod(0o755), script.unlink]
+    for change in changes:
         change()
         commit(committed)
         assert run("commit", "--branch", "deploy", cwd=committed).status == 0

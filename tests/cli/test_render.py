@@ -130,15 +130,6 @@ def test_removes_directory_of_deleted_pair(team: Path) -> None:
     assert run("check", cwd=team).status == 0
 
 
-def test_deleting_all_pairs_empties_output(team: Path) -> None:
-    for name in ("lead", "helper", "critic"):
-        (team / f"{name}.yaml").unlink()
-    result = run("render", cwd=team)
-    assert result.status == 0
-    assert "no pairs prepared, removed 13 files" in result.err
-    assert not any(path.startswith("rendered/") for path in tree(team))
-
-
 def test_warns_about_unmanaged_file_and_keeps_it(team: Path) -> None:
     (team / "rendered/team/notes.txt").write_text("mine")
     edit(team / "lead.yaml", "You lead.", "You decide.")
@@ -345,7 +336,7 @@ def test_empty_stdin_requires_allow_empty(team: Path, stdin: bytes) -> None:
     assert "--allow-empty" in result.err
     assert tree(team) == before
     assert run("render", "-f", "-", "--allow-empty", cwd=team, stdin=stdin).status == 0
-    assert not any(path.startswith("rendered/") for path in tree(team))
+    assert list(tree(team / "rendered")) == ["kustomization.yaml"]
 
 
 def test_renders_revision_or_index_into_working_tree(team: Path) -> None:

@@ -160,8 +160,9 @@ def test_deleting_manifest_removes_its_output(committed: Path) -> None:
 
 def test_deleting_last_manifest_removes_all_output(committed: Path) -> None:
     git(committed, "rm", "--quiet", "critic.yaml", "lead.yaml", "helper.yaml")
-    assert render(committed).status == 1
-    assert not any(path.startswith("rendered/") for path in tree(committed))
+    assert render(committed).status == 2
+    assert render(committed, "--allow-empty").status == 1
+    assert list(tree(committed / "rendered")) == ["kustomization.yaml"]
     git(committed, "add", "rendered")
     assert render(committed).status == 0
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import shutil
-import subprocess
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -69,7 +68,7 @@ def test_hook(repo: Path) -> None:
     hook.write_text(f"#!/bin/sh\nexec '{Path(sys.executable).parent}'/{entry} --no-cache\n")
     hook.chmod(0o755)
     _edit_prompt(repo)
-    with pytest.raises(subprocess.CalledProcessError):
+    with pytest.raises(AssertionError, match="git add rendered"):
         _commit(repo)
     _commit(repo)
     assert _served_prompt(_settings(repo)) == "You are edited."
