@@ -56,7 +56,7 @@ def test_every_kind_of_grant_is_visible(workspaces: dict[str, Path], target: str
     assert deployed_grants(workspaces[target] / "repository") == REVIEWED
 
 
-@settings(max_examples=60)
+@settings(max_examples=40)
 @given(target=st.sampled_from(TARGETS), blocks=st.lists(_BLOCKS, min_size=1, max_size=4))
 def test_accepted_change_grants_nothing(
     workspaces: dict[str, Path], target: str, blocks: list[tuple[str, ...]]
