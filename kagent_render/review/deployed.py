@@ -11,14 +11,15 @@ from collections import defaultdict
 from collections.abc import Iterator
 from functools import cached_property
 
-from kagent_render.api.paths import KUSTOMIZATION
-from kagent_render.fs import Reader, ReadError
+from kagent_render.api.paths import BRANCH_CONFIG, KUSTOMIZATION
+from kagent_render.fs import Listing, Reader, ReadError
 from kagent_render.output.layout import Owner, classify_path, pair_directory
 from kagent_render.pipeline.check import RootRun
 from kagent_render.review import topics
 from kagent_render.review.changes import Change, ChangeKind
+from kagent_render.review.model import Subject, SubjectType
 from kagent_render.review.topics import Effect, Topic
-from kagent_render.source.config import output_path
+from kagent_render.source.config import config_path, output_path
 from kagent_render.source.readers import WorkTree
 
 
@@ -45,10 +46,22 @@ class DeployedFiles:
         except ReadError:
             return None
 
+    def branch_roots(self) -> list[str]:
+        """List the directories that kagent-apply would serve as the roots of an output branch."""
+        markers = (path for path in self._listing.paths if f"/{path}".endswith(f"/{BRANCH_CONFIG}"))
+        roots = (path.removesuffix(BRANCH_CONFIG).rstrip("/") for path in markers)
+        return [
+            root for root in roots if "/." not in f"/{root}" and not self.reader.exists(config_path(root))
+        ]
+
+    @cached_property
+    def _listing(self) -> Listing:
+        return self.reader.files(hidden=True, without=(".git",))
+
     @cached_property
     def _links(self) -> list[str]:
         absent = self.reader.absent() if isinstance(self.reader, WorkTree) else ()
-        return [entry.path for entry in (*self.reader.files(hidden=True, without=(".git",)).skipped, *absent)]
+        return [entry.path for entry in (*self._listing.skipped, *absent)]
 
 
 def find_unexplained_output(
@@ -74,6 +87,14 @@ def find_unexplained_output(
         for owner, change in _check_files(base, head, new, after):
             changes[owner].append(change)
     return dict(changes)
+
+
+def find_sourceless_roots(head: DeployedFiles) -> Iterator[Subject]:
+    """Report output that poses as an output branch, anywhere in the repository. No manifests explain it."""
+    for root in head.branch_roots():
+        note = "this file makes kagent-apply serve output that has no sources; keep it on the output branch"
+        change = _widening(topics.UNEXPLAINED, output_path(root, BRANCH_CONFIG), ChangeKind.ADDED, note)
+        yield Subject(SubjectType.ROOT, root or ".", root, ChangeKind.ADDED, (change,))
 
 
 def _check_files(

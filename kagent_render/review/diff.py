@@ -22,7 +22,7 @@ from kagent_render.pipeline.roots import (
     open_roots_at,
 )
 from kagent_render.review.changes import Change
-from kagent_render.review.deployed import DeployedFiles, find_unexplained_output
+from kagent_render.review.deployed import DeployedFiles, find_sourceless_roots, find_unexplained_output
 from kagent_render.review.model import Review, SideErrors, SideRef, Subject, SubjectType, compare_subject
 from kagent_render.review.snapshot import (
     RootSnapshot,
@@ -61,6 +61,7 @@ def diff_revisions(
     builder = _ReviewBuilder(before, after, branch, progress)
     for old, new in _match_roots(before.options, after.options):
         builder.add_root(old, new)
+    builder.subjects += find_sourceless_roots(after.files)
     return Review(
         before.ref, after.ref, tuple(builder.subjects), dict(builder.unchanged), tuple(builder.errors)
     )

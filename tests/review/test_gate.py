@@ -8,7 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.cli.team import LOCK, actor_templates
+from kagent_render.api.paths import BRANCH_CONFIG
+from tests.cli.team import CONFIG, LOCK, actor_templates
 from tests.review.pull_requests import BYPASSES, ROOT, PullRequest, write_workspace
 from tests.running import Run, run
 from tests.source.git_repositories import git
@@ -58,6 +59,16 @@ def test_deleting_root_with_its_output_passes(pull: PullRequest) -> None:
     shutil.rmtree(pull.root)
     pull.commit()
     assert pull.passes_gates()
+
+
+@pytest.mark.parametrize("root", [".", "extra"])
+def test_output_that_poses_as_output_branch_widens(pull: PullRequest, root: str) -> None:
+    shutil.copytree(pull.workspace / "ghost/rendered", pull.repository / root / "rendered")
+    marker = pull.repository / root / BRANCH_CONFIG
+    marker.parent.mkdir(parents=True)
+    marker.write_text(CONFIG)
+    pull.commit()
+    assert widening_topics(diff(pull, "HEAD")) == {"unexplained"}
 
 
 def test_applying_dormant_template_widens(pull: PullRequest) -> None:
