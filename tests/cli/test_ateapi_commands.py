@@ -12,7 +12,7 @@ import yaml
 from kagent_render.cli.main import COMMANDS
 from tests.cli.team import edit
 from tests.running import Run, run
-from tests.source.git_repositories import git
+from tests.source.git_repositories import ENVIRONMENT, git
 
 PAIR = "agent-team/python-runtime/assistant"
 LOCK = f"rendered/{PAIR}/revision.lock.yaml"
@@ -58,7 +58,7 @@ CALLS: dict[str, tuple[tuple[str, ...], str]] = {
 
 @pytest.mark.parametrize(("call", "expected"), CALLS.values(), ids=CALLS.keys())
 def test_command_succeeds(root: Path, call: tuple[str, ...], expected: str) -> None:
-    done = run(*call, cwd=root)
+    done = run(*call, cwd=root, env=ENVIRONMENT)
     assert done.status == 0, done.err
     assert expected in done.out + done.err
 

@@ -6,6 +6,7 @@ import io
 import random
 import stat
 import struct
+import sys
 import tarfile
 import zipfile
 from dataclasses import replace
@@ -68,7 +69,8 @@ def test_reads_streamed_zip() -> None:
     pipe = Pipe()
     with zipfile.ZipFile(pipe, "w", zipfile.ZIP_DEFLATED) as archive:
         archive.writestr("a", b"text")
-        with archive.open("b", "w", force_zip64=True) as file:
+        # Before Python 3.11.4, force_zip64 wrote an invalid local header (CPython issue 103861).
+        with archive.open("b", "w", force_zip64=sys.version_info >= (3, 11, 4)) as file:
             file.write(b"more")
     assert contents(read_archive(pipe.getvalue(), "a.zip")) == {"a": b"text", "b": b"more"}
 
