@@ -37,7 +37,7 @@ from kagent_apply.model.lifecycle import Rejected
 from kagent_apply.operations.errors import templates_not_ready_error
 from kagent_apply.operations.events import OnEvent, OperationEvent, Phase, PhaseResult, emit_event
 from kagent_apply.operations.lease import Clock, HeldLease, LeaseLostError, OperationLimits
-from kagent_apply.substrate.driver import Actor, ActorDriver, ActorName, ActorState
+from kagent_apply.substrate.driver import Actor, ActorDriver, ActorName, ActorState, ActorWaker
 
 _STOPPED_STATES: Final = {ActorState.SUSPENDED, ActorState.CRASHED, ActorState.DELETING}
 
@@ -95,6 +95,8 @@ def suspend(context: StepContext) -> Instance:
     actors = _require_actors(context)
     context.issue(_with_progress(context, MemberProgress.FENCED, actors))
     for member in context.instance.members:
+        if member.path not in actors:
+            continue
         suspended = _call_existing(
             context, member, Phase.SUSPEND, partial(context.driver.suspend, actors[member.path])
         )
@@ -297,10 +299,13 @@ def _with_progress(
 
 
 def _require_actors(context: StepContext) -> Actors:
-    return {
-        member.path: _require_alive(member, _get_actor(context, member))
-        for member in context.instance.members
-    }
+    """Read the actors to suspend or resume. Omit crashed ones if the next message can restart them."""
+    actors: Actors = {}
+    for member in context.instance.members:
+        actor = _get_actor(context, member)
+        if not (actor and actor.state is ActorState.CRASHED and isinstance(context.driver, ActorWaker)):
+            actors[member.path] = _require_alive(member, actor)
+    return actors
 
 
 def _call_existing(context: StepContext, member: Member, phase: Phase, call: Callable[[float], T]) -> T:
@@ -364,10 +369,11 @@ def _ensure_actor(context: StepContext, member: Member) -> Actor | None:
 
 
 def _start_actors(context: StepContext, actors: Actors) -> None:
-    for member in _leaves_first(context):
+    members = [member for member in _leaves_first(context) if member.path in actors]
+    for member in members:
         call = partial(context.driver.restrict, actors[member.path], context.prepared_member(member))
         actors[member.path] = _call_existing(context, member, Phase.RESTRICT, call)
-    for member in _leaves_first(context):
+    for member in members:
         running = _call_existing(
             context, member, Phase.RESUME, partial(context.driver.resume, actors[member.path])
         )

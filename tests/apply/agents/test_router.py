@@ -86,6 +86,10 @@ def test_crashed_actor_is_reverted_and_reached_through_the_router(
         actor = control.get_running_actor(NAMESPACE, f"ai-{chat.id}")[0].metadata
         control._lifecycle.record_crash(Key("actor", NAMESPACE, actor.name), actor.uid, "killed")
         assert chat.ask("two") == "two"
+        control._lifecycle.record_crash(Key("actor", NAMESPACE, actor.name), actor.uid, "killed")
+        chat.client.suspend(NAMESPACE, chat.id)
+        chat.client.resume(NAMESPACE, chat.id)
+        assert chat.ask("three") == "three"
 
 
 def test_missing_router_address_names_the_flag(settings: Settings) -> None:
