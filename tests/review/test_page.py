@@ -48,7 +48,7 @@ def test_page_fits_viewport_without_requests_or_errors(
     with open_file(chromium, review_page, width, dark=dark) as visit:
         assert (visit.requests, visit.complaints, visit.overflows()) == ([], [], False)
         assert visit.page.locator("svg.kr-picture").count() == 3  # two more agents have only shared changes
-        assert visit.page.locator("#s3 svg").is_visible()
+        assert visit.page.locator("#s1 svg").is_visible()
         assert visit.page.get_by_text("+Then write to everyone.").is_visible()
         background = visit.page.evaluate("getComputedStyle(document.body).backgroundColor")
         assert (background == "rgb(255, 255, 255)") is not dark
