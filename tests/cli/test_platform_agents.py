@@ -187,7 +187,8 @@ def test_deleting_agent_keeps_unmanaged_files(platform: Path) -> None:
 def test_deleting_last_agent_empties_output(platform: Path) -> None:
     for name in AGENT_FILES:
         (platform / name).unlink()
-    assert render(platform).status == 0
+    assert render(platform).status == 2
+    assert render(platform, "--allow-empty").status == 0
     assert tree(platform / "rendered") == {}
 
 
