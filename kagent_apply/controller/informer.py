@@ -149,7 +149,7 @@ class ClusterCache:
             self._notify()
 
     def set_state(self, scope: Scope, state: ScopeState) -> None:
-        """Set the sync state of a scope. If the resource is absent, drop its objects."""
+        """Record the sync state of a watch. If the cluster lacks the resource type, clear its cache."""
         with self._changed:
             if state.sync is SyncState.ABSENT:
                 self._objects.pop(scope, None)

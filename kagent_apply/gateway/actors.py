@@ -34,7 +34,10 @@ _ChannelKey = tuple[Route, FileStamp | None]
 
 @dataclass(frozen=True, slots=True)
 class ActorConnection:
-    """A client for a running actor. `reverted` is true if a crash lost its turns since the last snapshot."""
+    """A client for a running actor.
+
+    `reverted` is true if the actor crashed and was restored from a snapshot, which loses later turns.
+    """
 
     client: ActorClient
     reverted: bool = False

@@ -128,7 +128,7 @@ class EventLog:
             feed.publish(appender.last, [event], ended=True)
 
     async def acquire(self) -> Sequence[int]:
-        """Renew and take over leases. This runs between batches, because it skips locked tasks."""
+        """Renew and take over leases. Wait for the current batch, or its locked rows would be skipped."""
         async with self._writing:
             return await asyncio.to_thread(self.tasks.acquire, self.lease)
 
@@ -164,7 +164,7 @@ class EventLog:
                 del self._feeds[task.key]
 
     async def poll(self, local: Container[int]) -> None:
-        """Fetch new events for subscribers, except of the `local` tasks, which this replica writes."""
+        """Fetch new events for subscribers. Skip the `local` tasks, whose events this replica writes."""
         remote = [(key, feed) for key, feed in self._feeds.items() if key not in local and not feed.ended]
         for start in range(0, len(remote), _MAX_BATCH_TASKS):
             await self._refresh(dict(remote[start : start + _MAX_BATCH_TASKS]))
@@ -226,7 +226,7 @@ def build_task(events: Sequence[bytes]) -> Task:
 
 def _merge_text(events: Iterable[StreamResponse]) -> Iterable[StreamResponse]:
     """Join consecutive text deltas. Appending them one by one would take quadratic time and memory."""
-    for artifact, group in groupby(events, _extended_artifact):
+    for artifact, group in groupby(events, _text_delta_artifact_id):
         if artifact is None:
             yield from group
         else:
@@ -236,7 +236,7 @@ def _merge_text(events: Iterable[StreamResponse]) -> Iterable[StreamResponse]:
             yield first
 
 
-def _extended_artifact(event: StreamResponse) -> str | None:
+def _text_delta_artifact_id(event: StreamResponse) -> str | None:
     update = event.artifact_update
     artifact = update.artifact
     parts = artifact.parts

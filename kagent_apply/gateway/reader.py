@@ -117,7 +117,8 @@ class TaskReader:
         self._output_bytes = sum(map(len, task.events[1:]))
         self._token = ""
         self._dispatched = task.stored.dispatched
-        # True while we know that the actor would remember the message if it had received it.
+        # Whether it is safe to send the message if the actor has no record of the task. After a crash it
+        # is not: the actor may have run the task's tools and then lost the record.
         self._may_send = not self._dispatched
         self._responded = False
         self._reverted = False
@@ -261,7 +262,10 @@ class TaskReader:
         return None
 
     def _normalize(self, event: StreamResponse) -> int | None:
-        """Overwrite the IDs, input and time, which an actor must not choose. Return the new state, if any."""
+        """Overwrite an event's IDs, history and timestamp, so that an actor cannot forge them.
+
+        Return the task's new state, or None for an artifact update.
+        """
         ids = self._task.id, self._instance.id
         if event.HasField("artifact_update"):
             update = event.artifact_update
@@ -285,7 +289,7 @@ class TaskReader:
     async def _forward_stop(self, client: ActorClient, timeout: asyncio.Timeout) -> None:
         await self._stopping.wait()
         timeout.reschedule(asyncio.get_running_loop().time() + self._limits.stop_timeout)
-        while True:  # The cancellation can overtake the message.
+        while True:  # Retry, because the cancellation can reach the actor before the message does.
             with suppress(AioRpcError):
                 await client.cancel(self._task.id)
                 return

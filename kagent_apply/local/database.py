@@ -158,7 +158,7 @@ class Change(View):
         """Delete a resource."""
         self.writes[key] = None
 
-    def drop_in(self, kind: Kind, atespace: str) -> None:
+    def drop_in_atespace(self, kind: Kind, atespace: str) -> None:
         """Delete all resources of a kind in an atespace, except those written by this change."""
         self.emptied.append((kind, atespace))
 

@@ -92,7 +92,7 @@ class Atespaces:
             check_delete_options(current.metadata, request.options)
             if change.any_in("actor", key.name):
                 raise ControlError("FAILED_PRECONDITION", f"atespace `{key.name}` still has actors")
-            change.drop_in("template", key.name)
+            change.drop_in_atespace("template", key.name)
             change.drop(key)
             return current
 

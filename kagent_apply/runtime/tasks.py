@@ -202,7 +202,11 @@ class Actor:
             return log
 
     def attach(self, task_id: str, token: str = "") -> EventLog | None:
-        """Return a task's log, or None if it is unknown. A token replaces that of a running task."""
+        """Return a task's log, or None if the task is unknown.
+
+        If the task is running, a non-empty `token` becomes its member token. If a restart interrupted the
+        task, it is marked as failed.
+        """
         if self._run is not None and self._run.log.ids[0] == task_id:
             if token and not self._run.log.finished:
                 self._run.turn.token = token

@@ -199,8 +199,9 @@ class TaskStore:
     def page(
         self, instance_id: str, path: str, limit: int, *, before: str = "", matching: Status | None = None
     ) -> tuple[list[StoredTask], int]:
-        """Return the tasks older than the task `before`, newest first, and the total on all pages.
+        """Return one page of tasks, newest first, and the total number of matching tasks.
 
+        `before` is the ID of the last task on the previous page.
         `matching` gives the required state (0 for any) and the earliest status time.
         """
         filters = [TASK.c.instance == instance_id, TASK.c.path == path]

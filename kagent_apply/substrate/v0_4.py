@@ -151,11 +151,11 @@ class V04Driver(ControlDriver):
     def _ensure_template(self, template: TemplateMatcher, atespace: str, deadline: RetryBudget) -> bool:
         """Ensure that a template exists. If it is missing, its atespace may need to be recreated too."""
 
-        def remake() -> None:
+        def recreate_atespace() -> None:
             if atespace in self._atespaces:
                 self._ensure_atespace(atespace, deadline)
 
-        return ensure_template(self._transport, template, deadline, remake)
+        return ensure_template(self._transport, template, deadline, recreate_atespace)
 
 
 class V04Messages:

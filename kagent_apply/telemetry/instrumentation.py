@@ -44,7 +44,7 @@ def measure_rpc(
 ) -> Iterator[RpcOutcome]:
     """Count, time and trace an RPC that arrived over `system`, such as `grpc`.
 
-    `path` is `/package.Service/Method`, or None for an unknown method, so that clients cannot create series.
+    `path` is `/package.Service/Method`, or None for an unknown method to keep metric cardinality bounded.
     """
     path = path or f"/{OTHER}/{OTHER}"
     name, outcome, started = path.lstrip("/"), RpcOutcome(), time.monotonic()

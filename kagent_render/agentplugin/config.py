@@ -405,7 +405,7 @@ def _report_conflicts(plugin: AgentPlugin, replacements: Sequence[Replacement]) 
 def _report_unmergeable(plugin: AgentPlugin, paths: Sequence[FieldPath]) -> Diagnostic:
     message = (
         f"the pod cannot merge the mappings or lists inside {format_paths(paths)}: if the profile defines"
-        " the same list, none of its plugins are configured or enabled"
+        " the same list, the merge fails and no plugin in that profile is enabled"
     )
     hint = "use only strings, numbers or booleans as list items"
     position = config_position(plugin, *paths)

@@ -101,7 +101,7 @@ def operator_defaults(agent: PlatformAgent) -> tuple[str, ...]:
 
 
 class Named(Protocol):
-    """An environment variable of any type that has a name."""
+    """The interface that `merge_env` needs from an environment variable."""
 
     @property
     def name(self) -> str:

@@ -126,7 +126,7 @@ def recorded_pull_failures(lock: AgentLock) -> dict[str, PullFailure]:
 def pin_agent(
     compiled: CompiledAgent, digests: SpecDigests, kube_version: str | None, files: Mapping[str, bytes]
 ) -> AgentLock:
-    """Build the sealed lock for a compiled agent and its rendered `files`."""
+    """Build the lock for a compiled agent and its rendered `files`, including the revision digest."""
     return seal_agent_lock(
         AgentLock(
             namespace=compiled.agent.namespace,

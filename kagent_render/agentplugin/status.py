@@ -220,7 +220,7 @@ def plugin_statuses(
 
 
 def orphan_statuses(orphans: Iterable[AgentPlugin]) -> tuple[PluginStatus, ...]:
-    """Return an AgentNotFound status for each orphan. A plugin with an empty `agentRef` gets none."""
+    """Return AgentNotFound for each plugin whose PlatformAgent is missing, unless `agentRef` is empty."""
     return tuple(
         PluginStatus(
             plugin,

@@ -197,10 +197,10 @@ def validate_spec(model: type[StrictModel], spec: Any) -> tuple[StrictModel | No
 def _merge_problems(
     errors: list[FieldProblem], checked: list[FieldProblem | _RuleViolation]
 ) -> list[FieldProblem]:
-    """Combine the results of both passes so that each mistake is reported once.
+    """Combine pydantic's errors with those from our own checks, so that each mistake is reported once.
 
-    If an object sets none of a rule's alternatives, an unknown field in it is assumed to be a typo and is
-    mentioned in the rule's hint instead.
+    If an object must set one of several fields and sets none, an unknown field in it is probably a typo.
+    That field is mentioned in the hint instead of getting its own error.
     """
     reported = {item.field for item in checked if isinstance(item, FieldProblem)}
     empty = {item.path for item in checked if isinstance(item, _RuleViolation) and item.empty}

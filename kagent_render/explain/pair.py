@@ -134,7 +134,7 @@ def explain_field(
 def explain_pair(
     compiled: CompiledPair, policy: Policy, config: RenderConfig, inventory: Inventory
 ) -> list[Explanation]:
-    """Explain every value of a pair, in boundary order and without duplicates."""
+    """Explain where each of a pair's rendered values comes from, one boundary at a time."""
     explanations = (
         explanation
         for boundary, manifest in compiled.boundaries

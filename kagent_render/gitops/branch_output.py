@@ -658,7 +658,7 @@ def _collect_in_use(source: SourceCommit, root_paths: Collection[str]) -> dict[s
 
 
 def _read_in_use(reader: Reader) -> dict[str, frozenset[str]]:
-    """Return the names in a directory's InUse documents by namespace, even if it is no longer a root."""
+    """Return the ActorTemplate names in `.kagent/in-use/`, by namespace. Also works for a removed root."""
     documents = []
     for path in reader.files(IN_USE_DIRECTORY).paths:
         if path.endswith((".yaml", ".yml")):

@@ -44,7 +44,7 @@ CONFIG_NAME = "kagent-render"
 
 
 def pin_pair(compiled: CompiledPair, digests: SpecDigests, policy: Policy) -> Lock:
-    """Build the lock for a compiled pair. The caller seals it and adds the retained revisions."""
+    """Build the lock for a compiled pair. The caller adds the revision digest and retained revisions."""
     harness = compiled.harness
     return Lock(
         pair=compiled.pair,

@@ -32,9 +32,9 @@ from kagent_render.source.objects import PRIMARY_KINDS, walk_strings
 def escalate_unread_sources(
     root: Root, config: RenderConfig, diagnostics: Sequence[Diagnostic], declared: Collection[Owner]
 ) -> Sequence[Diagnostic]:
-    """Turn warnings about unread sources into errors if a rendered agent is no longer `declared`.
+    """Turn warnings about skipped sources into errors if an agent has output but no manifest was found.
 
-    An unrelated link or submodule should not stop a run, but it may be where the missing agent is defined.
+    Skipping a symlink or submodule is usually harmless, but it may contain the missing manifest.
     """
     unread = [it for it in diagnostics if it.reason is Reason.SOURCE_UNREADABLE and not it.is_error]
     if not unread:

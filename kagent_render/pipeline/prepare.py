@@ -320,7 +320,7 @@ def _compile_boundaries(
     pair, policy = graph.candidate.pair, context.policy
     image = effective_image(harness, policy)
     record = choose_record(context.records, get_adapter(harness.variant).NAME, image)
-    assert record is not None, "the catalog has a default for every adapter"
+    assert record is not None, "every adapter must have a default capability record"
     target = get_target(policy.target)
     diagnostics = list(target.check_names(graph.tree.root.template, harness))
     boundaries = []

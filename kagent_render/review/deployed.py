@@ -30,7 +30,7 @@ class DeployedFiles:
         self.reader = reader
 
     def entries(self, directory: str) -> list[str]:
-        """List everything in a directory, or the link or submodule that replaces it or one of its parents."""
+        """List all paths in a directory. If it or a parent is a symlink or submodule, return that path."""
         listing = self.reader.files(directory, hidden=True)
         paths = [
             *listing.paths,
@@ -90,7 +90,7 @@ def find_unexplained_output(
 
 
 def find_sourceless_roots(head: DeployedFiles) -> Iterator[Subject]:
-    """Report output that poses as an output branch, anywhere in the repository. No manifests explain it."""
+    """Report directories that kagent-apply would serve although they have no source manifests to review."""
     for root in head.branch_roots():
         note = "this file makes kagent-apply serve output that has no sources; keep it on the output branch"
         change = _widening(topics.UNEXPLAINED, output_path(root, BRANCH_CONFIG), ChangeKind.ADDED, note)

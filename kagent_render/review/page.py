@@ -46,7 +46,7 @@ _CLASSES: Final = {"+": "added", "-": "removed", "@": "hunk"}
 
 @dataclass(frozen=True, slots=True)
 class _Entry:
-    """The template's data for one section."""
+    """The values that the HTML template needs for one section of the review page."""
 
     subject: Subject
     anchor: str

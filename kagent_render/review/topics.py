@@ -54,12 +54,12 @@ def _on_transition_to(value: str, effect: Effect, text: str) -> Classifier:
 
 
 def _classify_credential(before: str, after: str) -> Effect:
-    """Narrow only if the same credential moves from the environment to the egress gateway."""
+    """Return NARROWS only if the same credential moves from the environment to the egress gateway."""
     return Effect.NARROWS if after == f"{before}{PLACEHOLDER_SUFFIX}" else Effect.WIDENS
 
 
 def _classify_limit(before: str, after: str) -> Effect:
-    """Narrow only if the new limit is lower and positive, because zero or less often means unlimited."""
+    """Return NARROWS only if the new limit is lower and positive. Zero or less often means unlimited."""
     old, new = _parse_number(before), _parse_number(after)
     return Effect.NARROWS if old is not None and new is not None and 0 < new < old else Effect.WIDENS
 

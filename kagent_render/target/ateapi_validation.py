@@ -53,7 +53,7 @@ def read_template(
 ) -> ateapi_pb2.ActorTemplate | list[SchemaViolation]:
     """Parse an ActorTemplate, or return all validation errors."""
     if isinstance(value, Mapping) and "spec" in value:
-        return [_kubernetes_object(value)]
+        return [_kubernetes_object_error(value)]
     return _read(value, ateapi_pb2.ActorTemplate(), release)
 
 
@@ -75,8 +75,11 @@ def _read(value: Mapping[str, Any], message: _Read, release: Release) -> _Read |
     return list(check_limits(message, release)) or message
 
 
-def _kubernetes_object(value: Mapping[str, Any]) -> SchemaViolation:
-    """Report a Kubernetes object. Only the June 2026 custom resource has `pauseImage`."""
+def _kubernetes_object_error(value: Mapping[str, Any]) -> SchemaViolation:
+    """Report that a Kubernetes object was given instead of an `ateapi` resource.
+
+    `pauseImage` distinguishes Substrate's June 2026 CRD from its August 2026 one.
+    """
     kind, spec = "a Kubernetes object", value["spec"]
     if str(value.get("apiVersion")).startswith("ate.dev/") and isinstance(spec, Mapping):
         kind = f"the custom resource of {'June' if 'pauseImage' in spec else 'August'} 2026"

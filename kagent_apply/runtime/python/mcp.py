@@ -186,7 +186,7 @@ def _content_text(content: types.ContentBlock) -> str:
 
 
 class _DedicatedAgent:
-    """A Dedicated agent behind the gateway. Retries are safe, because a call id joins the existing task."""
+    """A Dedicated agent behind the gateway. Each call has an ID that makes retries idempotent."""
 
     def __init__(self, params: ServerParams, turn: Turn) -> None:
         path = params.url.removeprefix(_DEDICATED_PREFIX)
@@ -217,7 +217,10 @@ class _DedicatedAgent:
     async def _retry(
         self, action: Callable[[_Session], Awaitable[_Result]], *, long_running: bool
     ) -> _Result:
-        """Retry through a gateway outage. Proxies cut long-running calls, which does not count as one."""
+        """Retry `action` until the gateway has been unavailable for too long.
+
+        Proxies disconnect long calls, so with `long_running` each successful connection resets the timer.
+        """
         last_contact = time.monotonic()
         while True:
             session = _Session(self._params, {"authorization": f"Bearer {self._turn.token}".strip()})

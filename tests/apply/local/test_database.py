@@ -118,7 +118,7 @@ def _put(name: str, body: bytes) -> Callable[[Change], None]:
 
 
 def _drop_all(change: Change) -> None:
-    change.drop_in("actor", "team")
+    change.drop_in_atespace("actor", "team")
 
 
 @pytest.mark.parametrize("together", [False, True], ids=["one by one", "in one batch"])

@@ -17,7 +17,7 @@ _KEY: Final = sa.BigInteger().with_variant(sa.Integer(), "sqlite")
 
 
 def upgrade() -> None:
-    """Add the columns and the tables."""
+    """Add the tables for conversations and the columns that track idle actors."""
     op.add_column("instance", sa.Column("active_at", sa.Double()))
     op.add_column("instance", sa.Column("suspending_until", sa.Double()))
     op.execute("UPDATE instance SET active_at = held_until WHERE revision_key IS NOT NULL")
