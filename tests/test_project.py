@@ -9,7 +9,7 @@ import pytest
 
 import kagent_render
 from kagent_render import Options, Project, RenderError
-from tests.cli.team import LOCK, edit, write_team
+from tests.cli.team import LOCK, add_warning, edit, write_team
 from tests.docs.markdown import code_blocks, read_page
 from tests.running import run, tree
 from tests.source.git_repositories import git
@@ -50,7 +50,9 @@ def test_reads_revision_or_index(root: Path) -> None:
 
 
 def test_strict_option_fails_on_warnings(root: Path) -> None:
+    add_warning(root)
     project = Project.open(root)
+    project.plan().write()
     assert project.check().ok
     assert not project.check(Options(strict=True)).ok
 

@@ -12,7 +12,8 @@ import pytest
 
 from tests.action.conftest import commit, widen
 from tests.action.job import ACTION, Job
-from tests.cli.team import edit
+from tests.cli.team import add_warning, edit
+from tests.running import run
 from tests.source.git_repositories import git
 
 pytestmark = pytest.mark.server  # needs jq, and a package index for `install`
@@ -65,6 +66,10 @@ def test_stale_lock_is_annotated_and_fails(job: Job) -> None:
 
 
 def test_strict_input_fails_on_warnings(job: Job) -> None:
+    add_warning(job.checkout)
+    run("render", cwd=job.checkout)
+    commit(job.checkout, "warning")
+    assert job.run("check").returncode == 0
     assert job.run("check", INPUT_STRICT="true").returncode == 1
 
 

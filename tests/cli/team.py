@@ -166,3 +166,8 @@ def lock_spec(directory: Path, path: str = LOCK) -> Any:
 def actor_templates(directory: Path, pair: str = PAIR_DIRECTORY) -> set[str]:
     """Return the names of the ActorTemplates in a pair's directory."""
     return {path.stem for path in (directory / pair / "actortemplates").glob("*.yaml")}
+
+
+def add_warning(directory: Path) -> None:
+    """Set a model option that causes one CapabilityUnproven warning."""
+    edit(directory / "inputs.yaml", "  bedrock:\n", "  bedrock:\n    readTimeout: 60\n")

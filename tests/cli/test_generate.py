@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 from tests.cli.platform import render as render_platform
-from tests.cli.team import CONFIG, LOCK, PAIR_DIRECTORY, edit
+from tests.cli.team import CONFIG, LOCK, PAIR_DIRECTORY, add_warning, edit
 from tests.running import Run, run, tree
 from tests.source.git_repositories import git
 
@@ -286,7 +286,10 @@ def test_default_parameters_do_not_affect_output(
 def test_parameters_act_like_flags(team: Path, tmp_path: Path, generated: Run) -> None:
     chosen = run("generate", "--argocd", cwd=tmp_path, env=parameters(parameter("path", "team")))
     assert (chosen.status, chosen.out) == (0, generated.out)
+    add_warning(team)
+    run("render", cwd=team)
     strict = generate(team, "--argocd", env=parameters(parameter("strict", "true")))
+    assert (generate(team).status, strict.status) == (0, 1)
     assert (strict.status, strict.out) == (generate(team, "--strict").status, generate(team, "--strict").out)
     (tmp_path / "empty").mkdir()
     (tmp_path / "empty" / "kagent-render.yaml").write_text(CONFIG)

@@ -9,7 +9,16 @@ from pathlib import Path
 import pytest
 from syrupy.assertion import SnapshotAssertion
 
-from tests.cli.team import INPUTS, LOCK, PAIR_DIRECTORY, actor_templates, edit, lock_spec, write_team
+from tests.cli.team import (
+    INPUTS,
+    LOCK,
+    PAIR_DIRECTORY,
+    actor_templates,
+    add_warning,
+    edit,
+    lock_spec,
+    write_team,
+)
 from tests.running import run, tree
 from tests.source.git_repositories import git
 
@@ -158,7 +167,7 @@ def test_hand_edits_are_replaced(team: Path) -> None:
 
 
 def test_strict_turns_warnings_into_errors(team: Path) -> None:
-    edit(team / "inputs.yaml", "  bedrock:\n", "  bedrock:\n    readTimeout: 60\n")
+    add_warning(team)
     before = tree(team)
     for command in ("render", "check"):
         result = run(command, "--strict", "-o", "json", cwd=team)

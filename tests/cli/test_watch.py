@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.cli.team import actor_templates, edit, write_team
+from tests.cli.team import actor_templates, add_warning, edit, write_team
 from tests.running import run, tree
 from tests.source.git_repositories import git
 from tests.support import REPOSITORY
@@ -227,11 +227,12 @@ def test_signal_during_run_leaves_no_partial_file(directory: Path, start: Start)
 
 
 def test_warning_is_not_repeated(directory: Path, start: Start) -> None:
+    add_warning(directory)
     watch = start(directory)
     count = sum(line.startswith("warning[CapabilityUnproven]") for line in watch.lines)
     assert count
     edit(directory / "lead.yaml", "You lead.", "You rule.")
-    watch.wait_for("warnings)  ← lead.yaml")
+    watch.wait_for("warning)  ← lead.yaml")
     assert sum(line.startswith("warning") for line in watch.lines) == count
 
 
