@@ -40,7 +40,7 @@ def dial(address: str) -> grpc.Channel:
     return grpc.insecure_channel(address, list(options.items()))
 
 
-class Router(grpc.GenericRpcHandler):
+class Router(grpc.GenericRpcHandler):  # type: ignore[misc]
     """Forwards calls to the root or child actor, and cuts them after `seconds`."""
 
     def __init__(self, route: Callable[[str], grpc.Channel]) -> None:
