@@ -180,6 +180,13 @@ CASES: list[tuple[Arrange, StatusCode, Reason | FailureReason]] = [
 ]
 
 RPC_REASONS = {
+    Reason.TASK_NOT_FOUND,
+    Reason.TASK_IN_PROGRESS,
+    Reason.TASK_FINISHED,
+    Reason.MESSAGE_ID_USED,
+    Reason.UNSUPPORTED_CONTENT,
+    Reason.PUSH_NOT_SUPPORTED,
+    Reason.VERSION_NOT_SUPPORTED,
     *(Reason.INVALID_REQUEST, Reason.MALFORMED_REQUEST, Reason.NOT_ALLOWED, Reason.LIMIT_EXCEEDED),
     *(Reason.UNAUTHENTICATED, Reason.AUTHENTICATION_UNAVAILABLE, Reason.SHARE_NOT_FOUND),
     *(Reason.CHECKPOINTS_NOT_SERVED, Reason.CALL_NOT_SERVED),
