@@ -327,7 +327,7 @@ def listing_keys(instance: Instance) -> Iterator[bytes]:
 
 
 def matching_keys(namespace: str, creator: str | None, match_labels: Mapping[str, str]) -> list[bytes]:
-    """Return the keys under which an instance must be indexed to match a filter."""
+    """Convert a list filter to index keys. An instance matches if it has all of them."""
     labels = match_labels.items() or [None]
     return [listing_key(namespace, creator, label) for label in labels]
 

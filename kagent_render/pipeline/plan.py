@@ -205,7 +205,8 @@ class _PairPlanner:
     def _recover(self, pair: PairRef, name: str, content: bytes) -> bytes | None:
         """Return a retained manifest as it was rendered, or None if its data has changed.
 
-        The name contains a hash of the data, so it is safe to undo formatting or use a restored working copy.
+        If `content` was edited, try undoing a formatter's changes, then try the file in the working tree.
+        Each candidate is verified against the hash in `name`.
         """
         if self._is_intact(pair, name, content):
             return content
