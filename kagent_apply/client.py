@@ -29,7 +29,7 @@ _MAX_TOKEN_BYTES: Final = 64 << 10
 _MAX_RESPONSE_BYTES: Final = 64 << 20
 _PAGE_SIZE: Final = 100
 _TRUNCATED: Final = "truncated"
-"""Stands in for the page token of a list that spans namespaces."""
+"""A placeholder `next_page_token` that marks a list from several namespaces as truncated."""
 
 _SERVICES: Final = {
     "kagent.api.v1alpha1": "AgentInstanceService",

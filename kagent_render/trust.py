@@ -34,7 +34,10 @@ def parse_origin(url: str) -> str | None:
 
 
 def is_trusted(url: str, *configured: str) -> bool:
-    """Return whether `url` has an origin in KAGENT_TRUSTED_ORIGINS, or that of a URL the user configured."""
+    """Return whether the server at `url` may receive the user's credentials.
+
+    Its scheme, host and port must match an entry in KAGENT_TRUSTED_ORIGINS or one of the `configured` URLs.
+    """
     listed = os.environ.get(TRUST_VARIABLE, "").replace(",", " ").split()
     origin = parse_origin(url)
     return origin is not None and origin in map(parse_origin, (*listed, *configured))

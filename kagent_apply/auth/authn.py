@@ -251,7 +251,10 @@ class CertificateField(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class CertificateAuth:
-    """Authenticates by client certificate. The subject is `prefix` plus the first `sources` field found."""
+    """Authenticates callers by client certificate.
+
+    The caller's name is `prefix` followed by the first field in `sources` that the certificate has.
+    """
 
     sources: tuple[CertificateField, ...] = (CertificateField.URI, CertificateField.COMMON_NAME)
     prefix: str = ""
@@ -280,7 +283,10 @@ def _read_identity(certificate: PeerCertificate, source: CertificateField) -> st
 
 
 def _read_uri(uris: tuple[str, ...]) -> str | None:
-    """Accept only a single URI, as SPIFFE requires (X.509-SVID, section 2)."""
+    """Return the certificate's URI, None if it has none, or an empty string if it has several.
+
+    SPIFFE allows only one URI (X.509-SVID, section 2).
+    """
     if not uris:
         return None
     return uris[0] if len(uris) == 1 else ""

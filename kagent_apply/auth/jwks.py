@@ -76,7 +76,10 @@ def _parse_key(member: object) -> VerificationKey | None:
 
 
 def _is_verification_key(member: Mapping[str, Any]) -> bool:
-    """Check the key's intended use (RFC 7517, 4.2 and 4.3). A published private key is compromised."""
+    """Return whether this is a public key meant for verifying signatures (RFC 7517, 4.2 and 4.3).
+
+    A key that was published with its private part is rejected, because anyone could sign with it.
+    """
     operations = member.get("key_ops", ["verify"])
     return (
         "d" not in member

@@ -192,7 +192,7 @@ def is_signed_by(token: UnverifiedToken, key: VerificationKey) -> bool:
 
 
 def _is_supported_header(header: Mapping[str, Any]) -> bool:
-    """Reject critical extensions (RFC 7515, section 4.1.11) and unknown token types."""
+    """Return whether a JWT header has a known `typ` and no `crit` extensions (RFC 7515, 4.1.11)."""
     kind, key_id = header.get("typ", ""), header.get("kid", "")
     return (
         "crit" not in header
@@ -229,7 +229,10 @@ def _is_valid_yet(claims: Mapping[str, Any], now: float) -> bool:
 
 
 def _parse_numeric_date(value: object) -> float | None:
-    """Parse a JWT timestamp. Return None unless it is finite, because `1e999` would never expire."""
+    """Parse a JWT timestamp, or return None if it is not a finite number.
+
+    JSON such as `1e999` parses as infinity, which would make a token valid forever.
+    """
     if isinstance(value, bool) or not isinstance(value, int | float):
         return None
     try:

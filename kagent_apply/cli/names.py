@@ -38,9 +38,10 @@ def resolve_agent(client: Client, namespace: str, name: str) -> list[str]:
 
 
 def resolve_instance(client: Client, namespace: str, name: str) -> tuple[str, str]:
-    """Return the namespace and ID of the caller's only instance with this short ID or agent name.
+    """Return the namespace and full ID of the instance that `name` refers to.
 
-    A full ID with a namespace needs no request, so it also works for callers who may not list instances.
+    `name` is an ID, a shortened ID or an agent name, and must match exactly one of the caller's instances. A
+    full ID with a namespace is not looked up, so it also works for callers who may not list instances.
     """
     if namespace and [len(group) for group in name.split("-")] == _UUID_GROUPS:
         return namespace, name
@@ -72,7 +73,10 @@ def resolve_namespace(client: Client, namespace: str) -> str:
 
 
 def matches_id(short: str, full: str) -> bool:
-    """Return whether `short` starts or ends an ID. IDs start with a timestamp, so their ends differ more."""
+    """Return whether `short` is a long enough prefix or suffix of the ID `full`.
+
+    Suffixes are accepted because IDs start with a timestamp, so many IDs share a prefix.
+    """
     return len(short) >= _MIN_SHORT_ID and (full.startswith(short.lower()) or full.endswith(short.lower()))
 
 

@@ -32,7 +32,10 @@ _CLUSTER_MODES: Final = {
 
 
 def _setting_options(function: Callable[..., None]) -> Callable[..., None]:
-    """Add a flag for each setting. Flags default to None, so that variables and the file can apply."""
+    """Add a flag for each setting.
+
+    Flags default to None, so that an omitted flag does not override the environment or the config file.
+    """
     for name, field in reversed(Settings.model_fields.items()):
         extra = field.json_schema_extra if isinstance(field.json_schema_extra, dict) else {}
         help_text = f"{field.description}{_format_default(field.default)}"

@@ -63,7 +63,8 @@ class CommitCheck:
 def check_commit(repository: Path, commit: str, root: str | None = None) -> CommitStatus:
     """Check every project in a commit, or raise CommitUnreadableError.
 
-    If `root` is set, the other projects only protect their ActorTemplates from garbage collection.
+    If `root` is set, status is reported only for the project in that directory. Other projects are still
+    read, so that their ActorTemplates are not garbage-collected.
     """
     try:
         return _check_roots(repository, commit, root)

@@ -64,7 +64,7 @@ def find_obsolete_objects(
 ) -> list[LiveTemplate]:
     """Return the unreferenced ActorTemplate objects that were rendered for one of `agents`.
 
-    In an exclusive namespace, objects that were rendered for unknown agents are included too.
+    No other repository deploys to `exclusive_namespaces`, so there the objects of any agent are included.
     """
     return [
         template

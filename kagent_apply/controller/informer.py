@@ -110,7 +110,10 @@ class ClusterCache:
         return self._all(resource, LiveObject)
 
     def has_worker_pool(self, namespace: str, name: str) -> bool | None:
-        """Check whether a WorkerPool has this name or selector label. Return None if pools are not listed."""
+        """Return whether a WorkerPool is called `name` or has it as its `kagent.dev/worker-pool` label.
+
+        Return None if there is no match and the namespace's WorkerPools have not been loaded.
+        """
         pools = self._all(WORKER_POOLS, LivePool)
         if any(pool.selected_by == name for pool in pools):
             return True

@@ -14,7 +14,10 @@ from kagent_apply.controller.events import ControllerEvent, EventHandler, EventK
 _API: Final = "/apis/coordination.k8s.io/v1"
 _NOT_FOUND: Final = 404
 _WRITE_WINDOW_FRACTION: Final = 2.0 / 3.0
-"""The leader writes during this fraction of the lease, which leaves time for slow requests to finish."""
+"""The fraction of the lease duration for which the leader may start writes after a renewal.
+
+The rest is left for slow requests to finish before another replica can take over.
+"""
 
 
 class LeaderElector(Protocol):

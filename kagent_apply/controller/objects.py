@@ -78,7 +78,10 @@ def join_status(fields: StatusFields) -> dict[str, Any]:
 
 @dataclass(frozen=True, slots=True)
 class FieldOwners:
-    """The status paths that this controller owns, and the manager of each path that others own."""
+    """The server-side apply owners of an object's status fields.
+
+    `own` has the fields that this controller owns. `others` maps fields to their other field manager.
+    """
 
     own: frozenset[StatusPath] = frozenset()
     others: Mapping[StatusPath, str] = field(default_factory=dict)

@@ -285,7 +285,10 @@ def _is_member_ready(namespace: str, member: PreparedMember, cache: ClusterCache
 
 @dataclass(frozen=True, slots=True)
 class ClusterAccess:
-    """The kubeconfig to use, or None together with the Pod's namespace for in-cluster credentials."""
+    """The source of cluster credentials.
+
+    If `kubeconfig` is None, the Pod's service account is used, and `namespace` is the Pod's namespace.
+    """
 
     kubeconfig: Path | None
     namespace: str = ""

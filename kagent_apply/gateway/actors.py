@@ -44,9 +44,10 @@ class ActorConnection:
 
 
 class Actors:
-    """Gives one event loop access to actors. Members are identified by instance and binding path.
+    """Connects to actors and suspends them. Must be used from a single event loop.
 
-    Methods raise StoreError or DriverError. Only DriverUnavailableError is transient.
+    A member is identified by its instance and its binding path, which is empty for the root. Methods raise
+    StoreError or DriverError. Only DriverUnavailableError is transient.
     """
 
     def __init__(self, store: Store, drivers: DriverLookup) -> None:
@@ -114,7 +115,7 @@ class Actors:
 
     @asynccontextmanager
     async def _channel(self, route: Route) -> AsyncIterator[grpc.aio.Channel]:
-        """Share one channel among the current users of a route, until its certificates change."""
+        """Yield a gRPC channel that concurrent callers with the same route and certificates share."""
         key = route, tls_stamp(route.tls)
         if key not in self._channels:
             self._channels[key] = open_async_channel(route.target, route.tls, route.authority)

@@ -72,10 +72,11 @@ class Conversations:
         parent: str = "",
         timeout: float | None = None,
     ) -> Task:
-        """Commit a task for the message and run it in the background. A repeated message returns its task.
+        """Store a new task for the message and run it in the background.
 
-        A task with a `parent` waits until its member is free, and is canceled when the parent task ends.
-        A task that is still open after `timeout` seconds fails.
+        If the message was sent before, return the existing task. `parent` is the ID of the calling agent's
+        task. A task with a parent waits until the member is free, and is canceled when the parent ends. A
+        task fails if it has not finished after `timeout` seconds.
         """
         _validate_message(instance, message)
         if message.task_id:
@@ -114,9 +115,10 @@ class Conversations:
     async def follow(
         self, instance: Instance, task_id: str, *, path: str = "", after: int | None = None
     ) -> AsyncGenerator[StreamResponse, None]:
-        """Yield the events after number `after` until the task ends. They are shared and must not be changed.
+        """Yield a task's events, starting with number `after + 1`, until the task ends.
 
-        Without `after`, the stream starts with the Task in its current state.
+        If `after` is None, start with the Task in its current state. Do not modify the events, because other
+        subscribers receive the same objects.
         """
         stored = await asyncio.to_thread(self._find, instance, path, task_id)
         if after is None:

@@ -21,14 +21,17 @@ from kagent_apply.store.tasks import Event, Status, StoredTask, TaskStore
 
 _PAGE_EVENTS: Final = 64
 _RECENT_EVENTS: Final = 8
-"""Events kept in memory from before a task's latest batch."""
+"""How many of a task's older events stay in memory, in addition to its latest batch."""
 _MAX_BATCH_TASKS: Final = 10_000
 """Keeps statements below the databases' limits on parameters."""
 
 
 @dataclass(eq=False, slots=True)
 class Appender:
-    """One task's position in the log. `abort` is called if its events cannot be committed."""
+    """Queues one task's events until they are written to the store.
+
+    `committed` is the number of the last stored event. `abort` is called if the events cannot be stored.
+    """
 
     key: int
     committed: int
@@ -51,7 +54,10 @@ class Appender:
 
 @dataclass(slots=True)
 class _Feed:
-    """The latest committed events of a task that has subscribers. `recent` ends with number `last`."""
+    """A task's latest stored events, kept in memory for its subscribers.
+
+    `last` is the event number of the last item in `recent`.
+    """
 
     subscribers: int = 0
     last: int = 0
@@ -128,7 +134,10 @@ class EventLog:
             feed.publish(appender.last, [event], ended=True)
 
     async def acquire(self) -> Sequence[int]:
-        """Renew and take over leases. Wait for the current batch, or its locked rows would be skipped."""
+        """Renew this replica's task leases and take over expired ones. Return the keys of those tasks.
+
+        This waits for any batch that is being written, because the lease query skips locked rows.
+        """
         async with self._writing:
             return await asyncio.to_thread(self.tasks.acquire, self.lease)
 
@@ -170,7 +179,7 @@ class EventLog:
             await self._refresh(dict(remote[start : start + _MAX_BATCH_TASKS]))
 
     async def catch_up(self, key: int) -> None:
-        """Publish the events that a task's previous holder committed since the last poll."""
+        """Send subscribers any events that another replica stored before this one took over the task."""
         if feed := self._feeds.get(key):
             await self._refresh({key: feed})
 
@@ -210,7 +219,7 @@ class EventLog:
 
 
 def status_of(event: StreamResponse) -> Status:
-    """Return the searchable status of a Task or a status update."""
+    """Extract the state and timestamp, by which tasks can be filtered, from a Task or a status update."""
     status = event.task.status if event.HasField("task") else event.status_update.status
     return Status(status.state, status.timestamp.ToMicroseconds())
 

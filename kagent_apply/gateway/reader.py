@@ -225,7 +225,10 @@ class TaskReader:
         return await self._copy(client.send(self._message, await self._issue_token()), resumed=False)
 
     async def _issue_token(self) -> str:
-        """Return this reader's member token. Storing it revokes the previous reader's token."""
+        """Return the task's member token, creating it on first use.
+
+        The new token invalidates any token that was issued before this reader took over the task.
+        """
         if not self._token:
             token = new_share_token(secrets.token_bytes)
             if not await asyncio.to_thread(
@@ -296,7 +299,10 @@ class TaskReader:
             await asyncio.sleep(self._limits.poll_interval)
 
     async def _record_lost_turns(self, client: ActorClient) -> None:
-        """Mark earlier tasks as lost, going back until the actor remembers one."""
+        """Mark the earlier tasks that the actor forgot in a crash as lost.
+
+        Tasks are checked newest first, stopping at the first one that the actor still has.
+        """
         tasks, task = self._log.tasks, self._task
         while True:
             page, _ = await asyncio.to_thread(tasks.page, self._instance.id, task.path, 1, before=task.id)

@@ -1,4 +1,4 @@
-"""A replica's background work: keep a reader on each task that it holds, and suspend idle actors."""
+"""Run a `TaskReader` for each task whose lease this replica holds, and suspend idle actors."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ class Scheduler:
                     await asyncio.to_thread(self._tasks.release, self._log.lease.holder)
 
     def run(self, task: OpenTask) -> None:
-        """Start a reader for a task whose lease this replica holds, unless it has one."""
+        """Start a `TaskReader` for a task if none is running. This replica must hold the task's lease."""
         key = task.stored.key
         if key not in self._readers and not self._log.closed:
             # The reader outlives the request, so it must not inherit its trace and log context.

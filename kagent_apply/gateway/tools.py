@@ -31,7 +31,10 @@ if TYPE_CHECKING:
 _LOGGER: Final = logging.getLogger(__name__)
 
 INVOKE_SECONDS: Final = 3_540.0
-"""The child's deadline. It is shorter than the parent's one-hour timeout, so the model sees the cause."""
+"""The time limit for a Dedicated sub-agent's task.
+
+It is just under the parent's one-hour tool timeout, so that the parent's model is told why the call failed.
+"""
 
 _PREFIX: Final = "/mcp/"
 _TOOL: Final = "invoke"
@@ -85,7 +88,10 @@ async def _route(conversations: Conversations, request: Request) -> ASGIApp:
 
 
 def _parent_member(instance: Instance, path: str) -> str | None:
-    """Return the nearest member above the member at `path`. Shared agents between them are not members."""
+    """Return the path of the member that calls the Dedicated agent at `path`.
+
+    The caller may be a Shared agent inside that member. Return None if `path` is the root or is unknown.
+    """
     paths = {member.path for member in instance.members}
     if not path or path not in paths:
         return None

@@ -98,7 +98,7 @@ def runtime_command(inherited: Mapping[str, str]) -> Command:
 
 
 def override_variables(template: ActorTemplate, overrides: Mapping[str, str | None]) -> ActorTemplate:
-    """Return a copy of a template with other variables. A value of None removes the variable."""
+    """Return a copy of a template with `overrides` applied to its environment. None removes a variable."""
     result = ActorTemplate()
     result.CopyFrom(template)
     entries = result.containers[0].env

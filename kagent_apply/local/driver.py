@@ -35,10 +35,16 @@ from kagent_render.target.messages import ateapi_pb2
 _LOGGER: Final = logging.getLogger(__name__)
 
 RUNTIME_LABEL: Final = "kagent.dev/runtime"
-"""Marks instances that run `echo` or the `local` kagent-runtime instead of their image."""
+"""A label for instances whose image is replaced by a built-in runtime.
+
+The value is `echo` for the echo agent, or `local` for kagent-runtime.
+"""
 
 Overrides = Callable[[PreparedMember, Mapping[str, str]], Mapping[str, str]]
-"""Returns the variables to set for a member, given its literal variables and the credentials found so far."""
+"""A callback that returns environment overrides for a member.
+
+It receives the member and its current variables, including the credentials that were found.
+"""
 
 _RUNTIME_ADAPTERS: Final = frozenset({"python"})
 _TOOLS_URL: Final = "KAGENT_TOOLS_URL"
@@ -78,7 +84,7 @@ def _log_crash(crash: Crash) -> None:
 
 @dataclass(frozen=True, slots=True)
 class LocalOptions:
-    """What the local backend supplies to its actors in place of a cluster."""
+    """The Secrets, Dedicated tools URL and environment overrides that local actors receive."""
 
     secrets: Secrets = field(default_factory=Secrets)
     tools_url: str = ""
@@ -112,13 +118,13 @@ class LocalDriver(V04Driver):
             self._variables(revision.agent.namespace, member)
 
     def replaced_images(self, member: PreparedMember) -> tuple[str, ...]:
-        """Return the member's images that have no command, and for which kagent-runtime runs instead."""
+        """Return the member's images that kagent-runtime replaces because no local command is configured."""
         return self._missing.get(
             member, None, lambda: self._control.missing_commands(committed_document(member))
         )
 
     def actor(self, name: ActorName, timeout: float) -> Actor | None:
-        """Read an actor. A crashed one becomes suspended."""
+        """Read an actor. If it has crashed, reset it to SUSPENDED so that it can be resumed."""
         found = super().actor(name, timeout)
         return found and self._recover(found, timeout)
 
@@ -127,7 +133,10 @@ class LocalDriver(V04Driver):
         return self._recover(super().suspend(actor, timeout), timeout)
 
     def restrict(self, actor: Actor, member: PreparedMember, timeout: float) -> Actor:
-        """Store the egress policy and supply the credentials, which Substrate would inject by that policy."""
+        """Store the egress policy and put the actor's credentials in its environment.
+
+        Substrate would inject the credentials into outgoing requests, but the local backend cannot.
+        """
         self._control.variables[actor.uid] = self._variables(actor.name.atespace, member)
         return super().restrict(actor, member, timeout)
 

@@ -269,7 +269,10 @@ class ActorLifecycle:
         return self._update(actor, suspended)
 
     def _update(self, actor: Actor, move: Callable[[Actor], None]) -> Actor:
-        """Apply `move` to the stored actor unless it has crashed. Raise ABORTED on a concurrent change."""
+        """Modify the stored actor by calling `move` on it. A crashed actor is returned unchanged.
+
+        Raise ControlError with status ABORTED if the stored UID or state no longer matches `actor`.
+        """
 
         def write(change: Change) -> Actor:
             current = read_actor(change, actor_key(actor.metadata))

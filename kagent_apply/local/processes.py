@@ -311,7 +311,7 @@ class ProcessRunner:
         return self._report_crash(run, run.cause)
 
     def _report_crash(self, run: _Run, cause: str) -> str:
-        """Call `on_crash` once, and return the cause with the last output line appended."""
+        """Report a crash unless it was already reported. Return `cause` plus the last line of output."""
         spec = run.spec
         if not run.is_reported:
             run.is_reported = True

@@ -99,7 +99,7 @@ class LifecycleStatus:
 
 @dataclass(frozen=True, slots=True)
 class Reservation:
-    """The agent and status of the instance that already uses a `request_id`."""
+    """The agent and status of an existing instance whose `request_id` a create request repeats."""
 
     agent: AgentName
     status: LifecycleStatus

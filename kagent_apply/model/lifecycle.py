@@ -138,8 +138,9 @@ def begin_creation(agent: AgentName, existing: Reservation | None, *, prepared: 
 def begin(operation: ChangeOperation, existing: LifecycleStatus | None, *, stalled: bool = False) -> Outcome:
     """Decide whether to claim, join or reject an operation on an existing instance.
 
-    `stalled` is true if no worker is executing the current operation. DELETE may preempt a stalled operation,
-    which could otherwise block it forever, and inherits its `issued` flag.
+    `stalled` is true if no worker is executing the current operation. DELETE may replace a stalled operation,
+    because otherwise the instance might never be deletable. The `issued` flag is kept, since the replaced
+    operation may already have changed something in Substrate.
     """
     if existing is None or existing.state is State.DELETED:
         return INSTANCE_NOT_FOUND
@@ -173,7 +174,7 @@ def issue(current: LifecycleStatus, claimed: LifecycleStatus) -> LifecycleStatus
 
 
 def abandon(current: LifecycleStatus, claimed: LifecycleStatus) -> LifecycleStatus:
-    """Cancel an operation that has not been issued; otherwise return `current` unchanged.
+    """Cancel an operation that has not changed Substrate yet. Otherwise return `current` unchanged.
 
     Only the worker that claimed the operation may call this. A CREATING instance must always have an
     operation in progress, so its operation is never abandoned.

@@ -11,7 +11,7 @@ from kagent_apply.model.instance import InstanceName, Operation
 
 
 class Phase(StrEnum):
-    """The subject of an event: one driver call, a whole attempt or a takeover."""
+    """The part of an operation that an event reports: a driver call, a whole attempt or a takeover."""
 
     PREPARE = "prepare"
     READ = "read"

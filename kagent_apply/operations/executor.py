@@ -50,7 +50,10 @@ Submit = Callable[[Callable[[], None]], object]
 """Schedules a function on a worker thread."""
 
 StoreClaim = Callable[[LeaseRequest], "Instance | None"]
-"""Writes a claim and returns the stored instance, or None on conflict."""
+"""A callback that records in the store that this replica is executing an operation.
+
+It returns the stored instance, or None if a concurrent write came first.
+"""
 
 _INITIAL_RETRY_SECONDS: Final = 1.0
 """Delay after the first failure. It doubles with each further failure."""
@@ -76,7 +79,10 @@ class OperationExecutor:
     def claim(
         self, name: InstanceName, store_claim: StoreClaim, revision: PreparedRevision | None = None
     ) -> Run | None:
-        """Store a claim and schedule its operation. Return None on conflict or if the instance is busy."""
+        """Record a new operation by calling `store_claim`, and execute it in a worker thread.
+
+        Return None if a concurrent write came first or this process is already operating on the instance.
+        """
         return self._start(self.runs.begin(name), store_claim, revision, claimed=True)
 
     def take_over(self, instance: Instance, *, recovered: bool = False) -> Run | None:
@@ -100,7 +106,7 @@ class OperationExecutor:
         return stored
 
     def request_preemption(self, instance: Instance) -> bool:
-        """Return whether the current operation is stalled, so that a deletion may replace it.
+        """Return True if no replica is executing the current operation, so a deletion may replace it.
 
         If the operation is running in this process, signal it to stop repeating calls that time out.
         """
@@ -272,7 +278,7 @@ class RunRegistry:
         self.draining = False
 
     def begin(self, name: InstanceName, *, recovered: bool = False) -> Run | None:
-        """Register a run before claiming it. Return None if the instance already has one.
+        """Register a run before its lease is acquired. Return None if the instance already has a run.
 
         Raises:
             OperationError: The server is draining or has reached its operation limit.

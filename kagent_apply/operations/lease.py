@@ -148,7 +148,7 @@ class HeldLease:
         return min(requested, remaining)
 
     def renew_if_due(self) -> None:
-        """Renew an aging lease, unless a write that also renews it is in progress.
+        """Renew the lease if renewal is due and no other write is already renewing it.
 
         Errors are ignored here because `rpc_timeout` checks the lease before the next call.
         """

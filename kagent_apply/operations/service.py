@@ -230,7 +230,11 @@ class Operations:
     def _join_existing(
         self, creator: str, request: CreateRequest, waiter: _Waiter, error: _ReserveError | None
     ) -> Instance | None:
-        """Handle a repeated create request. Raise `error` if the request turns out to be new."""
+        """Wait for the instance that an earlier request with the same `request_id` created.
+
+        If there is no such instance, raise `error` from the failed insert, or return None if there is no
+        error.
+        """
         waiter.check()
         instance = self._executor.store.find_by_request(creator, request.agent.namespace, request.request_id)
         if instance is None:
@@ -263,7 +267,7 @@ class Operations:
         return revision
 
     def _new_instance(self, creator: str, request: CreateRequest, revision: PreparedRevision) -> Instance:
-        """Build the initial record. It starts as issued, because creation is never abandoned."""
+        """Build a new instance's record. `issued` starts as true, because a create cannot be abandoned."""
         now = self._executor.clock.utc()
         instance_id = new_instance_id(now)
         return Instance(

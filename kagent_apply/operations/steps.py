@@ -206,14 +206,17 @@ class StepContext:
                 return reply
 
     def wait_for_earlier_calls(self) -> None:
-        """Wait until every driver call made before this claim has timed out."""
+        """Wait until any driver call made under the previous lease must have finished or timed out."""
         until = self.lease.acquired_at + self.limits.rpc_timeout
         while (left := until - self.clock.monotonic()) > 0:
             self.lease.rpc_timeout(self.limits.rpc_timeout)  # Renews the lease and checks for shutdown.
             self.clock.sleep(min(left, _STOP_POLL_SECONDS))
 
     def drain(self) -> None:
-        """Cancel the tasks of all members and wait for them. The operation's claim keeps new ones out."""
+        """Cancel the tasks of all members and wait until they have stopped.
+
+        No new task can start, because an instance rejects messages while an operation is in progress.
+        """
         deadline = self.clock.monotonic() + self.limits.step_timeout
         while not self.drain_tasks(self.instance.id):
             if self.clock.monotonic() >= deadline:
@@ -227,9 +230,10 @@ class StepContext:
             self.lease.update(self.instance.status, members)
 
     def issue(self, members: tuple[Member, ...]) -> None:
-        """Store the issued status and the members' progress, unless the status is unchanged.
+        """Record that the operation is about to change Substrate, along with the members' progress.
 
-        The whole status is compared because a preempting deletion can be issued without yet being DELETING.
+        Nothing is written if the status stays the same. Checking the `issued` flag would not be enough: a
+        deletion inherits that flag from the operation it replaces, but must still set the state to DELETING.
         """
         issued = _require_status(lifecycle.issue(self.instance.status, self.lease.claimed))
         if issued != self.instance.status:
@@ -247,7 +251,7 @@ class StepContext:
         return self.lease.release(_require_status(failed), self.instance.members)
 
     def abandon(self) -> None:
-        """Cancel the operation if this run claimed it and has not issued it."""
+        """Cancel the operation if this attempt began it and has not changed anything in Substrate yet."""
         current = self.instance.status
         abandoned = lifecycle.abandon(current, self.lease.claimed)
         if self.claimed and abandoned != current:
@@ -299,7 +303,10 @@ def _with_progress(
 
 
 def _require_actors(context: StepContext) -> Actors:
-    """Read the actors to suspend or resume. Omit crashed ones if the next message can restart them."""
+    """Read the actors to suspend or resume, and fail the instance if one is unusable.
+
+    A crashed actor is skipped instead if the driver can restart it when the next message arrives.
+    """
     actors: Actors = {}
     for member in context.instance.members:
         actor = _get_actor(context, member)
@@ -395,7 +402,10 @@ def _suspend_for_deletion(
 
 
 def _delete_actor(context: StepContext, actor: Actor, stuck: DriverUnavailableError | None) -> None:
-    """Delete an actor. If a forced deletion fails, raise the original suspend error `stuck`."""
+    """Delete an actor, by force if it could not be suspended.
+
+    `stuck` is the error from the failed suspend, if any. It is raised if the forced deletion fails too.
+    """
     try:
         context.call_driver(Phase.DELETE, partial(context.driver.delete, actor, any_state=stuck is not None))
     except (DriverUnavailableError, DriverRejectedError):

@@ -49,7 +49,8 @@ def build_revision(
 ) -> PreparedRevision:
     """Return a revision with the content of its skills.
 
-    Each directory in `skills` replaces the skills of that name. If there are none, the root agent gains it.
+    `skills` maps skill names to local directories that replace the pinned content. A skill that no agent has
+    yet is added to the root agent.
     """
     revision = prepare_revision(AgentName(*pair.split("/")), rendered)
     try:
@@ -116,7 +117,7 @@ def _walk(agent: dict[str, Any]) -> Iterator[dict[str, Any]]:
 
 
 def _update_skills(agents: Sequence[dict[str, Any]], skills: Mapping[str, str]) -> None:
-    """Make the configuration name the member's skills, which `build_revision` may have changed."""
+    """Update the agents' configuration with the skills that `build_revision` replaced or added."""
     digests = {name: digest.removeprefix("sha256:") for digest, name in skills.items()}
     entries = [entry for agent in agents for entry in agent.get("agent_plugins", {}).get("skills", ())]
     for entry in entries:
@@ -128,7 +129,10 @@ def _update_skills(agents: Sequence[dict[str, Any]], skills: Mapping[str, str]) 
 
 
 def _uses_host(model: Mapping[str, Any], host: str) -> bool:
-    """Return whether a model's requests can reach only `host`. A CDN routes by the Host header."""
+    """Return whether a model's requests go only to `host`, over verified HTTPS.
+
+    A custom Host header is not allowed, because a CDN could use it to route the request to another server.
+    """
     url = model.get("base_url") or f"https://{host}"
     return (
         f"{url}/".startswith(f"https://{host}/")

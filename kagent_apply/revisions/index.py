@@ -234,7 +234,10 @@ class RevisionIndex:
                 return
 
     def _promote(self, found: PairEntry) -> None:
-        """Serve a pair's candidate if it is ready. This also picks up label-only changes."""
+        """Serve a pair's latest valid revision if it is ready.
+
+        The served revision is also updated if its labels changed but its digest did not.
+        """
         if found.candidate is None or not self._is_ready(found.agent, found.candidate):
             return
         served = ServedRevision(found.root, found.candidate)

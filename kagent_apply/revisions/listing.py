@@ -33,7 +33,10 @@ Key = TypeVar("Key")
 Value = TypeVar("Value")
 
 MAX_DIRECTORIES: Final = 200_000
-"""Limits the search, because a small commit can expand to a huge tree by repeating subtrees."""
+"""The maximum number of directories to search for projects.
+
+A small commit can describe a huge directory tree by referring to the same subtree many times.
+"""
 
 MAX_PAIRS: Final = 50_000
 """Maximum number of pairs in a commit."""
@@ -98,7 +101,7 @@ class TreeCache:
         return None if found is None else found.id
 
     def config_path(self, tree: str) -> str:
-        """Return where a project's RenderConfig would be, in a source commit or on an output branch."""
+        """Return `kagent-render.yaml` if the tree has it, or else its copy's path on an output branch."""
         return CONFIG_FILE if CONFIG_FILE in self.entries(tree) else BRANCH_CONFIG
 
     def prefetch(self, blobs: Collection[str]) -> None:
@@ -153,7 +156,7 @@ class Listing:
     transient: bool = False
 
     def problem(self, agent: AgentName, root: str) -> str | None:
-        """Return the error that prevented listing this pair's scope, if any."""
+        """Return the error that prevented listing the pair's project or namespace, if any."""
         return next((text for scope, text in self.broken.items() if scope.covers(agent, root)), None)
 
 

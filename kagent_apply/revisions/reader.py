@@ -164,7 +164,10 @@ class CommitReader:
         return state
 
     def _read(self, location: PairLocation, tree: str) -> VerifiedRevision | InvalidPair | None:
-        """Verify a pair. Return None if it has no lock, as when only retained manifests remain."""
+        """Verify a pair's files, or return None if it has no lock.
+
+        A deleted pair can still have a directory with retained ActorTemplates, but no lock.
+        """
         try:
             lock = self._trees.file(tree, LOCK)
             if lock is None:
@@ -211,7 +214,7 @@ class CommitReader:
     def _unlisted(
         self, listing: Listing, before: CommitSnapshot | None
     ) -> Iterator[tuple[AgentName, tuple[str, InvalidPair]]]:
-        """Yield previously known pairs whose scope cannot be listed in this commit."""
+        """Yield the pairs in `before` whose project or namespace cannot be listed in this commit."""
         for agent, found in before.pairs.items() if before else ():
             if agent not in listing.locations and (problem := listing.problem(agent, found.root)):
                 yield agent, (found.root, InvalidPair(problem))
@@ -239,7 +242,8 @@ class _HistorySearch:
     ) -> Mapping[AgentName, PairEntry]:
         """Return an entry for each invalid pair, with its latest valid revision if there is one.
 
-        The pairs of a broken scope are taken from the latest commit in which that scope can be listed.
+        `broken` has the projects and namespaces that cannot be listed. Their pairs are taken from the latest
+        commit in which listing succeeds.
         """
         self._unresolved = {agent: (root, state.problem) for agent, (root, state) in unusable.items()}
         unlisted = dict(broken)
@@ -279,7 +283,7 @@ class _HistorySearch:
                     self._unresolved.setdefault(agent, (locations[0].root, problem))
 
     def _resolve_from(self, listing: Listing) -> None:
-        """Resolve the pairs that are either valid or definitely absent in this commit."""
+        """End the search for each pair that this earlier commit shows to be valid or not to exist."""
         for agent, state in self._reader.states(listing, list(self._unresolved)).items():
             root, problem = self._unresolved[agent]
             if isinstance(state, VerifiedRevision):
@@ -292,7 +296,7 @@ class _HistorySearch:
         self._found[found.agent] = found
 
     def _inherit(self) -> None:
-        """Resolve the remaining pairs from the previous snapshot."""
+        """Fall back to the previous snapshot's revision for pairs that the search did not settle."""
         before = self._before.pairs if self._before and self._reached_previous else {}
         for agent, (root, problem) in list(self._unresolved.items()):
             known = before.get(agent)

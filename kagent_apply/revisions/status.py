@@ -57,7 +57,10 @@ class Revisions(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class PairView:
-    """A pair's status and served revision. `pending` is true if any problem can clear without a commit."""
+    """A pair's status and the revision that is served for it.
+
+    `pending` is true if the pair's problem, if it has one, can go away without a new commit.
+    """
 
     status: PairStatus
     serving: PreparedRevision | None

@@ -14,7 +14,10 @@ from kagent_apply.runtime.protocol import Activity, Failure
 
 _SECRET_NAME: Final = re.compile(r"KEY|TOKEN|SECRET|PASSWORD|CREDENTIAL")
 _MIN_SECRET_LENGTH: Final = 8
-"""Shorter values, such as the dummy key `ollama`, also occur in ordinary text."""
+"""The minimum length of a credential to redact.
+
+Shorter values, such as the dummy key `ollama`, also occur in ordinary text.
+"""
 
 
 class TurnError(ApplyError):

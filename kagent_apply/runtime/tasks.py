@@ -78,7 +78,10 @@ class EventLog:
         self._publish(event)
 
     def finish(self, state: a2a_pb2.TaskState, failure: Failure | None = None) -> None:
-        """End the task. If the disk is full, it ends as FAILED, as it would after a restart."""
+        """End the task in `state`, or as FAILED if the final event cannot be written to disk.
+
+        A restarted actor would also report FAILED, because it would find the task unfinished.
+        """
         try:
             self.append(protocol.status_event(*self.ids, state, failure))
         except OSError as error:
@@ -183,7 +186,8 @@ class Actor:
     async def start(self, message: a2a_pb2.Message, token: str) -> EventLog:
         """Start the task `message.task_id`, unless it was started before.
 
-        The gateway allows one open task, so it has abandoned any other task that is still running.
+        Any other running task is canceled. The gateway sends one task at a time, so a new task means that it
+        has given up on the previous one.
         """
         async with self._starting:
             if log := self.attach(message.task_id, token):

@@ -103,7 +103,10 @@ class ConversationAccess:
 
 
 def _route(incoming: Incoming, tenant: str) -> InstanceName:
-    """Read the instance's name from the routing headers and the tenant, which must agree."""
+    """Return the instance that the request's routing headers or its `tenant` field name.
+
+    If both are present, they must name the same instance.
+    """
     namespaces, ids = set(incoming.header_values(NAMESPACE_HEADER)), set(incoming.header_values(ID_HEADER))
     if tenant:
         namespace, _, instance_id = tenant.partition("/")

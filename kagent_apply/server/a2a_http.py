@@ -118,7 +118,8 @@ _TOO_LARGE: Final = RpcFailure(
 class A2AHttpApp:
     """Translates HTTP requests into calls of the A2A methods.
 
-    `loopback_only` rejects other host names. A server without authentication needs it against DNS rebinding.
+    With `loopback_only`, the Host header must be a loopback address. This protects a server without
+    authentication from DNS rebinding attacks.
     """
 
     def __init__(
@@ -172,7 +173,10 @@ class A2AHttpApp:
                 await responder.finish(reply, cacheable=route == _CARD_PATH)
 
     def _check_origin(self, request: Request) -> None:
-        """Reject web pages, which could otherwise use the browser's loopback access or client certificate."""
+        """Reject requests made by web pages and, with `loopback_only`, requests for other hosts.
+
+        A malicious page could otherwise use the browser's client certificate or its access to localhost.
+        """
         if "origin" in request.headers or request.headers.get("sec-fetch-site", "none") != "none":
             raise RpcError(_CROSS_SITE)
         host = request.headers.get("host", "")

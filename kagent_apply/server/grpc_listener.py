@@ -32,7 +32,10 @@ _FLUSH_SECONDS: Final = 0.5
 """How long an accepted RPC may take to reach the dispatcher, and its response to leave the server."""
 
 _DEADLINE_SLACK_SECONDS: Final = 0.1
-"""A client gives up slightly before the server's copy of its deadline expires."""
+"""An RPC that is canceled this close to its deadline counts as timed out.
+
+The client's timer expires slightly before the server's.
+"""
 
 _UNIMPLEMENTED: Final = {
     "kagent.api.v1alpha1.CheckpointService": RpcFailure(
@@ -155,7 +158,10 @@ class GrpcListener:
         return make(handle, response_serializer=lambda message: message.SerializeToString())
 
     async def _read_request(self, context: Any) -> bytes:
-        """Wait for the request message. If too many clients withhold theirs, give up on the oldest."""
+        """Wait for the RPC's request message.
+
+        If too many RPCs are already waiting for a message, the oldest one fails with DEADLINE_EXCEEDED.
+        """
         if len(self._unread) >= self._limits.max_concurrent_rpcs + self._limits.max_streams:
             oldest = next(iter(self._unread))
             del self._unread[oldest]

@@ -30,7 +30,10 @@ class ListenError(ConfigError):
 
 
 def max_connections() -> int:
-    """Give each of the three listeners a quarter of the file descriptors. The store and Git need the rest."""
+    """Return the connection limit for one listener: a quarter of the open file limit.
+
+    There are three listeners, which leaves the last quarter for the store and Git.
+    """
     files = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
     return (files if 0 < files < _MAX_OPEN_FILES else _MAX_OPEN_FILES) // 4
 

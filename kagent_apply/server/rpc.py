@@ -35,7 +35,10 @@ from kagent_apply.store.interface import Store
 from kagent_apply.telemetry.instrumentation import Headers, RpcOutcome
 
 Admit = Callable[[str], AbstractContextManager[None]]
-"""Counts a request against a subject's limits while it runs. Raises `LimitExceededError`."""
+"""Takes a caller's name and returns a context manager that applies the rate and concurrency limits.
+
+Raises `LimitExceededError` if a limit is reached.
+"""
 
 Valid = TypeVar("Valid")
 Request = TypeVar("Request", bound=Message)
@@ -251,5 +254,5 @@ class RpcMethod:
 def unary_method(
     request: type[Request], handle: Callable[[Request, RpcContext], Message], *, waits: bool = False
 ) -> RpcMethod:
-    """Declare a method whose name is that of its request type without the `Request` suffix."""
+    """Declare a method named after its request type, such as `GetTask` for `GetTaskRequest`."""
     return RpcMethod(request.DESCRIPTOR.name.removesuffix("Request"), request, handle, waits)

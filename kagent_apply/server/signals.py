@@ -50,7 +50,7 @@ class SignalQueue:
         return self._received.get()
 
     def handle(self, number: int, _frame: FrameType | None) -> None:
-        """Apply the default action to a repeated stop signal. Runs in the main thread."""
+        """Terminate the process on a second SIGTERM or SIGINT. Runs in the main thread."""
         if self._is_repeated(number):
             signal.signal(number, signal.SIG_DFL)
             os.kill(os.getpid(), number)

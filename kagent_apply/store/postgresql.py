@@ -161,7 +161,10 @@ class _ResponseTimeoutError(Exception):
 
 
 def _with_deadline(gen: Generator[Any, Any, T], deadline: float) -> Generator[Any, Any, T]:
-    """Forward `gen` until the deadline. While the socket is idle, psycopg periodically sends 0."""
+    """Wrap psycopg's I/O generator so that it raises if the socket is still idle at `deadline`.
+
+    psycopg periodically sends 0 to the generator while it waits, which lets this check the time.
+    """
     try:
         wanted = next(gen)
         while True:

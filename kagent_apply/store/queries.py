@@ -92,7 +92,7 @@ _LEASE_COLUMNS: Final[dict[str, Any]] = {
     "holder": bindparam("holder"),
     "held_until": Now() + bindparam("seconds", type_=SECONDS),
 }
-"""Sets the lease. Without a holder, `held_until` records when the lease was released."""
+"""The column values that set a lease. If `holder` is null, `held_until` is the time of release."""
 
 _SAME_VERSION: Final = (
     INSTANCE.c.id == bindparam("same_id"),
@@ -134,7 +134,10 @@ _REPLACE: Final = (
     )
 )
 _TOMBSTONE: Final = _REPLACE.values({INSTANCE.c.revision_key: None})
-"""Also clears `revision_key`. Other updates omit that column to avoid rewriting its index."""
+"""The update for a deleted instance: `_REPLACE`, plus clearing `revision_key`.
+
+Other updates omit that column to avoid rewriting its index.
+"""
 
 _RENEW: Final = (
     update(INSTANCE)
@@ -245,7 +248,7 @@ def _lease_values(lease_request: LeaseRequest | None) -> dict[str, Any]:
 
 
 _SHORT_LIST_SIZE: Final = 1000
-"""A list with at most this many remaining entries is cheap to scan in full."""
+"""A listing key that matches at most this many more instances is cheap to scan in full."""
 
 _DELETE_LISTING: Final = delete(LISTING).where(
     LISTING.c.instance == bindparam("owner"), LISTING.c.key.in_(bindparam("keys", expanding=True))
@@ -288,7 +291,7 @@ def list_instances(
 
 
 def sort_short_lists_first(connection: Connection, keys: Sequence[bytes], after: str) -> Sequence[bytes]:
-    """Order listing keys so that the query scans a short list, if there is one."""
+    """Put the listing keys that match few instances first, because the page query scans the first key."""
     if len(keys) == 1:
         return keys
     return sorted(keys, key=lambda key: _is_long(connection, key, after))
@@ -323,7 +326,10 @@ def _is_long(connection: Connection, key: bytes, after: str) -> bool:
 
 
 def _is_in(key: str, instance: ColumnElement[str]) -> ColumnElement[bool]:
-    """Test list membership row by row. PostgreSQL would turn EXISTS into a join over whole lists."""
+    """Build an SQL condition that is true if `instance` is listed under `key`.
+
+    This is a scalar subquery because PostgreSQL would turn EXISTS into a join over all rows of the key.
+    """
     other = LISTING.alias(f"of_{key}")
     row = select(other.c.key).where(other.c.key == bindparam(key), other.c.instance == instance)
     return row.limit(1).scalar_subquery().is_not(None)

@@ -79,7 +79,7 @@ METADATA: Final = MetaData(
 )
 
 _KEY_CACHE_SIZE: Final = 1024
-"""Instances of the same agent share most keys, so the digests are cached."""
+"""The number of index key digests to cache. Instances of the same agent share most of their keys."""
 
 Label = tuple[str, str]
 """A label key and value."""
@@ -214,11 +214,12 @@ INSTANCE: Final = Table(
     Column("active_at", SECONDS),
     Column("suspending_until", SECONDS),
 )
-"""All instances. A deleted instance remains as a tombstone with a null `revision_key`.
+"""All instances. A deleted instance keeps its row, with a null `revision_key`.
 
-`held_until` is the time at which the lease expires or was released. Every running member has been in use at
-or after `active_at`, which is null if none is running. `suspending_until` is the lease for suspending idle
-members.
+`held_until` is when the operation's lease expires or was released.
+
+`active_at` is used to find idle actors: no running member was last used before this time. It is null if no
+member is running. `suspending_until` is when a replica's lease for suspending idle members expires.
 """
 
 Index(

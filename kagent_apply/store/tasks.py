@@ -225,12 +225,15 @@ class TaskStore:
         return {row[0]: row[1] for row in self._read(_LAST_NUMBERS, keys=keys)}
 
     def dispatch(self, key: int, lease: LeaseRequest, token_digest: bytes) -> bool:
-        """Mark a task as dispatched and replace its member token. Return False if the lease was lost."""
+        """Record that a task's message may reach the actor, and store the digest of its new member token.
+
+        Return False if this replica no longer holds the task's lease.
+        """
         values = {"owner": lease.holder, "seconds": lease.seconds, "token_digest": token_digest}
         return self._write(_DISPATCH, task_key=key, **values)
 
     def append(self, holder: str, events: Sequence[Event], statuses: Mapping[int, Status]) -> set[int]:
-        """Commit events of many tasks, skipping tasks that `holder` has lost. Return the others' keys."""
+        """Store the events of the tasks whose lease `holder` still has, and return those tasks' keys."""
 
         def write(connection: Connection) -> set[int]:
             keys = list({event.task for event in events})
@@ -245,7 +248,10 @@ class TaskStore:
         return self.database.write(write)
 
     def finish(self, holder: str, event: Event, status: Status, result: bytes) -> bool:
-        """Commit a task's last event and ask its children to stop. Return False if the lease was lost."""
+        """Store a task's last event and result, and request cancellation of its sub-agents' tasks.
+
+        Return False if `holder` no longer has the task's lease.
+        """
 
         def write(connection: Connection) -> bool:
             values = {"task_key": event.task, "owner": holder, "result": result, **status._asdict()}
@@ -264,7 +270,7 @@ class TaskStore:
         self._write(update(TASK).where(_BY_KEY), task_key=key, lost=True)
 
     def cancel(self, key: int) -> None:
-        """Ask the holder of a task to cancel it."""
+        """Record a cancellation request for the replica that is running the task."""
         self.database.write_one(lambda connection: _request_stop(connection, [key], Stop.CANCELED))
 
     def drain(self, instance_id: str) -> bool:
@@ -284,7 +290,7 @@ class TaskStore:
         return {key: Stop(stop or Stop.DEADLINE) for key, stop in self._read(_STOPPING, owner=holder)}
 
     def acquire(self, lease: LeaseRequest) -> Sequence[int]:
-        """Renew the holder's leases that are due and take over expired ones. Return the keys of both."""
+        """Renew this replica's expiring task leases and take over expired ones. Return the tasks' keys."""
         values = {"owner": lease.holder, "remaining": lease.seconds * _RENEW_FRACTION}
         if not self._read(_LEASE_DUE, **values):
             return []
@@ -297,11 +303,11 @@ class TaskStore:
         return self.database.write_one(lambda connection: connection.scalars(statement, values).all())
 
     def release(self, holder: str) -> None:
-        """Let other replicas take over the holder's tasks immediately."""
+        """Release all task leases of `holder`, so that other replicas can take over immediately."""
         self._write(update(TASK).where(_HELD).values(holder=None, held_until=0), owner=holder)
 
     def claim_idle(self, idle_seconds: float, lease_seconds: float) -> tuple[Instance, list[str]] | None:
-        """Find an instance that may have idle members, and return it with their paths.
+        """Lease an instance in order to suspend its idle members. Return it and the idle members' paths.
 
         `is_suspending` is true for the instance until `release_idle` is called or the lease expires.
         """
@@ -330,7 +336,10 @@ class TaskStore:
         self._write(statement, instance_id=instance_id)
 
     def release_idle(self, instance_id: str, idle_seconds: float, suspended: Collection[str] | None) -> None:
-        """Release the lease and schedule the next check. `suspended` is None if suspension failed."""
+        """Release the lease taken by `claim_idle`, and schedule the next check for idle members.
+
+        `suspended` has the paths of the members that were suspended, or is None if suspending failed.
+        """
 
         def write(connection: Connection) -> None:
             awake = [

@@ -33,7 +33,7 @@ STATES: Final[Mapping[int, ActorState]] = dict(enumerate(ActorState, 1))
 """Actor states by enum number. Both API versions use the same numbers; v1alpha1 stops at 7."""
 
 _POOL_IS_FULL: Final = "no free workers"
-"""Only this text distinguishes a full worker pool from other FAILED_PRECONDITION errors."""
+"""The error text for a full worker pool. Its status, FAILED_PRECONDITION, also has other causes."""
 
 _PROBE_ATESPACE: Final = "kagent-apply"
 _IMPLEMENTED_CODES: Final = frozenset(
@@ -65,8 +65,9 @@ TRANSITIONAL_STATES: Final[Mapping[ActorState, Goal]] = {
 def next_call(goal: Goal, state: ActorState, *, rejected: bool) -> Goal | None:
     """Choose the RPC that moves an actor towards `goal`, or None to wait.
 
-    Newer servers reject reversing a transition. After such a rejection, the current transition is completed
-    first, because the process that started it may have died.
+    Newer servers refuse to reverse a transition, such as resuming an actor that is being suspended. If that
+    happened (`rejected`), return the RPC that completes the transition, because whoever started it may have
+    died.
     """
     if state in _WAIT_ONLY_STATES:
         return None
@@ -232,7 +233,7 @@ class ControlDriver:
         return found
 
     def _transition(self, goal: Goal, actor: Actor, timeout: float) -> Actor:
-        """Move an actor to `goal`. If it appears to be there already, confirm that with a read."""
+        """Move an actor to `goal`. If `actor` is already in that state, re-read it in case it is stale."""
         deadline = self._begin(timeout)
         found = self._require_actor(actor, deadline) if actor.state in FINAL_STATES[goal] else actor
         read_back = partial(self._require_actor, found, deadline)

@@ -120,7 +120,7 @@ class Route:
 
 @runtime_checkable
 class ActorWaker(Protocol):
-    """An optional driver capability that conversations require."""
+    """A driver that can start an actor on demand. The gateway needs this to deliver messages."""
 
     def wake(self, actor: Actor, member: PreparedMember, timeout: float) -> tuple[Route, bool]:
         """Start a suspended or crashed actor. Return its route and whether it lost state in a crash."""

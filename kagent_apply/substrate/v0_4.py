@@ -127,7 +127,10 @@ class V04Driver(ControlDriver):
         return actor.state is ActorState.RUNNING
 
     def _revert(self, actor: Actor, deadline: RetryBudget) -> Actor:
-        """Call RevertActor once. It also accepts running actors, so a blind retry could discard new state."""
+        """Restore a crashed actor to its last snapshot.
+
+        RevertActor is never retried. It also works on running actors, so a retry could discard new state.
+        """
         request = ateapi_pb2.RevertActorRequest(actor=object_ref(actor.name))
         call = Call("RevertActor", describe_actor(actor.name), request, ateapi_pb2.RevertActorResponse)
         reply = call_once(self._transport, call, deadline)

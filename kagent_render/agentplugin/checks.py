@@ -116,7 +116,7 @@ def _check_config_hash(compiled: CompiledAgent) -> Iterator[Diagnostic]:
 
 
 def _check_size(compiled: CompiledAgent) -> Iterator[Diagnostic]:
-    """Report an oversized ConfigMap at the plugin with the largest config."""
+    """Report a ConfigMap that exceeds 1 MiB. The error points at the plugin with the largest config."""
     size = sum(len(key) + len(text.encode()) for key, text in compiled.data.items())
     if size > MAX_CONFIG_BYTES and compiled.rendered:
         longest = max(compiled.rendered, key=lambda plugin: len(plugin.config))
@@ -236,7 +236,10 @@ def _check_dependencies(
 
 
 def _plugin_names_by_profile(compiled: CompiledAgent) -> dict[str, set[str]]:
-    """Collect the object names and manifest names in each profile, because Hermes accepts either."""
+    """Return the names by which one plugin can depend on another, for each profile.
+
+    Hermes accepts both the AgentPlugin's name and the name in its `plugin.yaml`.
+    """
     names: dict[str, set[str]] = {}
     for plugin in compiled.rendered:
         profile_names = names.setdefault(plugin.profile, set(BUNDLED_PLUGINS))

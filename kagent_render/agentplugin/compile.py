@@ -54,7 +54,10 @@ from kagent_render.formats.document import Document
 from kagent_render.source.objects import suggest_kind
 
 _PROFILE_MOUNT_ROOT: Final = "/opt/agent-plugins"
-"""Outside the agent's home, because a mount inside a profile's directory prevents its creation."""
+"""The directory under which plugins with a `targetProfile` are mounted.
+
+It is outside the agent's home, because a mount in a profile's directory stops the profile from being created.
+"""
 
 _DEFAULT_PULL_POLICY: Final = "IfNotPresent"
 
@@ -231,7 +234,10 @@ def _resembles_kind(document: Document, kind: str) -> bool:
 
 
 def _may_reference(document: Document, agent: PlatformAgentRef) -> bool:
-    """Return whether an invalid plugin could reference the agent. Unreadable fields match anything."""
+    """Return whether an invalid plugin could belong to `agent`.
+
+    If the plugin's namespace or `agentRef` cannot be read, that field is assumed to match.
+    """
     spec, namespace = document.value.get("spec"), document.ref.namespace
     name = spec.get("agentRef") if isinstance(spec, dict) else None
     same_namespace = not namespace or namespace == agent.namespace

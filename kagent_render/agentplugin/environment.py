@@ -115,7 +115,7 @@ Variable = TypeVar("Variable", bound=Named)
 def merge_env(defaults: Iterable[Variable], custom: Iterable[Variable]) -> tuple[Variable, ...]:
     """Merge variables as the operator does: override defaults in place and append new names.
 
-    If `custom` repeats a name, the last value is used at the position of the first.
+    A name that is repeated in `custom` keeps its first position but takes its last value.
     """
     overrides = {variable.name: variable for variable in custom}
     merged = [overrides.get(variable.name, variable) for variable in defaults]

@@ -128,7 +128,10 @@ def _ends_in_number(text: str) -> bool:
 
 
 def _parse_digits(text: str, index: int, number: int) -> tuple[int, int]:
-    """Append the digits at `index` to `number`, overflowing like int64. Return it and the end index."""
+    """Parse the digits at `index` as a continuation of `number`, and return (value, end index).
+
+    The value wraps around on overflow, like Go's int64.
+    """
     for digit in itertools.takewhile(str.isdecimal, text[index:]):
         number = (number * 10 + ord(digit) - ord("0") + _INT64_OFFSET) % (2 * _INT64_OFFSET) - _INT64_OFFSET
         index += 1

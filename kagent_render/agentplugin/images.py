@@ -101,7 +101,10 @@ def _resolve_offline(
 
 
 def mark_uninspected(image: PluginImage) -> PluginImage:
-    """Mark an image as not inspected. The note is fixed, so the lock does not depend on the cause."""
+    """Return a copy of `image` that is marked as not inspected.
+
+    The note omits the reason, so that the lock is the same whatever prevented the inspection.
+    """
     return dataclasses.replace(image, manifest=None, note=_UNINSPECTED_NOTE)
 
 

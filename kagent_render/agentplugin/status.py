@@ -139,7 +139,7 @@ def select_plugins(agent: PlatformAgent, plugins: Iterable[AgentPlugin]) -> tupl
 def admit_plugins(selected: Iterable[AgentPlugin]) -> tuple[AgentPlugin, ...]:
     """Return the plugins that the operator renders: those with a valid, unique name.
 
-    Unlike in `plugin_statuses`, an invalid name does not make a later plugin a duplicate.
+    Plugins with invalid names are ignored when looking for duplicates. `plugin_statuses` does count them.
     """
     seen: set[str] = set()
     admitted = []

@@ -227,7 +227,10 @@ NoUserinfoInImage: Final = StringCheck(
     schema={"anyOf": [{"pattern": _PINNED}, {"not": {"pattern": USERINFO_PATTERN}}]},
 )
 NoUserinfoInPinnedImage: Final = dataclasses.replace(NoUserinfoInImage, cel=None, schema={})
-"""Variant without schema keywords, for fields whose digest pattern already forbids a second `@`."""
+"""`NoUserinfoInImage` without its CEL and JSON Schema rules, for images that are pinned by digest.
+
+The pattern of those fields already forbids the extra `@` that credentials would need.
+"""
 
 Url = Annotated[str, NoUserinfo]
 

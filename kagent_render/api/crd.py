@@ -38,7 +38,7 @@ _AGE: Final = {"jsonPath": ".metadata.creationTimestamp", "name": "Age", "type":
 
 PLUGIN_NAME: Final = "^[a-z][a-z0-9]*$"
 MAX_PLUGIN_NAME_LENGTH: Final = 56
-"""The operator derives a directory, a Python module and a volume name from the plugin name."""
+"""The longest plugin name for which the volume name `plugin-<name>` fits in 63 characters."""
 
 PROTECTION_ANNOTATIONS: Final[Mapping[str, str]] = {
     # Deleting a CRD deletes all of its objects.

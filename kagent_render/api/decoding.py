@@ -419,7 +419,9 @@ def _decode_secret(document: Document) -> Secret | list[Diagnostic]:
 
 
 def _decode_external_secret(document: Document) -> Secret | list[Diagnostic]:
-    """Derive the Secret that an ExternalSecret creates, unless only the provider knows its keys.
+    """Derive the name and keys of the Secret that an ExternalSecret creates.
+
+    Return an empty list if it uses `dataFrom` or `templateFrom`, because the keys are then unknown.
 
     The keys in `target.template.data` replace the fetched keys unless `mergePolicy` is `Merge`.
     """

@@ -361,7 +361,10 @@ def _translate_error(model: type[StrictModel], error: ErrorDetails, root: FieldP
 
 
 def _uses_custom_message(error: str, custom: CustomMessage) -> bool:
-    """Return whether `custom` applies. For a missing field, it applies only if it has a specific reason."""
+    """Return whether `custom` replaces the message for this type of pydantic error.
+
+    For a missing field, it does so only if its reason code is not the generic `InvalidSpec`.
+    """
     return error in _CUSTOMIZABLE_ERRORS or (error == "missing" and custom.reason is not Reason.INVALID_SPEC)
 
 

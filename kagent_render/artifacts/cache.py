@@ -555,7 +555,7 @@ def _select_removals(
     contents: Sequence[CacheFile],
     cutoff: PruneCutoff,
 ) -> Iterator[PrunedFile]:
-    """Yield the files to remove, with entries before the content that they refer to."""
+    """Yield the files to remove: first those in `sources/`, then those in `contents/`."""
     present = {file.name for file in contents}
     referenced: set[str] = set()
     freed: set[str] = set()

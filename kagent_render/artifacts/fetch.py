@@ -36,7 +36,10 @@ class Fetcher(Protocol):
 
     @property
     def reads_paths(self) -> bool:
-        """Whether only the requested paths are read, so that one can fail while another succeeds."""
+        """Whether the fetcher reads only the requested paths instead of the whole artifact.
+
+        If so, a problem under one path need not fail the other paths.
+        """
         ...
 
     def fetch(self, origin: Origin, paths: Sequence[str], context: FetchContext) -> Package:
@@ -155,7 +158,10 @@ def _download_origin(
 def _fetch_paths(
     fetcher: Fetcher, origin: Origin, sources: Sequence[ArtifactSource], context: FetchContext
 ) -> dict[ArtifactSource, Outcome]:
-    """Fetch all paths together. If one is unsafe or too large, retry them separately to isolate it."""
+    """Fetch the paths of all `sources` in one download.
+
+    If some content is unsafe or too large, fetch each path separately so that only the affected ones fail.
+    """
     try:
         package = fetcher.fetch(origin, [source.path for source in sources], context)
     except ArtifactError as error:

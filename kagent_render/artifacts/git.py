@@ -200,7 +200,7 @@ class _CommitObjects:
         raise self._missing_object_error(object_id, kind)
 
     def _missing_object_error(self, object_id: str, kind: str) -> GitFetchError:
-        """Report a missing object, as a digest mismatch if the server sent another in its place."""
+        """Build the error for a missing object. If the server sent a different one, report a mismatch."""
         unexpected = {found for pack in self._packs for found, object_kind in pack if object_kind == kind}
         unexpected.difference_update(self._referenced_ids(kind))
         if unexpected:

@@ -81,7 +81,10 @@ class Package:
         return Package({path: self.files[path] for path in chosen})
 
     def directory(self, path: str) -> Package:
-        """Return the files under `path`, relative to it. Unlike `subtree`, keep links that leave it."""
+        """Return the files in the directory `path`, with names relative to that directory.
+
+        Unlike `subtree`, this keeps links whose target is outside the directory.
+        """
         return Package(
             {name[len(path) + 1 :]: self.files[name] for name in self._paths_under(path)},
             outside=tuple(name[len(path) + 1 :] for name in self.outside if name.startswith(f"{path}/")),
@@ -102,7 +105,7 @@ class Package:
         return self._paths[start : bisect_left(self._paths, f"{path}0")]
 
     def _real_path(self, path: str) -> str:
-        """Resolve `path` using its longest prefix that is a link."""
+        """Return `path` with the deepest link in it replaced by that link's target."""
         prefix = path
         while prefix:
             if prefix in self.links:

@@ -123,7 +123,11 @@ class S3Fetcher:
             return self._clients[key]
 
     def _is_trusted(self, origin: S3Source) -> bool:
-        """Check whether the endpoint is the service that the user's credentials are for, or is trusted."""
+        """Return whether requests for `origin` may be signed with the user's AWS credentials.
+
+        The endpoint must be the one in the user's AWS settings (by default, Amazon S3), or be listed in
+        KAGENT_TRUSTED_ORIGINS.
+        """
         endpoint, configured = self._endpoint(origin), self._user_settings.endpoint
         if endpoint is None or is_trusted(endpoint, configured or ""):
             return True

@@ -252,7 +252,10 @@ def check_vendorable(source: ArtifactSource, package: Package) -> None:
 
 
 def find_converting_line(attributes: bytes) -> int | None:
-    """Return the number of the first `.gitattributes` line that enables a conversion, for any pattern."""
+    """Return the number of the first `.gitattributes` line that lets Git rewrite file content.
+
+    Line ending conversion is an example. The line counts even if its pattern matches no file.
+    """
     for number, line in enumerate(attributes.decode(errors="replace").split("\n"), 1):
         pattern, *words = line.split() or [""]
         if not pattern.startswith(("#", "[attr]")) and any(map(_converts, words)):

@@ -120,7 +120,7 @@ def _has_failed(report: RootReport) -> bool:
 
 
 def format_render_summary(report: RootReport, *, stopped: bool) -> str:
-    """Summarize the rendering of one root. `stopped` is the flag that `render_roots` returns."""
+    """Summarize the rendering of one root. `stopped` is true if a failure prevented all writes."""
     if _is_untouched(report, stopped=stopped):
         return "nothing was written" + ("" if _has_failed(report) else ", because another root failed")
     written = _format_changes(len(report.changed) - report.removed, report.removed)

@@ -176,7 +176,10 @@ def _is_within(path: str, directory: str) -> bool:
 
 
 def is_relevant(path: str, roots: Iterable[RootFilter], kind: Callable[[str], PathKind]) -> bool:
-    """Return True if a change to an absolute path should trigger a run. The innermost root decides."""
+    """Return True if a change to an absolute path should trigger a run.
+
+    If projects are nested, use the filter of the innermost project that contains the path.
+    """
     name = path.rpartition("/")[2]
     if "/.git/" in f"{path}/" or (name != CONFIG_FILE and _EDITOR_TEMP_FILE.fullmatch(name)):
         return False

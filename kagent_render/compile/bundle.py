@@ -107,7 +107,8 @@ class Bundle:
     """The resolved configuration of one boundary.
 
     `path` is the binding path of the boundary's top agent, and is empty for the pair's root.
-    `on_kagent_runtime` is set if it runs on kagent-runtime, which contacts no controller or skill source.
+    `on_kagent_runtime` is true if the boundary runs on kagent-runtime, which neither calls the kagent
+    controller nor downloads skills.
     """
 
     namespace: str

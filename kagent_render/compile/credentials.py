@@ -49,7 +49,7 @@ FRAMING_HEADERS: Final = frozenset(
         "upgrade",
     }
 )
-"""Routing, framing and hop-by-hop headers (RFC 9110 §7.6.1), which cannot be bound."""
+"""Headers that cannot carry an injected Secret: routing, framing and hop-by-hop ones (RFC 9110 §7.6.1)."""
 
 _SECRET_KEY = re.compile(r"(?!\.$|\.\.)[-._a-zA-Z0-9]{1,253}")
 _SENSITIVE_FIELDS = frozenset({"defaultHeaders", "env", "headersFrom"})
@@ -242,7 +242,7 @@ def _check_literals(bound: BoundHeaders, literals: Iterable[LiteralHeader]) -> I
 
 
 def _check_schemes(bundle: Bundle, adapter: Adapter, bound: BoundHeaders) -> Iterator[Diagnostic]:
-    """Report bound hosts that are called both with and without TLS."""
+    """Report hosts that receive an injected Secret and are called over both HTTP and HTTPS."""
     schemes: defaultdict[str, set[str]] = defaultdict(set)
     for origin in bundle.egress:
         destination = parse_destination(origin)
@@ -268,7 +268,10 @@ def _mixed_scheme_error(field: Provenance, host: str, header: str, bound_by: Pro
 
 
 def _check_tools_host(bundle: Bundle, bound: BoundHeaders, policy: Policy) -> Iterator[Diagnostic]:
-    """Report bindings for the host of `tools.url`, which must receive the runtime's own token."""
+    """Report Secrets that the egress gateway would inject into requests to the host of `tools.url`.
+
+    That host serves calls to Dedicated agents, which must carry the runtime's own token.
+    """
     origin = url_origin(policy.tools_url) if bundle.dedicated else None
     tools = parse_destination(origin).host if origin is not None else None
     for (host, header), use in bound.items():

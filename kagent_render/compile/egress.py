@@ -28,10 +28,10 @@ MAX_RULES: Final = 256
 
 @dataclass(frozen=True, slots=True)
 class EgressUse:
-    """A destination and the source fields that require it.
+    """A host that a boundary connects to, and the manifest fields that are responsible.
 
-    `field` causes the connection and `host_field` supplies the host name. Either is None if it comes from
-    RenderConfig.
+    `field` makes the connection necessary, and `host_field` contains the host name. Each is None if the
+    setting is in RenderConfig instead of a manifest.
     """
 
     destination: Destination

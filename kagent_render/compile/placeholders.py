@@ -21,9 +21,10 @@ _MARKER: Final = "__KAGENT_ENV["
 
 
 def check_placeholders(agent: AgentConfiguration, output: AdapterOutput) -> Iterator[Diagnostic]:
-    """Report an error if a boundary's configuration has more placeholders than Secret headers.
+    """Report `__KAGENT_ENV[...]__` placeholders that come from a manifest instead of the adapter.
 
-    Counting in the output covers every field, including text that a prompt template assembles.
+    The `python` adapter writes one per header that uses a Secret, so any further one came from the user.
+    Counting them in the generated configuration also finds those that a prompt template assembles.
     """
     found = sum(str(document.value).count(_MARKER) for document in output.documents)
     if found > (_count_secret_headers(agent) if output.name == python.NAME else 0):

@@ -143,10 +143,10 @@ def _describe_server(tool: McpTool) -> str:
 def check_requirements(
     requirements: tuple[Requirement, ...], record: CapabilityRecord, adapter: Adapter
 ) -> list[Diagnostic]:
-    """Report requirements that are unsupported or unproven.
+    """Report features that a boundary needs but that its runtime lacks or has not been tested with.
 
-    A requirement is unsupported if the record denies it or the adapter cannot express it. That is an error
-    at every field with the requirement. An unproven requirement is a warning at the first such field.
+    If the capability record or the adapter does not support a feature, every field that needs it gets an
+    error. If the record marks it `unproven`, only the first such field gets a warning.
     """
     denied = [need for need in requirements if record.denies(need)]
     inexpressible = [need for need in requirements if not (adapter.can_express(need) or record.denies(need))]

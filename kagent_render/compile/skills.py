@@ -225,7 +225,7 @@ class _ArtifactPinner:
 def _unavailable_error(
     source: ArtifactSource, outcome: LockedContent | ArtifactError, names: tuple[str, ...], *, plugin: bool
 ) -> ArtifactError:
-    """Explain why content is unavailable. A conflict between locks takes precedence."""
+    """Return the error for an unavailable artifact. If locks disagree about its digest, report that."""
     if not isinstance(outcome, LockedContent):
         return outcome
     contradiction = outcome.find_conflict(names, plugin=plugin)

@@ -64,7 +64,7 @@ class Dependency:
         return f"{self.kind}/{self.name}"
 
     def resolve_namespace(self, namespace: str) -> str:
-        """Return the dependency's namespace, given its user's. Artifacts and images have none."""
+        """Return `namespace` for a Kubernetes object, or an empty string for an artifact or image."""
         return "" if self.kind in ("Artifact", "Image") else namespace
 
 
@@ -314,7 +314,10 @@ def _failure_reason(diagnostics: Iterable[Diagnostic], *, blocked: bool) -> str:
 def template_dependencies(
     template: AgentTemplate, inventory: Inventory, resolved: ResolvedTemplate | None
 ) -> tuple[Dependency, ...]:
-    """List a template's dependencies. Without `resolved`, the keys that its prompt includes are unknown."""
+    """List a template's dependencies.
+
+    If `resolved` is None, the result does not say which ConfigMap keys the prompt includes.
+    """
     dependencies = [
         *_model_dependencies(template, inventory, resolved),
         *_server_dependencies(template, inventory),

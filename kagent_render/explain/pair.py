@@ -89,8 +89,8 @@ def filter_explanations(
 ) -> list[Explanation]:
     """Select the explanations for a field. `fields` maps each boundary path to the field requested.
 
-    Matches at or below the field are preferred. Failing that, this returns the closest enclosing field, or
-    else any field that contains the text.
+    Return the first of these that exists: the field and its children, its closest parent, or all fields whose
+    path contains the requested text.
     """
     wanted = {path: field.strip().strip(".") for path, field in fields.items()}
     if CREDENTIALS in wanted.values() and (secret := [e for e in explanations if e.credential]):
@@ -407,7 +407,7 @@ def egress_sources(bundle: Bundle, adapter: Adapter, policy: Policy, origin: str
 
 
 def egress_setting(policy: Policy, origin: str) -> FieldPath:
-    """Return the RenderConfig field that allows an origin that no manifest refers to."""
+    """Return the RenderConfig field that sets `origin`, which must be a controller or tools address."""
     settings: dict[str | None, FieldPath] = {
         url_origin(policy.controller_url): ("spec", "controller"),
         url_origin(f"http://{policy.controller_grpc}"): ("spec", "controller"),
@@ -467,7 +467,7 @@ def _describe_secret(secret: SecretKeyRef) -> str:
 
 @dataclass(frozen=True, slots=True)
 class CapabilityNeed:
-    """A capability requirement in lock notation. `met` is None if runtime support is unproven."""
+    """A required capability, written as in the lock. `met` is None if runtime support is untested."""
 
     requirement: str
     met: bool | None

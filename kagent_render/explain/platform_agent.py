@@ -185,7 +185,10 @@ class ConfigProvenance(Provenance):
 def plugin_sources(
     compiled: CompiledAgent, configs: Mapping[str, Mapping[str, Any]], key: str, path: tuple[str, ...]
 ) -> Iterator[Provenance]:
-    """Yield the plugins that set a value: all contributors to a list, otherwise only the last."""
+    """Yield the plugin fields that determine a config value.
+
+    Lists are merged, so every plugin that sets one counts. For any other value, only the last plugin counts.
+    """
     contributors = [plugin for plugin in compiled.rendered if _contributes_to(plugin, key, path)]
     if path == ("plugins", "enabled"):
         yield from (Provenance(plugin.document, ("metadata", "name")) for plugin in contributors)

@@ -270,8 +270,8 @@ class Composer:
 def text_with_lone_tags(text: str) -> str:
     """Return `text` if it may contain the bare tag `!`, or an empty string otherwise.
 
-    Parser events do not report this tag, so `scalar_value` has to search the source for it. An empty string
-    lets it skip the search.
+    Parser events do not report this tag, so `scalar_value` looks for it in the returned text. Returning an
+    empty string avoids that work for files without the tag.
     """
     return text if "!" in text and _LONE_TAG.search(text) else ""
 

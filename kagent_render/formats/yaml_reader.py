@@ -467,7 +467,10 @@ def _literal_at(node: PositionNode, field: FieldPath) -> LiteralBlock | None:
 
 
 def _prune_positions(node: PositionNode, value: Any) -> PositionNode:
-    """Drop the positions of fields that were stripped from `value`, so that their names are not kept."""
+    """Drop the positions of fields that are no longer in `value`.
+
+    Positions are keyed by field name, so they would otherwise keep text that was stripped from a Secret.
+    """
     index, children = node
     if isinstance(children, dict) and isinstance(value, dict):
         entries = {

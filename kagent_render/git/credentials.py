@@ -51,7 +51,7 @@ def find_credentials(url: str, timeout: float) -> GitCredentials | None:
 
 
 def has_catch_all_helper(url: str, timeout: float) -> bool:
-    """Return whether a credential helper would also answer if `url` had an unknown host."""
+    """Return whether a credential helper gives credentials to any host, by asking it about a fake one."""
     return _query_helpers(urlsplit(url)._replace(netloc=PROBE_HOST), timeout) is not None
 
 
@@ -121,7 +121,10 @@ def _helper_environment(variables: Mapping[str, str]) -> dict[str, str]:
 
 
 def _read_netrc(host: str) -> GitCredentials | None:
-    """Return the netrc entry for `host`. Ignore `default`, which any server could request."""
+    """Return the netrc credentials for `host`.
+
+    The `default` entry is ignored, because it would be sent to any server that a manifest names.
+    """
     path = Path(os.environ.get("NETRC") or "~/.netrc").expanduser()
     try:
         if host == "default" or not path.is_file() or path.stat().st_size > _MAX_NETRC_BYTES:

@@ -263,7 +263,10 @@ def _open_pack(path: Path, object_format: DulwichFormat) -> _PackFile | None:
 
 
 def _inflate_budget(limit: int) -> InflateBudget:
-    """Return a budget for one object, with headroom for a larger base and intermediate delta results."""
+    """Return the decompression limits for reading an object of up to `limit` bytes.
+
+    They exceed `limit`, because the object may be stored as a chain of deltas against larger objects.
+    """
     return InflateBudget(SizeLimits(content=4 * limit, archive=16 * limit))
 
 

@@ -69,7 +69,10 @@ class Advertisement:
 
     @property
     def supports_filter(self) -> bool:
-        """Whether partial fetches work. Version 0 servers rarely allow fetching omitted blobs later."""
+        """Whether blobs can be left out of a fetch and requested later.
+
+        This is always false for protocol version 0, whose servers rarely allow the later request.
+        """
         return self.version == 2 and "filter" in self._fetch_features
 
     @property

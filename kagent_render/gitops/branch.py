@@ -371,7 +371,10 @@ def _open_source(options: RunOptions) -> SourceCommit:
 
 
 class _BranchPublisher:
-    """Runs one commit request. Each attempt renders again, because retention depends on the branch tip."""
+    """Renders and commits the output for one `CommitRequest`.
+
+    Each retry renders again, because the revisions to retain depend on the branch's latest commit.
+    """
 
     def __init__(
         self, options: RunOptions, request: CommitRequest, source: SourceCommit, progress: Progress
@@ -447,7 +450,7 @@ class _BranchPublisher:
         return replace(result, new=new, pushed=self._publish(new, local, remote))
 
     def _choose_parent(self, local: str | None, remote: str | None) -> str | None:
-        """Return whichever tip is ahead. Raises BranchError if they have diverged."""
+        """Return the local or the remote commit, whichever is ahead. Raise BranchError if they diverged."""
         if remote is None or local is None or local == remote:
             return local if remote is None else remote
         if self._is_ancestor(local, remote):

@@ -246,7 +246,10 @@ def _join_path(prefix: str, name: bytes) -> str:
 
 @dataclass(frozen=True, slots=True)
 class SourceCommit:
-    """The commit to render, and the roots found for `selected_path`, which is relative to the repository."""
+    """The commit to render and its selected projects.
+
+    `selected_path` is the command's PATH argument, relative to the repository.
+    """
 
     commit: str
     files: Reader
@@ -348,7 +351,7 @@ def plan_branch_update(
 def _find_emptied(
     planned: Sequence[_RootPlan], abandoned: Sequence[AbandonedOutput], cleanups: Sequence[Cleanup]
 ) -> Iterator[str]:
-    """Yield the output directories that would lose every agent, other than by a move."""
+    """Yield the output directories from which every agent would be deleted, excluding moved ones."""
     for item in planned:
         if item.run and removes_everything(item.run.planned.plan, item.run.drift.comparison):
             yield item.path(item.run.config.output)
@@ -409,7 +412,10 @@ class _RootPlan:
 def _previous_directories(
     root: Root, tip: BranchTip, abandoned: Iterable[AbandonedOutput]
 ) -> tuple[str, ...]:
-    """Return the likely old locations of a root's output, if it has none at its current location."""
+    """Return the directories on the branch that may hold a project's output from before it was moved.
+
+    The result is empty if the branch already has output at the current location.
+    """
     if root.config is None or tip.files.files(output_path(root.repo_path, root.config.output)).paths:
         return ()
     return rank_previous_outputs(
@@ -563,7 +569,10 @@ class Cleanup:
 
 @dataclass(frozen=True, slots=True)
 class AbandonedOutput:
-    """An output directory whose root was deleted, moved or reconfigured, and the records that name it."""
+    """An output directory whose project was deleted, moved or given a different `spec.output`.
+
+    `records` maps the path of each `SourceRecord` for this directory to its pair or PlatformAgent.
+    """
 
     root_path: str
     output: str
@@ -576,7 +585,10 @@ class AbandonedOutput:
 
 
 def find_abandoned_outputs(tip: BranchTip, source: SourceCommit) -> list[AbandonedOutput]:
-    """Find output directories within the selected path that have records but no current root."""
+    """Find the output directories that a `SourceRecord` names but that their project no longer uses.
+
+    Only the projects that the command's PATH selects are considered.
+    """
     current = {(root.repo_path, root.config.output) for root in source.roots if root.config is not None}
     rendered = {root.repo_path for root in source.roots}
     by_output: dict[tuple[str, str], dict[str, Owner]] = {}
@@ -643,7 +655,10 @@ def _plan_removal(
 
 
 def _retained_output(pair: PairRef, manifests: Mapping[str, bytes]) -> PairOutput:
-    """Build the output for a removed pair. The configuration is gone, so infer the target from the files."""
+    """Build the output that keeps the in-use ActorTemplates of a removed pair.
+
+    The target is inferred from the manifests, because the project's old RenderConfig is not available.
+    """
     target = newest_target(manifests.values())
     others = find_other_target_manifests(manifests, target)
     return PairOutput(pair, None, {}, manifests, packaged=uses_config_maps(target), other_target=others)

@@ -281,7 +281,7 @@ def input_files(items: Sequence[Item]) -> dict[str, Item]:
 def has_agent_manifests(items: Iterable[Item]) -> bool:
     """Check whether any item is an agent manifest.
 
-    The function's own configuration does not count. kustomize passes it as an item to generators.
+    The `functionConfig` does not count, although kustomize includes it in the items of a generator.
     """
     return any(_contains_agent_manifest(item.value) for item in items)
 

@@ -140,7 +140,10 @@ def _check_lock(side: str, text: bytes, path: str, owner: Owner) -> None:
 
 
 def _lock_status(git: GitRunner, owner: Owner | None, rendered: RenderedFile) -> MergeResult:
-    """Accept a lock only if its ActorTemplates are already in the merge or the hook will add them."""
+    """Decide whether Git may treat a newly rendered lock as resolved.
+
+    The lock's ActorTemplates must be in the merged tree, or be about to be added by the merge hook.
+    """
     message = f"rendered the lock of {owner} from the merged manifests"
     if rendered.complete:
         return MergeResult(resolved=True, message=message)
@@ -188,7 +191,11 @@ class FileVersions:
 
 @dataclass(frozen=True, slots=True)
 class MergeOperation:
-    """The commits being combined. `base` is set only if a single change is applied, as in a cherry-pick."""
+    """The commits that Git is combining.
+
+    `base` is None for a merge. When one commit is applied, as in a cherry-pick, it is the base of that
+    change.
+    """
 
     ours: str
     theirs: str

@@ -209,7 +209,7 @@ _FLOWS: Final = {"break": _Flow.BREAK, "continue": _Flow.CONTINUE}
 def execute(
     definitions: Mapping[bytes, tuple[Node, ...]], name: bytes, dot: Value, execution: Execution
 ) -> Step[object]:
-    """Return the step that executes the template `name` with `dot` as its data."""
+    """Return a generator for `run_steps` that executes the template `name` with `.` set to `dot`."""
     return _Frame(definitions, execution, dot).walk(dot, definitions[name])
 
 

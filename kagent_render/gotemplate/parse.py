@@ -19,7 +19,7 @@ from kagent_render.gotemplate.values import Scope, Value
 T = TypeVar("T")
 
 MAX_STACK_DEPTH: Final = 100_000
-"""The maximum number of nested steps, which use about 50 MB of memory."""
+"""The maximum call depth in `run_steps`. A stack of this depth uses about 50 MB of memory."""
 
 MAX_ACTION_DEPTH: Final = 10_000
 """The nesting limit for `if`, `with`, `range` and `block`. Go has no explicit limit."""

@@ -212,7 +212,10 @@ def _index_keys(harness: Harness | BrokenHarness) -> set[tuple[str, str] | None]
 
 
 def check_acceptance(candidate: Candidate, tree: AgentTree, namespace: Namespace) -> Iterator[Diagnostic]:
-    """Check that the Harness exists, and that it and every template in the tree accept each other."""
+    """Check that the Harness exists and that its selector matches every template in the tree.
+
+    In v1alpha2, each template must also list the Harness in `spec.harnesses.include`.
+    """
     name = candidate.pair.harness
     if candidate.harness is None and name not in namespace.broken_harnesses:
         yield _harness_not_found(candidate, tree.root.template, namespace)

@@ -397,7 +397,7 @@ def seal_lock(lock: Lock) -> Lock:
 
 
 def seal_with_document(lock: Lock) -> tuple[Lock, dict[str, Any]]:
-    """Seal a lock and also return its document, so that the caller need not encode it again."""
+    """Set a lock's revision digest, and return the lock together with its `to_document` form."""
     document = to_document(lock)
     spec = document["spec"]
     spec["revision"] = document_revision(spec)

@@ -152,9 +152,9 @@ def select_retained(
 
 
 def descends_from(working: LockHistory, committed: LockHistory) -> bool:
-    """Return whether the working lock was rendered on top of the committed one.
+    """Return whether the lock in the working tree was rendered on top of the committed lock.
 
-    A lock from another branch or an older commit is not evidence that anything was pruned.
+    If not, it may come from another branch or an older commit, and can lack revisions that nobody pruned.
     """
     known = {working.current.revision, *(earlier.revision for earlier in working.retained)}
     same = set(committed.current.actor_templates) <= set(working.current.actor_templates)
@@ -164,11 +164,12 @@ def descends_from(working: LockHistory, committed: LockHistory) -> bool:
 def drop_pruned(
     committed: LockHistory, working: LockHistory, revisions: int, in_use: Collection[str] = frozenset()
 ) -> LockHistory:
-    """Remove from the committed history the revisions that were pruned in the working tree.
+    """Return the committed history without the revisions that were pruned in the working tree.
 
-    A revision counts as pruned if the working lock omits it although it is within the `revisions` limit, or
-    if it is omitted and older than a pruned one. The committed revision and anything `in_use` are kept.
-    See docs/design/decisions/retention-respects-uncommitted-pruning.md.
+    Rendering keeps the newest `revisions` revisions, so if the working lock lacks one of those, it was
+    pruned. Any older revision that the working lock lacks then counts as pruned too. The committed lock's
+    current revision and the ActorTemplates in `in_use` are always kept. See
+    docs/design/decisions/retention-respects-uncommitted-pruning.md.
     """
     if not descends_from(working, committed):
         return committed

@@ -105,7 +105,7 @@ def _spec_causes(
 def field_causes(
     kind: str, name: str, old: Mapping[str, str], new: Mapping[str, str]
 ) -> Iterator[StaleCause]:
-    """Yield a cause for each top-level field whose digest changed, or else one for the whole spec."""
+    """Yield a cause for each changed top-level field. If there is none, report the whole spec as edited."""
     edited = [field for field in sorted({*old, *new}) if old.get(field) != new.get(field)]
     for field in edited:
         verb = (
@@ -149,7 +149,7 @@ def _input_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
 
 
 def _secret_causes(lock: Lock, other: Lock, change: str) -> Iterator[StaleCause]:
-    """Yield a cause for each Secret that both locks use but only `lock` has a manifest for."""
+    """Report Secrets that both locks reference, but whose manifest is an input only in `lock`."""
     in_other = {(entry.kind, entry.name) for entry in other.inputs}
     referenced = {entry.name for entry in lock.credentials} & {entry.name for entry in other.credentials}
     for entry in lock.inputs:

@@ -133,7 +133,7 @@ def package_pair(
     retained: Mapping[str, bytes],
     other_target: Collection[str] = frozenset(),
 ) -> PairConfigMap:
-    """Package a pair's lock, its current manifests, and as many retained manifests as fit.
+    """Build a ConfigMap with a pair's lock, its current manifests and as many retained ones as fit.
 
     Retained manifests are tried in the given order. Those listed in `other_target` or not valid UTF-8 are
     skipped.

@@ -275,7 +275,7 @@ class TrackedOutput(DiskOutput):
         self._directories = frozenset(directory for path in planned for directory in parent_directories(path))
 
     def entries(self) -> list[OutputEntry]:
-        """List the entries that are staged, planned, blocking or temporary."""
+        """List staged, planned and temporary files, and entries that are in the way of a planned file."""
         return [entry for entry in super().entries() if self._is_visible(entry)]
 
     def has_untracked(self) -> bool:

@@ -26,7 +26,10 @@ LOCK_MERGE_DRIVER: Final = "kagent-render"
 """The name of the Git merge driver for locks. If it is not installed, Git merges locks as text."""
 
 PACKAGED_ATTRIBUTES: Final = f"*/*/*/{KUSTOMIZATION} merge\n"
-"""Disables union merges for packaged pairs, because kustomize rejects a file that is listed twice."""
+"""A Git attributes rule that turns off union merges for kustomizations that generate a ConfigMap.
+
+A union merge can list a file twice, which kustomize rejects.
+"""
 
 # Reviewers read the locks, so only manifests are marked as generated. Union merges keep the kustomization
 # entries that both branches added.

@@ -153,7 +153,7 @@ def _classify_unplanned(plan: OutputPlan, output: OutputReader, paths: list[str]
 
 
 def _managed_owners(plan: OutputPlan, paths: Iterable[str]) -> set[Owner]:
-    """Return the owners whose directories are planned or already contain a lock or generated manifest."""
+    """Return the pairs and PlatformAgents with a lock in the plan, or a lock or manifest in `paths`."""
     infos = [classify_path(path) for path in (*plan.locks, *paths)]
     owning = (FileRole.LOCK, FileRole.MANIFEST)
     return {info.owner for info in infos if info and info.owner and info.role in owning}

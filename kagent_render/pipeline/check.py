@@ -86,7 +86,7 @@ class RootRun:
         ]
 
     def _lost_histories(self) -> Iterator[Diagnostic]:
-        """Warn if ActorTemplates are deleted because the lock that retained them is beyond repair."""
+        """Warn about pairs that lose their retained ActorTemplates because their old lock is invalid."""
         shrinking = {info.pair for path in self.drift.comparison.orphaned if (info := classify_path(path))}
         for pair, locked in self.planned.pairs.items():
             if pair in shrinking and not locked.output.retained and self.config.retention.revisions > 1:

@@ -44,7 +44,7 @@ _MAX_LISTED_PAIRS = 3
 
 
 _UPDATE_IMAGES_HINT: Final = "run `kagent-render render --update-images` and commit the result"
-"""A plain `render` keeps the locked digests, so it cannot fix a difference found in the registry."""
+"""The hint for an image that changed in its registry. A plain `render` would keep the locked digest."""
 
 _IMAGE_FIELD: Final = ("spec", "image")
 
@@ -146,7 +146,7 @@ class DriftReport:
 
     @property
     def findings(self) -> list[Diagnostic]:
-        """All diagnostics. Stale locks with a common cause get the same message, so they are deduplicated."""
+        """All diagnostics. Locks made stale by the same edit share a message, so that it is shown once."""
         per_pair = [diagnostic for group in self.by_pair.values() for diagnostic in group]
         return [*map(self._group_by_cause, per_pair), *self.general]
 
@@ -283,7 +283,10 @@ class DriftReport:
                 yield from (self._files.report_drift(path, differing) for path in paths)
 
     def _check_shared_files(self) -> Iterator[Diagnostic]:
-        """Report drift in files that pairs share, unless an added or deleted pair already explains it."""
+        """Report drift in files that belong to no single pair, such as the top-level kustomization.
+
+        Nothing is reported if a lock was added or deleted, because these files are then expected to differ.
+        """
         if any(
             _role(path) is FileRole.LOCK for path in (*self.comparison.missing, *self.comparison.orphaned)
         ):
@@ -300,7 +303,7 @@ class DriftReport:
         return any(self._files.has_content(ATTRIBUTES, text) for text in texts)
 
     def _target_change_reported(self) -> bool:
-        """Return True if a stale lock or a failed pair already points the user to the changed target."""
+        """Return True if a lock is stale or a pair failed, so a new `spec.target` needs no extra error."""
         reasons = (diagnostic.reason for group in self.by_pair.values() for diagnostic in group)
         return self._failed or Reason.LOCK_STALE in reasons
 

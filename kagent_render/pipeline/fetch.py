@@ -153,10 +153,10 @@ _FETCHER_FACTORIES = {OciSource: _oci_fetcher, GitSource: _git_fetcher, S3Source
 
 
 class LockCheckedCache:
-    """An artifact cache that does not store content that contradicts a lock.
+    """An artifact cache that refuses to store a download whose digest differs from a lock's.
 
-    Otherwise one bad download would keep failing from the cache after the source was repaired.
-    `read_locked` is called at most once.
+    A cached bad download would cause errors even after the source was fixed. `read_locked` is called at most
+    once.
     """
 
     def __init__(self, cache: ArtifactCache, read_locked: Callable[[], SelectionsBySource]) -> None:

@@ -32,7 +32,7 @@ from kagent_render.source.objects import PRIMARY_KINDS, walk_strings
 def escalate_unread_sources(
     root: Root, config: RenderConfig, diagnostics: Sequence[Diagnostic], declared: Collection[Owner]
 ) -> Sequence[Diagnostic]:
-    """Turn warnings about skipped sources into errors if an agent has output but no manifest was found.
+    """Turn warnings about unread source paths into errors if a rendered agent's manifest is missing.
 
     Skipping a symlink or submodule is usually harmless, but it may contain the missing manifest.
     """
@@ -71,7 +71,10 @@ def empty_output_error(directory: str, command: str = "render") -> RenderError:
 def check_overlays(
     kustomizations: Kustomizations, config: RenderConfig, preparation: Preparation
 ) -> Iterator[Diagnostic]:
-    """Report kustomizations that would change a manifest, a ConfigMap that one names, or an ActorTemplate."""
+    """Report kustomizations that would modify the renderer's inputs or output when they are deployed.
+
+    This covers agent manifests, the ConfigMaps that they reference, and rendered ActorTemplates.
+    """
     if not kustomizations.has_transformations:
         return
     primary = [it for it in preparation.documents if (it.ref.group, it.ref.kind) in PRIMARY_KINDS]

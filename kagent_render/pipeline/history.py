@@ -67,10 +67,10 @@ def effective_history(
 
 
 class CommittedHistory:
-    """The `History` at HEAD. With `--rev` or outside Git, the existing output is used instead.
+    """Reads earlier locks and manifests from HEAD or, with `--rev` or outside Git, from the output.
 
-    During a merge, all merged commits are included, because instances of any of them may be running. Parsed
-    histories are cached by commit ID.
+    During a merge, it also reads the commits being merged, because any of them may have running instances.
+    Parsed histories are cached by commit ID.
     """
 
     def __init__(self, root: Root, output: str, options: RunOptions, cache: RenderCache) -> None:
@@ -87,7 +87,7 @@ class CommittedHistory:
         return read_history(data) if data is not None else None
 
     def working_copy(self, path: str) -> bytes | None:
-        """Return the working copy of a file, or None if the history does not come from HEAD alone.
+        """Return the working copy of a file. Return None with `--rev`, outside Git or during a merge.
 
         During a merge the working copy comes from one side. The other side's revisions are missing from it,
         but that does not mean that they were pruned.

@@ -66,7 +66,7 @@ def resolve_plugin_images(
 
 
 def _unreachable_images(outcomes: Mapping[str, ImageOutcome]) -> dict[str, ArtifactError]:
-    """Select the digest references whose registry is unreachable. They can still be rendered."""
+    """Return the fetch errors of images that can be rendered anyway because they specify a digest."""
     return {
         name: failure
         for name, failure in outcomes.items()

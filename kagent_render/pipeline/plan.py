@@ -267,8 +267,8 @@ def _retained_manifest_error(config: RenderConfig, pair: PairRef, name: str, pro
 def find_preserved_owners(preparation: Preparation, output: OutputReader) -> set[Owner]:
     """Return the pairs and PlatformAgents whose files must stay unchanged because of errors.
 
-    These are the ones that failed to compile. If an error cannot be attributed to a pair, the ones that
-    appear to be deleted are preserved too, because the invalid document may define them.
+    This includes all that failed to compile. If some error belongs to no pair, it also includes those that
+    have output but seem to have no manifest, because the invalid document may be that manifest.
     """
     outcomes: dict[Owner, bool] = {outcome.pair: outcome.is_prepared for outcome in preparation.pairs}
     outcomes.update({agent.ref: agent.compiled is not None for agent in preparation.agents.outcomes})
@@ -284,7 +284,7 @@ def find_preserved_owners(preparation: Preparation, output: OutputReader) -> set
 
 
 def find_rendered_owners(output: OutputReader) -> Iterator[Owner]:
-    """Yield the pairs and PlatformAgents that have output. Leftover manifests alone do not count."""
+    """Yield the pairs and PlatformAgents that have an output file other than an ActorTemplate."""
     for entry in output.entries():
         parsed = classify_path(entry.path)
         if parsed is not None and parsed.owner is not None and parsed.role is not FileRole.MANIFEST:

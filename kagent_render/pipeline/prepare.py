@@ -178,7 +178,7 @@ def _prepare_agents(
     strict: bool,
     incomplete: bool,
 ) -> tuple[PlatformAgents, list[Diagnostic]]:
-    """Compile the PlatformAgents, and return them with the remaining diagnostics.
+    """Compile the PlatformAgents. Return them and the `diagnostics` that are not about a valid plugin.
 
     Diagnostics about valid plugins move into the PlatformAgents result, where they do not prevent writing.
     """
@@ -252,7 +252,7 @@ def _mark_blocked(
 def _dependencies(
     graph: PairGraph, resolutions: Mapping[str, Resolution], config: RenderConfig
 ) -> Iterator[ObjectRef]:
-    """Yield the objects that a pair depends on, as far as its references were resolved."""
+    """Yield the objects that a pair depends on, omitting the inputs of templates that failed to resolve."""
     yield config.document.ref
     if graph.candidate.harness is not None:
         yield graph.candidate.harness.ref

@@ -354,7 +354,10 @@ class _Pruner:
         return self._manifests_by_pair.get(pair, [])
 
     def _base_history(self, history: LockHistory, pair: PairRef, path: str) -> LockHistory | None:
-        """Return the history that `render` would use, or None if the lock does not descend from HEAD."""
+        """Return the history from which `render` would choose the revisions to retain.
+
+        Return None if the lock in the working tree was not rendered on top of the lock at HEAD.
+        """
         committed = self._history.lock(path)
         if committed is None or not history.retained or self._history.working_copy(path) is None:
             return history
@@ -408,7 +411,7 @@ class _Pruner:
 
 
 def _still_listed(history: LockHistory, kept: Iterable[RetainedRevision]) -> tuple[RetainedRevision, ...]:
-    """Restrict `kept` to the entries in the lock, so that pruning never restores a revision."""
+    """Remove from `kept` the ActorTemplates that the lock no longer retains, so none is added back."""
     listed = {(earlier.revision, name) for earlier in history.retained for name in earlier.actor_templates}
     filtered = (
         RetainedRevision(

@@ -162,7 +162,10 @@ def _no_match_error(config: RenderConfig, entry: FieldPath, message: str) -> Dia
 
 
 def _unreadable_directory_error(error: ReadError) -> Diagnostic:
-    """Report an unreadable directory. Skipping it could apply a more permissive record to an image."""
+    """Build the error for an unreadable directory that may contain capability records.
+
+    If the directory were skipped, an image might be checked against a more permissive default record.
+    """
     return Diagnostic(
         Reason.CONFIG_INVALID,
         str(error),

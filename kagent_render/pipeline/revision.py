@@ -23,7 +23,7 @@ from kagent_render.target.base import identity_hash
 from kagent_render.target.registry import get_target
 
 MAX_BOUNDARIES: Final = 64
-"""An agent tree has at most this many nodes, and therefore no more boundaries."""
+"""The maximum number of boundaries in a pair, which equals the maximum number of agents in its tree."""
 
 MAX_LABELS: Final = 256
 """Maximum number of labels per AgentTemplate. kagent-apply indexes every instance by each label."""

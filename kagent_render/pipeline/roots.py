@@ -1,7 +1,8 @@
 """Find and open roots in the working tree, the Git index or a commit.
 
 A root is a directory with a `kagent-render.yaml`. A path selects the root that contains it or, if there is
-none, the roots below it. Commands that check or write output select both, so that a root cannot hide others.
+none, the roots below it. Commands that check or write output always include the roots below the path, so that
+nested projects are not skipped.
 """
 
 from __future__ import annotations
@@ -100,8 +101,8 @@ def open_roots(options: RunOptions, *, nested: bool = False) -> list[Root]:
 def open_existing_roots(options: RunOptions, *, nested: bool = False) -> list[Root]:
     """Open the roots that `options.path` selects, sorted by path. The list may be empty.
 
-    With `nested`, include the roots below the path even if a root contains it. Manifests from stdin belong to
-    one root, so they disable `nested`.
+    With `nested`, include the roots below the path even if the path is itself in a root. `nested` is ignored
+    if manifests come from stdin, because they belong to a single root.
     """
     path = options.path.resolve()
     repository, base = _find_repository(options)

@@ -195,7 +195,10 @@ def collect_templates(graphs: Iterable[PairGraph]) -> dict[tuple[str, str], Agen
 
 
 def _may_hide_artifacts(diagnostic: Diagnostic) -> bool:
-    """Return True if an error may concern an AgentTemplate or a Harness, even one with a misspelled kind."""
+    """Return True if an error could cause some artifact references to be missed.
+
+    This applies to any error that may be in an AgentTemplate or Harness, even one with a misspelled kind.
+    """
     if not diagnostic.is_error or diagnostic.object is None:
         return diagnostic.is_error
     kind = diagnostic.object.kind

@@ -243,7 +243,10 @@ def _mark_intact(root: Root, present: StoreState, digests: Iterable[str]) -> Sto
 
 
 def _blocks_writing(planned: VendoredRoot) -> bool:
-    """Return True if an error prevents writing. Invalid manifests only prevent deletions."""
+    """Return True if an error prevents updating the vendored store.
+
+    An invalid manifest does not count. It only stops artifacts from being removed.
+    """
     if planned.store is None:
         return True
     source_errors = planned.store.uses.source_errors

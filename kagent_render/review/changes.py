@@ -1,6 +1,6 @@
-"""Compare two sets of facts and classify each difference.
+"""Compare an agent's properties (see `Fact`) in two versions, and classify each difference.
 
-As a safeguard, the field digests in the locks are compared too. This reports edits that no fact reflects.
+The field digests in the locks are compared too, to catch edits to fields for which there is no `Fact`.
 """
 
 from __future__ import annotations
@@ -150,9 +150,11 @@ def compare_facts(before: Iterable[Fact], after: Iterable[Fact]) -> tuple[Change
 
 
 def _drop_redundant_merged(changes: list[Change]) -> list[Change]:
-    """Keep changes to merged values only if they widen access and an edit that looks harmless may cause them.
+    """Drop the changes to a PlatformAgent's merged config and environment that tell a reviewer nothing.
 
-    For example, removing a plugin can restore a value that it overrode.
+    Only widening ones are kept, because an edit that looks harmless can cause them: removing a plugin can
+    restore a value that it overrode. Even those are dropped if another change widens access and none narrows
+    it.
     """
     edits = [change for change in changes if change.topic != topics.MERGED]
     effects = {change.effect for change in edits}
@@ -176,7 +178,10 @@ def _index_facts(facts: Iterable[Fact]) -> dict[tuple[str, str, str], Fact]:
 
 
 def _unmatched_facts(facts: FactsByKey, others: FactsByKey, scopes: set[str]) -> Iterator[Fact]:
-    """Yield facts that are missing from `others`, unless their missing scope already implies that."""
+    """Yield the facts that are missing from `others`.
+
+    Skip a fact whose topic is `implied_by_scope` if its whole agent, server or other parent is missing too.
+    """
     for key, fact in facts.items():
         if key not in others and not (fact.topic.implied_by_scope and fact.scope not in scopes):
             yield fact
@@ -188,7 +193,10 @@ def change_sort_key(change: Change) -> tuple[object, ...]:
 
 
 def _classify_added(fact: Fact, old_scopes: set[str], credentials: Collection[tuple[str, str]]) -> Change:
-    """Classify a new fact. Injecting a credential that the runtime could already read is neutral."""
+    """Classify a fact that exists only in the new version.
+
+    Injecting a credential into a request header is neutral if the runtime already had that credential.
+    """
     effect = fact.topic.rule.added.classify("", fact.value)
     if fact.topic == BINDING and any(
         path == fact.path and value and fact.value.endswith(value) for path, value in credentials
@@ -248,7 +256,10 @@ def _display_value(fact: Fact | None) -> str | None:
 
 @dataclass(frozen=True, slots=True)
 class TrackedField:
-    """A manifest field's digest and the topics that describe it, or None if no topic does."""
+    """The digest of a manifest field, for detecting edits that the review would otherwise miss.
+
+    `covered_by` lists the topics under which an edit is normally reported, or is None if there are none.
+    """
 
     digest: str
     covered_by: Collection[Topic] | None
@@ -301,7 +312,7 @@ def find_unexplained_edits(
 
 
 def compare_skill_files(before: Package | None, after: Package | None) -> tuple[Patch, ...]:
-    """Return a patch for each file that differs. None means that the side does not have the skill."""
+    """Return a patch for each file that differs. Pass None for a version that lacks the skill."""
     old, new = (package.files if package is not None else {} for package in (before, after))
     return tuple(
         _diff_file(path, old.get(path), new.get(path))

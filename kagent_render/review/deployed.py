@@ -1,8 +1,9 @@
 """Find changes to the deployed output that the compiled manifests do not explain.
 
-The rest of the review compares manifests, but Argo CD and Flux apply the output directory. One rule connects
-the two: each file in the head's output must be derived from the head's manifests, or be the same in the base.
-Comparing files instead of Kubernetes objects makes the rule independent of how a deployer builds them.
+The rest of the review compares source manifests, but Argo CD and Flux apply the output directory. Each output
+file in the new version (the head) must therefore be derived from that version's manifests, or be unchanged
+from the old version (the base). Files are compared instead of Kubernetes objects, so the check does not
+depend on how a GitOps tool builds them.
 """
 
 from __future__ import annotations
@@ -24,13 +25,16 @@ from kagent_render.source.readers import WorkTree
 
 
 class DeployedFiles:
-    """One version of a repository as a deployer sees it. Unlike the renderer, deployers follow links."""
+    """The files that Argo CD or Flux could apply from one version of a repository.
+
+    Symlinks and submodules are listed too, because those tools follow them.
+    """
 
     def __init__(self, reader: Reader) -> None:
         self.reader = reader
 
     def entries(self, directory: str) -> list[str]:
-        """List all paths in a directory. If it or a parent is a symlink or submodule, return that path."""
+        """List all paths in `directory`, or else the symlink or submodule through which it is reached."""
         listing = self.reader.files(directory, hidden=True)
         paths = [
             *listing.paths,
@@ -47,7 +51,10 @@ class DeployedFiles:
             return None
 
     def branch_roots(self) -> list[str]:
-        """List the directories that kagent-apply would serve as the roots of an output branch."""
+        """List the directories that have an output branch's config copy but no `kagent-render.yaml`.
+
+        kagent-apply serves the agents in such a directory.
+        """
         markers = (path for path in self._listing.paths if f"/{path}".endswith(f"/{BRANCH_CONFIG}"))
         roots = (path.removesuffix(BRANCH_CONFIG).rstrip("/") for path in markers)
         return [
@@ -67,7 +74,9 @@ class DeployedFiles:
 def find_unexplained_output(
     base: DeployedFiles, head: DeployedFiles, before: RootRun | None, after: RootRun | None
 ) -> dict[Owner | None, list[Change]]:
-    """Return widening changes for a root's unexplained output, by owner. None stands for the root itself.
+    """Report output changes that the source manifests do not account for as widening.
+
+    The result is keyed by pair or PlatformAgent, with None for changes to the project as a whole.
 
     Args:
         base: The files of the whole repository in the base.

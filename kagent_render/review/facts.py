@@ -1,4 +1,6 @@
-"""Reduce locks, compiled agents and the RenderConfig to flat lists of comparable facts.
+"""Convert locks, compiled agents and the RenderConfig to lists of facts that can be compared.
+
+A fact is one property of an agent, such as a tool, an allowed host or a model parameter.
 
 Facts that come from a lock are extracted separately, so that they are available when compilation fails.
 """
@@ -60,7 +62,10 @@ _NEEDS_QUOTES: Final = re.compile(
 
 _ADK_VARIANTS: Final = (Variant.PYTHON, Variant.KAGENT)
 _ADK_LABEL: Final = "python/kagent"
-"""The runtime named `python` in v1alpha2 is `kagent` in v1alpha3. Switching names is not a change."""
+"""One label for the runtime called `python` in v1alpha2 and `kagent` in v1alpha3.
+
+This keeps a migration between the two API versions from being reported as a change of runtime.
+"""
 
 _ROOT_LABEL = "the root"
 
@@ -135,7 +140,7 @@ class Fact:
 
     @property
     def scope(self) -> str:
-        """The parent of this fact, or its agent if it has no parent."""
+        """The server, boundary, skill or plugin that this fact describes, or else its agent."""
         return self.parent or f"agent {self.path}"
 
 
@@ -291,7 +296,7 @@ def _boundary_scope(path: str) -> str:
 
 
 def pair_facts(compiled: CompiledPair, policy: Policy) -> Iterator[Fact]:
-    """Yield the facts about a compiled pair that its lock records only as digests."""
+    """Yield the facts that cannot be read from a pair's lock, such as its tools and model settings."""
     harness, target = compiled.harness, get_target(compiled.target)
     yield Fact(topics.SUBSTRATE, "", "worker pool", effective_worker_pool(harness, policy))
     yield Fact(topics.SUBSTRATE, "", "snapshot location", effective_snapshot_location(harness, policy))
@@ -308,7 +313,7 @@ def pair_facts(compiled: CompiledPair, policy: Policy) -> Iterator[Fact]:
 
 
 def _env_facts(boundary: CompiledBoundary, builtin_names: frozenset[str]) -> Iterator[Fact]:
-    """Yield literal environment variables, except built-in ones, which other facts cover."""
+    """Yield a fact for each literal environment variable, except those that the renderer reserves."""
     path = boundary.bundle.path
     for variable in boundary.env:
         if isinstance(variable.value, str) and variable.name not in RESERVED_NAMES | builtin_names:
@@ -432,7 +437,7 @@ def _locked_plugin_facts(plugin: LockedPlugin) -> Iterator[Fact]:
 
 
 def agent_facts(compiled: CompiledAgent) -> Iterator[Fact]:
-    """Yield the facts about a compiled PlatformAgent that its lock records only as digests."""
+    """Yield the facts that cannot be read from a PlatformAgent's lock, such as its config values."""
     yield from _platform_agent_spec_facts(compiled.agent)
     yield from _merged_env_facts(compiled)
     yield from _merged_config_facts(compiled)
@@ -448,7 +453,10 @@ def agent_facts(compiled: CompiledAgent) -> Iterator[Fact]:
 
 
 def _merged_env_facts(compiled: CompiledAgent) -> Iterator[Fact]:
-    """Yield the container's variables. Removing one is harmless unless the operator's value replaces it."""
+    """Yield a fact for each environment variable that results from merging all plugins.
+
+    Removing a variable widens access only if it overrode an operator default, which then applies again.
+    """
     defaults = operator_defaults(compiled.agent)
     for entry in compiled.env:
         name = f"variable {entry.name}"
@@ -457,10 +465,10 @@ def _merged_env_facts(compiled: CompiledAgent) -> Iterator[Fact]:
 
 
 def _merged_config_facts(compiled: CompiledAgent) -> Iterator[Fact]:
-    """Yield the merged value of each key that plugins can set.
+    """Yield a fact for each plugin-settable config value, after all plugins are merged.
 
-    A removed key falls back to an unknown default. Toolsets and platforms get their own scopes, because
-    removing a whole one is harmless.
+    Removing a key can widen access, because an unknown default then applies. Removing a whole toolset or
+    platform cannot, so each of those is a separate `Fact.scope`.
     """
     for file, config in config_map_values(compiled.agent, compiled.configured).items():
         for subtree in (name for name in ALLOWED_SUBTREES if name in config):

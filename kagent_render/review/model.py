@@ -191,7 +191,11 @@ class Caveat:
 
     @property
     def widens(self) -> bool:
-        """Whether this counts as widening. A base lock from another release is normal after an upgrade."""
+        """Whether this caveat counts as widening.
+
+        All do, except when another kagent-render release wrote the base's lock, as is normal after an
+        upgrade.
+        """
         return not (self.side == BASE and self.state is LockState.OTHER_RELEASE)
 
     @property
@@ -271,7 +275,10 @@ def compare_subject(
 def _unexplained_changes(
     before: SubjectSnapshot | None, after: SubjectSnapshot | None, changes: tuple[Change, ...]
 ) -> tuple[Change, ...]:
-    """Report edits that `changes` does not cover, or a generic change if only the files differ."""
+    """Return changes for the edited fields that `changes` does not account for.
+
+    If no change was found at all but the rendered files differ, return one generic change.
+    """
     if before is None or after is None or before.prepared is None or after.prepared is None:
         return ()
     extra: tuple[Change, ...] = ()
@@ -300,7 +307,10 @@ def _collect_caveats(name: str, side: SubjectSnapshot | None) -> tuple[Caveat, .
 
 
 def _source_facts(side: SubjectSnapshot | None) -> tuple[Fact, ...] | None:
-    """Return facts from the manifests: empty if the subject is not declared, None if it does not compile."""
+    """Return the facts compiled from a subject's manifests.
+
+    The result is empty if the manifests do not define the subject, and None if they fail to compile.
+    """
     if not _is_declared(side):
         return ()
     assert side is not None

@@ -18,7 +18,7 @@ from kagent_render.review.topics import Effect
 
 _MIN_GROUP_SIZE: Final = 3
 _ROUTINE_TOPICS: Final = (topics.REQUIREMENT, topics.RETAINED)
-"""Topics that change as a result of other edits."""
+"""Topics that change as a side effect of other edits. Their neutral changes are shown only as counts."""
 
 _Places = tuple[tuple[int, str], ...]
 """The subject index and binding path of each occurrence of a change."""
@@ -26,13 +26,14 @@ _Places = tuple[tuple[int, str], ...]
 
 @dataclass(frozen=True, slots=True)
 class Section:
-    """One subject, or a group of agents with the changes that they share.
+    """A section of the review, for one subject or for a group of agents that have the same changes.
 
     Attributes:
-        subject: Provides the overall effect and summary, which include changes that a group shows.
+        subject: The source of the section's overall effect and summary. These also count the changes that
+            were moved to a group's section.
         changes: The changes to show in this section.
         agents: The members of a group. Empty for a single subject.
-        note: Refers to the changes that a group shows instead.
+        note: Says how many of the subject's changes were moved to a group's section.
     """
 
     subject: Subject
@@ -54,7 +55,10 @@ def subject_title(subject: Subject) -> str:
 
 
 def build_sections(review: Review) -> list[Section]:
-    """Return the sections in display order. An agent with only shared changes appears only in its groups."""
+    """Return the sections in display order.
+
+    An agent gets no section of its own if all its changes are shown in sections for groups of agents.
+    """
     groups = _find_shared_changes(review.subjects)
     shared: defaultdict[int, dict[Change, _Places]] = defaultdict(dict)
     for places, changes in groups.items():
@@ -75,7 +79,7 @@ def build_sections(review: Review) -> list[Section]:
 
 
 def _find_shared_changes(subjects: Sequence[Subject]) -> dict[_Places, list[Change]]:
-    """Group the changes that several existing agents share by where they occur."""
+    """Find identical changes in several existing agents, and group those that affect the same agents."""
     occurrences: defaultdict[Change, list[tuple[int, str]]] = defaultdict(list)
     for index, subject in enumerate(subjects):
         if subject.kind is ChangeKind.CHANGED and subject.type in (SubjectType.PAIR, SubjectType.AGENT):
@@ -101,7 +105,10 @@ def _is_routine(change: Change) -> bool:
 
 
 def _arrange(changes: Iterable[Change]) -> tuple[Change, ...]:
-    """Put skills, tools and credentials first, and end with one row of counts for each routine topic."""
+    """Sort changes for display, with skills, tools and credentials first.
+
+    Neutral changes in `_ROUTINE_TOPICS` come last, reduced to one row of counts per topic.
+    """
     ordered = sorted(
         changes, key=lambda change: (change.topic not in topics.PRIORITY, change_sort_key(change))
     )

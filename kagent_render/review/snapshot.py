@@ -134,7 +134,8 @@ def load_snapshot(
 ) -> RootSnapshot:
     """Compile a root offline, and retry with the network only if an artifact is unavailable.
 
-    With `sources_only`, the output lives elsewhere, and is assumed to be what the manifests render to.
+    Set `sources_only` if the output is stored elsewhere, such as on another branch. The output is then
+    assumed to be up to date.
     """
     if root.config is None:
         root_subject = SubjectSnapshot(
@@ -157,7 +158,7 @@ def load_snapshot(
 def _render_in_memory(
     root: Root, config: RenderConfig, options: RunOptions, preparation: Preparation
 ) -> RootRun:
-    """Return the run that `check` would produce after a first `render`."""
+    """Render a project into an empty in-memory directory, and return the result of checking that output."""
     empty, history = GitOutputReader(MemoryFiles({}), config.output), MergedHistory((), config.output)
     run = plan_and_compare(root, config, options, preparation, empty, history=history)
     files = {f"{config.output}/{path}": content for path, content in run.planned.plan.files.items()}
@@ -165,7 +166,7 @@ def _render_in_memory(
 
 
 def find_orphaned_locks(side: RootSnapshot, files: Reader) -> dict[Owner, SubjectSnapshot]:
-    """Return the subjects of a deleted root whose locks still exist in `files`."""
+    """Return the pairs and PlatformAgents whose locks remain in `files` after their project was deleted."""
     if side.root.config is None:
         return {}
     locks = CommittedLocks(GitOutputReader(files, side.root.config.output))
@@ -289,7 +290,7 @@ class _SubjectLoader:
     def _with_committed_lock(
         self, side: SubjectSnapshot, owner: Owner, same_inputs: Callable[[CommittedLock], bool]
     ) -> SubjectSnapshot:
-        """Use the committed lock's facts and revision if it differs from the freshly compiled lock."""
+        """Add the committed lock's facts and revision to `side` if that lock is out of date."""
         if side.is_current:
             return side
         committed = self._locks.read(owner)
@@ -321,9 +322,9 @@ class SkillReader:
         self._packages: dict[tuple[ArtifactSource, bool], Package | None] = {}
 
     def is_from_source(self, pair: PairRef, path: str, name: str) -> bool:
-        """Return whether a download from the skill's source, new or cached, has the pinned content.
+        """Return whether the skill's pinned digest matches what its source serves, or a cached download.
 
-        The vendored store and the locks prove nothing, because the change under review can edit them.
+        Vendored copies and locks are not trusted for this, because the change under review can edit them.
         """
         assert self._side is not None
         load_facts = self._side.subjects[pair].prepared
@@ -378,7 +379,10 @@ def _skill_sources(template: AgentTemplate, name: str) -> Iterator[tuple[Artifac
 
 
 def add_skill_patches(subject: Subject, pair: PairRef, before: SkillReader, after: SkillReader) -> Subject:
-    """Return `subject` with file diffs added to its skill changes, and with changed sources verified."""
+    """Return a copy of `subject` with file diffs for its changed skills.
+
+    If a skill's source changed, also check that the new source serves the pinned content.
+    """
     patched = _patch_skill_changes(subject.changes, pair, before, after)
     changes = sorted((_verify_source(change, pair, after) for change in patched), key=change_sort_key)
     widening = {change.path for change in changes if change.widens}

@@ -42,7 +42,11 @@ def _always(effect: Effect) -> Classifier:
 
 
 def _on_transition_to(value: str, effect: Effect, text: str) -> Classifier:
-    """Classify a change to `value` as `effect`, a change from it as the opposite, and others as widening."""
+    """Build a classifier for a setting in which only `value` has a known effect.
+
+    Changing to `value` has `effect`, and changing away from it has the opposite effect. Any other change is
+    widening.
+    """
     other = Effect.NARROWS if effect is Effect.WIDENS else Effect.WIDENS
 
     def classify(before: str, after: str) -> Effect:

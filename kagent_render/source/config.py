@@ -222,9 +222,9 @@ def output_path(root: str, output: str) -> str:
 def rank_previous_outputs(root: str, abandoned: Iterable[tuple[str, str]]) -> tuple[str, ...]:
     """Return the directories that may have been the output of `root` before a move, most likely first.
 
-    `abandoned` lists `(root, output)` pairs that are no longer in use. If any belong to this root, only those
-    are returned. Otherwise they are ranked by common path suffix, because a moved directory usually keeps its
-    name.
+    `abandoned` lists the `(root, output)` paths that are no longer in use. If some have the same root, only
+    those are returned. Otherwise roots whose path ends like `root` come first, because a moved directory
+    usually keeps its name.
     """
     known = sorted(abandoned)
     own = [output_path(*each) for each in known if each[0] == root]

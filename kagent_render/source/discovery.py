@@ -53,7 +53,10 @@ _ENCRYPTED_KIND: Final = re.compile(rb"""^\s{0,4}["']?(?:kind|apiVersion)["']?: 
 
 @dataclass(frozen=True, slots=True)
 class SourceFiles:
-    """A project's source files and kustomizations, and diagnostics for entries that may hide others."""
+    """A project's source files and kustomizations.
+
+    `diagnostics` reports paths that were not read but may contain manifests, such as symlinks.
+    """
 
     paths: tuple[str, ...]
     diagnostics: tuple[Diagnostic, ...]
@@ -169,12 +172,12 @@ def _may_hide_sources(
 
 
 def holds_in_use(path: str) -> bool:
-    """Return whether a path is the InUse directory, or is above or below it."""
+    """Return whether a path is `.kagent/in-use`, one of its parents, or inside it."""
     return path.rstrip("/") in ("", ".kagent") or f"{path}/".startswith(f"{IN_USE_DIRECTORY}/")
 
 
 def _find_opaque_content(data: bytes) -> str | None:
-    """Describe a file whose content does not reveal which objects it defines."""
+    """Return a phrase for an error message if the file is encrypted or a Git LFS pointer, or else None."""
     if data.startswith(b"version https://git-lfs."):
         return "is a Git LFS pointer"
     if data.startswith((b"\0GITCRYPT", b"$ANSIBLE_VAULT")) or (
@@ -230,7 +233,11 @@ def _parse(path: str, data: bytes) -> tuple[list[Document], list[Diagnostic]]:
 def _describe_unreadable(
     path: str, problem: str, fix: str = "make the path readable", *, fatal: bool = False
 ) -> Diagnostic:
-    """Report a path that was not read. The pipeline turns a warning into an error if an agent is missing."""
+    """Build the diagnostic for a source path that was not read.
+
+    It is a warning unless `fatal` is set or the path may contain InUse documents. `escalate_unread_sources`
+    later makes it an error if a rendered agent's manifest is missing.
+    """
     required = holds_in_use(path)
     return Diagnostic(
         Reason.SOURCE_UNREADABLE,
@@ -243,7 +250,7 @@ def _describe_unreadable(
 
 
 def _describe_invalid_yaml(path: str, error: YAMLInvalidError, *, primary: bool, data: bytes) -> Diagnostic:
-    """Report invalid YAML as an error if the file mentions a primary API group, or else as a warning."""
+    """Report invalid YAML: an error if it mentions a kagent or kube-agents API group, else a warning."""
     position = SourcePosition(path, error.line, error.column)
     sensitive = b"Secret" in data
     if b"{{" in data and "UTF-8" not in error.message:

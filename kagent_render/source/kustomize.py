@@ -68,9 +68,9 @@ class Kustomizations:
         return patches - resources
 
     def report_changes(self, objects: Mapping[str, Sequence[Document]]) -> Iterator[Diagnostic]:
-        """Yield an error for each field that would change one of `objects`.
+        """Yield an error for each kustomization field that would modify one of `objects`.
 
-        `objects` is keyed by the file or directory that a kustomization lists to include them.
+        `objects` maps a file or directory to the objects that a kustomization includes by listing that path.
         """
         for directory in self._by_directory:
             reached = [it for path in self._reach(directory, _INCLUDE_FIELDS) for it in objects.get(path, ())]
@@ -81,7 +81,7 @@ class Kustomizations:
                         yield _overlay_error(each, field, changed)
 
     def _reach(self, directory: str, fields: Sequence[str]) -> list[str]:
-        """List a directory and the paths that it includes through `fields`, recursively."""
+        """Return `directory` and every path that its kustomization includes via `fields`, recursively."""
         found, pending = {directory}, [directory]
         while pending:
             if kustomization := self._by_directory.get(pending.pop()):
@@ -184,7 +184,11 @@ def _selects(selector: object, item: Document, added_labels: set[str]) -> bool:
 
 
 def _changes_metadata(item: Document, block: str, pairs: object) -> bool:
-    """Return whether labels or annotations overwrite a value, or add one that the compiler would use."""
+    """Return whether adding the labels or annotations in `pairs` would change `item` in a relevant way.
+
+    Overwriting a value always counts. A new key counts only where the compiler reads it: in the labels of an
+    AgentTemplate and the annotations of a PlatformAgent.
+    """
     used = item.ref.kind == ("AgentTemplate" if block == "labels" else "PlatformAgent")
     return isinstance(pairs, dict) and any(
         _get(item.value, "metadata", block, key) not in ((value,) if used else (value, None))

@@ -53,7 +53,7 @@ def read_objects(path: str, data: bytes) -> list[Document]:
 
 
 def extract_objects(path: str, document: YAMLDocument) -> Iterator[Document]:
-    """Yield the primary and supporting objects in a YAML document, unwrapping Lists."""
+    """Yield the objects in a YAML document that the renderer uses, including those inside a List."""
     return _unwrap(path, document.value, document.locator, ())
 
 
@@ -77,7 +77,7 @@ def _unwrap(path: str, value: object, locator: Locator, prefix: FieldPath) -> It
 
 
 def suggest_kind(group: str, kind: str) -> str | None:
-    """Return the primary kind that `kind` appears to be a misspelling of, if any."""
+    """Return the kind in `PRIMARY_KINDS` that `kind` is probably a typo of, if any."""
     if len(kind) > _MAX_KIND_LENGTH or (group, kind) in PRIMARY_KINDS:
         return None
     known = sorted(name for primary_group, name in PRIMARY_KINDS if primary_group == group)
@@ -85,7 +85,7 @@ def suggest_kind(group: str, kind: str) -> str | None:
 
 
 def is_foreign_agent(group: str, kind: str) -> bool:
-    """Return whether a kind in one of kagent's API groups defines an agent that is not compiled."""
+    """Return whether this is a kagent agent kind that the renderer does not support, such as `Agent`."""
     defines_agent = kind.endswith(("Agent", "AgentTemplate", "AgentHarness"))
     return defines_agent and f".{group}".endswith(".kagent.dev") and (group, kind) not in PRIMARY_KINDS
 

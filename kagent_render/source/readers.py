@@ -420,7 +420,10 @@ def _read_tree(top: Repo, directory: str, entry: _Entry) -> dict[str, _Entry]:
 
 
 def _enter_submodule(top: Repo, path: str, entry: _Entry) -> _Entry:
-    """Return the tree of a submodule's pinned commit if its checkout has that commit, or else `entry`."""
+    """Replace a submodule entry with the directory tree of the commit that it points to.
+
+    Return `entry` unchanged if it is not a submodule or that commit is not available locally.
+    """
     if entry[0] == _SUBMODULE_MODE and os.path.lexists(Path(top.path, path, ".git")):
         with suppress(RepositoryError):
             submodule = open_repository(Path(top.path, path))

@@ -48,7 +48,10 @@ _Identity = tuple[str, str, str, str]
 """Namespace, Harness, template and binding path."""
 
 _MAX_CLIENT_SIDE_BYTES: Final = 250_000
-"""Client-side apply copies an object into an annotation. This leaves room for metadata within its 256 KiB."""
+"""The largest spec that is safe for client-side apply.
+
+Client-side apply copies the spec and metadata into an annotation, and annotations are limited to 256 KiB.
+"""
 
 _SYNC_OPTIONS: Final = "argocd.argoproj.io/sync-options"
 _PROTECTION = {

@@ -52,7 +52,7 @@ PLACEHOLDER = "kagent-credential-injected"
 
 MAX_VALUE = 32_768
 MAX_NAME = 256
-"""The maximum lengths of a variable's value and name, in characters."""
+"""The maximum length of a variable's name, in characters. `MAX_VALUE` is the limit for its value."""
 
 CONTAINER = "containers[0]"
 SETTINGS: Mapping[Setting, str] = {
@@ -160,10 +160,10 @@ def _characters(variable: EnvVar) -> int:
 
 
 def _assert_valid(value: dict[str, Any]) -> None:
-    """Assert that the manifest is a valid message. A failure is a bug in the renderer.
+    """Assert that the manifest is a valid ActorTemplate. A failure is a bug in the renderer.
 
-    Variable values have already been checked. Omitting them and the resource name lets most manifests of a
-    Harness share one cached result.
+    The name and the environment values are checked separately. Without them, most manifests of a Harness are
+    identical, so the validation result can be cached.
     """
     metadata = {**value["metadata"], "name": "name"}
     containers = [{**container, "env": _names(container["env"])} for container in value["containers"]]

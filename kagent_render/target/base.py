@@ -206,7 +206,10 @@ class EnvLimits:
 def check_env_limits(
     limits: EnvLimits, env: tuple[EnvVar, ...], documents: tuple[EnvVar, ...]
 ) -> Iterator[Diagnostic]:
-    """Report variables that are invalid or exceed `limits`. `env` must end with `documents`."""
+    """Report environment variables that are invalid or exceed `limits`.
+
+    `documents` are the variables that hold the runtime's JSON configuration. They must be last in `env`.
+    """
     user_env = [variable for variable in env[: len(env) - len(documents)] if variable.origin is not None]
     available = MAX_ENV - (len(env) - len(user_env))
     if len(env) > MAX_ENV:
@@ -261,7 +264,7 @@ def _check_entry(variable: EnvVar, limits: EnvLimits) -> Iterator[Diagnostic]:
 
 
 def _point_at_value(variable: EnvVar) -> EnvVar:
-    """Move a Harness variable's origin from its name field to its value field."""
+    """Return a copy of a Harness variable whose diagnostics point at its value instead of its name."""
     origin = variable.origin
     if origin is None or origin.field[:2] != ("spec", "env"):
         return variable

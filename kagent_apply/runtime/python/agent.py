@@ -95,9 +95,9 @@ class _Agent:
     async def _converse(
         self, agent: Agent[None, str], prompt: str, history: _History, progress: _Progress
     ) -> str:
-        """Run the model and its tools, saving before and after each round of tool calls.
+        """Run the model and its tools, saving the conversation before and after each round of tool calls.
 
-        Nothing is saved until the model responds, so a message that it rejects cannot break later turns.
+        Nothing is saved until the model responds. Otherwise a rejected message would be resent in every turn.
         """
         responded = False
         async with agent.iter(

@@ -110,7 +110,10 @@ class _Plugins(_Strict):
 
 
 class AgentConfig(_Strict):
-    """An agent and its Shared agents. `stream` and `session_db_url` are constants for ADK runtimes."""
+    """The configuration of an agent and its Shared agents.
+
+    `stream` and `session_db_url` are rendered for runtimes based on Google's Agent Development Kit (ADK).
+    """
 
     name: str = Field(pattern=r"^\w+$")
     model: ModelConfig

@@ -320,7 +320,10 @@ def _has_zip64(extra: bytes) -> bool:
 
 
 def _unicode_name_matches(extra: bytes, name: bytes) -> bool:
-    """Return whether the Info-ZIP Unicode path, which only some tools use, is absent or equal to `name`."""
+    """Return whether the entry's Info-ZIP Unicode path field is absent or equal to `name`.
+
+    Only some tools read that field, so a different value would make tools disagree about the file name.
+    """
     data = _find_extra_field(extra, _UNICODE_PATH)
     return data is None or data[5:] == name
 

@@ -304,7 +304,11 @@ class _SystemTrustAdapter(HTTPAdapter):
 
 @functools.lru_cache(maxsize=8)
 def _tls_context(**environment: str) -> ssl.SSLContext:
-    """Create a TLS context. OpenSSL reads its own variables, which are passed only as the cache key."""
+    """Create a TLS context that trusts the system CAs and any bundles named in `environment`.
+
+    `environment` also has the variables that OpenSSL reads directly, so that the cached context is not reused
+    after they change.
+    """
     context = create_tls_context()
     paths = ssl.get_default_verify_paths()
     if not (paths.cafile or paths.capath):

@@ -340,7 +340,10 @@ def check_layers(layers: Sequence[Descriptor]) -> None:
 
 
 def check_layer(layer: Descriptor) -> None:
-    """Raise OciError for a foreign layer, or for one that is neither a tar archive nor a titled file."""
+    """Raise OciError unless the layer is stored in the registry and has a supported format.
+
+    It must be empty, a tar archive, or a file that is named by a title annotation.
+    """
     media_type = layer.media_type or ""
     if layer.urls:
         raise unsafe_error(
@@ -366,7 +369,7 @@ def to_layer(layer: Descriptor, data: bytes) -> TarLayer | FileLayer | None:
 
 
 def _is_directory(layer: Descriptor) -> bool:
-    """Return whether a titled layer is a directory packed by ORAS.
+    """Return whether a layer with a title annotation is a directory packed by ORAS, not a single file.
 
     The ORAS CLI marks it with an annotation, and the Python client uses the image layer media type.
     """

@@ -130,7 +130,7 @@ _REGION_FIELDS: dict[str, tuple[str, str, str]] = {
     "AnthropicVertexAI": ("anthropicVertexAI", "location", "us-east5"),
     "Bedrock": ("bedrock", "region", "us-east-1"),
 }
-"""Maps a provider to its block, its region field and the CLI's fallback for an invalid region."""
+"""By provider: (ModelConfig section, region field, region that Claude Code uses if the value is invalid)."""
 
 _RESERVED_SERVERS = frozenset(
     {
@@ -404,7 +404,10 @@ def _missing_credential_error(model: ModelConfig) -> Diagnostic:
 
 
 def _shares_connection(member: AgentConfiguration, root: AgentConfiguration) -> bool:
-    """Return whether both agents use the same variable names. `check_collisions` compares the values."""
+    """Return whether both agents configure their model connection with the same environment variables.
+
+    Only the names are compared here. `check_collisions` compares the values.
+    """
     names = [{variable.name for variable in connection_variables(agent.provider)} for agent in (member, root)]
     return names[0] == names[1]
 

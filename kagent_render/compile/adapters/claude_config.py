@@ -44,7 +44,10 @@ _MODELS_BY_FAMILY = (
     "ANTHROPIC_DEFAULT_OPUS_MODEL",
     "ANTHROPIC_DEFAULT_SONNET_MODEL",
 )
-"""Variables that pin aliases such as `haiku`, which `availableModels` alone would allow."""
+"""Variables that point model aliases such as `haiku` at the configured model.
+
+Without them, an alias could select another model despite `availableModels`.
+"""
 
 CREDENTIAL_PREFIX = "KAGENT_CLAUDE_MCP_CREDENTIAL"
 _VARIABLE_SYNTAX = "${{{}}}"
@@ -190,8 +193,8 @@ def _option_variables(provider: Provider) -> Iterator[EnvVar]:
 def _padded_option_variables(provider: Provider, names: set[str]) -> Iterator[EnvVar]:
     """Return a variable for each name, with an empty value if this model does not set it.
 
-    Options apply to the whole process. The empty value makes `check_collisions` report an option that only
-    some agents set.
+    Model options apply to every agent in the process. If only some agents set an option, the empty values of
+    the others conflict with theirs, and `check_collisions` reports it.
     """
     configured = {variable.name: variable for variable in _option_variables(provider)}
     return (configured.get(name, EnvVar(name, "")) for name in sorted(names))

@@ -224,7 +224,10 @@ def model_catalog(agent: AgentConfiguration) -> str:
 
 
 def _model_entry(model: str, efforts: Iterable[str]) -> dict[str, Any]:
-    """Describe a text-only model without built-in tools. `v1` leaves messages between agents unencrypted."""
+    """Build the catalog entry for a text-only model without built-in tools.
+
+    `multi_agent_version` is `v1`, in which messages between agents are not encrypted.
+    """
     return {
         "slug": model,
         "display_name": model,

@@ -181,7 +181,7 @@ def is_reserved_env(name: str) -> bool:  # noqa: ARG001 - required by the Adapte
 
 
 def can_express(requirement: Requirement) -> bool:  # noqa: ARG001 - required by the Adapter protocol
-    """Return True. Fields that AgentConfig lacks are reported separately as `FieldIgnored`."""
+    """Accept every requirement. Settings that AgentConfig lacks are reported as `FieldIgnored` instead."""
     return True
 
 

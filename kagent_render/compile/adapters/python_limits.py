@@ -14,7 +14,7 @@ from kagent_render.diagnostics.model import Diagnostic, FieldPath
 from kagent_render.diagnostics.reasons import Reason
 
 _Problem = tuple[FieldPath, str, str]
-"""The field below `spec`, what is unsupported, and a hint."""
+"""An unsupported setting, as (field path relative to `spec`, description, hint)."""
 
 _OLLAMA_OPTIONS: Final[Mapping[str, type]] = {
     "frequency_penalty": float,
