@@ -158,7 +158,8 @@ def test_kustomize_yields_the_actor_templates_of_existing_pairs(repository: Path
     ]
     for path in (repository / "agents").glob("*.yaml"):
         path.unlink()
-    assert render(repository) == {}
+    assert list(render(repository)) == ["kustomization.yaml"]
+    assert kustomize(repository / "rendered") == []
 
 
 def test_the_proposals_example_gives_three_roots_and_four_actor_templates(repository: Path) -> None:
