@@ -52,6 +52,8 @@ class SkippedEntry:
     path: str
     reason: SkipReason
     target: str = ""
+    commit: str = ""
+    """The commit that a submodule is pinned to."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -24,7 +24,12 @@ from kagent_render.output.layout import Owner, classify_path
 from kagent_render.output.sync import keep_kustomization, report_unmanaged
 from kagent_render.pipeline.cache import open_render_cache, read_sources
 from kagent_render.pipeline.drift import AgentDriftReport, DriftReport, OutputDiff, changed_paths
-from kagent_render.pipeline.guards import check_overlays, check_store_index, escalate_unread_sources
+from kagent_render.pipeline.guards import (
+    check_overlays,
+    check_store_index,
+    escalate_for_missing_plugins,
+    escalate_unread_sources,
+)
 from kagent_render.pipeline.history import CommittedHistory, History
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.plan import (
@@ -209,6 +214,7 @@ def prepare_root(root: Root, config: RenderConfig, options: RunOptions, progress
         return resolve_plugin_images(root, config, options, references, progress)
 
     with read_sources(root.reader, config, use_cache=options.uses_render_cache) as (sources, decode):
+        unread = escalate_for_missing_plugins(root, config, sources)
         preparation = prepare(
             sources.documents,
             config,
@@ -216,14 +222,14 @@ def prepare_root(root: Root, config: RenderConfig, options: RunOptions, progress
             fetch,
             resolve,
             strict=options.strict,
-            incomplete=any(diagnostic.is_error for diagnostic in sources.diagnostics),
+            incomplete=any(diagnostic.is_error for diagnostic in unread),
             decode_one=decode,
         )
     declared: list[Owner] = [
         *(it.pair for it in preparation.pairs),
         *(it.ref for it in preparation.agents.outcomes),
     ]
-    unread = escalate_unread_sources(root, config, sources.diagnostics, declared)
+    unread = escalate_unread_sources(root, config, unread, declared)
     diagnostics = deduplicate(
         [
             *escalate_warnings(unread, strict=options.strict),

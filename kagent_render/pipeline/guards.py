@@ -5,26 +5,29 @@ from __future__ import annotations
 import dataclasses
 import posixpath
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 
 from kagent_render.api.paths import LOCK
 from kagent_render.api.source_identity import format_source, source_key
 from kagent_render.artifacts.errors import ArtifactError
 from kagent_render.artifacts.store import INDEX_PATH, open_store
 from kagent_render.compile.skills import artifact_fields
-from kagent_render.diagnostics.model import Diagnostic, Severity, SourcePosition
+from kagent_render.diagnostics.model import Diagnostic, PlatformAgentRef, Severity, SourcePosition
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.text import printable
 from kagent_render.errors import RenderError
 from kagent_render.formats.document import Document
-from kagent_render.output.layout import Owner, classify_path, manifest_path, parent_directories
+from kagent_render.fs import MAX_READ_BYTES, OutputEntryKind, OutputReader
+from kagent_render.output.configmap import PairConfigMap
+from kagent_render.output.layout import FileRole, Owner, classify_path, manifest_path, parent_directories
 from kagent_render.output.plan import OutputPlan
 from kagent_render.output.sync import Comparison
-from kagent_render.pipeline.plan import find_rendered_owners
+from kagent_render.pipeline.plan import find_rendered_owners, uses_config_maps
 from kagent_render.pipeline.prepare import Preparation
 from kagent_render.pipeline.roots import Root, open_output
 from kagent_render.pipeline.usage import collect_templates
 from kagent_render.source.config import RenderConfig
+from kagent_render.source.discovery import Sources
 from kagent_render.source.kustomize import Kustomizations
 from kagent_render.source.objects import PRIMARY_KINDS, walk_strings
 
@@ -36,11 +39,42 @@ def escalate_unread_sources(
 
     Skipping a symlink or submodule is usually harmless, but it may contain the missing manifest.
     """
+    return _escalate(root, config, diagnostics, lambda it: set(find_rendered_owners(it)).difference(declared))
+
+
+def escalate_for_missing_plugins(root: Root, config: RenderConfig, sources: Sources) -> Sequence[Diagnostic]:
+    """Turn warnings about unread sources into errors if a locked AgentPlugin is no longer defined."""
+
+    def find_missing(output: OutputReader) -> set[str]:
+        refs = (it.ref for it in sources.documents if it.ref.kind == "AgentPlugin")
+        return set(_locked_plugins(output)) - {f"{ref.namespace}/{ref.name}" for ref in refs}
+
+    return _escalate(root, config, sources.diagnostics, find_missing)
+
+
+def _locked_plugins(output: OutputReader) -> Iterator[str]:
+    for path in [entry.path for entry in output.entries() if entry.kind is OutputEntryKind.FILE]:
+        info = classify_path(path)
+        if info and info.role is FileRole.LOCK and isinstance(info.owner, PlatformAgentRef):
+            from kagent_render.agentplugin.lock import AgentLock, read_agent_lock  # slow to import
+
+            result = read_agent_lock(output.read(path, MAX_READ_BYTES), path)
+            lock = result if isinstance(result, AgentLock) else result.lock
+            for plugin in lock.plugins if lock else ():
+                yield f"{info.owner.namespace}/{plugin.name}"
+
+
+def _escalate(
+    root: Root,
+    config: RenderConfig,
+    diagnostics: Sequence[Diagnostic],
+    find_missing: Callable[[OutputReader], Iterable[object]],
+) -> Sequence[Diagnostic]:
     unread = [it for it in diagnostics if it.reason is Reason.SOURCE_UNREADABLE and not it.is_error]
     if not unread:
         return diagnostics
     with open_output(root, config.output) as output:
-        missing = min(map(str, set(find_rendered_owners(output)).difference(declared)), default=None)
+        missing = min(map(str, find_missing(output)), default=None)
     return [
         dataclasses.replace(it, severity=Severity.ERROR, message=f"{it.message}; it may define `{missing}`")
         if missing and it in unread
@@ -72,8 +106,12 @@ def check_overlays(
     kustomizations: Kustomizations, config: RenderConfig, preparation: Preparation
 ) -> Iterator[Diagnostic]:
     """Report kustomizations that would change a manifest, a ConfigMap that one names, or an ActorTemplate."""
-    if not kustomizations.has_transformations:
-        return
+    if kustomizations.has_transformations:
+        yield from kustomizations.report_changes(index_objects(config, preparation))
+
+
+def index_objects(config: RenderConfig, preparation: Preparation) -> dict[str, list[Document]]:
+    """Return a root's source and output objects, by each path through which kustomize can include them."""
     primary = [it for it in preparation.documents if (it.ref.group, it.ref.kind) in PRIMARY_KINDS]
     named = {(it.ref.namespace, text) for it in primary for text in walk_strings(it.value.get("spec"))}
     config_maps = [it.document for key, it in preparation.inventory.config_maps.items() if key in named]
@@ -82,12 +120,13 @@ def check_overlays(
         objects[document.path].append(document)
     for outcome in preparation.pairs:
         for _, manifest in outcome.compiled.boundaries if outcome.compiled else ():
-            if "kind" in (value := manifest.built.value):
-                path = manifest_path(outcome.pair, manifest.name)
-                for listed in ("", *parent_directories(path), path):
-                    key = posixpath.normpath(f"{config.output}/{listed}")
-                    objects[key].append(Document(path, value, config.document.locator))
-    yield from kustomizations.report_changes(objects)
+            packaged = uses_config_maps(config.target)
+            value = PairConfigMap(outcome.pair, {}).document if packaged else manifest.built.value
+            path = manifest_path(outcome.pair, manifest.name)
+            for listed in ("", *parent_directories(path), path):
+                key = posixpath.normpath(f"{config.output}/{listed}")
+                objects[key].append(Document(path, value, config.document.locator))
+    return objects
 
 
 def check_store_index(

@@ -7,19 +7,24 @@ Comparing files instead of Kubernetes objects makes the rule independent of how 
 
 from __future__ import annotations
 
+import posixpath
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from functools import cached_property
 
 from kagent_render.api.paths import BRANCH_CONFIG, KUSTOMIZATION
-from kagent_render.fs import Listing, Reader, ReadError
+from kagent_render.diagnostics.reasons import Reason
+from kagent_render.fs import Listing, Reader, ReadError, SkippedEntry
 from kagent_render.output.layout import Owner, classify_path, pair_directory
 from kagent_render.pipeline.check import RootRun
+from kagent_render.pipeline.guards import index_objects
+from kagent_render.pipeline.roots import Root
 from kagent_render.review import topics
 from kagent_render.review.changes import Change, ChangeKind
 from kagent_render.review.model import Subject, SubjectType
 from kagent_render.review.topics import Effect, Topic
 from kagent_render.source.config import config_path, output_path
+from kagent_render.source.kustomize import Kustomizations, Overlay
 from kagent_render.source.readers import WorkTree
 
 
@@ -37,7 +42,7 @@ class DeployedFiles:
             *(entry.path for entry in listing.skipped),
             *(error.path for error in listing.unreadable),
         ]
-        return paths or [link for link in self._links if f"{directory}/".startswith(f"{link}/")]
+        return paths or [it.path for it in self.skipped if f"{directory}/".startswith(f"{it.path}/")]
 
     def read(self, path: str) -> bytes | None:
         """Return a file's content, or None if it is not a readable regular file."""
@@ -54,14 +59,20 @@ class DeployedFiles:
             root for root in roots if "/." not in f"/{root}" and not self.reader.exists(config_path(root))
         ]
 
+    def kustomizations(self, roots: Iterable[Root]) -> Kustomizations:
+        """Read every kustomization outside the output of `roots`, even those that `spec.sources` excludes."""
+        outputs = tuple(f"{output_path(it.repo_path, it.config.output)}/" for it in roots if it.config)
+        return Kustomizations(self.reader, (it for it in self._listing.paths if not it.startswith(outputs)))
+
     @cached_property
     def _listing(self) -> Listing:
         return self.reader.files(hidden=True, without=(".git",))
 
     @cached_property
-    def _links(self) -> list[str]:
+    def skipped(self) -> list[SkippedEntry]:
+        """The entries that cannot be read, such as links and submodules that are not checked out."""
         absent = self.reader.absent() if isinstance(self.reader, WorkTree) else ()
-        return [entry.path for entry in (*self._listing.skipped, *absent)]
+        return [*self._listing.skipped, *absent]
 
 
 def find_unexplained_output(
@@ -87,6 +98,41 @@ def find_unexplained_output(
         for owner, change in _check_files(base, head, new, after):
             changes[owner].append(change)
     return dict(changes)
+
+
+def find_changed_overlays(
+    base: Kustomizations, head: Kustomizations, before: RootRun | None, after: RootRun
+) -> Iterator[Change]:
+    """Report new or edited kustomizations, anywhere in the repository, that change a root's objects."""
+    new = _list_overlays(head, after)
+    old = _list_overlays(base, before) if new and before else set()
+    existing = {(it.path, it.field) for it in old}
+    note = "this overlay changes an agent after it is compiled; make the change in the source manifest"
+    for path, field in sorted({(it.path, it.field) for it in new - old}):
+        kind = ChangeKind.CHANGED if (path, field) in existing else ChangeKind.ADDED
+        yield _widening(topics.UNEXPLAINED, f"{path}: {field}", kind, note)
+
+
+def _list_overlays(kustomizations: Kustomizations, run: RootRun) -> set[Overlay]:
+    if not kustomizations.has_transformations:
+        return set()
+    objects = index_objects(run.config, run.preparation).items()
+    return kustomizations.list_overlays(
+        {posixpath.join(run.root.repo_path, path): it for path, it in objects}
+    )
+
+
+def find_unread_submodules(base: DeployedFiles, head: DeployedFiles, run: RootRun) -> Iterator[Change]:
+    """Report new or updated submodules that the review could not read, but a later `commit` may compile."""
+    unread = {
+        posixpath.join(run.root.repo_path, it.source.path)
+        for it in run.diagnostics
+        if it.reason is Reason.SOURCE_UNREADABLE and it.source
+    }
+    note = "this submodule may define agents; check it out, or exclude it in spec.sources"
+    for entry in head.skipped:
+        if entry.commit and entry.path in unread and entry not in base.skipped:
+            yield _widening(topics.OTHER, entry.path, ChangeKind.CHANGED, note)
 
 
 def find_sourceless_roots(head: DeployedFiles) -> Iterator[Subject]:
@@ -117,7 +163,8 @@ def _check_files(
                 name.encode() in (side.read(kustomization) or b"") for side in (base, head)
             )
             if not same or (is_applied and not was_applied):
-                yield info.pair, _widening(topics.EARLIER, name, kind)
+                note = "if this branch rendered it, remove it with: kagent-render prune --base TARGET_BRANCH"
+                yield info.pair, _widening(topics.EARLIER, name, kind, note if old is None else "")
         elif not same:
             yield info.owner if info else None, _widening(topics.UNEXPLAINED, path, kind)
 

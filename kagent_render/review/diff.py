@@ -22,7 +22,13 @@ from kagent_render.pipeline.roots import (
     open_roots_at,
 )
 from kagent_render.review.changes import Change
-from kagent_render.review.deployed import DeployedFiles, find_sourceless_roots, find_unexplained_output
+from kagent_render.review.deployed import (
+    DeployedFiles,
+    find_changed_overlays,
+    find_sourceless_roots,
+    find_unexplained_output,
+    find_unread_submodules,
+)
 from kagent_render.review.model import Review, SideErrors, SideRef, Subject, SubjectType, compare_subject
 from kagent_render.review.snapshot import (
     RootSnapshot,
@@ -32,6 +38,7 @@ from kagent_render.review.snapshot import (
     load_snapshot,
 )
 from kagent_render.source.config import output_path
+from kagent_render.source.kustomize import Kustomizations
 
 
 def diff_revisions(
@@ -58,8 +65,13 @@ def diff_revisions(
     if output_branch is not None:
         commit = _resolve_revision(_nearest_existing_directory(options.path), output_branch)
         branch = _make_side(SideRef(output_branch, commit), options).files.reader
-    builder = _ReviewBuilder(before, after, branch, progress)
-    for old, new in _match_roots(before.options, after.options):
+    roots = list(_match_roots(before.options, after.options))
+    kustomizations = (
+        before.files.kustomizations(old for old, _ in roots if old),
+        after.files.kustomizations(new for _, new in roots if new),
+    )
+    builder = _ReviewBuilder(before, after, kustomizations, branch, progress)
+    for old, new in roots:
         builder.add_root(old, new)
     builder.subjects += find_sourceless_roots(after.files)
     return Review(
@@ -158,6 +170,7 @@ class _ReviewBuilder:
 
     base: _Side
     head: _Side
+    kustomizations: tuple[Kustomizations, Kustomizations]
     output_branch: Reader | None
     progress: Progress
     subjects: list[Subject] = field(default_factory=list)
@@ -181,10 +194,13 @@ class _ReviewBuilder:
         output = (
             find_unexplained_output(self.base.files, self.head.files, old_run, new_run) if comparable else {}
         )
+        changes = list(output.get(None, ()))
+        if new_run:
+            changes += find_changed_overlays(*self.kustomizations, old_run, new_run)
+            if sources_only:
+                changes += find_unread_submodules(self.base.files, self.head.files, new_run)
         old_config, new_config = (side.root_subject if side else None for side in (before, after))
-        if subject := compare_subject(
-            SubjectType.ROOT, path or ".", path, old_config, new_config, output.get(None, ())
-        ):
+        if subject := compare_subject(SubjectType.ROOT, path or ".", path, old_config, new_config, changes):
             self.subjects.append(subject)
         if comparable:
             self._add_agents(path, before, after, output)

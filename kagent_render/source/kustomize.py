@@ -9,6 +9,7 @@ from __future__ import annotations
 import posixpath
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any, Final
 
 from kagent_render.diagnostics.model import Diagnostic
@@ -29,6 +30,19 @@ _SIMPLE_PATTERN: Final = re.compile(r"\^?(?:\.\*)?[\w.-]*(?:\.\*)?\$?")
 def is_kustomization(path: str) -> bool:
     """Return whether the file name is one that kustomize recognizes."""
     return path.rpartition("/")[2] in _FILE_NAMES
+
+
+@dataclass(frozen=True, slots=True)
+class Overlay:
+    """A field of the kustomization at `path` that changes an object when `directory` is built.
+
+    `content` covers the field's value and the YAML files that it names.
+    """
+
+    directory: str
+    path: str
+    field: str
+    content: str
 
 
 class Kustomizations:
@@ -72,13 +86,28 @@ class Kustomizations:
 
         `objects` is keyed by the file or directory that a kustomization lists to include them.
         """
+        for _, kustomization, field, changed in self._find_changes(objects):
+            yield _overlay_error(kustomization, field, changed)
+
+    def list_overlays(self, objects: Mapping[str, Sequence[Document]]) -> set[Overlay]:
+        """Return the fields that `report_changes` reports, in a form that can be compared across commits."""
+        overlays = set()
+        for directory, each, field, _ in self._find_changes(objects):
+            value = each.value[field]
+            files = [self._load(each, text) for text in walk_strings(value)]
+            overlays.add(Overlay(directory, each.path, field, repr((value, files))))
+        return overlays
+
+    def _find_changes(
+        self, objects: Mapping[str, Sequence[Document]]
+    ) -> Iterator[tuple[str, Document, str, Document]]:
         for directory in self._by_directory:
             reached = [it for path in self._reach(directory, _INCLUDE_FIELDS) for it in objects.get(path, ())]
             # A Component transforms the resources of the kustomization that includes it.
             for each in filter(None, map(self._by_directory.get, self._reach(directory, ("components",)))):
                 for field in each.value:
                     if changed := next((it for it in reached if self._changes(each, field, it)), None):
-                        yield _overlay_error(each, field, changed)
+                        yield directory, each, field, changed
 
     def _reach(self, directory: str, fields: Sequence[str]) -> list[str]:
         """List a directory and the paths that it includes through `fields`, recursively."""

@@ -215,7 +215,9 @@ def _find_absent(repository: Path, directory: str) -> list[SkippedEntry]:
         if not path.startswith(prefix):
             continue
         if entry.mode == _SUBMODULE_MODE and not any((repository / path).glob("*")):
-            absent.append(SkippedEntry(path.removeprefix(prefix), SkipReason.SUBMODULE))
+            absent.append(
+                SkippedEntry(path.removeprefix(prefix), SkipReason.SUBMODULE, commit=entry.sha.decode())
+            )
         elif entry.extended_flags & EXTENDED_FLAG_SKIP_WORKTREE and not os.path.lexists(repository / path):
             absent.append(SkippedEntry(path.removeprefix(prefix), SkipReason.SPARSE))
     return absent
@@ -442,7 +444,7 @@ def _describe_skipped(reader: Reader, path: str, entry: _Entry) -> SkippedEntry:
     if not _is_utf8(path):
         return SkippedEntry(path.encode(errors="surrogateescape").decode(errors="replace"), SkipReason.NAME)
     if entry[0] == _SUBMODULE_MODE:
-        return SkippedEntry(path, SkipReason.SUBMODULE)
+        return SkippedEntry(path, SkipReason.SUBMODULE, commit=entry[1].decode())
     try:
         target = _read_blob(path, entry).decode(errors="replace")
         is_file = reader.exists(posixpath.normpath(posixpath.join(posixpath.dirname(path), target)))

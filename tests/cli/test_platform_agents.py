@@ -192,6 +192,19 @@ def test_deleting_last_agent_empties_output(platform: Path) -> None:
     assert tree(platform / "rendered") == {}
 
 
+def test_unread_source_keeps_its_plugin(platform: Path) -> None:
+    source = platform / "more.yaml"
+    source.write_text(plugin("more"))
+    (platform / "unrelated").symlink_to("/nowhere")
+    assert render(platform).status == 0
+    (platform / "unrelated").unlink()
+    before = tree(platform / "rendered")
+    source.symlink_to(source.rename(platform / "more.txt"))
+    for flags in ((), ("--keep-going",)):
+        assert [error["reason"] for error in render(platform, *flags).errors] == ["SourceUnreadable"]
+        assert tree(platform / "rendered") == before
+
+
 def test_cache_does_not_affect_results(platform: Path) -> None:
     (platform / "more.yaml").write_text(
         plugin("more", config="logging: {a: 1}\nplatforms:\n", env=[{"name": "PATH", "value": "/bin"}])

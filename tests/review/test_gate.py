@@ -170,3 +170,50 @@ def test_output_branch_pins_artifacts_offline(sources: PullRequest) -> None:
     assert {error["reason"] for error in diff(sources, "HEAD").errors} == {"ArtifactUnavailableOffline"}
     assert diff(sources, "HEAD", "--output-branch", "deploy", "--fail-on", "widening").status == 0
     assert diff(sources, "HEAD", "--output-branch", "missing").status == 2
+
+
+def test_changing_unread_submodule_on_source_branch_widens(sources: PullRequest) -> None:
+    (sources.root / "more").mkdir()
+    for pin in ("a" * 40, "b" * 40):
+        git(sources.repository, "update-index", "--add", "--cacheinfo", f"160000,{pin},{ROOT}/more")
+        sources.commit()
+        assert widening_topics(diff(sources, "HEAD", "--output-branch", "deploy")) == {"other"}
+        sources.merge()
+    assert not diff(sources, "HEAD").json["widens"]
+
+
+@pytest.mark.parametrize("directory", ["clusters/prod", f"{ROOT}/.deploy", f"{ROOT}/excluded"])
+def test_overlay_that_check_skips_widens_when_it_changes(pull: PullRequest, directory: str) -> None:
+    overlay = pull.repository / directory
+    overlay.mkdir(parents=True)
+    pull.replace("kagent-render.yaml", "spec:\n", 'spec:\n  sources: ["!excluded"]\n')
+    for kind, image, widens in [
+        ("Deployment", "a", False),
+        ("ActorTemplate", "a", True),
+        ("ActorTemplate", "a", False),
+        ("ActorTemplate", "b", True),
+    ]:
+        (overlay / "kustomization.yaml").write_text(
+            f"resources: [{os.path.relpath(pull.root / 'rendered', overlay)}]\n"
+            f"patches: [{{target: {{kind: {kind}}}, path: patch.yaml}}]\n"
+        )
+        (overlay / "patch.yaml").write_text(f"[{{op: add, path: /spec/containers/0/image, value: {image}}}]")
+        pull.apply("edit prompt", "render")
+        assert diff(pull, "HEAD").json["widens"] == widens
+        pull.merge()
+
+
+def test_overlay_of_packaged_output_is_an_error(pull: PullRequest) -> None:
+    pull.apply("switch target", "render")
+    (pull.root / "kustomization.yaml").write_text("resources: [rendered]\nnamespace: other\n")
+    result = run("check", "--frozen", "-o", "json", cwd=pull.root)
+    assert [error["reason"] for error in result.errors] == ["OverlayUnsupported"]
+
+
+def test_review_names_the_fix_for_intermediate_revisions(pull: PullRequest) -> None:
+    pull.apply("edit prompt", "render", "commit", "edit prompt", "render")
+    for output in ("text", "markdown"):
+        assert "prune --base" in run("diff", "--offline", "-o", output, "base", cwd=pull.root).out
+    run("prune", "--base", "base", cwd=pull.root)
+    pull.commit()
+    assert pull.passes_gates()
