@@ -74,7 +74,7 @@ class Scheduler:
                 await job()
             except StoreError as error:
                 if self._readers:
-                    _LOGGER.warning("tasks are waiting for the store", extra={"error": error.message})
+                    _LOGGER.warning("store error; tasks are delayed", extra={"error": error.message})
                 await asyncio.sleep(self._limits.lease_seconds / _CHECKS_PER_TIMEOUT)
             except Exception:
                 _LOGGER.exception("unexpected error in the gateway")

@@ -129,7 +129,7 @@ def begin_creation(agent: AgentName, existing: Reservation | None, *, prepared: 
         return Rejected(
             StatusCode.FAILED_PRECONDITION,
             Reason.NO_REVISION_SERVES,
-            "the Harness and the AgentTemplate have no prepared revision",
+            "there is no prepared revision for this Harness and AgentTemplate",
             "render and commit the pair, then wait for the server to load the commit",
         )
     return Claimed(INITIAL_STATUS)

@@ -179,7 +179,7 @@ class GrpcTransport:
         if tls is None and not (insecure or self._address.is_loopback):
             raise DriverRejectedError(
                 "refusing to connect to a remote Substrate server without TLS",
-                "configure Substrate's CA bundle, or explicitly allow an insecure connection",
+                "set `--substrate-ca`, or pass `--substrate-plaintext` to connect without TLS",
             )
         self._lock = threading.Lock()
         self._stamp = tls_stamp(tls)

@@ -302,7 +302,7 @@ def _split_files(listed: Any, content: memoryview) -> Iterator[tuple[str, Packag
     """Split `content` into the files that the header lists."""
     sizes = [size for _, _, size in listed]
     if min(sizes, default=0) < 0 or sum(sizes) != len(content):
-        raise ValueError("the sizes do not add up")
+        raise ValueError("the recorded file sizes do not match the content")
     start = 0
     for path, mode, size in listed:
         yield path, PackageFile(bytes(content[start : start + size]), executable=mode == "755")

@@ -87,7 +87,7 @@ def _write_stdout(data: bytes) -> None:
 
 
 def _on_grace_expired(_number: int, _frame: FrameType | None) -> None:
-    _terminate("terminated: the output is incomplete because it was read too slowly")
+    _terminate("terminated: the output is incomplete because stdout was read too slowly")
 
 
 def _terminate(line: str) -> NoReturn:

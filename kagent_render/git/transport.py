@@ -171,7 +171,7 @@ class HttpTransport:
         if not is_confidential(url, proxied=_find_proxy(url, config) is not None):
             problem = "the connection does not use TLS"
         elif has_catch_all_helper(url, timeout):
-            problem = "your credential helper answers for every host"
+            problem = "your credential helper is not limited to specific hosts"
         else:
             return found
         raise fetch_error(

@@ -73,7 +73,7 @@ def load_skill_directory(name: str, directory: Path) -> tuple[str, MemoryFiles]:
         paths = [path for path in listing.paths if "/." not in f"/{path}"]
         package = Package({it: PackageFile(reader.read(it), reader.mode(it) == 0o755) for it in paths})
     except ReadError as error:
-        hint = f"name the directory that contains `{SKILL_FILE}`"
+        hint = f"pass the path of the directory that contains `{SKILL_FILE}`"
         raise RenderError(f"cannot read the skill in `{directory}`: {error}", hint) from None
     for problem, advice in validate_skill(package, name):
         raise RenderError(f"the skill in `{directory}` is invalid: {problem}", advice)

@@ -92,7 +92,7 @@ def find_unexplained_output(
     )
     if old and old != new and head.entries(old):
         # The deployer may still point here, and no later review will look at this directory.
-        note = "the root no longer writes to this directory; delete it"
+        note = "no project renders to this directory any more; delete the directory"
         changes[None].append(_widening(topics.UNEXPLAINED, old, ChangeKind.CHANGED, note))
     if after and new:
         for owner, change in _check_files(base, head, new, after):
@@ -138,7 +138,7 @@ def find_unread_submodules(base: DeployedFiles, head: DeployedFiles, run: RootRu
 def find_sourceless_roots(head: DeployedFiles) -> Iterator[Subject]:
     """Report directories that kagent-apply would serve although they have no source manifests to review."""
     for root in head.branch_roots():
-        note = "this file makes kagent-apply serve output that has no sources; keep it on the output branch"
+        note = "this file belongs on an output branch; here it makes kagent-apply serve unreviewed output"
         change = _widening(topics.UNEXPLAINED, output_path(root, BRANCH_CONFIG), ChangeKind.ADDED, note)
         yield Subject(SubjectType.ROOT, root or ".", root, ChangeKind.ADDED, (change,))
 

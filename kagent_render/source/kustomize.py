@@ -232,7 +232,7 @@ def _overlay_error(kustomization: Document, field: str, item: Document) -> Diagn
     return Diagnostic(
         Reason.OVERLAY_UNSUPPORTED,
         f"`{field}` would change {item.ref.kind} `{item.ref.name}`, but overlays are not supported",
-        hint="make the change in the source manifest and remove it here, or limit it to other objects",
+        hint="make the change in the source manifest instead, or limit this entry to other objects",
         source=kustomization.position((field,)),
     )
 

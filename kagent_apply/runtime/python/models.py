@@ -223,7 +223,7 @@ _PROBLEMS: Final = {
     "MODEL_AUTHENTICATION_FAILED": ("rejected the credentials", "check the API key and its permissions"),
     "MODEL_KEY_MISSING": ("has no usable credentials", "give the actor a key or a cloud identity"),
     "MODEL_RATE_LIMITED": ("is over its rate limit or quota", "try again later, or raise the limit"),
-    "MODEL_CONTEXT_EXCEEDED": ("cannot read this much text", "send less text, or start a new conversation"),
+    "MODEL_CONTEXT_EXCEEDED": ("exceeded its context window", "send less text, or start a new conversation"),
     "MODEL_REQUEST_REJECTED": ("rejected the request", "check the model's name, URL and options"),
     "MODEL_UNAVAILABLE": ("is unavailable", "check the URL and the network, or try again later"),
     "MODEL_TOOL_CALL_INVALID": ("kept making invalid tool calls", "use a model that supports tools"),
