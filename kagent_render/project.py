@@ -58,9 +58,8 @@ class Project:
                 "run `kagent-render init` to create one",
             )
         if len(projects) > 1:
-            raise RenderError(
-                f"`{path}` contains {len(projects)} projects", "open one of them, or use `Project.discover`"
-            )
+            hint = f"choose the directory of one, such as `{projects[0].path}`"
+            raise RenderError(f"`{path}` contains {len(projects)} projects", hint)
         return projects[0]
 
     @classmethod

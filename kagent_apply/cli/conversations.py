@@ -23,7 +23,7 @@ from kagent_apply.cli.options import (
     namespace_option,
 )
 from kagent_apply.cli.output import format_tasks
-from kagent_apply.errors import ConfigError, describe_os_error
+from kagent_apply.errors import ConfigError, RequestError, describe_os_error
 from kagent_render.console import ExitCode
 from kagent_render.diagnostics.text import printable
 
@@ -112,7 +112,12 @@ def tasks(options: ClientOptions, namespace: str, instance_id: str, cancel: bool
         instance = resolve_instance(client, namespace, instance_id)
         if cancel:
             for task in client.list_tasks(*instance, limit=1).tasks:
-                client.cancel_task(*instance, task.id)
+                try:
+                    client.cancel_task(*instance, task.id)
+                except RequestError as error:
+                    if error.reason != "TASK_FINISHED":
+                        raise
+                    click.echo("no task is running", err=True)
         response = client.list_tasks(*instance, limit=limit)
     options.print_response(response, partial(format_tasks, response.tasks, datetime.now(UTC)))
     options.print_list_notes(response.tasks, response.next_page_token, "no messages have been sent yet")
@@ -140,7 +145,7 @@ def logs(instance_id: str, state: Path | None) -> None:
     if not paths:
         raise ConfigError(
             f"there are no logs for `{printable(instance_id)}` in `{state or home}`",
-            "run this on the server's machine with its `--state`; only local processes have logs",
+            "use an ID from `kagent-apply list`, and the server's `--state`; only local processes have logs",
         )
     for path in sorted(paths, key=lambda path: path.stem):
         click.echo(f"==> {path} <==", err=True)

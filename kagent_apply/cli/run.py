@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 
 def _validate_url(_context: click.Context, _parameter: click.Parameter, value: str) -> str:
-    if value and not re.fullmatch(r"https?://[^/@?#\s]+(/[^?#\s]*)?", value):
+    if value and not re.fullmatch(r"https?://([\w.-]+|\[[\w:.%]+\])(:\d{1,5})?(/[^?#\s]*)?", value):
         raise click.BadParameter("expected a URL without credentials, such as `http://localhost:11434/v1`")
     return value
 

@@ -52,6 +52,10 @@ class Terminal:
                     if self.output == "table" and (reply := reply_text(task)) != shown:
                         view.write(_sanitize(reply.removeprefix(shown)))
                         shown = reply
+        except RequestError as error:
+            if error.reason == "TASK_IN_PROGRESS":
+                error.hint = f"wait for it, or run `kagent-apply tasks {self.instance_id} --cancel`"
+            raise
         except (KeyboardInterrupt, SystemExit):
             self._cancel(task.id or self._find_task(message_id))
             raise

@@ -8,15 +8,41 @@ import click
 from markdown_it import MarkdownIt
 from rich.console import Console, ConsoleOptions, RenderResult
 from rich.live import Live
-from rich.markdown import Markdown
+from rich.markdown import Markdown, TableElement
 from rich.segment import Segment, SegmentLines
 from rich.spinner import Spinner
+from rich.table import Table
 from rich.text import Text
 
 _PARSER: Final = (
     MarkdownIt("commonmark", {"html": False}).enable(["strikethrough", "table"]).disable("reference")
 )
 """Keeps text that rich's own parser would hide, such as `<pod>` and `[1]: https://example.com`."""
+
+
+class _WrappingTable(TableElement):
+    """Wraps long words, such as digests and pod names, which rich would truncate."""
+
+    def __rich_console__(self, console: Console, options: ConsoleOptions) -> RenderResult:
+        for table in super().__rich_console__(console, options):
+            if isinstance(table, Table):
+                for column in table.columns:
+                    column.overflow = "fold"
+            yield table
+
+
+class _Reply(Markdown):
+    """Markdown that keeps the reply's line breaks."""
+
+    elements = Markdown.elements | {"table_open": _WrappingTable}
+
+    def __init__(self, text: str) -> None:
+        super().__init__("", code_theme="ansi_dark", hyperlinks=False)
+        self.parsed = _PARSER.parse(text)
+        for block in self.parsed:
+            for token in block.children or ():
+                if token.type == "softbreak":
+                    token.type = "hardbreak"
 
 
 class PlainView:
@@ -87,9 +113,7 @@ class MarkdownView:
 
     def _render(self, text: str) -> list[list[Segment]]:
         """Render Markdown, preceded by one blank line."""
-        markdown = Markdown("", code_theme="ansi_dark", hyperlinks=False)
-        markdown.parsed = _PARSER.parse(text)
-        lines = self._console.render_lines(markdown, pad=False)
+        lines = self._console.render_lines(_Reply(text), pad=False)
         filled = [index for index, line in enumerate(lines) if any(part.text.strip() for part in line)]
         return [[], *lines[filled[0] : filled[-1] + 1]] if filled else []
 

@@ -109,7 +109,14 @@ class _Agent:
                         history.save([*run.all_messages(), node.request])
                     progress.count_request()
                     async with node.stream(run.ctx) as events:
-                        await self._forward_text(events, progress)
+                        try:
+                            await self._forward_text(events, progress)
+                        except asyncio.CancelledError:
+                            # The next message often refers to the interrupted reply: "Shorter, please."
+                            if text := (events.response.text or "").strip():
+                                partial = messages.ModelResponse([messages.TextPart(text)])
+                                history.save([*run.all_messages(), partial])
+                            raise
                 elif Agent.is_call_tools_node(node) and node.model_response.parts:
                     responded = True
                     history.save(run.all_messages())

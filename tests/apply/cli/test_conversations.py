@@ -125,3 +125,17 @@ def test_markdown_does_not_depend_on_chunks(capsys: pytest.CaptureFixture[str]) 
     assert outputs[0] == outputs[1]
     assert {"2", "#", "<pod>"} <= set(outputs[0])
     assert "|" not in outputs[0]
+
+
+def test_markdown_keeps_line_breaks_and_long_cells(capsys: pytest.CaptureFixture[str]) -> None:
+    with closing(MarkdownView(color=False)) as view:
+        view.write(f"pod-a\npod-b\n\n| digest |\n|---|\n| {'7' * 500} |\n")
+    output = capsys.readouterr().out
+    assert "pod-b" in map(str.strip, output.splitlines())
+    assert output.count("7") == 500
+
+
+def test_cancel_without_a_running_task_lists_tasks(client: Client) -> None:
+    instance = _create()
+    task = client.send("red", instance, "hello")
+    assert [it["id"] for it in _json("tasks", instance, "--cancel")["tasks"]] == [task.id]

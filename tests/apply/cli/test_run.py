@@ -119,7 +119,9 @@ def test_interactive_chat(project: Path) -> None:
         assert denied.value.code == "UNAUTHENTICATED"
         type_at_prompt(b"slow\r")
         chat.until("Heard slow")
-        call("tasks", "assistant", "--cancel", "--server", address, "--token-file", str(directory / "token"))
+        server = ("--server", address, "--token-file", str(directory / "token"))
+        assert "--cancel" in call("send", "assistant", "hello", *server).err
+        call("tasks", "assistant", "--cancel", *server)
         chat.until("(CANCELED)")
         finished.set()
         type_at_prompt(b"\x04")
@@ -143,6 +145,8 @@ def test_missing_key_leaves_no_conversation(project: Path, tmp_path: Path) -> No
         (["--skill", "oncall"], "NAME=DIR"),
         (["--skill", "oncall=agents"], "SKILL.md"),
         (["--base-url", "https://user:hunter2@example.com"], "--base-url"),
+        (["--base-url", "http://localhost:11434v1"], "--base-url"),
+        (["--repo", str(REPOSITORY / "examples")], "examples/incident"),
         (["-m", " "], "empty"),
         (["-m", "\udcff"], "UTF-8"),
     ],

@@ -89,6 +89,13 @@ def test_cancel_stops_the_turn(actor: Caller, prompt: str) -> None:
     assert actor.reply("delegate this") == "Hi"
 
 
+def test_model_remembers_a_canceled_reply(actor: Caller, model: ScriptedModel) -> None:
+    actor.begin("wait", "t", events=2)
+    partial = run_on_loop(actor.cancel("t")).artifacts[0].parts[0].text
+    actor.reply("shorter")
+    assert model.requests[-1].texts("user", "assistant") == ["wait", partial, "shorter"]
+
+
 def test_new_task_cancels_abandoned_task(actor: Caller) -> None:
     actor.begin("wait", "t", events=2)
     assert actor.reply() == "Hi"
