@@ -66,6 +66,8 @@ def plan_root(
     if not can_write(preparation, keep_going=keep_going):
         return PlannedRoot(report_failure(run))
     if not allow_empty and removes_everything(run.planned.plan, comparisons.disk.drift.comparison):
+        if preparation.failed:  # The errors probably explain why no agent is left.
+            return PlannedRoot(report_failure(run))
         command = (
             "render --staged" if options.staged else "render" if options.stdin is None else "render -f -"
         )
