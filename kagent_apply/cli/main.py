@@ -105,7 +105,7 @@ def main() -> None:
             if not is_extra_module(error.name or ""):
                 raise
             message = f"this command requires `{error.name}`, which is part of the `apply` extra"
-            raise ConfigError(message, "run `pip install 'kagent-gitops[apply]'`") from None
+            raise ConfigError(message, "run `pip install '.[apply]'` in the kagent-gitops clone") from None
 
 
 def is_extra_module(module: str) -> bool:

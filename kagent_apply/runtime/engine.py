@@ -12,7 +12,7 @@ from typing import Final, Protocol
 from kagent_apply.errors import ApplyError
 from kagent_apply.runtime.protocol import Activity, Failure
 
-_SECRET_NAME: Final = re.compile(r"KEY|TOKEN|SECRET|PASSWORD|CREDENTIAL")
+_SECRET_NAME: Final = re.compile(r"(KEY|TOKEN|SECRET|PASSWORD|CREDENTIAL)S?(?![A-Z])")
 _MIN_SECRET_LENGTH: Final = 8
 """The minimum length of a credential to redact.
 

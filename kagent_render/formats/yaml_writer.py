@@ -14,6 +14,7 @@ from json.encoder import encode_basestring
 from typing import Any, Final
 
 from kagent_render.formats.json import MAX_SAFE_INTEGER, CanonicalFormError
+from kagent_render.formats.yaml_scalars import resolve_plain
 
 MAX_SIMPLE_KEY_LENGTH: Final = 128
 """Longer keys use the explicit `? key` syntax, as in libyaml's emitter."""
@@ -120,7 +121,8 @@ def _format_string(text: str) -> str:
 
 
 def _format_inline_string(text: str) -> str:
-    if _PLAIN.match(text):
+    # Kubernetes also reads unusual forms such as `0_b1` as numbers.
+    if _PLAIN.match(text) and resolve_plain(text) == text:
         return text
     if _SINGLE_QUOTED.match(text):
         return "'" + text.replace("'", "''") + "'"

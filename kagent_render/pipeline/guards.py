@@ -151,7 +151,7 @@ def check_store_index(
         yield Diagnostic(
             Reason.STORE_DRIFT,
             f"the vendored store {problem}",
-            severity=severity,
+            severity=severity if missing else Severity.WARNING,
             hint="run `kagent-render vendor`, then `git add --force .kagent/artifacts`",
             source=SourcePosition(INDEX_PATH, 1, 1),
             sensitive=True,

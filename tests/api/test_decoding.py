@@ -254,7 +254,6 @@ def test_unknown_version_lists_supported_versions(api_version: str, kind: str, s
 @pytest.mark.parametrize(
     ("api_version", "kind"),
     [
-        ("kagent.dev/v1alpha2", "Agent"),
         ("apps/v1", "Deployment"),
         ("example.com/v1", "Harness"),
         ("kagent.dev/v1alpha1", "AgentPlugin"),

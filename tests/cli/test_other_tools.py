@@ -97,8 +97,10 @@ def test_generate_prints_errors_of_all_roots_first(team: Path) -> None:
     assert text.rindex("error[") < text.index("warning[")
 
 
-@pytest.mark.parametrize("change", ["missing", "unused"])
-def test_check_and_hook_notice_a_stale_store(incident: Path, change: str) -> None:
+@pytest.mark.parametrize(
+    ("change", "status", "severity"), [("missing", 1, "error"), ("unused", 0, "warning")]
+)
+def test_check_and_hook_notice_a_stale_store(incident: Path, change: str, status: int, severity: str) -> None:
     index = incident / ".kagent/artifacts/index.yaml"
     head, entry = re.split(r"(?m)^(?= *- source)", index.read_text(), maxsplit=1)
     index.write_text(
@@ -108,8 +110,8 @@ def test_check_and_hook_notice_a_stale_store(incident: Path, change: str) -> Non
     commit(incident)
     for command in (("check", "--frozen"), ("render", "--staged", "--offline")):
         result = run(*command, cwd=incident)
-        assert result.status == 1
-        assert "error[StoreDrift]" in result.err
+        assert result.status == status
+        assert f"{severity}[StoreDrift]" in result.err
 
 
 def test_output_branch_mirrors_the_store_with_file_modes(committed: Path) -> None:

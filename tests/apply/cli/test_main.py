@@ -131,7 +131,7 @@ def test_missing_extra_is_reported(missing: str, arguments: tuple[str, ...], tmp
     done = subprocess.run(command, capture_output=True, text=True, cwd=REPOSITORY, env=env)
     assert (done.returncode, done.stdout) == (2, "")
     assert f"`{missing}`" in done.stderr
-    assert "pip install 'kagent-gitops[apply]'" in done.stderr
+    assert "pip install '.[apply]'" in done.stderr
 
 
 @pytest.mark.process

@@ -95,7 +95,9 @@ def test_manifest_without_containers_has_no_images(manifest: dict[str, Any]) -> 
 
 def test_environment_uses_local_ports() -> None:
     path = next(
-        (REPOSITORY / "examples/substrate-v0.4/rendered").rglob("incident-coordinator-python-runtime-1*")
+        (REPOSITORY / "examples/substrate-v0.4/rendered").rglob(
+            "incident-coordinator-python-runtime-[0-9a-f]*"
+        )
     )
     sent = read_template(yaml.safe_load(path.read_text()))
     assert isinstance(sent, ateapi_pb2.ActorTemplate)
