@@ -108,7 +108,7 @@ def test_harness_reports_only_proven_capabilities(incident: Path) -> None:
         cwd=incident,
     )
     assert '"unproven"' in record.out
-    assert harness.capabilities["streaming"] is False
+    assert (harness.capabilities["streaming"], harness.capabilities["checkpoint"]) == (True, False)
 
 
 def test_ignores_working_tree(incident: Path) -> None:
