@@ -50,8 +50,9 @@ def handle_errors(program: str, interrupted: str) -> Iterator[None]:
 def report_error(error: Exception) -> int | None:
     """Print an error that is meant for users and return its exit code. Return None for any other error.
 
-    An error is meant for users if it is a plain `RenderError` or has an `exit_code` attribute. The message of
-    any other exception may quote credentials from the input, so it must not be printed.
+    An error is meant for users if it has an `exit_code` attribute, or if its type is `RenderError`
+    itself and not a subclass. Other exceptions are not printed, because their messages may quote
+    credentials from the input.
     """
     exit_code = ExitCode.USAGE if type(error) is RenderError else getattr(error, "exit_code", None)
     if exit_code is not None:

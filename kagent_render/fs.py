@@ -36,7 +36,7 @@ class ReadError(RenderError):
 
 
 class SkipReason(Enum):
-    """Why an entry is not listed as a file. The value completes a sentence that starts with its path."""
+    """Why a directory listing skipped a path. Values are used in messages: "<path> is a symbolic link"."""
 
     FILE_LINK = "is a symbolic link to a file"
     LINK = "is a symbolic link"
@@ -47,7 +47,7 @@ class SkipReason(Enum):
 
 @dataclass(frozen=True, slots=True)
 class SkippedEntry:
-    """An entry whose content is unavailable. `target` is the destination of a link, as written."""
+    """A path that a listing skipped, such as a submodule or symlink. `target` is where a symlink points."""
 
     path: str
     reason: SkipReason
@@ -58,7 +58,7 @@ class SkippedEntry:
 
 @dataclass(frozen=True, slots=True)
 class Listing:
-    """Sorted file paths, an error for each directory that could not be listed, and the other entries."""
+    """The result of `Reader.files`: sorted file paths, unreadable directories, and skipped paths."""
 
     paths: tuple[str, ...]
     unreadable: tuple[ReadError, ...] = ()
@@ -253,9 +253,10 @@ class MovedDirectory:
 
 @dataclass(frozen=True, slots=True)
 class ExplicitFiles:
-    """A `Reader` whose root lists only the given in-memory files.
+    """A `Reader` that adds the in-memory files in `contents` to another reader, `base`.
 
-    Files in `base` can still be read by path, and its subdirectories can still be listed.
+    Listing the top directory returns only the in-memory files. The files of `base` can still be read by
+    path, and its subdirectories can still be listed.
     """
 
     base: Reader
@@ -316,7 +317,7 @@ class OutputError(RenderError):
 
 
 class OutputBlockedError(OutputError):
-    """A symbolic link or unmanaged entry occupies a path that must be written."""
+    """A path cannot be written, because a symlink or something else that was not rendered is in the way."""
 
 
 class OutputReader(Protocol):

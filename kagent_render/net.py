@@ -161,8 +161,8 @@ def run_with_timeout(seconds: float, work: Callable[[], T]) -> T:
 class TimeBudget:
     """A time limit shared by several network operations.
 
-    Unlike a `Deadline`, it counts only the time spent in `run` and `sleep`. A slow credential helper
-    therefore does not cause a network timeout.
+    Unlike a `Deadline`, it counts only the time spent in `run` and `sleep`. Work between those calls,
+    such as waiting for a Docker credential helper, does not use up the limit.
     """
 
     def __init__(self, seconds: float, parent: TimeBudget | None = None) -> None:

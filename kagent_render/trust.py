@@ -44,7 +44,7 @@ def is_trusted(url: str, *configured: str) -> bool:
 
 
 def is_confidential(url: str, *, proxied: bool) -> bool:
-    """Return whether a request to `url` uses TLS or never leaves this machine."""
+    """Return whether requests to `url` are safe from eavesdropping: they use TLS or stay on this machine."""
     origin = parse_origin(url) or ""
     if origin.startswith("https:"):
         return True

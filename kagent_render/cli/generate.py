@@ -66,7 +66,7 @@ def command(options: CliOptions, allow_empty: bool, argocd: bool, discover: bool
 
 
 def _apply_argocd_parameters(options: CliOptions, *, allow_empty: bool) -> tuple[CliOptions, bool]:
-    """Return the options and the `allow_empty` flag with the application's parameters applied."""
+    """Return the options and the `allow_empty` flag, updated from the Argo CD Application's parameters."""
     parameters = read_parameters(os.environ)
     path = Path(os.path.relpath(resolve_directory(options.path, parameters)))
     changed = dataclasses.replace(options, path=path, strict=options.strict or parameters.strict)

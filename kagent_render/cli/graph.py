@@ -164,7 +164,7 @@ def _unknown_name_error(name: str, known: Iterable[str]) -> RenderError:
 
 
 def _query_impact(graphs: Sequence[_ProjectGraph], query: str) -> list[_ProjectGraph]:
-    """Keep only the pairs and PlatformAgents that depend on the queried object."""
+    """Keep only the pairs and PlatformAgents that depend on the object given to `--impact`."""
     from kagent_render.explain.impact import DependencyGraph  # networkx is slow to import.
 
     matches, known = [], set()
@@ -213,7 +213,10 @@ def _print_graphs(
 
 
 def _overviews(graphs: Sequence[_ProjectGraph]) -> list[Overview]:
-    """Add highlights to the overviews, and project names if there are several projects."""
+    """Return the graph to display for each project, with the results of `--impact` highlighted.
+
+    If there are several projects, each graph is labeled with its project's directory.
+    """
     named = len(graphs) > 1
     return [
         dataclasses.replace(
@@ -379,7 +382,7 @@ def overview_document(overviews: Sequence[Overview]) -> dict[str, Any]:
 
 
 def impact_document(impacts: Sequence[Impact]) -> dict[str, Any]:
-    """Serialize the queried objects, their dependents, and the chains that connect them."""
+    """Build the JSON for `--impact`: the matched objects, the agents that use them, and how."""
     return {
         "of": [origin for impact in impacts for origin in impact.origins],
         "reaches": [

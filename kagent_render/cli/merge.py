@@ -65,10 +65,11 @@ def command(files: tuple[str, ...], install: bool, finish: bool, hook: bool) -> 
 
 
 def _finish_merge(*, hook: bool = False) -> ExitCode:
-    """Render every root whose output is tracked, and stage the result.
+    """Render every project whose output is tracked by Git, and stage the changed files.
 
-    In hook mode, fail if anything was staged. Git builds the merge tree before it runs the hook, so letting
-    the merge continue would leave the staged files out of the commit.
+    `hook` means that Git is running this as a hook, just before it creates a merge commit. Git has
+    already fixed the content of that commit, so newly staged files would be left out. If there are any,
+    return a failing exit code to stop the merge, and tell the user to run `git commit`.
     """
     repository = find_work_tree()
     git = GitRunner(repository)

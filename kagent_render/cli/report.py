@@ -77,7 +77,7 @@ def print_reports(
 def _print_github_summary(
     text: str, report: RootReport, options: CliOptions, *, named: bool, stopped: bool
 ) -> None:
-    """Print an escaped summary, because GitHub Actions also reads workflow commands from stderr."""
+    """Print the summary to stderr, escaped so that GitHub Actions cannot read it as a workflow command."""
     from kagent_render.diagnostics.ci import escape_workflow_commands
 
     line = format_summary_line(text, report, options, Style(), named=named, stopped=stopped)
@@ -132,7 +132,11 @@ def _collect_findings(report: RootReport, options: CliOptions) -> Iterator[Findi
 
 
 def _repository_path(path: str, report: RootReport) -> str:
-    """Make a path relative to the repository. Outside Git, make it relative to PATH or to the root."""
+    """Convert a project-relative path to one that is relative to the top of the Git repository.
+
+    Outside Git, make it relative to the command's PATH argument, or leave it unchanged if PATH is inside
+    the project.
+    """
     root = report.root
     if root.repository is not None:
         prefix = "" if root.repo_path == "." else root.repo_path
@@ -182,7 +186,7 @@ def format_json(document: Mapping[str, Any]) -> str:
 
 
 def build_document(subject: Mapping[str, Any], reports: Sequence[RootReport]) -> dict[str, Any]:
-    """Combine the command-specific keys in `subject` with the diagnostics and changed files of all roots."""
+    """Build a command's JSON output: the keys in `subject`, plus all diagnostics and changed files."""
     document: dict[str, Any] = {
         **subject,
         "diagnostics": [
@@ -263,7 +267,10 @@ def _prefix_source_path(document: dict[str, Any], report: RootReport) -> dict[st
 
 
 def prefix_path(path: str, root: Root) -> str:
-    """Make a root-relative path relative to PATH. Leave it unchanged if PATH is inside the root."""
+    """Convert a project-relative path to one that is relative to the command's PATH argument.
+
+    The path is left unchanged if PATH is inside the project.
+    """
     if not root.prefix or root.prefix.startswith("..") or path.startswith("<"):
         return path
     return Path(root.prefix, path).as_posix()
@@ -301,9 +308,10 @@ def format_subject_counts(pairs: int, agents: int) -> str:
 def print_summary(
     text: str, report: RootReport, options: CliOptions, *, named: bool, stopped: bool = False
 ) -> None:
-    """Print the summary line of a root to stderr.
+    """Print the summary line of a project to stderr.
 
-    `named` prefixes the line with the path of the root. `stopped` marks it as failed even without errors.
+    If `named` is true, the line starts with the project's path. If `stopped` is true, the line shows a
+    failure even if this project has no errors.
     """
     style = Style(options.color)
     line = format_summary_line(text, report, options, style, named=named, stopped=stopped)
@@ -348,7 +356,7 @@ def print_removals(report: RootReport, options: CliOptions) -> None:
 
 
 def describe_binding(isolation: Isolation, template: str) -> str:
-    """Describe a sub-agent in a tree: its isolation, its template and where it runs."""
+    """Describe a sub-agent for display: Shared or Dedicated, its AgentTemplate, and where it runs."""
     runtime = "in a separate runtime" if isolation is Isolation.DEDICATED else "in its parent's runtime"
     return f"{isolation:<{_ISOLATION_WIDTH}}  {template}, {runtime}"
 

@@ -73,7 +73,7 @@ def command(
 
 
 def _write_command(selection: str | None, served: str | None) -> list[str]:
-    """Return the arguments that regenerate the checked files, for use in a hint."""
+    """Return the command line arguments that regenerate outdated schema files, for use in a hint."""
     return ["schema", *([selection] if selection else []), *(["--serve", served] if served else [])]
 
 

@@ -49,7 +49,7 @@ class SigtermHandler:
                 _terminate("terminated: the output was written")
 
     def handle(self, _number: int, _frame: FrameType | None) -> None:
-        """Exit now, or start the grace period if a write is in progress."""
+        """Exit on SIGTERM. If stdout is being written, first give the write a short time to finish."""
         if not self._writing:
             _terminate("terminated: nothing was written")
         if not self._signalled:

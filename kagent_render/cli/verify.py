@@ -53,7 +53,7 @@ def command(options: CliOptions, statement: str | None, builder_id: str | None) 
 
 
 def _write_statement(text: str, destination: str) -> None:
-    """Write the statement to stdout, or atomically to a file."""
+    """Write the in-toto attestation of the verification to stdout, or atomically to a file."""
     if destination == _STDOUT:
         click.echo(text, nl=False)
         return

@@ -66,7 +66,7 @@ def _watch_forever(session: _WatchSession) -> NoReturn:
 
 
 class _WatchSession:
-    """The state that `watch` keeps between runs."""
+    """The state that `watch` keeps from one render or check to the next."""
 
     def __init__(self, options: CliOptions, *, keep_going: bool, clear: bool) -> None:
         self._options = options
@@ -78,12 +78,12 @@ class _WatchSession:
         self._reported: dict[Path, frozenset[Diagnostic]] = {}
 
     def directories(self) -> list[Path]:
-        """Return the directories to watch: the root that contains PATH, or else PATH itself."""
+        """Return the directories to watch: the project containing the PATH argument, or else PATH."""
         above = [root for root in self._roots if self._options.path.is_relative_to(root)]
         return above or [self._options.path]
 
     def is_relevant(self, path: str) -> bool:
-        """Return True if a change to `path` should trigger a run."""
+        """Return True if a change to `path` should make `watch` render or check again."""
         return is_relevant(path, self._filters, _path_kind)
 
     def run(self, changed: frozenset[str]) -> None:
@@ -103,7 +103,7 @@ class _WatchSession:
             self._print_status("nothing was done", changed, failed=True)
 
     def _find_missing_path(self) -> Path | None:
-        """Return PATH or the configuration file of its root if either was deleted."""
+        """Return the watched PATH argument or its project's `kagent-render.yaml`, if either was deleted."""
         if not self._options.path.is_dir():
             return self._options.path
         with suppress(OSError):
@@ -173,7 +173,10 @@ class _WatchSession:
 
 
 def _build_filter(root: Root, *, check_only: bool) -> RootFilter:
-    """Build the change filter for a root. If its configuration is invalid, use the default source globs."""
+    """Build the filter that decides which file changes in a project `watch` reacts to.
+
+    If the project's configuration is invalid, the default `spec.sources` patterns are used.
+    """
     if root.config is None:
         return RootFilter(os.fspath(root.directory), None, compile_filter(DEFAULT_SOURCES).matches)
     directories = {

@@ -98,7 +98,7 @@ class FileWatcher:
             self._pending = self._poll()
 
     def _next_changes(self) -> frozenset[str]:
-        """Poll once. A watched directory that was replaced counts as a change."""
+        """Check once for changed paths. A watched directory that was recreated counts as changed."""
         pending, self._pending = self._pending, frozenset()
         if self._changes is None:
             time.sleep(_POLL_MS / 1000)
@@ -142,7 +142,7 @@ class PathKind(Enum):
 
 @dataclass(frozen=True, slots=True)
 class RootFilter:
-    """Decides which changes inside a root trigger a run.
+    """Decides which changes inside a project make `watch` render or check again.
 
     Attributes:
         directory: The absolute path of the root.
@@ -157,7 +157,7 @@ class RootFilter:
     directories: frozenset[str] = frozenset()
 
     def matches(self, path: str, kind: PathKind) -> bool:
-        """Return True if a change to a root-relative path should trigger a run."""
+        """Return True if a change to a project-relative path should make `watch` render or check again."""
         if self.output is not None and _is_within(path, self.output):
             return False
         parts = path.split("/")
@@ -176,7 +176,7 @@ def _is_within(path: str, directory: str) -> bool:
 
 
 def is_relevant(path: str, roots: Iterable[RootFilter], kind: Callable[[str], PathKind]) -> bool:
-    """Return True if a change to an absolute path should trigger a run.
+    """Return True if a change to an absolute path should make `watch` render or check again.
 
     If projects are nested, use the filter of the innermost project that contains the path.
     """

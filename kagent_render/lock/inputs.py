@@ -51,7 +51,11 @@ class SpecDigests:
 
 @dataclass(frozen=True, slots=True)
 class DigestedInventory:
-    """An inventory and its spec digests. Objects that cannot be digested are marked as broken."""
+    """A project's parsed objects and the digests of their specs.
+
+    An object whose spec cannot be converted to canonical JSON has no digest, and is listed as invalid in
+    `inventory.broken`.
+    """
 
     inventory: Inventory
     digests: SpecDigests
@@ -92,9 +96,9 @@ def _report_undigestable(resource: ManifestObject, error: CanonicalFormError) ->
 
 
 def field_digests(spec: Mapping[str, Any]) -> dict[str, str]:
-    """Return a 12-digit digest of each top-level field.
+    """Return a digest of 12 hex digits for each top-level field of a spec.
 
-    These let `check` name the edited field without needing Git history.
+    Locks record these digests, so that `check` can name the edited field without reading Git history.
     """
     return {
         name: hashlib.sha256(canonical_json(spec[name])).hexdigest()[:_FIELD_DIGEST_LENGTH]

@@ -82,7 +82,7 @@ class LockSchemaError(RenderError):
 class LockSection(BaseModel):
     """Base class that converts part of a lock document to and from dataclasses.
 
-    Unknown fields are ignored, so that locks with a newer schema revision can be read.
+    Unknown fields are ignored, so that a lock can still be read if a newer release has added fields.
     """
 
     model_config = ConfigDict(alias_generator=to_camel, defer_build=True)
@@ -99,7 +99,7 @@ class LockSection(BaseModel):
 
     @classmethod
     def encode(cls, lock: object, **overrides: Any) -> dict[str, Any]:
-        """Convert the attributes of `lock` that this section declares to plain data."""
+        """Return a JSON-compatible dict of the attributes of `lock` that are fields of this class."""
         values = {name: getattr(lock, name) for name in cls.model_fields} | overrides
         return cls.model_construct(**values).model_dump(mode="json", by_alias=True, exclude_defaults=True)
 
@@ -186,7 +186,7 @@ class LockProblemKind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class LockProblem(Generic[AnyLock]):
-    """A rejected lock file. `lock` holds its untrusted contents if they could be decoded."""
+    """Why a lock file was rejected. `lock` is the parsed but unverified content, if parsing succeeded."""
 
     kind: LockProblemKind
     diagnostic: Diagnostic
@@ -196,7 +196,7 @@ class LockProblem(Generic[AnyLock]):
 def build_document(
     kind: str, namespace: str, name: str, lock: SealedLock, spec: Mapping[str, Any]
 ) -> dict[str, Any]:
-    """Wrap an encoded spec in the fields that every kind of lock has."""
+    """Build a complete lock document by adding header fields, such as `kind`, to a serialized spec."""
     schema = {"version": lock.schema.version, "revision": lock.schema.revision}
     return {
         "apiVersion": API_VERSION,
@@ -218,7 +218,8 @@ def check_object_name(name: str, path: FieldPath) -> None:
 def read_lock_file(text: bytes, path: str, codec: LockCodec[AnyLock]) -> AnyLock | LockProblem[AnyLock]:
     """Parse and verify a lock, returning either the lock or its first problem.
 
-    A valid lock matches its revision digest and is in canonical form. `path` is only used in diagnostics.
+    In a valid lock, the content matches the recorded revision digest and is formatted as `render` writes
+    it. `path` is only used in diagnostics.
     """
     if problem := _check_text(text, path):
         return problem

@@ -61,7 +61,7 @@ class LockedHarness:
 
 @dataclass(frozen=True, slots=True)
 class LockedTemplate:
-    """The AgentTemplate at one binding path. The revision does not cover `labels` or `description`."""
+    """The AgentTemplate at one binding path. `labels` and `description` do not affect the revision digest."""
 
     path: str
     name: str
@@ -94,7 +94,10 @@ class LockedPrompt:
 
 @dataclass(frozen=True, slots=True)
 class LockedInput:
-    """An object or key that the pair depends on. `used_by` lists the binding paths that use it."""
+    """An object, or one key of an object such as a ConfigMap, that the pair depends on.
+
+    `used_by` lists the binding paths of the agents that use it.
+    """
 
     api_version: str
     kind: str
@@ -115,7 +118,7 @@ class LockedSkill:
 
 @dataclass(frozen=True, slots=True)
 class LockedPluginManifest:
-    """The name and version from a package's `plugin.json`."""
+    """The name and version from the `plugin.json` of an artifact that is a collection of skills."""
 
     name: str
     version: str | None = None
@@ -133,7 +136,10 @@ class LockedArtifact:
 
 @dataclass(frozen=True, slots=True)
 class LockedHeader:
-    """An HTTP header that the egress gateway sets to `prefix` plus a credential on requests to a host."""
+    """An HTTP header that the egress gateway adds to requests to one host.
+
+    Its value is `prefix`, such as `Bearer `, followed by the credential.
+    """
 
     hostname: str
     header: str

@@ -99,7 +99,7 @@ def _pin_prompt(node: AgentNode, resolved: Mapping[str, ResolvedTemplate]) -> Lo
 
 
 def _pin_inputs(compiled: CompiledPair, policy: Policy) -> tuple[LockedInput, ...]:
-    """Return one entry per object or key, with the binding paths that use it."""
+    """List the objects and keys that a pair depends on, each with the agents that use it."""
     used: defaultdict[tuple[str, str, str, str | None, str], list[str]] = defaultdict(list)
     for node in compiled.nodes:
         for entry in compiled.resolved[node.template.name].inputs:
@@ -152,7 +152,7 @@ def used_settings(bundle: Bundle, policy: Policy) -> Iterator[tuple[str, str | N
 
 
 def _pin_artifacts(compiled: CompiledPair) -> tuple[LockedArtifact, ...]:
-    """Return one entry per source and skill selection, merging agents that select the same skills."""
+    """List a pair's artifacts. Agents that use the same skills from the same source share one entry."""
     artifacts: dict[tuple[str, str], LockedArtifact] = {}
     for node in compiled.nodes:
         for pin in compiled.resolved[node.template.name].artifacts:
@@ -183,7 +183,7 @@ def _pin_credentials(compiled: CompiledPair) -> Iterator[LockedCredential]:
 
 
 def _pin_headers(boundary: CompiledBoundary, variable: EnvVar) -> tuple[LockedHeader, ...]:
-    """Return the headers into which the egress gateway injects this variable's credential."""
+    """Return the HTTP headers in which the egress gateway sends an environment variable's credential."""
     matching = (binding for binding in boundary.bindings if variable.name in binding.variables)
     return tuple(LockedHeader(binding.hostname, binding.header, binding.prefix) for binding in matching)
 

@@ -40,11 +40,11 @@ class LockHistory:
 
 
 def read_history(text: bytes) -> LockHistory | None:
-    """Extract the history from a lock without verifying it. Return None if it has no revision.
+    """Read a lock's current and retained revisions without verifying it. Return None if it has no revision.
 
-    Regular expressions are much faster than parsing the YAML. They cannot match text inside a prompt, because
-    canonical YAML indents multi-line strings further than these keys. A lock that a formatter has changed is
-    converted to canonical form first.
+    For speed, the keys are found with regular expressions instead of a YAML parser. Similar text inside
+    a prompt cannot match, because `render` indents prompts further than those keys. If a YAML formatter
+    has changed the lock, the original formatting is restored first.
     """
     history = _scan_history(text)
     if history is not None and history.current.actor_templates:
@@ -152,9 +152,11 @@ def select_retained(
 
 
 def descends_from(working: LockHistory, committed: LockHistory) -> bool:
-    """Return whether the lock in the working tree was rendered on top of the committed lock.
+    """Return whether the lock in the working tree continues the history of the committed lock.
 
-    If not, it may come from another branch or an older commit, and can lack revisions that nobody pruned.
+    It does if it lists the committed lock's current revision, or still uses all ActorTemplates of that
+    revision. Otherwise it may come from another branch or an older commit, so a revision that is missing
+    from it was not necessarily pruned.
     """
     known = {working.current.revision, *(earlier.revision for earlier in working.retained)}
     same = set(committed.current.actor_templates) <= set(working.current.actor_templates)
@@ -164,11 +166,17 @@ def descends_from(working: LockHistory, committed: LockHistory) -> bool:
 def drop_pruned(
     committed: LockHistory, working: LockHistory, revisions: int, in_use: Collection[str] = frozenset()
 ) -> LockHistory:
-    """Return the committed history without the revisions that were pruned in the working tree.
+    """Return the `committed` history without the revisions that an uncommitted `prune` removed.
 
-    Rendering keeps the newest `revisions` revisions, so if the working lock lacks one of those, it was
-    pruned. Any older revision that the working lock lacks then counts as pruned too. The committed lock's
-    current revision and the ActorTemplates in `in_use` are always kept. See
+    `working` is the history of the lock in the working tree, and `revisions` is how many revisions
+    `render` keeps. Pruning is detected when `working` lacks a revision that `render` would have kept.
+    That revision is dropped, along with any older ones that `working` also lacks.
+
+    For example, with `revisions=3`, suppose that `committed` lists C, B and A, newest first, and
+    `working` lists only C. `render` would have kept B and A, so they were pruned, and the result lists
+    only C.
+
+    The committed lock's current revision and the ActorTemplates in `in_use` are always kept. See
     docs/design/decisions/retention-respects-uncommitted-pruning.md.
     """
     if not descends_from(working, committed):

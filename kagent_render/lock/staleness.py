@@ -40,7 +40,8 @@ def find_causes(old: Lock, new: Lock) -> list[StaleCause]:
 def only_renderer_changed(old: Lock, new: Lock, custom_records: Collection[str] = ()) -> bool:
     """Return whether the locks differ only because different kagent-render versions wrote them.
 
-    `custom_records` names the repository's own capability records. Changing one counts as a source edit.
+    Built-in capability records can change with an upgrade. `custom_records` names the records that the
+    user maintains, so the result is False if the pair uses one of those and it changed.
     """
     same_record = old.capabilities == new.capabilities or new.capabilities.record not in custom_records
     return same_record and old.retained == new.retained and not list(_source_causes(old, new))
@@ -93,7 +94,7 @@ def api_version_cause(kind: str, name: str) -> StaleCause:
 def _spec_causes(
     kind: str, name: str, old: Mapping[str, str], new: Mapping[str, str], *, version_changed: bool
 ) -> Iterator[StaleCause]:
-    """Yield spec edits. After an `apiVersion` change, ignore fields that were added or removed."""
+    """Yield the edits to an object's spec. If its `apiVersion` changed, ignore added and removed fields."""
     if not version_changed:
         yield from field_causes(kind, name, old, new)
     elif in_both := {field for field in old.keys() & new.keys() if old[field] != new[field]}:
@@ -117,10 +118,11 @@ def field_causes(
 
 
 def _input_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
-    """Yield a cause for each input whose contents changed.
+    """Yield a `StaleCause` for each edited object that the pair references, such as a ModelConfig.
 
-    Added and removed inputs are skipped, because the edit to the referencing object is already reported.
-    Secrets are the exception: their manifests are optional, so one can appear without any other edit.
+    An object that is in only one lock is skipped, because the edit that added or removed the reference
+    is reported instead. Secrets are the exception: a Secret's manifest is optional, so it can be added
+    or deleted while the reference stays the same.
     """
     yield from _secret_causes(old, new, "removed")
     yield from _secret_causes(new, old, "added")
@@ -149,7 +151,11 @@ def _input_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
 
 
 def _secret_causes(lock: Lock, other: Lock, change: str) -> Iterator[StaleCause]:
-    """Report Secrets that both locks reference, but whose manifest is an input only in `lock`."""
+    """Report Secret manifests that were added to or removed from the repository.
+
+    These are the Secrets that both locks use as credentials, but whose manifest is recorded in `lock`
+    and not in `other`. `change` is the word for the message: "added" or "removed".
+    """
     in_other = {(entry.kind, entry.name) for entry in other.inputs}
     referenced = {entry.name for entry in lock.credentials} & {entry.name for entry in other.credentials}
     for entry in lock.inputs:
@@ -166,7 +172,8 @@ def _secret_causes(lock: Lock, other: Lock, change: str) -> Iterator[StaleCause]
 class ContentMismatch:
     """An artifact whose contents changed although its pinned source did not.
 
-    The digests belong to `skill`, or to all selected files if `skill` is None.
+    `expected` and `actual` are digests of the skill named `skill`. If `skill` is None, they cover all
+    files that were selected from the artifact.
     """
 
     artifact: LockedArtifact
@@ -190,7 +197,10 @@ def changed_artifacts(old: Lock, new: Lock) -> Iterator[ContentMismatch]:
 def _artifact_digests(
     artifact: LockedArtifact,
 ) -> Iterator[tuple[tuple[str, frozenset[str] | str], str | None, str]]:
-    """Yield (comparison key, skill name, digest) for the whole selection and then for each skill."""
+    """Yield (key, skill name, digest) for an artifact's selected skills together, then for each skill.
+
+    The first item has no skill name. The key is used to find the corresponding digest in another lock.
+    """
     source = compact_json(dict(artifact.source))
     yield (source, frozenset(skill.name for skill in artifact.skills)), None, artifact.tree_digest
     for skill in artifact.skills:
@@ -217,7 +227,7 @@ def _renderer_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
 
 
 def _bookkeeping_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
-    """Yield changes to the fields that the revision digest does not cover."""
+    """Yield changes to the list of retained revisions and to the version of the lock file format."""
     if old.retained != new.retained:
         yield StaleCause("the list of retained revisions is out of date")
     if old.schema != new.schema:

@@ -135,8 +135,9 @@ def package_pair(
 ) -> PairConfigMap:
     """Build a ConfigMap with a pair's lock, its current manifests and as many retained ones as fit.
 
-    Retained manifests are tried in the given order. Those listed in `other_target` or not valid UTF-8 are
-    skipped.
+    Retained manifests are added in the given order, within the ConfigMap size limit. One is skipped if
+    it is not valid UTF-8, or if `other_target` lists it as rendered for a different Substrate API
+    version.
     """
     files = {LOCK: lock} if lock is not None else {}
     files |= {manifest_path(name): content for name, content in manifests.items()}

@@ -163,7 +163,7 @@ class DiskOutput:
             self._list(os.open(entry.name, _DIRECTORY_FLAGS, dir_fd=parent), path, results)
 
     def _directory_fd(self, path: str, *, create: bool = False) -> int:
-        """Return a descriptor for a subdirectory. It is valid only until the next call."""
+        """Return a cached file descriptor for a subdirectory. The next call to this method may close it."""
         segments = [*_segments(self.output), *_segments(path)]
         shared = 0
         while shared < min(len(segments), len(self._chain)) and self._chain[shared][0] == segments[shared]:
@@ -262,10 +262,11 @@ def _describe_os_error(error: OSError) -> tuple[str, str]:
 
 
 class TrackedOutput(DiskOutput):
-    """A view of the output directory that hides untracked files, for `render --staged`.
+    """A view of the output directory that hides files that Git does not track, for `render --staged`.
 
-    An untracked file may have been rendered from unstaged manifests, so it must not be reported or removed.
-    Temporary files and entries that block a planned path stay visible.
+    An untracked file may have been rendered from unstaged manifests, so it must not be reported or
+    removed. The view still shows kagent-render's temporary files, and anything that occupies a path that
+    must be written.
     """
 
     def __init__(self, root: Path, output: str, staged: Collection[str], planned: Collection[str]) -> None:
@@ -279,7 +280,7 @@ class TrackedOutput(DiskOutput):
         return [entry for entry in super().entries() if self._is_visible(entry)]
 
     def has_untracked(self) -> bool:
-        """Return whether this view hides any entries."""
+        """Return whether the output directory has untracked files that `entries` leaves out."""
         return not all(map(self._is_visible, super().entries()))
 
     def _is_visible(self, entry: OutputEntry) -> bool:

@@ -49,14 +49,17 @@ class FileRole(Enum):
 
 @dataclass(frozen=True, slots=True)
 class PathInfo:
-    """The role and owner of an output path. `owner` is None for shared files."""
+    """The kind of file at an output path, and the pair or PlatformAgent that it belongs to.
+
+    `owner` is None for a file that belongs to no single agent, such as the top-level kustomization.
+    """
 
     role: FileRole
     owner: Owner | None = None
 
     @property
     def pair(self) -> PairRef | None:
-        """The owner if it is a pair, otherwise None."""
+        """The pair that the file belongs to, or None if it does not belong to a pair."""
         return self.owner if isinstance(self.owner, PairRef) else None
 
 
@@ -115,7 +118,10 @@ def temporary_target(path: str) -> str | None:
 
 
 def classify_path(path: str) -> PathInfo | None:
-    """Return a path's role and owner, or None if the renderer never writes such a path."""
+    """Work out from an output path what kind of file it is and which pair or PlatformAgent it belongs to.
+
+    Return None if kagent-render never writes such a path.
+    """
     parts = path.split("/")
     if len(parts) == 1:
         return _SHARED.get(path)

@@ -87,7 +87,7 @@ class PairOutput:
 
     @property
     def config_map(self) -> PairConfigMap | None:
-        """The pair's ConfigMap, or None if the pair is not packaged or has no files to package."""
+        """The ConfigMap that delivers the pair's files to the cluster, or None if none is needed."""
         if not self.packaged:
             return None
         config_map = package_pair(self.pair, self.lock, self.manifests, self.retained, self.other_target)

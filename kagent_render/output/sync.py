@@ -59,7 +59,7 @@ class Comparison:
 
 
 def compare_output(plan: OutputPlan, output: OutputReader) -> Comparison:
-    """Compare a directory with its plan, reading only planned files and the headers of shared files."""
+    """Compare an output directory with the files that `plan` says it should contain."""
     entries = sorted(output.entries(), key=lambda entry: entry.path)
     planned = plan.files
     existing = {entry.path for entry in entries if entry.kind is OutputEntryKind.FILE}
@@ -83,7 +83,10 @@ def compare_output(plan: OutputPlan, output: OutputReader) -> Comparison:
 
 
 def keep_kustomization(plan: OutputPlan, output: OutputReader) -> OutputPlan:
-    """Empty the top-level kustomization instead of deleting it, so that the directory still builds."""
+    """Add an empty top-level kustomization to a plan that would otherwise delete the generated one.
+
+    This keeps `kustomize build` working after the last pair is removed.
+    """
     if (
         KUSTOMIZATION in plan.kustomizations
         or OutputEntry(KUSTOMIZATION) not in output.entries()
@@ -98,9 +101,9 @@ def keep_kustomization(plan: OutputPlan, output: OutputReader) -> OutputPlan:
 def report_unmanaged(
     comparison: Comparison, output: str, severity: Severity = Severity.ERROR
 ) -> list[Diagnostic]:
-    """Return an OutputDrift diagnostic for each unmanaged or blocking path in the directory `output`.
+    """Return an OutputDrift diagnostic for each path in `output` that kagent-render did not create.
 
-    `severity` applies to unmanaged files. Blocking paths are always errors.
+    A path that is in the way of a file to be written is always an error. The others get `severity`.
     """
     unmanaged = [
         _report_drift(
@@ -135,7 +138,11 @@ class _Unplanned:
 
 
 def _classify_unplanned(plan: OutputPlan, output: OutputReader, paths: list[str]) -> _Unplanned:
-    """Classify files that are not in the plan as orphaned, left over or unmanaged."""
+    """Sort the existing files that are not in the plan into three groups.
+
+    `orphaned` files were generated but are no longer needed, `leftovers` are temporary files from an
+    interrupted run, and `unmanaged` files were not written by kagent-render.
+    """
     managed = _managed_owners(plan, paths)
     unplanned = _Unplanned([], [], [])
     for path in paths:

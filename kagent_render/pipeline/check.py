@@ -82,7 +82,11 @@ class RootRun:
 
     @property
     def blockers(self) -> list[Diagnostic]:
-        """The errors that prevent writing, plus warnings about unmanaged files and lost revisions."""
+        """The errors that prevent writing the output, plus warnings to show when it is written.
+
+        The warnings are about files that kagent-render did not create, and about retained revisions that
+        will be lost because the existing lock is invalid.
+        """
         errors = [error for findings in self.blocked.values() for error in findings]
         return [
             *errors,
@@ -249,10 +253,10 @@ def plan_and_compare(
     skip: Collection[Owner] = (),
     history: History | None = None,
 ) -> RootRun:
-    """Plan the files of a compiled root and compare them with `output`.
+    """Compute the files that a compiled project should have, and compare them with those in `output`.
 
-    The pairs and PlatformAgents in `skip` keep their current files, like those that failed to compile.
-    `history` provides the revisions to retain; by default they are read from HEAD.
+    The pairs and PlatformAgents in `skip` keep their existing files, as do any that failed to compile.
+    `history` provides the earlier revisions to retain. By default, they are read from HEAD.
     """
     skipped = {owner for owner in find_rendered_owners(output) if owner in skip} if skip else set()
     kept = {*find_preserved_owners(preparation, output), *skipped}
@@ -307,7 +311,11 @@ def report_pairs(
     run: RootRun | None = None,
     findings: Mapping[PairRef, Sequence[Diagnostic]] | None = None,
 ) -> list[PairReport]:
-    """Build a report for each pair. `findings` are extra diagnostics that affect its conditions."""
+    """Build a report with the revision digest and status conditions of each pair.
+
+    `findings` maps pairs to diagnostics found after compilation, such as a stale lock. Errors among them
+    count like compilation errors when the pair's status conditions are computed.
+    """
     locked = run.planned.pairs if run is not None else {}
     planned = run.planned.diagnostics if run is not None else ()
     return [
@@ -333,7 +341,11 @@ def report_agents(
     run: RootRun | None = None,
     findings: Mapping[PlatformAgentRef, Sequence[Diagnostic]] | None = None,
 ) -> list[AgentReport]:
-    """Build a report for each PlatformAgent. `findings` are extra diagnostics that affect its conditions."""
+    """Build a report with the revision digest and status conditions of each PlatformAgent.
+
+    `findings` maps PlatformAgents to diagnostics found after compilation, such as a stale lock. Errors
+    among them count like compilation errors when the status conditions are computed.
+    """
     locked = run.agents if run is not None else {}
     return [
         AgentReport(

@@ -50,7 +50,7 @@ _IMAGE_FIELD: Final = ("spec", "image")
 
 
 class OutputDiff:
-    """The differences between a plan and an output directory. Paths are relative to that directory."""
+    """How an output directory differs from what `render` would write. Paths are relative to the directory."""
 
     def __init__(self, plan: OutputPlan, output: OutputReader, directory: str) -> None:
         self.comparison = compare_output(plan, output)
@@ -108,7 +108,7 @@ class DriftReport:
 
     Attributes:
         by_pair: The diagnostics of each planned pair.
-        general: The diagnostics about orphaned, shared and unmanaged files.
+        general: The diagnostics about all other files, such as those of deleted pairs.
         newer: The pairs whose lock was written by a newer release.
     """
 
@@ -146,7 +146,11 @@ class DriftReport:
 
     @property
     def findings(self) -> list[Diagnostic]:
-        """All diagnostics. Locks made stale by the same edit share a message, so that it is shown once."""
+        """All drift diagnostics.
+
+        If one edit made several locks stale, their diagnostics get the same message, so that the report can
+        print it once.
+        """
         per_pair = [diagnostic for group in self.by_pair.values() for diagnostic in group]
         return [*map(self._group_by_cause, per_pair), *self.general]
 
@@ -190,7 +194,7 @@ class DriftReport:
                 yield self._report_cause(cause, path, pair)
 
     def _check_artifact_digests(self, lock: Lock, locked: LockedPair) -> Iterator[Diagnostic]:
-        """Report artifacts whose content changed although their source is immutable."""
+        """Report artifacts whose digest differs from the lock's, although their source is unchanged."""
         from kagent_render.lock.staleness import changed_artifacts
         from kagent_render.pipeline.fetch import digest_mismatch_error
 
@@ -303,7 +307,10 @@ class DriftReport:
         return any(self._files.has_content(ATTRIBUTES, text) for text in texts)
 
     def _target_change_reported(self) -> bool:
-        """Return True if a lock is stale or a pair failed, so a new `spec.target` needs no extra error."""
+        """Return True if a pair has a stale lock or failed to compile.
+
+        The check already fails in that case, so a change to `spec.target` is not reported separately.
+        """
         reasons = (diagnostic.reason for group in self.by_pair.values() for diagnostic in group)
         return self._failed or Reason.LOCK_STALE in reasons
 

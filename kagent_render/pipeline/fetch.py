@@ -46,9 +46,11 @@ def fetch_packages(
     sources: Sequence[ArtifactSource],
     progress: Progress,
 ) -> Packages:
-    """Fetch artifacts for compilation. If one is unavailable offline, use the digests in the locks instead.
+    """Fetch the artifacts that the compiler needs, and return a result for each source.
 
-    The fallback is safe because sources are immutable. `options.refresh` disables it.
+    An offline run cannot read an artifact that is neither vendored nor cached. Unless `options.refresh`
+    is set, the digests in the existing locks are used in its place. They are still correct, because a
+    source always names an immutable version.
     """
     outcomes = fetch_artifacts(root, config, options, sources, progress)
     unavailable = {
@@ -70,9 +72,11 @@ def fetch_artifacts(
     *,
     skip_vendored: bool = False,
 ) -> Mapping[ArtifactSource, Package | ArtifactError]:
-    """Return a package or an error for each source. Try the vendored store, the cache and then the network.
+    """Return the files of each artifact, or the error that prevented fetching it.
 
-    If `options.downloads_everything` is set, download each artifact and verify its vendored copy against it.
+    The vendored store is tried first, then the cache, then the network. If
+    `options.downloads_everything` is set, each artifact is downloaded and any vendored copy is compared
+    with the download.
     """
     if not sources:
         return {}
@@ -153,10 +157,10 @@ _FETCHER_FACTORIES = {OciSource: _oci_fetcher, GitSource: _git_fetcher, S3Source
 
 
 class LockCheckedCache:
-    """An artifact cache that refuses to store a download whose digest differs from a lock's.
+    """An artifact cache that refuses to store a download whose digest differs from the one in a lock.
 
-    A cached bad download would cause errors even after the source was fixed. `read_locked` is called at most
-    once.
+    If wrong content were cached, later runs would keep failing even after the server was fixed.
+    `read_locked` returns the digests from the locks, and is called at most once.
     """
 
     def __init__(self, cache: ArtifactCache, read_locked: Callable[[], SelectionsBySource]) -> None:
@@ -166,11 +170,11 @@ class LockCheckedCache:
         self._locked: SelectionsBySource | None = None
 
     def get(self, source: ArtifactSource, settings: Mapping[str, str]) -> Package | None:
-        """Return the cached package, or None if there is none."""
+        """Return the cached files of an artifact, or None if it is not cached."""
         return self._cache.get(source, settings)
 
     def put(self, source: ArtifactSource, settings: Mapping[str, str], package: Package) -> None:
-        """Store a package if it matches the locks."""
+        """Cache the files of an artifact, unless they differ from a digest recorded in a lock."""
         try:
             verify_against_locks(source, package, self._selections().get(source_key(source), ()))
         except ArtifactError:
@@ -185,7 +189,7 @@ class LockCheckedCache:
 
 
 def read_locked_selections(*outputs: OutputReader) -> dict[str, tuple[PinnedSelection, ...]]:
-    """Return the artifact content that the valid locks pin, keyed by `source_key`."""
+    """Return the skills and digests that valid locks record for each artifact, keyed by `source_key`."""
     by_source: defaultdict[str, list[PinnedSelection]] = defaultdict(list)
     for artifact in (artifact for output in outputs for artifact in _locked_artifacts(output)):
         key, selection = identity_key(dict(artifact.source)), _to_selection(artifact)
@@ -215,7 +219,7 @@ def _to_selection(artifact: LockedArtifact) -> PinnedSelection:
 
 
 def verify_against_locks(source: ArtifactSource, package: Package, locked: Iterable[PinnedSelection]) -> None:
-    """Check a package against the digests that locks pin for its source.
+    """Check the files of a fetched artifact against the digests that the locks record for it.
 
     Raises:
         ArtifactError: A digest does not match.
@@ -227,7 +231,11 @@ def verify_against_locks(source: ArtifactSource, package: Package, locked: Itera
 
 
 def _selected_digest(package: Package, selection: PinnedSelection) -> str:
-    """Hash the part of a package that a lock covers: a whole skill, or the selected skills of a plugin."""
+    """Compute an artifact's digest for comparison with a lock.
+
+    A single skill is hashed whole. In a collection of skills, those that the agent did not select are
+    left out.
+    """
     if selection.manifest is None:
         return tree_digest(package)
     return tree_digest(select_plugin_files(package, selection.skills))

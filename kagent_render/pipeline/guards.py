@@ -1,4 +1,4 @@
-"""Checks that keep a run from dropping agents, or from ignoring files that affect them."""
+"""Safety checks against deleting an agent's output by accident, or overlooking files that affect it."""
 
 from __future__ import annotations
 
@@ -35,15 +35,19 @@ from kagent_render.source.objects import PRIMARY_KINDS, walk_strings
 def escalate_unread_sources(
     root: Root, config: RenderConfig, diagnostics: Sequence[Diagnostic], declared: Collection[Owner]
 ) -> Sequence[Diagnostic]:
-    """Turn warnings about unread source paths into errors if a rendered agent's manifest is missing.
+    """Turn warnings about skipped source paths into errors if an agent has output but no source manifest.
 
-    Skipping a symlink or submodule is usually harmless, but it may contain the missing manifest.
+    A skipped symlink or submodule is usually harmless. Here it may contain the missing manifest, so
+    rendering could delete the output of an agent that still exists.
     """
     return _escalate(root, config, diagnostics, lambda it: set(find_rendered_owners(it)).difference(declared))
 
 
 def escalate_for_missing_plugins(root: Root, config: RenderConfig, sources: Sources) -> Sequence[Diagnostic]:
-    """Turn warnings about unread sources into errors if a locked AgentPlugin is no longer defined."""
+    """Turn warnings about skipped source paths into errors if an AgentPlugin in a lock has no manifest.
+
+    The manifest may be behind a skipped symlink or in a skipped submodule.
+    """
 
     def find_missing(output: OutputReader) -> set[str]:
         refs = (it.ref for it in sources.documents if it.ref.kind == "AgentPlugin")
@@ -114,7 +118,11 @@ def check_overlays(
 
 
 def index_objects(config: RenderConfig, preparation: Preparation) -> dict[str, list[Document]]:
-    """Return a root's source and output objects, by each path through which kustomize can include them."""
+    """Map each path that a kustomization could list as a resource to the project's objects at that path.
+
+    A source object appears under its file. A rendered object appears under its file and under each
+    directory above it, up to the output directory.
+    """
     primary = [it for it in preparation.documents if (it.ref.group, it.ref.kind) in PRIMARY_KINDS]
     named = {(it.ref.namespace, text) for it in primary for text in walk_strings(it.value.get("spec"))}
     config_maps = [it.document for key, it in preparation.inventory.config_maps.items() if key in named]

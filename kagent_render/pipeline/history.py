@@ -35,7 +35,7 @@ class History(Protocol):
         ...
 
     def working_copy(self, path: str) -> bytes | None:
-        """Return the working copy of a file, or None if there is no separate working copy."""
+        """Return an output file with any uncommitted changes, or None if no such version is available."""
         ...
 
     def manifest(self, path: str) -> bytes | None:
@@ -67,10 +67,11 @@ def effective_history(
 
 
 class CommittedHistory:
-    """Reads earlier locks and manifests from HEAD or, with `--rev` or outside Git, from the output.
+    """Reads the earlier locks and manifests from which retained revisions are chosen.
 
-    During a merge, it also reads the commits being merged, because any of them may have running instances.
-    Parsed histories are cached by commit ID.
+    They normally come from HEAD. During a merge, the commits being merged are read too, because
+    instances may be running their revisions. With `--rev` or outside Git, the existing output directory
+    is read instead.
     """
 
     def __init__(self, root: Root, output: str, options: RunOptions, cache: RenderCache) -> None:
@@ -87,10 +88,10 @@ class CommittedHistory:
         return read_history(data) if data is not None else None
 
     def working_copy(self, path: str) -> bytes | None:
-        """Return the working copy of a file. Return None with `--rev`, outside Git or during a merge.
+        """Return an output file with any uncommitted changes, so that an uncommitted `prune` is noticed.
 
-        During a merge the working copy comes from one side. The other side's revisions are missing from it,
-        but that does not mean that they were pruned.
+        Return None with `--rev`, outside Git or during a merge. During a merge, the lock on disk lists the
+        revisions of only one branch, so those of the other branch would wrongly appear to have been pruned.
         """
         if not self._at_head or self._merge_heads:
             return None
@@ -194,10 +195,11 @@ class MergedHistory:
 
 
 def follow_moved_output(files: GitRevision, repo_path: str, output: str, current_files: Reader) -> Reader:
-    """Return the files of a root at a commit, with the output directory mapped to its current path.
+    """Return a reader for a project at an earlier commit, with its output shown at the current path.
 
-    This preserves the revision history when `spec.output` changes or the root is moved. An old root counts as
-    moved if it no longer exists in `current_files`.
+    Earlier revisions can thus be found after `spec.output` changes or the project is moved. Another
+    project directory in the commit is considered as the former location only if its `kagent-render.yaml`
+    is missing from `current_files`.
     """
     directory = output_path(repo_path, output)
     if files.tree(directory) is not None:

@@ -38,10 +38,12 @@ _LOST_PINS_HINT = (
 def resolve_plugin_images(
     root: Root, config: RenderConfig, options: RunOptions, references: Sequence[str], progress: Progress
 ) -> ResolvedImages:
-    """Resolve image references, preferring the digests that the locks pin.
+    """Resolve the image references of AgentPlugins to digests.
 
-    Only `options.update_images` replaces a pinned digest. `options.refresh` looks up every image to detect
-    moved tags, but still uses the pinned digests. If it runs offline, it reads the images from the cache.
+    A digest recorded in a lock is reused unless `options.update_images` is set. With `options.refresh`,
+    every image is also looked up in its registry to detect tags that now point elsewhere, but the
+    recorded digest is still the one rendered. Offline, `options.refresh` reads the images from the cache
+    instead.
     """
     if not references:
         return ResolvedImages()
@@ -83,7 +85,7 @@ def _uninspected_image(reference: str) -> PluginImage:
 def _recorded_failures(
     selected: Mapping[str, ImageOutcome], failures: Mapping[str, PullFailure]
 ) -> dict[str, PullFailure]:
-    """Return the pull failures recorded in the locks for images that this run could not inspect."""
+    """Look up the images that could not be read this time, and return any pull errors that locks record."""
     return {
         name: failures[name]
         for name, image in selected.items()
@@ -123,7 +125,7 @@ def _resolve_offline(
 
 
 def _with_reference(reference: str, outcome: ImageOutcome) -> ImageOutcome:
-    """Relabel a result with the reference as it appears in the manifest."""
+    """Set the image reference in a lookup result to `reference`, the spelling used in the AgentPlugin."""
     if isinstance(outcome, PluginImage):
         return PluginImage(reference, outcome.digest, outcome.manifest, outcome.note)
     return (

@@ -100,7 +100,7 @@ def plan_pairs(
 
 @dataclass(frozen=True, slots=True)
 class _PendingPair:
-    """A pair whose cache key is known. `build_lock` returns its lock and the serialized text."""
+    """A pair that is about to be looked up in the render cache. `build_lock` builds its lock and YAML."""
 
     outcome: PairOutcome
     compiled: CompiledPair
@@ -203,10 +203,10 @@ class _PairPlanner:
         return {name: content for name, content in contents.items() if content is not None}
 
     def _recover(self, pair: PairRef, name: str, content: bytes) -> bytes | None:
-        """Return a retained manifest as it was rendered, or None if its data has changed.
+        """Return the original bytes of a retained ActorTemplate, or None if they cannot be recovered.
 
-        If `content` was edited, try undoing a formatter's changes, then try the file in the working tree.
-        Each candidate is verified against the hash in `name`.
+        The hash in the ActorTemplate's `name` shows whether a copy is unedited. Three copies are tried in
+        order: `content`, `content` with a YAML formatter's changes undone, and the file in the working tree.
         """
         if self._is_intact(pair, name, content):
             return content
@@ -265,10 +265,11 @@ def _retained_manifest_error(config: RenderConfig, pair: PairRef, name: str, pro
 
 
 def find_preserved_owners(preparation: Preparation, output: OutputReader) -> set[Owner]:
-    """Return the pairs and PlatformAgents whose files must stay unchanged because of errors.
+    """Return the pairs and PlatformAgents whose existing output must stay unchanged because of errors.
 
-    This includes all that failed to compile. If some error belongs to no pair, it also includes those that
-    have output but seem to have no manifest, because the invalid document may be that manifest.
+    Normally these are the ones that failed to compile. An error that belongs to no pair, such as invalid
+    YAML, can also make an agent look deleted. After such an error, the output of agents whose source
+    manifests were not found is preserved too.
     """
     outcomes: dict[Owner, bool] = {outcome.pair: outcome.is_prepared for outcome in preparation.pairs}
     outcomes.update({agent.ref: agent.compiled is not None for agent in preparation.agents.outcomes})

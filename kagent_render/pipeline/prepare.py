@@ -106,7 +106,7 @@ class Preparation:
 
     @property
     def inventory(self) -> Inventory:
-        """The decoded resources."""
+        """The Harnesses, AgentTemplates and other objects that were parsed from the manifests."""
         return self.digested.inventory
 
     @property
@@ -178,9 +178,10 @@ def _prepare_agents(
     strict: bool,
     incomplete: bool,
 ) -> tuple[PlatformAgents, list[Diagnostic]]:
-    """Compile the PlatformAgents. Return them and the `diagnostics` that are not about a valid plugin.
+    """Compile the PlatformAgents, and return the result together with the remaining `diagnostics`.
 
-    Diagnostics about valid plugins move into the PlatformAgents result, where they do not prevent writing.
+    Diagnostics about an AgentPlugin that passed schema validation are moved from `diagnostics` into the
+    result. They are still reported, but do not prevent the project's output from being written.
     """
     if not has_platform_agents(inventory):
         return PlatformAgents(), list(diagnostics)
@@ -241,7 +242,10 @@ def _mark_blocked(
     *,
     block_all: bool,
 ) -> Iterator[PairGraph]:
-    """Mark each graph as blocked if it depends on an invalid object or `block_all` is set."""
+    """Yield each pair's graph, setting `blocked` if the pair depends on an object that has an error.
+
+    With `block_all`, set it for every pair.
+    """
     invalid = {diagnostic.object for diagnostic in diagnostics if diagnostic.is_error}
     for graph in graphs:
         needed = _dependencies(graph, resolutions[graph.candidate.pair.namespace], config) if invalid else ()
@@ -252,7 +256,10 @@ def _mark_blocked(
 def _dependencies(
     graph: PairGraph, resolutions: Mapping[str, Resolution], config: RenderConfig
 ) -> Iterator[ObjectRef]:
-    """Yield the objects that a pair depends on, omitting the inputs of templates that failed to resolve."""
+    """Yield a pair's RenderConfig, Harness and AgentTemplates, and the objects that the templates use.
+
+    If a template's references could not be resolved, only the template itself is yielded.
+    """
     yield config.document.ref
     if graph.candidate.harness is not None:
         yield graph.candidate.harness.ref

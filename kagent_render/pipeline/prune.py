@@ -91,14 +91,18 @@ class PrunedPair:
 
 @dataclass(frozen=True, slots=True)
 class PrunedRoot:
-    """The result of pruning a root. `holders` maps (namespace, ActorTemplate name) to InUse files."""
+    """The result of pruning a project.
+
+    `holders` maps (namespace, ActorTemplate name) to the InUse files that list the ActorTemplate as
+    needed by a running instance.
+    """
 
     report: RootReport
     pairs: Sequence[PrunedPair] = ()
     holders: Mapping[tuple[str, str], tuple[str, ...]] | None = None
 
     def find_holders(self, pair: PrunedPair, name: str) -> tuple[str, ...]:
-        """Return the paths of the InUse files that list an ActorTemplate."""
+        """Return the paths of the InUse files that list an ActorTemplate as needed by a running instance."""
         return (self.holders or {}).get((pair.pair.namespace, name), ())
 
 
@@ -354,9 +358,11 @@ class _Pruner:
         return self._manifests_by_pair.get(pair, [])
 
     def _base_history(self, history: LockHistory, pair: PairRef, path: str) -> LockHistory | None:
-        """Return the history from which `render` would choose the revisions to retain.
+        """Return a pair's revision history as `render` would see it, so that `prune` and `render` agree.
 
-        Return None if the lock in the working tree was not rendered on top of the lock at HEAD.
+        This is normally the history in the lock at HEAD, minus the revisions already pruned in the working
+        tree. Return None if the lock in the working tree does not continue that history, for example because
+        it was copied from another branch.
         """
         committed = self._history.lock(path)
         if committed is None or not history.retained or self._history.working_copy(path) is None:
@@ -369,9 +375,10 @@ class _Pruner:
         return self._policy.in_use.get(pair.namespace, frozenset())
 
     def _revisions_to_keep(self, history: LockHistory, base: LockHistory) -> int:
-        """Return the number of recent revisions to keep.
+        """Return the number of recent revisions to keep, including the current one.
 
-        The revision at HEAD is assumed to be deployed, so it is kept while its successor is uncommitted.
+        If the current revision is not committed yet, the one at HEAD is probably still deployed. At least
+        two are kept in that case, provided that `retention.revisions` allows two.
         """
         if history.current.revision == base.current.revision:
             return self._policy.keep
@@ -411,7 +418,7 @@ class _Pruner:
 
 
 def _still_listed(history: LockHistory, kept: Iterable[RetainedRevision]) -> tuple[RetainedRevision, ...]:
-    """Remove from `kept` the ActorTemplates that the lock no longer retains, so none is added back."""
+    """Filter `kept` to the ActorTemplates that `history` retains, so that pruning never adds to a lock."""
     listed = {(earlier.revision, name) for earlier in history.retained for name in earlier.actor_templates}
     filtered = (
         RetainedRevision(

@@ -126,12 +126,12 @@ class _Comparisons:
 
     @property
     def blocked(self) -> dict[Owner, list[Diagnostic]]:
-        """The pairs and PlatformAgents that either comparison forbids overwriting."""
+        """The pairs and PlatformAgents whose files, staged or on disk, are not safe to overwrite."""
         return {**self.disk.blocked, **self.planned.blocked}
 
     @property
     def blockers(self) -> list[Diagnostic]:
-        """The diagnostics from both comparisons that may prevent writing."""
+        """The errors and warnings about overwriting the output in the Git index and the working tree."""
         return [*self.planned.blockers, *self.disk.blockers]
 
     @property
@@ -161,10 +161,10 @@ def _compare(
 
 
 def can_write(preparation: Preparation, *, keep_going: bool) -> bool:
-    """Return True if the compiled pairs may be written.
+    """Return True if the output may be written: compilation succeeded, or `keep_going` is set.
 
-    `keep_going` does not override an invalid InUse document, because writing could then delete a manifest
-    that a running instance needs.
+    An invalid InUse document prevents writing even with `keep_going`. Those documents list the
+    ActorTemplates that running instances need, so ignoring one could delete a needed manifest.
     """
     return not preparation.failed or (keep_going and in_use_documents_valid(preparation.diagnostics))
 

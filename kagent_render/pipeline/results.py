@@ -80,10 +80,11 @@ class RootReport:
 
 
 def derive_conditions(diagnostics: Iterable[Diagnostic], *, blocked: bool) -> tuple[StatusCondition, ...]:
-    """Compute the status conditions of a pair or PlatformAgent from its diagnostics.
+    """Compute the Kubernetes-style status conditions of a pair or PlatformAgent from its diagnostics.
 
-    Conditions are evaluated in order. After the first failure, the rest are False with the reason `Blocked`.
-    If a required document is invalid, all of them are `Blocked`.
+    Conditions are evaluated in the order of the `Condition` enum. The first one with an error is False
+    with that error's reason, and all later ones are False with the reason `Blocked`. If the agent
+    depends on an invalid manifest, every condition is False with the reason `Blocked`.
     """
     errors = [diagnostic for diagnostic in diagnostics if diagnostic.is_error]
     if blocked or any(error.condition is None for error in errors):

@@ -82,7 +82,11 @@ class Root:
 
 
 def open_roots(options: RunOptions, *, nested: bool = False) -> list[Root]:
-    """Open the roots that `options.path` selects. If there are none, return a placeholder with an error."""
+    """Open the projects that `options.path` selects.
+
+    If there are none, return one empty `Root` with a `ConfigInvalid` diagnostic, so that the caller
+    reports the problem like any other configuration error.
+    """
     roots = open_existing_roots(options, nested=nested)
     if roots:
         return roots
@@ -255,7 +259,7 @@ def open_output(root: Root, output: str) -> Iterator[OutputReader]:
 
 @contextmanager
 def open_outputs(root: Root, output: str) -> Iterator[list[OutputReader]]:
-    """Open the output directory, followed by its version on each side of an unfinished merge."""
+    """Open the existing output directory and, during a Git merge, its version in each commit being merged."""
     with open_output(root, output) as directory:
         yield [directory, *(GitOutputReader(side, output) for side in root.merge_sides)]
 

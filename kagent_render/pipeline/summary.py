@@ -134,7 +134,7 @@ def _summarize_harness(harness: Harness, run: RootRun) -> HarnessSummary:
 
 
 def _status_capabilities(record: CapabilityRecord) -> dict[str, Any]:
-    """Build `status.capabilities`. Unverified capabilities are reported as unsupported."""
+    """Build a Harness's `status.capabilities`. Features that `record` marks unverified are unsupported."""
     return {"version": record.version, **{name: _status_value(record, name) for name in STATUS_CAPABILITIES}}
 
 

@@ -36,7 +36,10 @@ _PAIR_KINDS: Final = ("AgentTemplate", "Harness")
 
 
 def names_in_use(documents: Sequence[Document]) -> dict[str, frozenset[str]]:
-    """Return the ActorTemplate names that valid InUse documents list, keyed by namespace."""
+    """Return the names of the ActorTemplates that running instances need, keyed by namespace.
+
+    The names come from the valid InUse documents, which `kagent-apply in-use` writes.
+    """
     by_namespace: dict[str, frozenset[str]] = {}
     for document in _in_use_documents(documents):
         namespace, names = document.ref.namespace, _read_in_use_names(document)
@@ -56,7 +59,7 @@ def find_in_use_files(documents: Sequence[Document]) -> dict[tuple[str, str], tu
 
 
 def check_in_use(documents: Sequence[Document]) -> Iterator[Diagnostic]:
-    """Validate the InUse documents."""
+    """Validate the InUse documents, which list the ActorTemplates that running instances need."""
     for document in _in_use_documents(documents):
         if not document.ref.namespace:
             yield document.diagnostic(
@@ -75,7 +78,11 @@ def check_in_use(documents: Sequence[Document]) -> Iterator[Diagnostic]:
 
 
 def in_use_documents_valid(diagnostics: Iterable[Diagnostic]) -> bool:
-    """Return True if no InUse document has an error. Otherwise it is unsafe to delete any manifest."""
+    """Return True if no InUse document has an error.
+
+    These documents list the ActorTemplates that running instances need. If one is invalid, there is no
+    way to tell which ActorTemplates are safe to delete.
+    """
     return not any(
         diagnostic.is_error
         and (
@@ -159,7 +166,7 @@ class ArtifactUses:
 
     @property
     def sources(self) -> list[ArtifactSource]:
-        """The distinct sources, in order of first use."""
+        """The sources of the referenced artifacts, without duplicates, in order of first use."""
         return list(dict.fromkeys(use.source for use in self.known))
 
 

@@ -52,7 +52,7 @@ Outcome = Package | ArtifactError
 
 @dataclass(frozen=True, slots=True)
 class VerifiedArtifacts:
-    """The packages that passed verification, and the errors of those that did not."""
+    """The fetched artifacts that are valid to vendor, and an error for each of the others."""
 
     packages: Mapping[ArtifactSource, Package]
     failures: Mapping[ArtifactSource, ArtifactError]
@@ -60,7 +60,7 @@ class VerifiedArtifacts:
 
 @dataclass(frozen=True, slots=True)
 class StoreComparison:
-    """The artifacts that a root needs, the current state of its store, and the plan to reconcile them."""
+    """The artifacts that a project needs, those already vendored, and the changes to make them match."""
 
     uses: ArtifactUses
     verified: VerifiedArtifacts
@@ -70,7 +70,10 @@ class StoreComparison:
 
 @dataclass(frozen=True, slots=True)
 class VendoredRoot:
-    """The result of vendoring or checking a root. `store` is None if the config or index is unreadable."""
+    """The result of updating or checking a project's vendored store.
+
+    `store` is None if `kagent-render.yaml` or the store's index file is unreadable.
+    """
 
     root: Root
     diagnostics: tuple[Diagnostic, ...]
@@ -79,14 +82,15 @@ class VendoredRoot:
 
     @property
     def changed(self) -> tuple[str, ...]:
-        """The store paths that changed or would change, relative to the root."""
+        """The paths in the vendored store that changed or would change, relative to the project."""
         return tuple(f"{STORE_DIRECTORY}/{name}" for name in self.store.plan.changed) if self.store else ()
 
 
 def vendor_roots(options: RunOptions, progress: Progress, *, repair: bool) -> list[VendoredRoot]:
-    """Update the stores of the selected roots. If an artifact fails in any root, write nothing.
+    """Update the vendored stores of the selected projects.
 
-    With `repair`, fetch damaged artifacts again and rebuild an invalid index.
+    Nothing is written if any artifact of any project cannot be fetched or verified. With `repair`,
+    damaged artifacts are fetched again and an invalid index file is rebuilt.
     """
     results = []
     for root in open_roots(options, nested=True):
@@ -150,7 +154,7 @@ def _check_store(root: Root, options: RunOptions, progress: Progress) -> Vendore
 
 
 def _read_uses(root: Root, config: RenderConfig, options: RunOptions, progress: Progress) -> ArtifactUses:
-    """Find the artifacts that the manifests reference. Unreadable sources count as source errors."""
+    """Find the artifacts that the manifests reference. Record unreadable manifests in `source_errors`."""
     progress("Reading manifests")
     with read_sources(root.reader, config, use_cache=options.use_cache) as (sources, decode):
         uses = find_artifact_uses(sources.documents, decode)
@@ -163,7 +167,7 @@ def _read_uses(root: Root, config: RenderConfig, options: RunOptions, progress: 
 
 
 def _read_current_store(root: Root, *, lenient: bool = False) -> StoreState:
-    """Read the store from the same working tree, index or commit as the manifests."""
+    """Read the vendored store from where the manifests came from: the working tree, Git index or a commit."""
     if not isinstance(root.files, WorkTree):
         return read_store(root.files, list_store_names(root.files))
     with DiskOutput(root.directory, STORE_DIRECTORY, max_depth=1) as directory:
@@ -191,13 +195,17 @@ def _compare_store(
 
 
 def _used_keys(uses: ArtifactUses, present: StoreState) -> Collection[str]:
-    """Return the keys of the entries to keep. If a manifest is invalid, keep all existing entries."""
+    """Return the `source_key` of each artifact that belongs in the vendored store.
+
+    An invalid manifest might reference any artifact, so if there is one, everything already vendored is
+    kept.
+    """
     referenced = {source_key(source) for source in uses.sources}
     return referenced | present.entries.keys() if uses.source_errors else referenced
 
 
 def _collect_errors(root: Root, store: StoreComparison) -> list[Diagnostic]:
-    """Combine the source errors with one diagnostic for each reference to a failed artifact."""
+    """List configuration and manifest problems, plus an error at each reference to an unusable artifact."""
     failures = store.verified.failures
     errors = [use.diagnostic(failures[use.source]) for use in store.uses.known if use.source in failures]
     return deduplicate([*root.diagnostics, *store.uses.source_errors, *errors])
@@ -212,7 +220,10 @@ def _unreadable_index_result(root: Root, failure: ArtifactError) -> VendoredRoot
 
 
 def _reject_empty_stdin(uses: ArtifactUses, present: StoreState) -> None:
-    """Reject input that would empty the store. It usually means that the piped command failed."""
+    """Reject manifests from stdin if they would remove every vendored artifact.
+
+    Such input usually means that the previous command in the shell pipeline failed.
+    """
     if present.entries and not uses.known:
         raise RenderError(
             f"stdin references no artifacts; vendoring would delete everything in `{STORE_DIRECTORY}`",
@@ -238,14 +249,14 @@ def _fetch(
 
 
 def _mark_intact(root: Root, present: StoreState, digests: Iterable[str]) -> StoreState:
-    """Record which of the digests already have undamaged content on disk."""
+    """Return a copy of `present` whose `intact` lists the `digests` that have an undamaged vendored copy."""
     return dataclasses.replace(present, intact=find_intact_digests(WorkTree(root.directory), digests))
 
 
 def _blocks_writing(planned: VendoredRoot) -> bool:
     """Return True if an error prevents updating the vendored store.
 
-    An invalid manifest does not count. It only stops artifacts from being removed.
+    Errors in manifests do not prevent it: new artifacts are still added, but none are removed.
     """
     if planned.store is None:
         return True
@@ -269,7 +280,11 @@ def _write_vendored(planned: VendoredRoot, progress: Progress, *, repair: bool) 
 
 
 def _replan(root: Root, store: StoreComparison, directory: DiskOutput, *, repair: bool) -> StorePlan:
-    """Plan again while holding the lock, because another process may have changed the store."""
+    """Read the vendored store again and recompute the changes to make.
+
+    Call this after locking the directory, because another process may have written to it since the first
+    read.
+    """
     try:
         present = _read_disk_store(root, directory, lenient=repair)
     except ArtifactError as failure:
@@ -290,7 +305,7 @@ def _verify_artifacts(
     entries: Mapping[str, IndexEntry],
     locked: Mapping[str, Sequence[PinnedSelection]],
 ) -> VerifiedArtifacts:
-    """Check that each package can be stored in Git and matches the digests in the index and the locks."""
+    """Check that each artifact can be stored in Git and matches the vendored store's index and the locks."""
     results = {
         source: _verify_artifact(source, outcome, entries, locked) for source, outcome in outcomes.items()
     }
@@ -319,7 +334,7 @@ def _verify_artifact(
 
 
 def _verify_against_index(source: ArtifactSource, package: Package, entry: IndexEntry | None) -> None:
-    """Check that a package matches its existing index entry, so that a repair cannot change the content."""
+    """Check an artifact against the vendored store's index, so that `--repair` cannot change its content."""
     actual = tree_digest(package)
     if entry is not None and entry.digest != actual:
         raise ArtifactError(
