@@ -8,7 +8,7 @@ The cache has two directories:
 Every read verifies the hashes and applies the same path rules as for archives. Corruption is reported as
 an error, because downloading the artifact again could hide tampering.
 
-No locking is needed. Files are written atomically, content before entry, and are never replaced. A file
+No locking is needed. Files are written atomically, `contents/` first, and are never replaced. A file
 that is pruned during a read counts as a cache miss.
 """
 
@@ -170,7 +170,7 @@ class CorruptCacheError(RenderError):
 
 @dataclass(frozen=True, slots=True)
 class CacheKey:
-    """A source and the fetcher settings that affect its content, such as the image platform."""
+    """Identifies a cached artifact by its source and by download settings such as the image platform."""
 
     source: ArtifactSource
     settings: Mapping[str, str]
@@ -183,7 +183,7 @@ class CacheKey:
 
 @dataclass(frozen=True, slots=True)
 class SourceEntry:
-    """A file in `sources/`. `content` is the name of the matching file in `contents/`."""
+    """A cache record in `sources/`. `content` names the file in `contents/` that holds the artifact."""
 
     key: CacheKey
     content: str
@@ -191,7 +191,7 @@ class SourceEntry:
 
 
 def encode_entry(entry: SourceEntry) -> bytes:
-    """Encode an entry in canonical form."""
+    """Encode a record for the cache's `sources/` directory as a checksum line and a line of JSON."""
     document = {
         **_encode_key(entry.key),
         "content": entry.content,
@@ -202,7 +202,10 @@ def encode_entry(entry: SourceEntry) -> bytes:
 
 
 def decode_entry(data: bytes) -> SourceEntry:
-    """Decode an entry. Raises CorruptCacheError unless it is intact and canonical."""
+    """Decode a file from the cache's `sources/` directory.
+
+    Raises CorruptCacheError unless the bytes are exactly what `encode_entry` would write.
+    """
     first_line, _, line = data.partition(b"\n")
     found = hashlib.sha256(line).hexdigest()
     checksum = first_line.decode(errors="replace")
@@ -244,7 +247,7 @@ def encode_json(value: object) -> bytes:
 
 
 def encode_content(key: CacheKey, package: Package, limits: SizeLimits) -> bytes:
-    """Encode a package. Raises ValueError if `decode_content` would reject the result."""
+    """Encode an artifact's files as one cache file. Raises ValueError if it could not be read back."""
     header = _encode_header(key, package)
     if len(header) > MAX_HEADER_BYTES:
         raise ValueError("the list of files is too long")
@@ -259,7 +262,7 @@ def decode_content(data: bytes, digest: str, limits: SizeLimits) -> tuple[CacheK
     """Decode a content file into its cache key and package.
 
     Raises:
-        CorruptCacheError: The data does not match `digest`, is malformed or breaks an archive rule.
+        CorruptCacheError: The data does not match `digest`, is malformed, unsafe or too large.
     """
     found = hashlib.sha256(data).hexdigest()
     if found != digest:
@@ -310,7 +313,7 @@ def _split_files(listed: Any, content: memoryview) -> Iterator[tuple[str, Packag
 
 
 def _check_package(package: Package, limits: SizeLimits) -> None:
-    """Apply the path and size rules for archives, raising ArchiveError or ValueError."""
+    """Raise ArchiveError or ValueError if the package has an unsafe path or exceeds a size limit."""
     tree, meter = FileTree(limits), SizeMeter(limits, limits.archive)
     for path, file in package.files.items():
         meter.count_content(len(file.data))
@@ -493,9 +496,10 @@ PRUNE_ALL: Final = PruneCutoff(math.inf, math.inf)
 
 @dataclass(frozen=True, slots=True)
 class PrunedFile:
-    """A file selected for pruning.
+    """A cache file selected for deletion.
 
-    `entry` is set for a readable file in `sources/`. An orphan is a file that belongs to no cached artifact.
+    `entry` is the decoded content if this is a readable file in `sources/`. `is_orphan` is true if the file
+    belongs to no cached artifact, such as a temporary file from an interrupted write.
     """
 
     directory: str
@@ -555,7 +559,7 @@ def _select_removals(
     contents: Sequence[CacheFile],
     cutoff: PruneCutoff,
 ) -> Iterator[PrunedFile]:
-    """Yield the files to remove: first those in `sources/`, then those in `contents/`."""
+    """Yield the cache files that are expired or no longer referenced, those in `sources/` first."""
     present = {file.name for file in contents}
     referenced: set[str] = set()
     freed: set[str] = set()

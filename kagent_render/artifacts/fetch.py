@@ -32,13 +32,14 @@ _POLL_SECONDS: Final = 0.2
 
 
 class Fetcher(Protocol):
-    """Downloads one type of origin. Implementations must be thread-safe."""
+    """Downloads artifacts from one kind of server: OCI, Git or S3. Implementations must be thread-safe."""
 
     @property
     def reads_paths(self) -> bool:
         """Whether the fetcher reads only the requested paths instead of the whole artifact.
 
-        If so, a problem under one path need not fail the other paths.
+        If so, a download that fails on unsafe or oversized content is retried one path at a time, so that the
+        unaffected paths still succeed.
         """
         ...
 
@@ -81,7 +82,7 @@ class FetchOptions:
 
     Attributes:
         store: Vendored artifacts, which are tried first.
-        fetchers: The fetcher for each type of origin.
+        fetchers: The downloader for each kind of server: OCI, Git or S3.
         cache: Earlier downloads, which are tried second.
         online: Whether downloads are allowed.
         jobs: Maximum number of parallel downloads.
@@ -101,9 +102,10 @@ class FetchOptions:
 def resolve_sources(
     sources: Iterable[ArtifactSource], options: FetchOptions
 ) -> dict[ArtifactSource, Outcome]:
-    """Return a package or an error for each source, in the order given.
+    """Return the files of each artifact in `sources`, or the error that prevented reading them, in order.
 
-    Sources with the same origin share one download. A failure does not stop the other downloads.
+    Sources in the same OCI image, Git commit or S3 object share one download. A failure does not stop the
+    other downloads.
     """
     wanted = list(dict.fromkeys(sources))
     outcomes = {source: _find_local(source, options) for source in wanted}
@@ -113,7 +115,10 @@ def resolve_sources(
 
 
 def _find_local(source: ArtifactSource, options: FetchOptions) -> Outcome | None:
-    """Look in the store, then the cache. Corrupt content is returned as an error, not as a miss."""
+    """Return an artifact from the vendored store or else the cache, or None if neither has it.
+
+    If the copy is corrupt, return an ArtifactError so that a new download does not hide the problem.
+    """
     try:
         vendored = options.store.get(source)
         if vendored is not None:
@@ -141,7 +146,7 @@ def _download_all(sources: Sequence[ArtifactSource], options: FetchOptions) -> d
 def _download_origin(
     origin: Origin, sources: Sequence[ArtifactSource], options: FetchOptions, progress: FetchProgress
 ) -> dict[ArtifactSource, Outcome]:
-    """Download one origin and cache the package for each of its sources."""
+    """Download one OCI image, Git commit or S3 object, and cache the files that each source selects."""
     context = dataclasses.replace(options.context, on_received=progress.add_bytes)
     progress.begin(origin)
     try:
@@ -280,7 +285,7 @@ def _collect_results(done: queue.SimpleQueue[_TaskResult[T]], count: int) -> lis
 
 
 def _next_result(done: queue.SimpleQueue[_TaskResult[T]]) -> _TaskResult[T]:
-    """Wait for the next result. Poll so that a signal delivered just before the wait is still handled."""
+    """Wait for the next result from a worker thread, waking up regularly so that Ctrl-C is never missed."""
     while True:
         try:
             return done.get(timeout=_POLL_SECONDS)

@@ -131,7 +131,11 @@ def _checkout(entries: Mapping[str, TreeEntry], objects: _CommitObjects, limits:
 
 
 def _read_tree(tree: GitObject) -> Mapping[str, TreeEntry]:
-    """Return a tree's entries by NFC name. Most name checks are deferred until an entry is used."""
+    """Return a Git tree's entries, keyed by their Unicode-normalized (NFC) names.
+
+    Empty names, duplicates and names containing `/` are rejected here. Other unsafe names cause an error only
+    if the artifact uses that entry.
+    """
     if len(tree.data) > MAX_TREE_BYTES:
         raise too_large_error(f"a tree object is larger than {MAX_TREE_BYTES >> 20} MiB")
     entries: dict[str, TreeEntry] = {}
@@ -200,7 +204,10 @@ class _CommitObjects:
         raise self._missing_object_error(object_id, kind)
 
     def _missing_object_error(self, object_id: str, kind: str) -> GitFetchError:
-        """Build the error for a missing object. If the server sent a different one, report a mismatch."""
+        """Build the error for a Git object that the server did not send.
+
+        If the server sent an unexpected object of the same type, the error is a digest mismatch.
+        """
         unexpected = {found for pack in self._packs for found, object_kind in pack if object_kind == kind}
         unexpected.difference_update(self._referenced_ids(kind))
         if unexpected:
@@ -276,7 +283,7 @@ class _TreeWalker:
         return tuple(parts)
 
     def _walk(self, parts: _PathParts) -> Iterator[tuple[_PathParts, Sequence[str]]]:
-        """Collect all entries under `parts`, and yield the parent directory and target of each link."""
+        """Collect all entries under the path `parts`, and yield each symlink's directory and target."""
         pending = [parts]
         while pending:
             current = pending.pop()
@@ -294,7 +301,7 @@ class _TreeWalker:
                     yield current[:-1], target
 
     def _lookup(self, parts: _PathParts) -> TreeEntry | None:
-        """Return the entry at `parts` without following links."""
+        """Return the tree entry at the path whose segments are `parts`, without following links."""
         self._count(len(parts) + 1)
         entry = None
         name = self._root

@@ -50,8 +50,8 @@ class Package:
     def subtree(self, path: str) -> Package:
         """Return the package rooted at the directory `path`, or an empty one if it does not exist.
 
-        Links that leave the directory are moved to `outside`, as Agent Plugins 1.0.0 §4.1 forbids reading
-        them.
+        Files that link to something outside that directory are omitted, as Agent Plugins 1.0.0 §4.1 requires.
+        Their paths are listed in the result's `outside` attribute.
         """
         path = unicodedata.normalize("NFC", path).strip("/")
         if not path:
@@ -151,7 +151,10 @@ class LockedContent:
     selections: tuple[PinnedSelection, ...]
 
     def find_selection(self, names: Iterable[str], *, plugin: bool) -> PinnedSelection | None:
-        """Return the pinned selection of exactly these skills, or None if it is missing or ambiguous."""
+        """Return the digests that locks record for exactly the skills in `names`.
+
+        Return None if no lock selects that set of skills, or if the locks disagree about their digests.
+        """
         wanted = set(names)
         found = [
             selection

@@ -77,7 +77,7 @@ class S3Fetcher:
         self._lock = threading.Lock()
 
     def settings(self, origin: Origin) -> dict[str, str]:
-        """Return the endpoint and region for `origin`, if they are configured."""
+        """Return the endpoint and region for the S3 object `origin`, if they are configured."""
         assert isinstance(origin, S3Source)
         found = {"endpoint": self._endpoint(origin), "region": self._region(origin)}
         return {name: value for name, value in found.items() if value}
@@ -166,7 +166,7 @@ def _download_object(client: Any, origin: S3Source, context: FetchContext) -> by
 
 
 def _get_object(client: Any, origin: S3Source, timeouts: Timeouts) -> dict[str, Any]:
-    """Call GetObject, retrying transient failures until the retry window ends."""
+    """Call GetObject, retrying transient failures for up to `timeouts.retry_window` seconds."""
     deadline = Deadline.after(timeouts.retry_window)
     while True:
         try:
@@ -218,7 +218,8 @@ class _RequestInfo:
 def read_aws_settings(environment: Mapping[str, str]) -> S3Settings:
     """Return the endpoint and region that boto3 would take from the environment and the AWS profile.
 
-    They are part of the cache key, and creating a client to find them would make every cache hit slow.
+    Every artifact cache lookup for S3 needs both values, so they are read without the slow step of creating a
+    boto3 client.
     """
     profile, service = _read_profile(environment)
     region = environment.get("AWS_DEFAULT_REGION") or profile.get("region")
@@ -303,7 +304,8 @@ def _describe_request(client: Any, origin: S3Source, *, trusted: bool) -> _Reque
 def _disable_redirects(context: dict[str, Any], **_: object) -> None:
     """Mark the request as already redirected, so that botocore does not try another region.
 
-    Rendered output names the host that agents download from, so the manifest must specify the right one.
+    Following the redirect would hide a wrong region in the manifest, and the rendered output would then point
+    agents to the wrong S3 host.
     """
     context.setdefault("s3_redirect", {})["redirected"] = True
 

@@ -44,7 +44,7 @@ class VendoredStore:
 
     Attributes:
         reader: Access to the project's files.
-        digests: Expected tree digests, by source key.
+        digests: The expected digest of each artifact's files, keyed by `source_key(source)`.
         modes_lost: Whether executable bits may have been reset. See `restore_modes`.
     """
 
@@ -53,7 +53,10 @@ class VendoredStore:
     modes_lost: bool = False
 
     def get(self, source: ArtifactSource) -> Package | None:
-        """Return the vendored package, or None. Raises ArtifactError if it does not match the index."""
+        """Return the artifact's vendored files, or None if it is not vendored.
+
+        Raises ArtifactError if the files do not match the digest in `.kagent/artifacts/index.yaml`.
+        """
         expected = self.digests.get(source_key(source))
         if expected is None:
             return None
@@ -73,7 +76,11 @@ class VendoredStore:
 
 
 def open_store(reader: Reader) -> VendoredStore:
-    """Open a project's store, which is empty without an index. Raises ArtifactError for an invalid index."""
+    """Open a project's vendored store.
+
+    The store is treated as empty if its `index.yaml` is missing. Raises ArtifactError if that file is
+    invalid.
+    """
     if not reader.exists(INDEX_PATH):
         return VendoredStore(reader, {})
     try:
@@ -84,14 +91,17 @@ def open_store(reader: Reader) -> VendoredStore:
 
 
 def find_intact_digests(reader: Reader, digests: Iterable[str]) -> frozenset[str]:
-    """Return the digests whose content is present in the store and unmodified."""
+    """Return the digests of the vendored artifacts whose files are present and unmodified."""
     return frozenset(digest for digest in set(digests) if _is_intact(reader, digest))
 
 
 def verify_against_store(
     store: VendoredStore, outcomes: Mapping[ArtifactSource, Package | ArtifactError]
 ) -> dict[ArtifactSource, Package | ArtifactError]:
-    """Return `outcomes`, with an error in place of each download that differs from its vendored copy."""
+    """Compare downloaded artifacts with their vendored copies.
+
+    Return a copy of the download results, `outcomes`, with an error in place of each artifact that differs.
+    """
     return {source: _verify_outcome(store, source, outcome) for source, outcome in outcomes.items()}
 
 
@@ -117,7 +127,7 @@ def _verify_outcome(
 
 
 def content_directory(digest: str) -> str:
-    """Return the directory for a tree digest: `.kagent/artifacts/sha256-<hex>`."""
+    """Return the directory of the vendored artifact with this digest: `.kagent/artifacts/sha256-<hex>`."""
     return f"{STORE_DIRECTORY}/{digest.replace(':', '-')}"
 
 
@@ -129,7 +139,7 @@ def _is_intact(reader: Reader, digest: str) -> bool:
 
 
 def _read_content(reader: Reader, directory: str) -> Package:
-    """Read a content directory. Raises ReadError if it is unreadable, or ArchiveError if it is too large."""
+    """Read one vendored artifact's files. Raises ReadError if unreadable, or ArchiveError if too large."""
     limits = SizeLimits()
     meter = SizeMeter(limits, limits.archive)
     content: dict[str, PackageFile] = {}
@@ -158,7 +168,7 @@ def _mismatch_error(source: ArtifactSource, expected: str, found: str) -> Artifa
 
 @dataclass(frozen=True, slots=True)
 class IndexEntry:
-    """A source and its tree digest. `line` is the entry's line number in the index."""
+    """An artifact's source and the digest of its files, as listed at `line` of the vendored `index.yaml`."""
 
     identity: SourceIdentity
     digest: str
@@ -166,7 +176,10 @@ class IndexEntry:
 
 
 def parse_index(data: bytes) -> dict[str, IndexEntry]:
-    """Parse the index into entries by source key. Raises ArtifactError if it is invalid."""
+    """Parse the vendored store's `index.yaml` into entries, keyed by `source_key(source)`.
+
+    Raises ArtifactError if the file is invalid.
+    """
     document = _parse_document(data)
     entries: dict[str, IndexEntry] = {}
     for number, value in enumerate(document.value.get("artifacts") or []):
@@ -177,7 +190,7 @@ def parse_index(data: bytes) -> dict[str, IndexEntry]:
 
 
 def dump_index(entries: Iterable[IndexEntry]) -> bytes:
-    """Serialize the index in canonical form. Raises ArtifactError if a source cannot be serialized."""
+    """Serialize the vendored store's `index.yaml`. Raises ArtifactError if a source cannot be serialized."""
     ordered = sorted(entries, key=lambda entry: identity_key(entry.identity))
     listed = [{"source": entry.identity, "treeDigest": entry.digest} for entry in ordered]
     try:

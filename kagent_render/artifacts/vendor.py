@@ -1,4 +1,4 @@
-"""Plan and write changes to the vendored store, and report how the store differs from a plan."""
+"""Update the vendored store in `.kagent/artifacts/`, or report what is out of date in it."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ _TEMPORARY: Final = re.compile(rf"\.({_CONTENT}(\.old)?|index\.yaml|\.gitattribu
 
 
 class ArtifactState(StrEnum):
-    """The effect of a plan on one artifact."""
+    """What `kagent-render vendor` does to one artifact."""
 
     ADDED = "added"
     KEPT = "kept"
@@ -62,14 +62,14 @@ class VendoredArtifact:
 
 @dataclass(frozen=True, slots=True)
 class StoreState:
-    """The current state of the store.
+    """What the vendored store, `.kagent/artifacts/`, currently contains.
 
     Attributes:
         names: Top-level names in the store directory.
         index: Content of `index.yaml`, if it exists.
         attributes: Content of `.gitattributes`, if it exists.
-        entries: Index entries, by source key.
-        intact: Tree digests whose content has been verified.
+        entries: The entries of `index.yaml`, keyed by `source_key(source)`.
+        intact: Digests of the artifacts whose files were verified to be unmodified.
     """
 
     names: frozenset[str] = frozenset()
@@ -81,10 +81,10 @@ class StoreState:
 
 @dataclass(frozen=True, slots=True)
 class StorePlan:
-    """The changes that bring the store up to date. Names are relative to the store directory.
+    """The changes that bring the vendored store up to date. Names are relative to `.kagent/artifacts/`.
 
     Attributes:
-        contents: Content directories to write.
+        contents: The `sha256-<hex>` artifact directories to write.
         replaced: The directories in `contents` that already exist.
         files: Desired content of `index.yaml` and `.gitattributes`, or None if the file should not exist.
         stale: The names in `files` that need to change.
@@ -103,14 +103,18 @@ class StorePlan:
 
     @property
     def changed(self) -> tuple[str, ...]:
-        """The sorted top-level names that the plan changes."""
+        """The sorted names of the files and directories in `.kagent/artifacts/` to write or remove."""
         return tuple(sorted({*self.contents, *self.stale, *self.removed}))
 
 
 def plan_store(
     wanted: Mapping[ArtifactSource, Package], used: Collection[str], current: StoreState
 ) -> StorePlan:
-    """Plan a store that contains the `wanted` packages and the existing entries whose keys are in `used`."""
+    """Compute the changes that bring the vendored store up to date, without writing anything.
+
+    `wanted` has the artifacts to store. Any other vendored artifact is kept only if its `source_key` is in
+    `used`.
+    """
     digests = {source: tree_digest(package) for source, package in wanted.items()}
     sizes = {source_key(source): _total_size(package) for source, package in wanted.items()}
     entries = {key: entry for key, entry in current.entries.items() if key in used} | _build_entries(digests)
@@ -130,17 +134,17 @@ def plan_store(
 
 
 def content_name(digest: str) -> str:
-    """Return the name of the content directory for a tree digest."""
+    """Return `sha256-<hex>`, the directory name of the vendored artifact with this digest."""
     return digest.replace(":", "-")
 
 
 def is_content(name: str) -> bool:
-    """Return whether `name` is the name of a content directory."""
+    """Return whether `name` has the form of a vendored artifact's directory, `sha256-<hex>`."""
     return re.fullmatch(_CONTENT, name) is not None
 
 
 def is_leftover(name: str) -> bool:
-    """Return whether `name` is a temporary file left by an interrupted run."""
+    """Return whether `name` is a temporary file left by an interrupted `kagent-render vendor`."""
     return _TEMPORARY.fullmatch(name) is not None
 
 
@@ -184,7 +188,7 @@ def _summarize_artifacts(
     written: Collection[str],
     current: StoreState,
 ) -> Iterator[VendoredArtifact]:
-    """Yield the state of every artifact in the old or new index, sorted by source key."""
+    """Yield each vendored artifact with whether it will be added, kept, restored or removed."""
     for key in sorted({*entries, *current.entries}):
         known = current.entries.get(key)
         entry = entries.get(key) or current.entries[key]
@@ -200,7 +204,7 @@ def _summarize_artifacts(
 
 
 def read_store(reader: Reader, names: Iterable[str], *, ignore_invalid_index: bool = False) -> StoreState:
-    """Read the store's index and attributes without verifying any content.
+    """Read the vendored store's `index.yaml` and `.gitattributes`, without verifying the artifacts.
 
     Raises:
         ArtifactError: A file is unreadable, or the index is invalid and `ignore_invalid_index` is not set.
@@ -218,7 +222,7 @@ def read_store(reader: Reader, names: Iterable[str], *, ignore_invalid_index: bo
 
 
 def list_store_names(reader: Reader) -> set[str]:
-    """Return the top-level names in the store, considering only regular files and their directories."""
+    """Return the names directly inside `.kagent/artifacts/`, omitting symlinks and empty directories."""
     paths = reader.files(STORE_DIRECTORY, hidden=True).paths
     return {path[len(STORE_DIRECTORY) + 1 :].partition("/")[0] for path in paths}
 
@@ -284,10 +288,11 @@ def _not_vendorable_error(source: ArtifactSource, problem: str, hint: str) -> Ar
 
 
 def write_store(plan: StorePlan, directory: OutputDirectory) -> None:
-    """Apply a plan, in an order that is safe to interrupt.
+    """Write the planned changes to the vendored store, in an order that is safe to interrupt.
 
-    New content is written first, then the index is replaced, and unused content is removed last. The index
-    therefore never refers to partially written content. The next run cleans up temporary files.
+    New artifacts are written first, then `index.yaml` is replaced, and unused artifacts are removed last. The
+    index therefore never refers to a partially written artifact. The next `kagent-render vendor` cleans up
+    temporary files.
 
     Raises:
         OutputError: The directory cannot be written.
@@ -329,7 +334,10 @@ def _temporary_name(name: str) -> str:
 
 
 def report_store_drift(plan: StorePlan, current: StoreState) -> list[Diagnostic]:
-    """Return a `StoreDrift` diagnostic for each planned change, except for added artifacts."""
+    """Return `StoreDrift` diagnostics for unused or outdated files in the vendored store.
+
+    Artifacts that have not been vendored yet are not reported here.
+    """
     return [*_report_unused(plan, current), *_report_stale_files(plan, current)]
 
 
@@ -344,7 +352,7 @@ def report_unmanaged_files(plan: StorePlan) -> list[Diagnostic]:
 
 
 def describe_identity(identity: SourceIdentity) -> str:
-    """Format an index entry's source for a message."""
+    """Format a vendored artifact's source, as recorded in `index.yaml`, for a message."""
     source = parse_safe_identity(identity)
     return format_source(source) if source is not None else "an invalid source"
 
@@ -365,7 +373,11 @@ def _report_unused(plan: StorePlan, current: StoreState) -> Iterator[Diagnostic]
 
 
 def _report_stale_files(plan: StorePlan, current: StoreState) -> Iterator[Diagnostic]:
-    """Report an outdated index or `.gitattributes`, unless added or removed artifacts already explain it."""
+    """Report that the vendored store's `index.yaml` or `.gitattributes` is out of date.
+
+    Changes that follow from adding or removing artifacts are skipped, because those artifacts are reported
+    separately. A `.gitattributes` that needs to be written is always reported.
+    """
     states = {artifact.state for artifact in plan.artifacts}
     found = {ATTRIBUTES_NAME: current.attributes, INDEX_NAME: current.index}
     for name in plan.stale:

@@ -108,7 +108,7 @@ def _position_key(finding: Finding) -> tuple[str, int, int, str, str]:
 
 
 def format_github(findings: Iterable[Finding]) -> str:
-    """Format findings as workflow commands, followed by a count of any that exceed GitHub's limit."""
+    """Format findings as GitHub Actions annotations, with a count of any beyond GitHub's display limit."""
     shown: list[str] = []
     omitted: list[Finding] = []
     written: Counter[Severity] = Counter()
@@ -178,7 +178,10 @@ def _gitlab_entry(finding: Finding, fingerprint: str) -> dict[str, Any]:
 
 
 def _gitlab_severity(finding: Finding) -> str:
-    """Map the severity. Invalid configuration is a blocker because it prevents all other checks."""
+    """Return the GitLab Code Quality severity of a finding.
+
+    An invalid `kagent-render.yaml` is a `blocker`, because it prevents all other checks.
+    """
     diagnostic = finding.diagnostic
     blocking = diagnostic.is_error and diagnostic.reason is Reason.CONFIG_INVALID
     return "blocker" if blocking else _GITLAB_SEVERITIES[diagnostic.severity]
@@ -246,7 +249,7 @@ def _sarif_rule(reason: Reason, explanation: ReasonExplanation, docs_url: str | 
 
 
 def _sarif_invocation(findings: Sequence[Finding]) -> dict[str, Any]:
-    """Report whether the run succeeded and how many results were omitted."""
+    """Build SARIF's `invocation` object: whether the command succeeded and how many results were omitted."""
     errors = (finding.diagnostic for finding in findings if finding.diagnostic.is_error)
     invocation: dict[str, Any] = {
         "executionSuccessful": all(error.reason is not Reason.CONFIG_INVALID for error in errors)

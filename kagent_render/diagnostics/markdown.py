@@ -70,7 +70,7 @@ def escape_prose(text: str) -> str:
 
 
 def code_span(text: str) -> str:
-    """Wrap text in a code span. Pipes are replaced because they would end a table cell."""
+    """Format text as Markdown inline code, replacing `|` with `│` so that it cannot end a table cell."""
     content = " ".join(printable(text).replace("|", "│").split())
     if not content:
         return ""
@@ -81,7 +81,7 @@ def code_span(text: str) -> str:
 
 
 def _escape_words(text: str) -> str:
-    """Format unsafe words as code, preserving leading and trailing space."""
+    """Wrap words that Markdown could interpret in backticks, preserving leading and trailing space."""
     words = " ".join(word if _PLAIN.fullmatch(word) else code_span(word) for word in text.split())
     before, after = text[:1].isspace(), text[-1:].isspace()
     return f"{' ' if before else ''}{words}{' ' if after and words else ''}"

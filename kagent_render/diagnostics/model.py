@@ -106,7 +106,7 @@ class Diagnostic:
 
     @property
     def condition(self) -> Condition | None:
-        """The pair condition that the reason belongs to, if any."""
+        """The pair's status condition that this kind of problem affects, such as `ResolvedRefs`, or None."""
         return self.reason.condition
 
     @property
@@ -133,8 +133,9 @@ def format_field(path: FieldPath) -> str:
 def deduplicate(diagnostics: Iterable[Diagnostic]) -> list[Diagnostic]:
     """Keep the first diagnostic for each reason, object and field, and sort by position.
 
-    Runtime limitations are kept once per Harness if their messages differ. Warnings and notes about an
-    artifact's content are kept only for the first reference to that artifact.
+    There are two exceptions. If several Harnesses do not support the same field, each keeps its own
+    diagnostic unless the messages are identical. A warning or note about an artifact's content appears only
+    once, even if several manifests refer to the artifact.
     """
     kept: dict[tuple[object, ...], Diagnostic] = {}
     for diagnostic in diagnostics:
@@ -148,7 +149,7 @@ def deduplicate(diagnostics: Iterable[Diagnostic]) -> list[Diagnostic]:
 
 
 def _harness_key(diagnostic: Diagnostic) -> str | None:
-    """Return the Harness name if the diagnostic depends on the runtime."""
+    """Return the name of the pair's Harness if the diagnostic is about runtime feature support, or None."""
     pair = diagnostic.pair if diagnostic.reason in _RUNTIME_REASONS else None
     return pair.harness if pair is not None else None
 

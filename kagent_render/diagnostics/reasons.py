@@ -1,4 +1,7 @@
-"""Reason codes and pair conditions. These are a public interface, so their meanings must not change."""
+"""Reason codes for diagnostics, and the status conditions of a pair, such as `Accepted`.
+
+Both are a public interface, so their meanings must not change.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +25,7 @@ class Reason(StrEnum):
     """The condition that an error with this reason sets to False, if any."""
 
     def __new__(cls, value: str, condition: Condition | None = None) -> Reason:
-        """Create a member from its code and condition."""
+        """Create a reason from its code and the status condition that it affects, such as `ResolvedRefs`."""
         member = str.__new__(cls, value)
         member._value_ = value
         member.condition = condition

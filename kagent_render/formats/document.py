@@ -96,7 +96,10 @@ class Document:
 
 @dataclass(frozen=True, eq=False)
 class SensitiveDocument(Document):
-    """A document whose fields in `literals` may contain credentials."""
+    """A manifest that may contain credentials in the fields whose paths are listed in `literals`.
+
+    Its diagnostics do not show the source lines of those fields.
+    """
 
     literals: tuple[FieldPath, ...] = ()
 
@@ -120,7 +123,10 @@ class SensitiveDocument(Document):
 
 
 def mark_sensitive(document: Document, literals: Iterable[FieldPath]) -> SensitiveDocument:
-    """Mark fields that diagnostics must not quote. A document that is already marked is left unchanged."""
+    """Return a copy of `document` whose diagnostics hide the source lines of the fields in `literals`.
+
+    If it is already a SensitiveDocument, it is returned as is and `literals` is ignored.
+    """
     if isinstance(document, SensitiveDocument):
         return document
     return SensitiveDocument(

@@ -176,9 +176,10 @@ def _format_scalar(value: Any, path: FieldPath, canonical: bool) -> str:
 
 
 class InvalidJsonError(RenderError):
-    """The input is not strict JSON. The message is worded to follow a file name.
+    """The input is not strict JSON. Callers put the file name in front of the message.
 
-    Errors about plugin images are recorded in locks, so rewording a message changes rendered output.
+    If the JSON comes from an AgentPlugin's image, the message is recorded in a lock, so rewording it changes
+    rendered output.
     """
 
 

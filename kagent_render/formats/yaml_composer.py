@@ -90,9 +90,10 @@ class ComposedDocument:
 
 
 class Composer:
-    """Builds documents from the parser events of `text`.
+    """Builds Python values from the YAML parser's events for `text`.
 
-    In strict mode, duplicate keys are an error, including keys set by a merge. Otherwise the last one wins.
+    In strict mode, duplicate keys are an error, including keys set by a `<<` merge. Otherwise the last value
+    wins.
     """
 
     def __init__(self, get_event: Callable[[], Any], text: str, *, strict: bool) -> None:
@@ -128,7 +129,7 @@ class Composer:
             start = end
 
     def _compose(self) -> Any:
-        """Build the next node and its children. This is the hot loop, so state is kept in locals."""
+        """Build the Python value of the next YAML node and its children, using local variables for speed."""
         get_event = self._get_event
         strict = self._strict
         stack: list[tuple[Any, bool, Any]] = []
@@ -217,7 +218,10 @@ class Composer:
             raise CompositionError(str(error), event_offset(event)) from None
 
     def _count_alias_nodes(self, event: Any, size: int) -> None:
-        """Count the nodes of an expanded alias and enforce yaml.v2's limit on aliasing."""
+        """Count the `size` nodes that a YAML `*alias` expands to, and raise if there are too many.
+
+        The allowed proportion of aliased nodes is the same as in Go's yaml.v2, which Kubernetes uses.
+        """
         self._nodes += size
         self._aliased_nodes += size
         if self._nodes > MAX_NODES:
@@ -277,7 +281,11 @@ def text_with_lone_tags(text: str) -> str:
 
 
 def scalar_value(event: Any, tagged_text: str) -> Scalar:
-    """Resolve a scalar event, or raise `ScalarError`. `tagged_text` comes from `text_with_lone_tags`."""
+    """Convert a YAML scalar to a string, number, boolean or None. Raises `ScalarError` if it is invalid.
+
+    `tagged_text` is the YAML source, which is needed to detect the bare tag `!`. It may be empty if the
+    source has no such tag.
+    """
     text: str = event.value
     if event.tag is not None:
         return resolve_tagged(event.tag, text)
@@ -309,7 +317,10 @@ def _node_limit_error(event: Any) -> CompositionError:
 
 
 def reject_incompatible_syntax(get_event: Callable[[], Any], text: str) -> Callable[[], Any]:
-    """Wrap an event source to raise `CompositionError` for syntax that yaml.v2 treats differently."""
+    """Wrap a YAML event reader so that it rejects syntax that Kubernetes and libyaml parse differently.
+
+    The returned reader raises `CompositionError` for such syntax.
+    """
     inner_bom = _INNER_BOM.search(text) if "\ufeff" in text else None
     if inner_bom:
         message = "unexpected byte order mark in the middle of the file"
@@ -333,7 +344,10 @@ def reject_incompatible_syntax(get_event: Callable[[], Any], text: str) -> Calla
 
 
 def _may_be_incompatible(text: str) -> bool:
-    """Run a fast substring check that lets most files skip the per-event checks."""
+    """Return whether `text` might contain syntax that Kubernetes and libyaml parse differently.
+
+    This is a fast substring search that lets most files skip the exact check.
+    """
     if "\\/" in text:
         return True
     return ("[" in text or "{" in text) and any(suspect in text for suspect in _RISKY_SEQUENCES)
@@ -351,7 +365,7 @@ def _check_scalar(event: Any, text: str, *, in_flow: bool) -> None:
 
 
 def _check_flow(value: str, text: str, start: int, end: int) -> None:
-    """Check an unquoted scalar inside `[]` or `{}`."""
+    """Raise CompositionError if Kubernetes would misread or reject an unquoted scalar inside `[]` or `{}`."""
     if "?" in value or value.startswith(":"):
         message = "Kubernetes does not support an unquoted `?` or leading `:` inside `[]` or `{}`"
         raise CompositionError(message, start, "quote the text")

@@ -284,7 +284,7 @@ def _indentation(text: str, index: int) -> int:
 
 
 def trace_document(text: str) -> PositionNode:
-    """Build the position tree of a document that is already known to be valid."""
+    """Return the character offset of every key and value in a valid YAML document, as a tree."""
     get_event = open_events(text.encode())
     while not isinstance(get_event(), DocumentStartEvent):
         pass
@@ -298,7 +298,7 @@ class _Tracer:
         self._anchors: dict[str, tuple[PositionNode, Scalar]] = {}
 
     def follow(self, get_event: Callable[[], Any]) -> PositionNode:
-        """Build the position tree of the next node. This mirrors `Composer._compose`."""
+        """Consume the next YAML node and return its character offset, along with those of its children."""
         stack: list[tuple[PositionNode, Any, int]] = []
         node: PositionNode = (0, [])
         container: Any = node[1]
@@ -360,7 +360,7 @@ class _Tracer:
 
 
 def _merge_positions(merged: PositionNode, entries: dict[str, tuple[int, PositionNode]]) -> None:
-    """Apply a `<<` merge. Merged entries keep their original positions."""
+    """Add the source positions of keys inherited through a YAML `<<` merge, pointing to their definitions."""
     sources = list(merged[1]) if isinstance(merged[1], list) else [merged]
     for _, children in reversed(sources):
         if isinstance(children, dict):
@@ -467,9 +467,9 @@ def _literal_at(node: PositionNode, field: FieldPath) -> LiteralBlock | None:
 
 
 def _prune_positions(node: PositionNode, value: Any) -> PositionNode:
-    """Drop the positions of fields that are no longer in `value`.
+    """Return the source positions in `node` without those of fields that are no longer in `value`.
 
-    Positions are keyed by field name, so they would otherwise keep text that was stripped from a Secret.
+    Positions are keyed by field name. Without this step, names removed from a Secret would stay in memory.
     """
     index, children = node
     if isinstance(children, dict) and isinstance(value, dict):

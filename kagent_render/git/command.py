@@ -34,7 +34,7 @@ _MAX_LINE_LENGTH: Final = 500
 
 
 class GitCommandError(RenderError):
-    """A `git` command failed. `lines` contains its sanitized standard error."""
+    """A `git` command failed. `lines` is the end of its standard error, with credentials removed."""
 
     def __init__(self, message: str, stderr: bytes = b"", *, hint: str | None = None) -> None:
         super().__init__(message, hint)

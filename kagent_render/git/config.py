@@ -26,8 +26,8 @@ class RemoteConfig:
 
     Attributes:
         url: The repository's URL after `insteadOf` is applied.
-        mirror: The origin that the matching `insteadOf` rule names, or "".
-        credentials: The username and password in that rule. They are only for `mirror`.
+        mirror: The scheme, host and port that an `insteadOf` rule redirects to, or "" without such a rule.
+        credentials: The username and password in that rule. They may be sent only to `mirror`.
         proxy: The value of `http.proxy`. An empty string disables proxies.
         ca_bundles: The name and value of each setting that adds trusted CAs.
         ignored: The settings that Git would apply but this client does not support.
@@ -42,7 +42,10 @@ class RemoteConfig:
 
 
 def read_remote_config(url: str) -> RemoteConfig:
-    """Return the settings for a repository URL. Without Git, only environment variables apply."""
+    """Return the user's Git settings for a repository URL, such as its proxy and trusted CAs.
+
+    If Git is not installed, only environment variables such as `GIT_SSL_CAINFO` are read.
+    """
     entries = _query_config("--get-regexp", r"^(url|http)\.")
     rules = [
         (prefix, key.removeprefix("url.").removesuffix(".insteadof"))

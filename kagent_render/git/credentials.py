@@ -51,7 +51,7 @@ def find_credentials(url: str, timeout: float) -> GitCredentials | None:
 
 
 def has_catch_all_helper(url: str, timeout: float) -> bool:
-    """Return whether a credential helper gives credentials to any host, by asking it about a fake one."""
+    """Return whether a Git credential helper answers for every host, by asking it about a made-up host."""
     return _query_helpers(urlsplit(url)._replace(netloc=PROBE_HOST), timeout) is not None
 
 

@@ -1,4 +1,4 @@
-"""Follow a ref in a local repository and read its objects within size limits.
+"""Read the commits and files of a branch or tag in a local repository, within size limits.
 
 dulwich resolves refs and reads pack indexes. Objects are decompressed by `kagent_render.git.pack`, because
 dulwich does not limit their size. Every object is verified against its ID.
@@ -79,7 +79,7 @@ class LocalRepository:
             raise RefError(f"{self.description} does not point to a readable commit: {error}") from None
 
     def ancestor(self, commit: str) -> Commit:
-        """Return an earlier commit, which may be missing from a shallow clone."""
+        """Read an earlier commit by ID. Raises ObjectError if it is missing, as in a shallow clone."""
         return self._peel(commit)
 
     def tree(self, object_id: str) -> bytes:

@@ -90,7 +90,7 @@ class Repository(Protocol):
         ...
 
     def ancestor(self, commit: str) -> Commit:
-        """Return an earlier commit. Raises ObjectError if it is beyond the available history."""
+        """Read an earlier commit by ID. Raises ObjectError if it is beyond the available history."""
         ...
 
     def tree(self, object_id: str) -> bytes:

@@ -41,7 +41,7 @@ class InflateBudget:
         self._remaining = _MAX_EXPANSION_FACTOR * limits.archive
 
     def count(self, size: int) -> None:
-        """Charge an object's declared size, in bytes, before decompressing it."""
+        """Count an object of `size` bytes before it is decompressed. Raises GitFetchError over a limit."""
         if size > self._max_object_bytes:
             raise too_large_error(f"a Git object is larger than {self._max_object_bytes >> 20:,} MiB")
         self._remaining -= size + _OBJECT_COST_BYTES

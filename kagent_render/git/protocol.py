@@ -71,7 +71,7 @@ class Advertisement:
     def supports_filter(self) -> bool:
         """Whether blobs can be left out of a fetch and requested later.
 
-        This is always false for protocol version 0, whose servers rarely allow the later request.
+        This is always false for protocol version 0, whose servers rarely let a client fetch a blob by ID.
         """
         return self.version == 2 and "filter" in self._fetch_features
 

@@ -181,7 +181,10 @@ def _supported_depth(depth: int, advertisement: Advertisement) -> int | None:
 
 
 def _find_tip(commit: str, refs: Mapping[str, str]) -> str | None:
-    """Return the ID to request if a ref points to `commit`, directly or through an annotated tag."""
+    """Find a ref that points to `commit` and return the object ID to fetch, or None if there is no such ref.
+
+    For an annotated tag, this is the ID of the tag object instead of the commit.
+    """
     for name, target in refs.items():
         if target == commit:
             return refs.get(name.removesuffix("^{}"))
@@ -230,7 +233,7 @@ class RemoteRepository:
         return self._call_server(self._update_tip)
 
     def ancestor(self, commit: str) -> Commit:
-        """Return an earlier commit, fetching recent history on first use."""
+        """Read an earlier commit by ID, fetching recent history on first use."""
         if not self._objects.has_commit(commit) and self._deepened != self._tip:
             self._deepened = self._tip
             self._call_server(self._deepen)
@@ -255,7 +258,7 @@ class RemoteRepository:
         return data
 
     def _call_server(self, call: Callable[[UploadPackClient], T]) -> T:
-        """Run `call` in the current session and convert its errors to RefError."""
+        """Pass the server's client to `call`, connecting first if needed. Raises RefError on failure."""
         try:
             return call(self._server or self._connect())
         except (GitFetchError, ObjectError) as error:
@@ -313,7 +316,7 @@ class RemoteRepository:
 
 
 class RemoteObjects:
-    """In-memory storage for fetched objects. Commits and trees survive `drop_blobs`."""
+    """In-memory storage for the commits, trees and blobs fetched from a Git server."""
 
     def __init__(self) -> None:
         self._commits: dict[str, Commit] = {}
@@ -381,7 +384,7 @@ class RemoteObjects:
         )
 
     def keep_only(self, commit: str) -> None:
-        """Discard all other commits and any trees that `commit` does not use."""
+        """Free memory by discarding every commit except `commit`, and any trees that it does not use."""
         reachable = frozenset(self._reachable_trees(commit))
         self._commits = {commit: self._commits[commit]}
         self._keep_trees(

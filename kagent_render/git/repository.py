@@ -96,7 +96,8 @@ def resolve_commit(repository: Repo, revision: str) -> Commit:
 def translate_object_errors(repository: Repo, path: str) -> Iterator[None]:
     """Convert dulwich's errors for missing or corrupt objects to a ReadError for `path`.
 
-    In a partial clone, a missing object is not a fault of the file, so it raises a plain RenderError.
+    A partial clone omits objects on purpose. There, a missing object raises a RenderError that tells the user
+    how to download it.
     """
     from dulwich.errors import ChecksumMismatch, FileFormatException, NotTreeError
 

@@ -158,7 +158,11 @@ class HttpTransport:
         self._authorizations[self._origin] = self._find_credentials().header
 
     def _find_credentials(self) -> GitCredentials:
-        """Return the credentials for the current server, if it may receive them."""
+        """Look up credentials for the server. Raises GitFetchError if there are none that are safe to send.
+
+        Unless the user trusts the server, credentials are withheld if others could read the connection or if
+        the credential helper answers for every host.
+        """
         url, config, timeout = self._base, self._config, self._context.timeouts.headers
         embedded = config.credentials if parse_origin(url) == config.mirror else None
         if embedded is not None and embedded.password:
@@ -200,7 +204,7 @@ class HttpTransport:
         )
 
     def _send_with_retries(self, request: _Request) -> BaseHTTPResponse:
-        """Send a request, retrying transient failures until the retry window ends."""
+        """Send a request, retrying transient failures for up to `timeouts.retry_window` seconds."""
         from urllib3.exceptions import HTTPError
 
         timeouts = self._context.timeouts
@@ -293,7 +297,7 @@ class _ByteBudget:
         self._remaining = limit
 
     def take(self, size: int) -> None:
-        """Charge `size` bytes, raising GitFetchError if the limit is exceeded."""
+        """Count `size` received bytes, raising GitFetchError if the total exceeds the limit."""
         self._remaining -= size
         if self._remaining < 0:
             raise too_large_error(f"the server sent more than {self._limit >> 20:,} MiB")
@@ -350,7 +354,9 @@ def _limit_chunks(chunks: Iterator[bytes], budget: _ByteBudget) -> Iterator[byte
 class ConnectionPools:
     """Thread-safe HTTP connection pools, shared between repositories.
 
-    `trusted_url` is a URL that the user supplied, as opposed to one from a manifest.
+    The server of `trusted_url` may receive the user's Git credentials even over plain HTTP, or from a
+    credential helper that answers for every host. Pass only a URL that the user supplied, never one from a
+    manifest.
     """
 
     def __init__(self, trusted_url: str = "") -> None:

@@ -1,8 +1,8 @@
 """Write a modified Git tree as loose objects.
 
-The new objects are unreachable until the caller updates a ref, so an interrupted write is harmless.
-Objects are written through uniquely named temporary files. With lock files, a killed process could
-block all later writes of the same object.
+The new objects are unreachable until the caller updates a ref, so an interrupted write is harmless. Each
+object is written through a uniquely named temporary file instead of a `.lock` file, because a `.lock` file
+left by a killed process would block later writes of that object.
 """
 
 from __future__ import annotations

@@ -74,13 +74,13 @@ class Budget:
         self.left = limits.steps
 
     def spend(self, steps: int) -> None:
-        """Deduct `steps` from the remaining steps."""
+        """Count `steps` units of evaluation work. Raises EvaluationError if the template's limit is hit."""
         self.left -= steps
         if self.left < 0:
             raise EvaluationError(f"the template takes more than {self.limits.steps} steps")
 
     def spend_bytes(self, size: int) -> None:
-        """Deduct the cost of reading or producing `size` bytes."""
+        """Count reading or producing `size` bytes toward the template's limit on evaluation steps."""
         self.spend(size // _BYTES_PER_STEP)
 
     def check_size(self, size: int) -> None:

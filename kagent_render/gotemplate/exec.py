@@ -78,7 +78,7 @@ class TemplateContext:
 
 @dataclass(frozen=True, slots=True)
 class RenderedTemplate:
-    """The output of a template and the keys that it included, in order of first use."""
+    """A template's output text and the keys that it passed to `include`, in order of first use."""
 
     text: str
     included: tuple[str, ...]
@@ -94,7 +94,10 @@ class Template:
     def render(
         self, context: TemplateContext, include: Mapping[str, str], limits: TemplateLimits = DEFAULT_LIMITS
     ) -> RenderedTemplate:
-        """Render the template and record which keys of `include` it reads.
+        """Render the template with `context` as the value of `.`.
+
+        `include` maps each key to the text that `{{ include "key" }}` inserts. The result lists the keys that
+        were used.
 
         Raises:
             TemplateExecutionError: Evaluation fails, exceeds `limits` or produces invalid UTF-8.
@@ -143,7 +146,7 @@ def _context_struct(context: TemplateContext) -> Struct:
 
 
 class Execution:
-    """The state of one render. `offset` is the position of the current node."""
+    """The state of one template execution. `offset` is the current position in the template text."""
 
     def __init__(self, sources: Mapping[str, str], budget: Budget) -> None:
         self.budget = budget
@@ -156,7 +159,7 @@ class Execution:
         self._size = 0
 
     def visit(self, node: Node | Operand | Command, steps: int = 1) -> None:
-        """Record a node's position for error messages and deduct its cost from the budget."""
+        """Record a syntax node's position for error messages, and count it toward the evaluation limit."""
         self.offset = node.offset
         self.budget.spend(steps)
 
@@ -196,7 +199,7 @@ def _suggest_keys(key: str, sources: Mapping[str, str]) -> str:
 
 
 class _Flow(Enum):
-    """The way in which execution left a list of nodes."""
+    """How a template block ended: normally, with `break` or with `continue`."""
 
     NORMAL = auto()
     BREAK = auto()
@@ -326,7 +329,7 @@ def _range_items(value: Value, variables: int) -> Iterable[tuple[Value, Value]]:
 
 
 class _Missing(Enum):
-    """Marks the absence of a piped value, which is different from nil."""
+    """Marks that no value was piped into a command with `|`. None cannot be used, because it means nil."""
 
     MISSING = auto()
 

@@ -66,7 +66,7 @@ def sprintf(format_text: bytes, values: Sequence[Value], budget: Budget) -> byte
     """Format values like `fmt.Sprintf`.
 
     Raises:
-        EvaluationError: Formatting exceeds the budget or uses an unsupported feature.
+        EvaluationError: Formatting exceeds the template's resource limits or uses an unsupported feature.
     """
     return _Formatter(format_text, values, budget).run()
 
@@ -277,7 +277,11 @@ class _Formatter:
         )
 
     def _width(self, flags: Flags, after_index: bool) -> bool:
-        """Parse the width. Return whether an explicit operand index is still unused."""
+        """Parse the width of a format directive, such as the `5` in `%5d` or the `*` in `%*d`, into `flags`.
+
+        `after_index` says whether an operand index such as `[2]` came just before. Return whether that index
+        is still pending, which is not the case after a `*` has used it.
+        """
         if self._peek() != ord("*"):
             width = self._number(len(self.text))
             flags.width = width or 0

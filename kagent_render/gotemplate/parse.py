@@ -179,7 +179,11 @@ Step: TypeAlias = Generator[Any, Any, T]
 
 
 def run_steps(step: Step[T], too_deep: Callable[[], Exception]) -> T:
-    """Run a step on an explicit stack, raising `too_deep()` if it exceeds MAX_STACK_DEPTH."""
+    """Run a recursive computation written as generators, avoiding Python's recursion limit.
+
+    `step` makes a nested call by yielding another generator, and is sent that generator's return value.
+    Raises `too_deep()` if calls nest deeper than MAX_STACK_DEPTH.
+    """
     stack: list[Step[Any]] = [step]
     result: Any = None
     while stack:
@@ -385,7 +389,7 @@ class PipelineParser:
         return Pipeline(variables, assigns, tuple(commands), first.offset)
 
     def _variables(self, context: str) -> tuple[tuple[str, ...], bool]:
-        """Parse leading variables. Return their names and whether they use `=` rather than `:=`."""
+        """Parse the `$x :=` or `$x =` that may start a pipeline. Return the names and whether it is `=`."""
         names: list[str] = []
         while (variable := self._stream.peek_word()).kind is TokenKind.VARIABLE:
             self._stream.next()

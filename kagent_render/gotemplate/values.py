@@ -74,7 +74,7 @@ def type_name(value: Value) -> bytes:
     """Return the name of a value's Go type.
 
     Raises:
-        EvaluationError: The value is the context struct, whose type name is internal to kagent.
+        EvaluationError: The value is the template's top-level data, whose type name is internal to kagent.
     """
     if isinstance(value, Struct):
         raise EvaluationError("the Go type name of the template's data is not supported")

@@ -57,7 +57,7 @@ class PathFilter:
         return any(glob.matches(path) for glob in self.included) and not self.excludes(path)
 
     def excludes(self, path: str) -> bool:
-        """Return whether an exclusion covers the path."""
+        """Return whether an exclude pattern matches the path or one of its parent directories."""
         return any(glob.covers(path) for glob in self.excluded)
 
     def may_match_below(self, directory: str) -> bool:
@@ -71,7 +71,10 @@ class PathFilter:
 
 
 def compile_filter(patterns: Iterable[str]) -> PathFilter:
-    """Compile patterns and `!exclusions`. If there are only exclusions, they apply to the defaults."""
+    """Compile glob patterns into a filter. A pattern that starts with `!` excludes paths.
+
+    If there are only exclusions, all other `.yaml` and `.yml` files are included.
+    """
     patterns = list(patterns)
     included = [pattern for pattern in patterns if not pattern.startswith("!")]
     excluded = [pattern.removeprefix("!") for pattern in patterns if pattern.startswith("!")]
@@ -105,7 +108,10 @@ def _split_pattern(pattern: str) -> list[str]:
 
 
 def _match(steps: Sequence[re.Pattern[str] | None], parts: Sequence[str]) -> bool:
-    """Match path segments. Backtracking only to the most recent `**` avoids exponential time."""
+    """Return whether a path matches a glob, comparing them segment by segment.
+
+    After a mismatch, only the most recent `**` is retried, which avoids exponential running time.
+    """
     step = part = 0
     retry: tuple[int, int] | None = None
     while part < len(parts):
@@ -160,7 +166,10 @@ class OciConfig:
 
 @dataclass(frozen=True, slots=True)
 class RetentionConfig:
-    """How many revisions to keep, including the current one, and whether to protect them from pruning."""
+    """How many revisions of each pair to retain, including the current one.
+
+    `protect` adds annotations that stop Argo CD and Flux from pruning the ActorTemplates.
+    """
 
     revisions: int = 3
     protect: bool = True
@@ -220,11 +229,12 @@ def output_path(root: str, output: str) -> str:
 
 
 def rank_previous_outputs(root: str, abandoned: Iterable[tuple[str, str]]) -> tuple[str, ...]:
-    """Return the directories that may have been the output of `root` before a move, most likely first.
+    """Guess where the project at `root` kept its output before a move. Return the likeliest paths first.
 
-    `abandoned` lists the `(root, output)` paths that are no longer in use. If some have the same root, only
-    those are returned. Otherwise roots whose path ends like `root` come first, because a moved directory
-    usually keeps its name.
+    `abandoned` lists the (project directory, output directory) combinations that are no longer in use. If
+    `root` is among those projects, only its output directories are returned. Otherwise all are ranked by how
+    many trailing path components the project shares with `root`: for `new/team-a`, `old/team-a` comes before
+    `old/team-b`.
     """
     known = sorted(abandoned)
     own = [output_path(*each) for each in known if each[0] == root]

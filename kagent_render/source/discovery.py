@@ -177,7 +177,7 @@ def holds_in_use(path: str) -> bool:
 
 
 def _find_opaque_content(data: bytes) -> str | None:
-    """Return a phrase for an error message if the file is encrypted or a Git LFS pointer, or else None."""
+    """Return why a file's content cannot be parsed, "is encrypted" or "is a Git LFS pointer", or None."""
     if data.startswith(b"version https://git-lfs."):
         return "is a Git LFS pointer"
     if data.startswith((b"\0GITCRYPT", b"$ANSIBLE_VAULT")) or (
@@ -235,8 +235,9 @@ def _describe_unreadable(
 ) -> Diagnostic:
     """Build the diagnostic for a source path that was not read.
 
-    It is a warning unless `fatal` is set or the path may contain InUse documents. `escalate_unread_sources`
-    later makes it an error if a rendered agent's manifest is missing.
+    It is an error if `fatal` is set, or if skipping the path could hide files in `.kagent/in-use/`. Otherwise
+    it is a warning, which `escalate_unread_sources` turns into an error if the manifest of a previously
+    rendered agent cannot be found.
     """
     required = holds_in_use(path)
     return Diagnostic(

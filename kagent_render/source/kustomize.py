@@ -1,7 +1,8 @@
 """Read kustomizations, and report those that would change an object that the renderer reads or writes.
 
-The renderer compiles manifests as written, so the result of such a change would be deployed without a lock.
-See https://kubectl.docs.kubernetes.io/references/kustomize/kustomization/ for the fields.
+The renderer compiles manifests as written, without running kustomize. If kustomize then modifies them, the
+deployed objects no longer match the reviewed locks. See
+https://kubectl.docs.kubernetes.io/references/kustomize/kustomization/ for the fields.
 """
 
 from __future__ import annotations
@@ -34,9 +35,10 @@ def is_kustomization(path: str) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Overlay:
-    """A field of the kustomization at `path` that changes an object when `directory` is built.
+    """A field of the kustomization at `path` that changes an object in `kustomize build <directory>`.
 
-    `content` covers the field's value and the YAML files that it names.
+    `content` is a text dump of the field's value and of the YAML files that it names, so that editing a patch
+    file makes two overlays compare as different.
     """
 
     directory: str
@@ -84,13 +86,16 @@ class Kustomizations:
     def report_changes(self, objects: Mapping[str, Sequence[Document]]) -> Iterator[Diagnostic]:
         """Yield an error for each kustomization field that would modify one of `objects`.
 
-        `objects` maps a file or directory to the objects that a kustomization includes by listing that path.
+        `objects` is keyed by the file or directory that a kustomization would list to include them.
         """
         for _, kustomization, field, changed in self._find_changes(objects):
             yield _overlay_error(kustomization, field, changed)
 
     def list_overlays(self, objects: Mapping[str, Sequence[Document]]) -> set[Overlay]:
-        """Return the fields that `report_changes` reports, in a form that can be compared across commits."""
+        """Return the kustomization fields, such as `patches`, that would modify one of `objects`.
+
+        Each result includes the field's content, so comparing the results for two commits reveals edits.
+        """
         overlays = set()
         for directory, each, field, _ in self._find_changes(objects):
             value = each.value[field]
@@ -110,7 +115,10 @@ class Kustomizations:
                         yield directory, each, field, changed
 
     def _reach(self, directory: str, fields: Sequence[str]) -> list[str]:
-        """Return `directory` and every path that its kustomization includes via `fields`, recursively."""
+        """Return `directory` and every path that its kustomization includes, directly or indirectly.
+
+        `fields` names the kustomization fields to follow, such as `resources`.
+        """
         found, pending = {directory}, [directory]
         while pending:
             if kustomization := self._by_directory.get(pending.pop()):
@@ -164,7 +172,7 @@ class Kustomizations:
         )
 
     def _load(self, kustomization: Document, entry: object) -> list[Any]:
-        """Return the objects in an entry that is either a file name or inline YAML."""
+        """Parse the objects in a kustomization entry, such as a patch, from a file or inline YAML."""
         if not isinstance(entry, str):
             return []
         key = kustomization.path, entry
@@ -199,7 +207,7 @@ def _resolve(kustomization: Document, name: str) -> str:
 
 
 def _selects(selector: object, item: Document, added_labels: set[str]) -> bool:
-    """Return False only if a kustomize selector certainly does not match the object."""
+    """Return whether a kustomize selector may match the object. If that is uncertain, return True."""
     for field in ("group", "kind", "name", "namespace"):
         pattern = str(_get(selector, field) or ".*")
         simple = all(map(_SIMPLE_PATTERN.fullmatch, pattern.split("|")))
@@ -213,9 +221,10 @@ def _selects(selector: object, item: Document, added_labels: set[str]) -> bool:
 
 
 def _changes_metadata(item: Document, block: str, pairs: object) -> bool:
-    """Return whether adding the labels or annotations in `pairs` would change `item` in a relevant way.
+    """Return whether kustomize's labels or annotations would change `item` in a way that must be reported.
 
-    Overwriting a value always counts. A new key counts only where the compiler reads it: in the labels of an
+    `block` is "labels" or "annotations", and `pairs` has the keys and values to set. Changing an existing
+    value is always reported. Adding a key is reported only where the compiler reads it: in the labels of an
     AgentTemplate and the annotations of a PlatformAgent.
     """
     used = item.ref.kind == ("AgentTemplate" if block == "labels" else "PlatformAgent")
@@ -226,7 +235,10 @@ def _changes_metadata(item: Document, block: str, pairs: object) -> bool:
 
 
 def _container_images(item: Document) -> list[str]:
-    """List an object's container images in each form that an `images` entry can name."""
+    """List the names by which a kustomization's `images` field could match the object's container images.
+
+    Each image is listed in full, without its digest, and without its tag.
+    """
     images = [str(_get(it, "image")) for it in _list(_get(item.value, "spec", "containers"))]
     tagged = [image.partition("@")[0] for image in images]
     return [*images, *tagged, *(image.rpartition(":")[0] for image in tagged)]

@@ -44,7 +44,7 @@ _PRIMARY_GROUPS: Final = frozenset(group for group, _ in PRIMARY_KINDS)
 
 
 def read_objects(path: str, data: bytes) -> list[Document]:
-    """Parse a file and return its relevant objects in order.
+    """Parse a YAML file and return the Kubernetes objects that the renderer uses, in order.
 
     Raises:
         YAMLInvalidError: The file is not valid YAML.
@@ -77,7 +77,7 @@ def _unwrap(path: str, value: object, locator: Locator, prefix: FieldPath) -> It
 
 
 def suggest_kind(group: str, kind: str) -> str | None:
-    """Return the kind in `PRIMARY_KINDS` that `kind` is probably a typo of, if any."""
+    """Return the supported kind that `kind` is likely a typo of, such as `Harness` for `Harnes`, or None."""
     if len(kind) > _MAX_KIND_LENGTH or (group, kind) in PRIMARY_KINDS:
         return None
     known = sorted(name for primary_group, name in PRIMARY_KINDS if primary_group == group)
@@ -125,7 +125,7 @@ class CachedFile:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class CachedLocator:
-    """A `Locator` for the object at index `number` in a cached file."""
+    """Finds the line and column of fields in one object of a cached file. `number` is the object's index."""
 
     file: CachedFile
     number: int

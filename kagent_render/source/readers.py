@@ -226,7 +226,8 @@ def _find_absent(repository: Path, directory: str) -> list[SkippedEntry]:
 class GitIndex:
     """Reads staged files from the Git index.
 
-    `index` overrides the index file. Git passes a temporary index to hooks during a partial commit.
+    `index` is the path of an index file to read instead of the default. Hooks need this during `git commit
+    <paths>`, which stages the files in a temporary index.
 
     Raises:
         RepositoryError: The repository or index cannot be read.

@@ -95,7 +95,10 @@ def _add_file(tree: FileTree, layer: FileLayer, meter: SizeMeter) -> None:
 
 @contextmanager
 def _attribute_errors_to(archive_name: str) -> Iterator[None]:
-    """Name `archive_name` in errors, except for size errors, which concern the whole artifact."""
+    """Make an ArchiveError from the `with` block name the layer `archive_name` in its message.
+
+    Size errors name the whole artifact instead, because the limits apply to all layers together.
+    """
     try:
         yield
     except ArchiveError as error:

@@ -193,7 +193,7 @@ def _check_entry_type(header: TarHeader, path: str) -> None:
 
 @dataclass(frozen=True, slots=True)
 class ExtendedHeader:
-    """Overrides for the next entry, from pax records or GNU long names."""
+    """Values that replace the next tar entry's path, link target or size, from a pax or GNU header."""
 
     path: bytes | None = None
     link: bytes | None = None
@@ -222,7 +222,10 @@ def _parse_pax_header(data: bytes) -> ExtendedHeader:
 
 
 def _is_harmless_global_header(data: bytes) -> bool:
-    """Return whether a global header overrides nothing, like the comment that `git archive` writes."""
+    """Return whether a pax global header leaves all entries unchanged.
+
+    For example, `git archive` writes one that contains only a comment.
+    """
     return _parse_pax_header(data) == ExtendedHeader()
 
 

@@ -42,7 +42,10 @@ class SizeMeter:
         self._expanded = 0
 
     def count_frame(self) -> None:
-        """Count a gzip member or zstd frame. Even empty frames cost CPU time."""
+        """Count one gzip member or zstd frame, and raise ArchiveError if the stream has too many.
+
+        Size limits alone would let millions of empty frames waste CPU time.
+        """
         self._frames += 1
         if self._frames > 2 * self._limits.entries:
             raise ArchiveError(Violation.TOO_MANY_FRAMES)
@@ -169,7 +172,8 @@ def _no_file(path: str) -> None:  # noqa: ARG001
 class FileTree:
     """Collects archive entries, raising ArchiveError if they conflict.
 
-    `lower` looks up hard link targets in the lower layers of an image.
+    In an OCI image, a hard link can point to a file in an earlier layer. The `lower` callback returns that
+    file, given its path.
     """
 
     def __init__(self, limits: SizeLimits, lower: Callable[[str], PackageFile | None] = _no_file) -> None:
@@ -219,7 +223,10 @@ class FileTree:
         return islice(self._nodes.items(), 1, None)
 
     def to_package(self) -> Package:
-        """Return the files, replacing links with copies of their targets. Copies count toward the limits."""
+        """Return the files, replacing links with copies of their targets.
+
+        Each copy counts toward the archive's size limits.
+        """
         files: dict[str, PackageFile] = {}
         links: dict[str, str] = {}
         meter = SizeMeter(self._limits, self._limits.archive)

@@ -1,7 +1,8 @@
 """Read zip archives, as specified in PKWARE's APPNOTE.TXT.
 
-Some tools read the central directory, while others scan the local headers. To guarantee that both see the
-same files, the two must agree, and there must be no gaps or overlaps between entries.
+A zip archive describes each file twice: in a local header and in the central directory. Tools differ in which
+one they read. So that all tools see the same files, an archive is rejected if the descriptions disagree, or
+if there are gaps or overlaps between entries.
 """
 
 from __future__ import annotations
@@ -294,9 +295,11 @@ def _read_central_entry(archive: bytes, position: int, end: int) -> tuple[ZipEnt
 
 
 def _resolve_zip64_values(extra: bytes, fields: Sequence[tuple[int, int]]) -> list[int]:
-    """Resolve (value, placeholder) pairs, replacing each placeholder with its value from the ZIP64 field.
+    """Return the real values of zip header fields, reading oversized ones from the ZIP64 data in `extra`.
 
-    The field must contain exactly those values, in order. A disk number has 4 bytes, and other values have 8.
+    `fields` has one (value, placeholder) tuple per header field. A value that equals its placeholder, such as
+    0xFFFFFFFF, is replaced by the next ZIP64 value. Raises ArchiveError if ZIP64 data is present but has too
+    few or too many values.
     """
     data = _find_extra_field(extra, _ZIP64)
     values = []

@@ -64,7 +64,7 @@ _NETWORK_HINT = "check the reference, the network and `artifacts.oci` in `kagent
 
 
 class RegistryClient(OrasRegistry):  # type: ignore[misc]  # oras has no types
-    """An HTTP client for one endpoint. `Registry` adds retries and digest verification."""
+    """An HTTP client for one registry or mirror. `Registry` adds retries and digest verification."""
 
     def __init__(self, endpoint: Endpoint, timeouts: Timeouts) -> None:
         super().__init__(hostname=endpoint.host, insecure=endpoint.is_insecure)
@@ -197,10 +197,10 @@ def _parse_challenges(header: str) -> list[Challenge]:
 def request_token(
     send: Callable[..., Response], challenge: Challenge, endpoint: Endpoint, login: Login | None
 ) -> str:
-    """Request a pull token from the challenge's realm, anonymously if `login` is None.
+    """Request a pull token from the token server (realm) that a registry's 401 response names.
 
-    The realm receives the credentials, so it must use HTTPS unless both hosts are configured as insecure.
-    Redirects are not followed.
+    The request is anonymous if `login` is None. The token server must use HTTPS, unless both it and the
+    registry are configured as insecure. Redirects are not followed.
 
     Raises:
         OciError: The realm is unsafe or did not issue a token.
@@ -304,10 +304,10 @@ class _SystemTrustAdapter(HTTPAdapter):
 
 @functools.lru_cache(maxsize=8)
 def _tls_context(**environment: str) -> ssl.SSLContext:
-    """Create a TLS context that trusts the system CAs and any bundles named in `environment`.
+    """Create a TLS context that trusts the system CAs and any CA files that environment variables name.
 
-    `environment` also has the variables that OpenSSL reads directly, so that the cached context is not reused
-    after they change.
+    The result is cached by the variables passed as `environment`. Callers also pass those that OpenSSL reads
+    itself, such as `SSL_CERT_FILE`, so that changing one creates a new context.
     """
     context = create_tls_context()
     paths = ssl.get_default_verify_paths()

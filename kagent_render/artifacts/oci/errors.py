@@ -52,7 +52,7 @@ class OciError(RenderError):
 
     @property
     def is_content_error(self) -> bool:
-        """Whether the content itself is bad, in which case no other endpoint is tried."""
+        """Whether the content is corrupt, unsafe or too large, so that trying another mirror is pointless."""
         return self.reason not in {Reason.ARTIFACT_FETCH_FAILED, Reason.ARTIFACT_NOT_FOUND}
 
     @property
@@ -61,7 +61,7 @@ class OciError(RenderError):
         return self.rejected or self.reason is not Reason.ARTIFACT_FETCH_FAILED
 
     def with_source(self, origin: OciSource) -> ArtifactError:
-        """Convert to an ArtifactError whose message names `origin`."""
+        """Convert to an ArtifactError whose message starts with the image reference in `origin`."""
         message = f"{format_origin(origin)} {_SUMMARIES[self.reason]}: {self.message}"
         return ArtifactError(self.reason, message, self.hint)
 
@@ -70,7 +70,7 @@ class NoMatchingPlatformError(OciError):
     """An index has images, but none for the requested platform."""
 
     def with_source(self, origin: OciSource) -> ArtifactError:
-        """Convert to a PlatformMissingError whose message names `origin`."""
+        """Convert to a PlatformMissingError whose message names the image reference in `origin`."""
         failure = super().with_source(origin)
         return PlatformMissingError(failure.reason, failure.message, failure.hint)
 

@@ -325,7 +325,10 @@ def _no_platform_error(images: Sequence[Descriptor], platform: Platform) -> OciE
 
 
 def check_layers(layers: Sequence[Descriptor]) -> None:
-    """Raise OciError if a layer is unsupported, or if two different files have the same title."""
+    """Raise OciError if a layer is unsupported, or if two single-file layers claim the same file name.
+
+    The file name comes from the layer's title annotation. Layers with identical content may share one.
+    """
     files: dict[str, str] = {}
     for layer in layers:
         check_layer(layer)
@@ -358,7 +361,7 @@ def check_layer(layer: Descriptor) -> None:
 
 
 def to_layer(layer: Descriptor, data: bytes) -> TarLayer | FileLayer | None:
-    """Wrap a downloaded blob as a tar or file layer. Return None for the empty placeholder."""
+    """Wrap a downloaded blob as a tar or file layer. Return None for OCI's empty placeholder layer."""
     title = layer.annotations.get(TITLE)
     media_type = layer.media_type or ""
     if title is None and media_type == EMPTY:
@@ -371,6 +374,7 @@ def to_layer(layer: Descriptor, data: bytes) -> TarLayer | FileLayer | None:
 def _is_directory(layer: Descriptor) -> bool:
     """Return whether a layer with a title annotation is a directory packed by ORAS, not a single file.
 
-    The ORAS CLI marks it with an annotation, and the Python client uses the image layer media type.
+    The ORAS CLI marks directories with an extra annotation. The ORAS Python client instead gives them the
+    media type of an image layer.
     """
     return layer.annotations.get(UNPACK) == "true" or layer.media_type == IMAGE_LAYER

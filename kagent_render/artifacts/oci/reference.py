@@ -156,7 +156,10 @@ class Endpoint:
         return f"{parts.scheme}://{parts.netloc}" == self.url
 
     def allows_url(self, url: str) -> bool:
-        """Return whether `url` is safe to use as a redirect target or token realm."""
+        """Return whether the client may follow a redirect to `url` or request a token from it.
+
+        The URL must have no embedded credentials, and must use HTTPS unless its host is in `insecure_hosts`.
+        """
         try:
             parts = urlsplit(url)
             host, _ = parts.hostname, parts.port

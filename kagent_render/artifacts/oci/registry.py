@@ -53,9 +53,9 @@ class Download:
 
 
 class Registry:
-    """Downloads one artifact, trying each endpoint in order and dropping unreachable ones.
+    """Downloads one artifact, trying the mirrors and then the registry, and skipping unreachable hosts.
 
-    All requests share one time budget. Methods raise OciError on failure.
+    One overall timeout covers all requests. Methods raise OciError on failure.
     """
 
     def __init__(self, endpoints: Sequence[Endpoint], keychain: Keychain, context: FetchContext) -> None:
@@ -69,7 +69,8 @@ class Registry:
     def resolve_digest(self, image: DigestReference | TaggedReference) -> str:
         """Return the digest of the manifest or index that `image` points to.
 
-        The digest is computed from the content, so an incorrect `Docker-Content-Digest` is never pinned.
+        The digest is computed from the downloaded bytes, because the registry's `Docker-Content-Digest`
+        header could be wrong.
         """
         target = Descriptor(image.digest) if isinstance(image, DigestReference) else Tag(image.tag)
         download = self._fetch_document(target)
@@ -113,7 +114,10 @@ class Registry:
         return self._fetch(descriptor, lambda client: client.request_blob(descriptor.digest)).data
 
     def _fetch(self, target: Descriptor | Tag, send: _Send) -> Download:
-        """Download from the first endpoint that has `target`. Incorrect content fails immediately."""
+        """Download a manifest or blob from the first mirror or registry that has it.
+
+        If a host sends bad content, such as data with the wrong digest, fail without trying the others.
+        """
         errors: list[OciError] = []
         host_count = len(self._clients)
         for client in tuple(self._clients):
@@ -152,7 +156,8 @@ class Registry:
     ) -> Response:
         """Return a successful response, retrying transient failures with exponential backoff.
 
-        Timeouts are divided among the hosts, so adding a mirror does not delay the final error.
+        The timeouts are divided by `host_count`, which counts the registry and its mirrors. Adding a mirror
+        therefore does not make the user wait longer when every host is down.
         """
         budget = self._budget.sub_budget(self._timeouts.headers / host_count)
         deadline = Deadline.after(self._timeouts.retry_window / host_count)
@@ -172,7 +177,10 @@ class Registry:
             budget.sleep(delay)
 
     def _send_with_auth(self, client: RegistryClient, send: _Send, budget: TimeBudget) -> Response:
-        """Send a request, authenticating after a 401. The credential lookup is not charged to `budget`."""
+        """Send a request, and repeat it with authentication after a 401 response.
+
+        `budget` limits the time spent on HTTP requests, but not the time spent looking up credentials.
+        """
         host = client.endpoint.host
         response = _run_request(budget, partial(send, client), host)
         if response.status_code == 401:

@@ -1,7 +1,7 @@
 """Load `plugin.json` and the selected skills from an Agent Plugins 1.0.0 package.
 
-All other components are ignored. In particular, loading `mcp.json` would let a plugin give an agent new tools
-and network access without review.
+Everything else in the package is ignored. In particular, loading `mcp.json` would let a plugin give an agent
+new tools and network access without review.
 """
 
 from __future__ import annotations
@@ -207,7 +207,7 @@ def _report_missing_skill(package: Package, name: str, index: int) -> ContentFin
 
 
 def _check_unselected_skills(package: Package, selected: Sequence[str]) -> Iterator[ContentFinding]:
-    """Report invalid skills that are not selected. These findings never fail a render."""
+    """Yield a note, never an error, for invalid skills in the plugin that the agent does not use."""
     chosen = {unicodedata.normalize("NFC", name) for name in selected}
     problems = islice(_first_problem_per_skill(package, chosen), _MAX_UNSELECTED_CHECKED)
     for name, problem in problems:

@@ -45,7 +45,8 @@ _YAML_1_2_SUBSTITUTES: Final = {0x85: "\u2003", 0x2028: "\u2003", 0x2029: "\u200
 class ContentFinding:
     """A problem in an artifact's content. The caller turns it into a diagnostic for a manifest field.
 
-    `skill_index` is the position in the list of selected skills, or None if the whole source is affected.
+    `skill_index` is the affected skill's position in the list that the AgentTemplate selects from the
+    artifact. It is None if the problem concerns the whole artifact.
     """
 
     reason: Reason
@@ -62,7 +63,7 @@ class ContentFinding:
 
 @dataclass(frozen=True, slots=True)
 class SkillContent:
-    """A valid skill's files, relative to its directory, and their tree digest."""
+    """A valid skill's files, relative to its directory, and one digest that covers them all."""
 
     name: str
     package: Package
@@ -98,7 +99,7 @@ def read_skill(package: Package, name: str) -> SkillResult:
 
 
 def skill_content(package: Package, name: str) -> SkillContent:
-    """Bundle a validated skill's files with their digest."""
+    """Return a validated skill's files together with their digest."""
     return SkillContent(name, package, tree_digest(package))
 
 
@@ -214,7 +215,10 @@ def _extract_front_matter(text: str) -> str:
 
 
 def _yaml_error(problem: str, line: int | None = None) -> FrontMatterError:
-    """Create an error for a 1-based line of the YAML text, which starts on line 2 of the file."""
+    """Create an error for invalid front matter, converting its line number to a line of SKILL.md.
+
+    The two differ by one, because the file starts with a `---` line.
+    """
     location = f" on line {line + 1}" if line else ""
     return FrontMatterError(f"has front matter that {problem}{location}")
 
