@@ -335,7 +335,10 @@ class Client:
         return list(self._call(request, revisions_pb2.ListActorTemplatesInUseResponse).actor_templates)
 
     def _list(self, request: Any, response_type: type[ResponseT], field: str, limit: int) -> ResponseT:
-        """Fetch pages and append the items in their `field` to the first response."""
+        """Call a list RPC page by page and return one merged response.
+
+        `field` names the response field that holds the items. A `limit` of 0 fetches all of them.
+        """
         request.page.limit = min(_PAGE_SIZE, limit or _PAGE_SIZE)
         response = self._call(request, response_type)
         merged: Any = response

@@ -140,7 +140,7 @@ class ClientOptions:
 
 
 def detect_screen(color: str) -> Screen:
-    """Describe stdout, given the value of `--color`."""
+    """Return the terminal width of stdout and whether to use color. `color` is the `--color` value."""
     width = shutil.get_terminal_size().columns if sys.stdout.isatty() else None
     return Screen(width, use_color(color, sys.stdout))
 

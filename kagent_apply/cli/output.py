@@ -245,7 +245,10 @@ def format_table(
 
 
 def _format_fields(fields: Sequence[tuple[str, Cell]], screen: Screen) -> str:
-    """Format `name  value` lines, omitting empty values. A word that does not fit moves below its name."""
+    """Format `name value` lines, omitting empty values.
+
+    If a value cannot be wrapped to fit beside its name, it is printed below the name.
+    """
     fields = [(name, cell) for name, cell in fields if cell.text]
     indent = max((len(name) for name, _ in fields), default=0) + len(_GAP)
     output = []

@@ -91,7 +91,10 @@ class Terminal:
         return MarkdownView(self.screen.color)
 
     def _find_task(self, message_id: str) -> str:
-        """Find a task that the server accepted before its first event reached the client."""
+        """Return the ID of the newest task if `message_id` started it, or else an empty string.
+
+        The server may have started a task even though the client has not yet received its ID.
+        """
         tasks = self.client.list_tasks(self.namespace, self.instance_id, limit=1).tasks
         return next((task.id for task in tasks for it in task.history if it.message_id == message_id), "")
 

@@ -52,7 +52,7 @@ class CommitCheck:
         return self._cached
 
     def _resolve_ref(self) -> str:
-        """Resolve the ref as the revision index does, preferring a branch over a tag of the same name."""
+        """Return the commit ID that the Git ref points to. A branch wins over a tag of the same name."""
         try:
             with closing(LocalRepository(self._repository, self._ref)) as repository:
                 return repository.tip().id
@@ -115,9 +115,10 @@ def _agent_name(pair: PairRef) -> AgentName:
 
 
 class RemoteCommitCheck:
-    """Checks a temporary copy of the remote commit returned by `newest`, and caches the result.
+    """Runs the renderer's check on a temporary copy of a remote commit, and caches the result.
 
-    Failures are retried with a backoff that grows from `first_wait` seconds to five minutes.
+    `newest` returns the ID of the commit to check. Failures are retried with a backoff that grows from
+    `first_wait` seconds to five minutes.
     """
 
     def __init__(

@@ -64,7 +64,8 @@ def find_obsolete_objects(
 ) -> list[LiveTemplate]:
     """Return the unreferenced ActorTemplate objects that were rendered for one of `agents`.
 
-    No other repository deploys to `exclusive_namespaces`, so there the objects of any agent are included.
+    In `exclusive_namespaces`, unreferenced ActorTemplates rendered for other agents are returned too,
+    because no other repository deploys to those namespaces.
     """
     return [
         template
@@ -82,7 +83,7 @@ def find_obsolete_objects(
 def find_obsolete_names(
     namespace: str, names: Iterable[str], referenced: NamesByNamespace, agents: Iterable[AgentName]
 ) -> list[str]:
-    """Return the unreferenced names that belong to one of `agents`.
+    """Return the ActorTemplate names that belong to one of `agents` and are not in `referenced`.
 
     ActorTemplates stored in Substrate have no labels, so only the name identifies the agent.
     """
@@ -108,7 +109,7 @@ def _belongs_to(agent: AgentName, name: str) -> bool:
 
 @dataclass(slots=True)
 class GracePeriod:
-    """Tracks how long each item has been continuously obsolete."""
+    """Tracks how long each ActorTemplate has been unused, so that its deletion can be delayed."""
 
     seconds: float
     _since: dict[Hashable, float] = field(default_factory=dict)
@@ -160,7 +161,7 @@ class GcOptions:
 
 
 class GarbageCollector:
-    """Deletes unused ActorTemplates of every agent that it has seen in the repository since startup."""
+    """Deletes the unused ActorTemplates of agents that were in the repository at any time since startup."""
 
     def __init__(
         self,
@@ -199,7 +200,10 @@ class GarbageCollector:
             self.pause(error.message)
 
     def pause(self, reason: str) -> None:
-        """Restart all grace periods, and report `reason` unless it was just reported."""
+        """Postpone all deletions by restarting the grace period of every unused ActorTemplate.
+
+        `reason` is reported as an event, unless collection is already paused for the same reason.
+        """
         self._cluster_grace.restart()
         self._substrate_grace.restart()
         if reason != self._pause_reason:
@@ -294,7 +298,10 @@ class GarbageCollector:
             self._emit(EventKind.TEMPLATE_DELETED, namespace, name, "deleted unused ActorTemplate")
 
     def _is_needed(self, namespace: str, name: str) -> bool:
-        """Check the store again, in case an instance was created during this pass."""
+        """Return whether an instance uses the ActorTemplate.
+
+        This queries the store again, because an instance may have been created since collection began.
+        """
         needed = name in self._store.actor_templates().get(namespace, ())
         if needed:
             self._emit(EventKind.TEMPLATE_KEPT, namespace, name, "not deleted: an instance uses it")

@@ -51,7 +51,7 @@ _POLL_SECONDS: Final = 10.0
 
 
 class SyncState(StrEnum):
-    """How fresh the cache is for one scope."""
+    """Whether the cached objects of one watched resource type and namespace are up to date."""
 
     PENDING = "pending"
     """The first list has not completed."""
@@ -73,7 +73,7 @@ class Scope:
 
 @dataclass(frozen=True, slots=True)
 class ScopeState:
-    """The sync state of a scope, the API version being watched, and the current error, if any."""
+    """The state of one watch: whether its cache is up to date, its API version and any current error."""
 
     sync: SyncState
     version: str = ""
@@ -131,7 +131,7 @@ class ClusterCache:
         return ScopeState(SyncState.PENDING)
 
     def states(self) -> dict[Scope, ScopeState]:
-        """Return the sync state of every scope."""
+        """Return the state of each watch, keyed by resource type and namespace."""
         with self._changed:
             return dict(self._states)
 
@@ -141,7 +141,10 @@ class ClusterCache:
         return bool(states) and all(sync is SyncState.WATCHED for sync in states)
 
     def wait(self, seen: int, timeout: float) -> int:
-        """Wait up to `timeout` seconds for the cache version to differ from `seen`, and return it."""
+        """Wait up to `timeout` seconds for the cache to change, and return its change counter.
+
+        `seen` is the counter that the previous call returned.
+        """
         with self._changed:
             self._changed.wait_for(lambda: self._version != seen, timeout)
             return self._version
@@ -161,7 +164,7 @@ class ClusterCache:
                 self._notify()
 
     def replace(self, scope: Scope, objects: Iterable[LiveResource]) -> None:
-        """Replace all objects in a scope with the result of a list request."""
+        """Replace the cached objects of one resource type and namespace with a freshly listed set."""
         by_name = {(live.identity.namespace, live.identity.name): live for live in objects}
         with self._changed:
             if self._objects.get(scope) != by_name:
@@ -254,7 +257,7 @@ class _Position:
 
 
 class Informer:
-    """Keeps one scope of the cache up to date from a background thread."""
+    """Lists and watches one resource type in a background thread, to keep the cache up to date."""
 
     def __init__(
         self,

@@ -178,7 +178,11 @@ class Controller:
             self._on_event(ControllerEvent(EventKind.FAILED, problem))
 
     def _start_informers(self) -> None:
-        """Start informers for new namespaces. Old ones keep running so that garbage is still collected."""
+        """Start informers for the namespaces that are not watched yet.
+
+        A namespace stays watched after its last pair is removed, so that its unused ActorTemplates can
+        still be deleted.
+        """
         for namespace in self._namespaces():
             for resource in WATCHED_RESOURCES:
                 scope = Scope(resource, namespace)
@@ -310,7 +314,7 @@ class Cluster:
     def wrap_revision_handler(
         self, handler: Callable[[RevisionEvent], None]
     ) -> Callable[[RevisionEvent], None]:
-        """Wrap a handler so that new commits and promoted revisions also wake the controller."""
+        """Wrap an event handler to also wake the controller on a new commit or newly served revision."""
 
         def handle(event: RevisionEvent) -> None:
             if isinstance(event, CommitRead | RevisionPromoted):

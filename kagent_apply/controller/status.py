@@ -82,7 +82,7 @@ def template_status(
 
 
 def plan_status_patch(live: LiveObject, desired: StatusFields) -> StatusPatch:
-    """Plan an update to the desired fields that no other manager owns."""
+    """Plan a patch that sets the `desired` status fields, except those owned by another field manager."""
     skipped = {path: other for path in desired if (other := live.owners.other_manager(path)) is not None}
     fields = {path: value for path, value in desired.items() if path not in skipped}
     differs = any(not _is_equivalent(value, live.status.get(path)) for path, value in fields.items())

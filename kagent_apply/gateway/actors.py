@@ -36,7 +36,8 @@ _ChannelKey = tuple[Route, FileStamp | None]
 class ActorConnection:
     """A client for a running actor.
 
-    `reverted` is true if the actor crashed and was restored from a snapshot, which loses later turns.
+    `reverted` is true if the actor crashed and was restored from a snapshot. It has then forgotten the
+    conversation turns that came after the snapshot.
     """
 
     client: ActorClient

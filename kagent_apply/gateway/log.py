@@ -134,9 +134,10 @@ class EventLog:
             feed.publish(appender.last, [event], ended=True)
 
     async def acquire(self) -> Sequence[int]:
-        """Renew this replica's task leases and take over expired ones. Return the keys of those tasks.
+        """Renew this replica's task leases, take over expired ones, and return those tasks' database keys.
 
-        This waits for any batch that is being written, because the lease query skips locked rows.
+        This first waits for any write of events to finish. Such a write locks its tasks' rows, and the
+        lease query would skip them.
         """
         async with self._writing:
             return await asyncio.to_thread(self.tasks.acquire, self.lease)
@@ -173,7 +174,10 @@ class EventLog:
                 del self._feeds[task.key]
 
     async def poll(self, local: Container[int]) -> None:
-        """Fetch new events for subscribers. Skip the `local` tasks, whose events this replica writes."""
+        """Read the events that other replicas have stored, and pass them to this replica's subscribers.
+
+        `local` holds the database keys of the tasks that this replica runs, which need no polling.
+        """
         remote = [(key, feed) for key, feed in self._feeds.items() if key not in local and not feed.ended]
         for start in range(0, len(remote), _MAX_BATCH_TASKS):
             await self._refresh(dict(remote[start : start + _MAX_BATCH_TASKS]))
@@ -225,7 +229,7 @@ def status_of(event: StreamResponse) -> Status:
 
 
 def build_task(events: Sequence[bytes]) -> Task:
-    """Apply all events of a task. The result's metadata has the number of the last one."""
+    """Rebuild a Task by replaying its serialized events, and record the event count in its metadata."""
     task = Task()
     for event in _merge_text(map(StreamResponse.FromString, events)):
         apply_event(task, event)

@@ -94,7 +94,7 @@ class TaskLimits:
 
 @dataclass(frozen=True, slots=True)
 class OpenTask:
-    """A task and the events that were committed before its reader started."""
+    """An unfinished task, with the events that were stored before this replica began to run it."""
 
     instance: Instance
     stored: StoredTask
@@ -189,7 +189,10 @@ class TaskReader:
         return self._stopped()
 
     async def _attach(self) -> StreamResponse | None:
-        """Read from one connection. Raise TimeoutError if the actor ignores a cancellation."""
+        """Connect to the actor once, start or rejoin the task, and copy its events to the event log.
+
+        Raises TimeoutError if the actor ignores a cancellation.
+        """
         # A stop does not interrupt `connect`, or the actor could wake after its instance was suspended.
         async with self._actors.connect(self._instance, self._task.path) as connection:
             if connection.reverted:

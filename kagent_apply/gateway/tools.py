@@ -88,9 +88,10 @@ async def _route(conversations: Conversations, request: Request) -> ASGIApp:
 
 
 def _parent_member(instance: Instance, path: str) -> str | None:
-    """Return the path of the member that calls the Dedicated agent at `path`.
+    """Return the binding path of the member that calls the Dedicated agent at `path`.
 
-    The caller may be a Shared agent inside that member. Return None if `path` is the root or is unknown.
+    For `reviewer/critic`, this is `reviewer` if the reviewer is Dedicated, and "" (the root) if it is
+    Shared. Return None if `path` is the root or is unknown.
     """
     paths = {member.path for member in instance.members}
     if not path or path not in paths:

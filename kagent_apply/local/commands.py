@@ -172,7 +172,10 @@ class Workspace:
 
 
 def find_unsafe_variables(template: ActorTemplate, command: Command) -> tuple[str, ...]:
-    """Return the template's variables that must not be applied and that the command does not override."""
+    """Return the names of the ActorTemplate's environment variables that are unsafe without a sandbox.
+
+    Variables that `command` sets are omitted, because the template's values for them are never used.
+    """
     patterns = [_UNSAFE_VARIABLES]
     if command.arguments == _RUNTIME:
         patterns += [_NETWORK_VARIABLES, _ENDPOINT_VARIABLES]
@@ -189,7 +192,11 @@ def find_unsafe_variables(template: ActorTemplate, command: Command) -> tuple[st
 def build_environment(
     template: ActorTemplate, command: Command, workspace: Workspace, inherited: Mapping[str, str]
 ) -> dict[str, str]:
-    """Merge the template, command, inherited and workspace variables. Later sources take precedence."""
+    """Build the environment of a local actor process.
+
+    In increasing order of precedence, it combines the ActorTemplate's safe variables, those of `command`,
+    PATH and LANG from `inherited`, and the actor's own directories and readiness port.
+    """
     unsafe = find_unsafe_variables(template, command)
     variables = {
         name: value for name, value in _template_variables(template, workspace.ports) if name not in unsafe
@@ -218,10 +225,11 @@ def _expand_references(text: str, variables: Mapping[str, str]) -> str:
 
 
 def _template_variables(template: ActorTemplate, ports: Ports) -> Iterator[tuple[str, str]]:
-    """Yield the container's variables with their ports replaced by local ones.
+    """Yield the container's environment variables, with port numbers replaced by the local `ports`.
 
-    Paths into `systemInfo` volumes are dropped. Those volumes are not mounted, and a missing trust bundle
-    would break every TLS connection.
+    A variable that points to a file in one of Substrate's `systemInfo` volumes is omitted, because local
+    processes lack those volumes. For example, a path to a missing CA bundle would break all TLS
+    connections.
     """
     private = {
         "PORT": str(ports.agent),

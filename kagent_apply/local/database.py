@@ -125,9 +125,9 @@ Writes = dict[Key, "Row | None"]
 
 
 class Change(View):
-    """One caller's buffered writes, which are discarded if the caller raises.
+    """One caller's pending database writes, which are discarded if the caller raises an exception.
 
-    Reads see earlier changes in the same batch, but not this change's own writes.
+    Several callers share a transaction. Each can read the writes of the callers before it, but not its own.
     """
 
     def __init__(self, batch: Batch) -> None:
@@ -141,12 +141,12 @@ class Change(View):
         return self._batch.found[key] if key in self._batch.found else super().get(key)
 
     def page(self, kind: Kind, atespace: str, after: tuple[str, str], limit: int) -> Sequence[bytes]:
-        """Flush earlier changes, then return a page of resources."""
+        """Return a page of resources, including those written by earlier callers in this transaction."""
         self._batch.flush()
         return super().page(kind, atespace, after, limit)
 
     def any_referring(self, kind: Kind, atespace: str, name: str) -> bool:
-        """Flush earlier changes, then check for references to `name`."""
+        """Return whether a resource of this kind refers to `name`, counting earlier callers' writes too."""
         self._batch.flush()
         return super().any_referring(kind, atespace, name)
 
@@ -164,9 +164,10 @@ class Change(View):
 
 
 class Batch:
-    """Collects the changes in one transaction so that they can be written with few statements.
+    """Collects several callers' writes in one transaction, so that they need few SQL statements.
 
-    `found` contains the resources prefetched or written in this batch, and takes precedence over `cache`.
+    Reads look first in `found`, which holds the resources that this transaction has prefetched or written,
+    and then in `cache`, which holds committed ones.
     """
 
     def __init__(self, connection: sqlite3.Connection, cache: Mapping[Key, bytes]) -> None:
@@ -222,7 +223,10 @@ class Batch:
 
 
 def _prefetch_statement(count: int) -> str:
-    """Build a join, because SQLite scans the whole table for a multi-column IN."""
+    """Build a query that loads `count` resources by primary key.
+
+    It uses a join, because SQLite scans the whole table for a multi-column IN.
+    """
     wanted = f"WITH wanted (kind, atespace, name) AS (VALUES {_placeholders(3, count)})"
     found = "SELECT kind, atespace, name, body FROM wanted CROSS JOIN resource USING (kind, atespace, name)"
     return f"{wanted} {found}"
@@ -295,7 +299,10 @@ class ResourceDatabase:
             self._update_cache(batch)
 
     def _update_cache(self, batch: Batch) -> None:
-        """Cache committed writes. This must happen before their callers are woken."""
+        """Copy a committed transaction's writes to the read cache.
+
+        Call this before the writing threads continue, or they could read outdated values from the cache.
+        """
         if len(self._cache) > _MAX_CACHED_RESOURCES:
             self._cache.clear()
         for key, row in batch.writes.items():

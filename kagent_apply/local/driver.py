@@ -158,7 +158,10 @@ class LocalDriver(V04Driver):
         self._control.variables.pop(actor.uid, None)
 
     def _recover(self, actor: Actor, timeout: float) -> Actor:
-        """Revert a crashed actor. Its data directory is intact, so the crash need not fail the instance."""
+        """Reset an actor to SUSPENDED if it has crashed, so that it can be resumed.
+
+        A local actor's data directory survives a crash, so the instance does not have to fail.
+        """
         return self._revert(actor, self._begin(timeout)) if actor.state is ActorState.CRASHED else actor
 
     def _variables(self, namespace: str, member: PreparedMember) -> dict[str, str | None]:
@@ -186,14 +189,17 @@ class LocalDriver(V04Driver):
 
 @dataclass(frozen=True, slots=True)
 class LocalRevisions:
-    """A `Revisions` wrapper that adds `RUNTIME_LABEL` to new instances."""
+    """Wraps `Revisions` to label the instances that run a built-in runtime instead of their image.
+
+    The label is `kagent.dev/runtime`, and its value is `echo` or `local`.
+    """
 
     revisions: Revisions
     driver: LocalDriver
     echo: bool
 
     def serving(self, agent: AgentName) -> PreparedRevision | NotServed:
-        """Return the served revision, labelled if a built-in runtime replaces its image."""
+        """Return the revision for new instances, with a label if a built-in runtime replaces its image."""
         found = self.revisions.serving(agent)
         if isinstance(found, NotServed) or not (self.echo or self.driver.replaced_images(found.members[0])):
             return found

@@ -313,7 +313,7 @@ def _run_spec(view: View, actor: Actor) -> RunSpec:
 
 
 def _snapshot_scope(template: ateapi_pb2.ActorTemplate) -> ateapi_pb2.SnapshotContentScope:
-    """Return the snapshot scope, which defaults to FULL as in Substrate."""
+    """Return what an actor's snapshots include. As in Substrate, the default is FULL."""
     return template.snapshot_config.on_commit or SNAPSHOT_CONTENT_SCOPE_FULL
 
 

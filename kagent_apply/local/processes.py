@@ -330,7 +330,7 @@ class ProcessRunner:
             self._end_run(run, cause, last_line)
 
     def _handle_supervisor_exit(self, link: SupervisorLink) -> None:
-        """Mark all of a supervisor's runs as ended, since its processes die with it."""
+        """Mark every actor process that an exited supervisor started as ended, since they die with it."""
         with self._guard:
             runs = [run for run in self._runs.values() if run.link is link and not run.ended.is_set()]
         for run in runs:

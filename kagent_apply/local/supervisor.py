@@ -179,9 +179,11 @@ def become_subreaper() -> None:
 
 
 def kill_orphans(leaders: Collection[int], runs: Collection[str]) -> bool:
-    """Kill adopted processes that belong to none of `runs`, and return whether there were any.
+    """Kill the processes that exited actors left behind, and return whether there were any.
 
-    Call this again after they exit, because their children are then adopted in turn.
+    `leaders` and `runs` identify the actors that are still running, by PID and by the ID in their start
+    request. Their processes are spared. Call this again after the killed processes exit, because their
+    children then become children of the supervisor.
     """
     orphans = [pid for pid in _children() if pid not in leaders and not _belongs_to_run(pid, runs)]
     for pid in orphans:

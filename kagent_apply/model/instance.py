@@ -86,8 +86,8 @@ class Failure:
 class LifecycleStatus:
     """An instance's state and the operation in progress, if any.
 
-    `claim` is incremented each time an operation begins. `issued` is true once the operation may have changed
-    something in Substrate; it can then no longer be abandoned.
+    `claim` is a counter that is incremented each time an operation begins. `issued` is true once the
+    operation may have changed something in Substrate. From then on, the operation cannot be canceled.
     """
 
     state: State
@@ -99,7 +99,7 @@ class LifecycleStatus:
 
 @dataclass(frozen=True, slots=True)
 class Reservation:
-    """The agent and status of an existing instance whose `request_id` a create request repeats."""
+    """The agent and status of the instance that an earlier request with the same `request_id` created."""
 
     agent: AgentName
     status: LifecycleStatus
@@ -158,7 +158,7 @@ class PreparedRevision:
 
 
 class MemberProgress(StrEnum):
-    """The last recorded step for a member. The actor itself may already be further along."""
+    """The last lifecycle step that was stored for a member. Its actor may have completed later steps."""
 
     PLANNED = "planned"
     CREATED = "created"

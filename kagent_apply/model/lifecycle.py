@@ -116,9 +116,10 @@ _SUPERSEDED: Final = Rejected(
 
 
 def begin_creation(agent: AgentName, existing: Reservation | None, *, prepared: bool) -> Outcome:
-    """Decide how to handle a create request, given any existing use of its `request_id`.
+    """Decide whether a create request starts a new instance, reuses an existing one or is rejected.
 
-    `prepared` is true if the agent currently has a revision. It matters only for new instances.
+    `existing` describes the instance that was created with the same `request_id`, if any. `prepared` is
+    true if the agent has a revision. Without one, a request for a new instance is rejected.
     """
     if existing is not None and existing.agent != agent:
         message = "`request_id` was already used for a different agent"
@@ -136,11 +137,11 @@ def begin_creation(agent: AgentName, existing: Reservation | None, *, prepared: 
 
 
 def begin(operation: ChangeOperation, existing: LifecycleStatus | None, *, stalled: bool = False) -> Outcome:
-    """Decide whether to claim, join or reject an operation on an existing instance.
+    """Decide whether a request starts an operation, waits for the same one to finish or is rejected.
 
-    `stalled` is true if no worker is executing the current operation. DELETE may replace a stalled operation,
-    because otherwise the instance might never be deletable. The `issued` flag is kept, since the replaced
-    operation may already have changed something in Substrate.
+    `stalled` is true if the instance has an unfinished operation that no worker is executing. DELETE may
+    replace such an operation, because otherwise the instance might never be deletable. The deletion
+    inherits the `issued` flag, which records that Substrate may already have been changed.
     """
     if existing is None or existing.state is State.DELETED:
         return INSTANCE_NOT_FOUND
@@ -161,10 +162,10 @@ def begin(operation: ChangeOperation, existing: LifecycleStatus | None, *, stall
 
 
 def issue(current: LifecycleStatus, claimed: LifecycleStatus) -> LifecycleStatus | Rejected:
-    """Mark the operation as issued, after which it cannot be abandoned.
+    """Set `issued` to record that the operation is about to change Substrate and can no longer be canceled.
 
-    `claimed` is the status at the time the worker claimed or joined the operation. Issuing DELETE also sets
-    the state to DELETING and clears any failure.
+    `claimed` is the instance's status from when the worker took on the operation. For DELETE, this also
+    sets the state to DELETING and clears any failure.
     """
     if not is_in_progress(current, claimed):
         return _SUPERSEDED
@@ -176,8 +177,8 @@ def issue(current: LifecycleStatus, claimed: LifecycleStatus) -> LifecycleStatus
 def abandon(current: LifecycleStatus, claimed: LifecycleStatus) -> LifecycleStatus:
     """Cancel an operation that has not changed Substrate yet. Otherwise return `current` unchanged.
 
-    Only the worker that claimed the operation may call this. A CREATING instance must always have an
-    operation in progress, so its operation is never abandoned.
+    Only the worker that began the operation may call this. The operation of a CREATING instance is never
+    canceled, because such an instance must always have one in progress.
     """
     if not is_in_progress(current, claimed) or current.issued or current.state is State.CREATING:
         return current
@@ -185,10 +186,10 @@ def abandon(current: LifecycleStatus, claimed: LifecycleStatus) -> LifecycleStat
 
 
 def finish(current: LifecycleStatus, claimed: LifecycleStatus) -> LifecycleStatus | Rejected:
-    """Return the status after the claimed operation succeeds.
+    """Return the instance's status after the operation recorded in `claimed` succeeds.
 
-    If the operation has already ended, the result is `current` when it has the intended state, and a
-    rejection otherwise.
+    If that operation is no longer in progress, return `current` if the instance reached the intended state,
+    such as READY for a resume. Otherwise return `Rejected`.
     """
     if claimed.operation is None:
         raise ValueError("cannot finish an operation that was not claimed")
@@ -212,7 +213,7 @@ def fail(current: LifecycleStatus, claimed: LifecycleStatus, failure: Failure) -
 
 
 def is_in_progress(current: LifecycleStatus, claimed: LifecycleStatus) -> bool:
-    """Return whether the claimed operation is still the instance's current operation."""
+    """Return whether the operation recorded in the earlier status `claimed` is still running in `current`."""
     return current.operation is not None and (current.operation, current.claim) == (
         claimed.operation,
         claimed.claim,

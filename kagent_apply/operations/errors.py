@@ -46,7 +46,10 @@ def from_not_served(not_served: NotServed) -> OperationError:
 
 
 def from_driver_error(error: DriverError) -> OperationError:
-    """Convert a driver error. Only a permanent rejection gets a status other than UNAVAILABLE."""
+    """Convert a failed Substrate call to an API error.
+
+    The status is FAILED_PRECONDITION if a retry cannot succeed, and UNAVAILABLE otherwise.
+    """
     if isinstance(error, DriverRejectedError):
         return OperationError(
             StatusCode.FAILED_PRECONDITION, Reason.SUBSTRATE_REFUSED, error.message, error.hint
@@ -69,7 +72,7 @@ def from_failure(failure: Failure, instance: str) -> OperationError:
 
 
 def abandoned_error() -> OperationError:
-    """Build the error for a request that joined an operation which was then abandoned."""
+    """Build the error for a request whose awaited operation was canceled before it changed anything."""
     message = "the operation was abandoned before it changed anything"
     return OperationError(StatusCode.UNAVAILABLE, Reason.OPERATION_ABANDONED, message, _RETRY_HINT)
 

@@ -11,7 +11,7 @@ from kagent_apply.model.instance import InstanceName, Operation
 
 
 class Phase(StrEnum):
-    """The part of an operation that an event reports: a driver call, a whole attempt or a takeover."""
+    """What an event reports: one Substrate call, a whole attempt at an operation, or a lease takeover."""
 
     PREPARE = "prepare"
     READ = "read"
@@ -26,7 +26,7 @@ class Phase(StrEnum):
 
 
 class PhaseResult(StrEnum):
-    """The outcome of a phase."""
+    """The outcome of a Substrate call, an attempt at an operation, or a lease takeover."""
 
     DONE = "done"
     UNAVAILABLE = "unavailable"
@@ -45,7 +45,7 @@ class PhaseResult(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class OperationEvent:
-    """A completed phase of an operation.
+    """A report of a finished Substrate call, attempt at an operation, or lease takeover.
 
     `error` is the class name of an unexpected exception. `problem` is the message returned to the client for
     a failed attempt. Both are empty otherwise.

@@ -1,4 +1,4 @@
-"""Run operations in worker threads, renew their leases and recover orphaned operations."""
+"""Run operations in worker threads, renew their leases, and resume those that no replica is executing."""
 
 from __future__ import annotations
 
@@ -211,7 +211,12 @@ class OperationExecutor:
     def _run_steps(
         self, run: Run, lease: HeldLease, revision: PreparedRevision | None, *, claimed: bool
     ) -> Instance:
-        """Run the steps, marking the instance FAILED or abandoning the operation if they raise."""
+        """Execute the operation's steps and return the updated instance.
+
+        The instance becomes FAILED if an actor is unusable or its creation is rejected. Other Substrate
+        errors are raised, after canceling the operation if this attempt began it and has changed nothing
+        yet.
+        """
         instance = lease.instance
         pinned = revision or self.store.revision(instance.agent, instance.revision)
         if pinned is None:
@@ -251,9 +256,9 @@ def _error_message(run: Run) -> str:
 class Run:
     """One attempt to execute an operation in this process.
 
-    `claim_resolved` is set when the claim succeeds or fails, and `done` when the attempt ends. If both
-    `result` and `error` are then None, the outcome must be read from the store. `preempted` is set when a
-    deletion is waiting for the attempt to end.
+    `claim_resolved` is set once the attempt has acquired the operation's lease or failed to. `done` is set
+    when the attempt ends. If `result` and `error` are then both None, read the outcome from the store.
+    `preempted` is set when a delete request is waiting for the attempt to end.
     """
 
     name: InstanceName
@@ -267,7 +272,7 @@ class Run:
 
 
 class RunRegistry:
-    """Tracks the runs in this process, allowing one per instance. Thread-safe."""
+    """Tracks the operations that this process is executing, allowing one per instance. Thread-safe."""
 
     def __init__(self, max_runs: int) -> None:
         self.idle = Event()
@@ -278,7 +283,9 @@ class RunRegistry:
         self.draining = False
 
     def begin(self, name: InstanceName, *, recovered: bool = False) -> Run | None:
-        """Register a run before its lease is acquired. Return None if the instance already has a run.
+        """Register an attempt to execute an operation, before its lease is acquired.
+
+        Return None if this process is already executing an operation on the instance.
 
         Raises:
             OperationError: The server is draining or has reached its operation limit.
@@ -295,7 +302,7 @@ class RunRegistry:
             return run
 
     def end(self, run: Run) -> None:
-        """Unregister a run and wake the threads that wait for it."""
+        """Unregister a finished attempt at an operation, and wake the threads that wait for it."""
         with self._lock:
             del self._runs[run.name]
             if not self._runs:
@@ -304,17 +311,17 @@ class RunRegistry:
         run.done.set()
 
     def find(self, name: InstanceName) -> Run | None:
-        """Return the instance's active run, if any."""
+        """Return the operation that this process is executing on the instance, if any."""
         with self._lock:
             return self._runs.get(name)
 
     def active(self) -> list[Run]:
-        """Return a snapshot of all active runs."""
+        """Return the operations that this process is currently executing."""
         with self._lock:
             return list(self._runs.values())
 
     def start_draining(self) -> None:
-        """Reject new runs from now on."""
+        """Reject new operations from now on."""
         with self._lock:
             self.draining = True
 
@@ -346,10 +353,11 @@ class RetrySchedule:
             self._waiting.pop(name, None)
 
     def prune(self, pending: Collection[InstanceName], lease: float) -> None:
-        """Drop the entries of operations that other replicas have completed.
+        """Forget the retry delays of operations that other replicas have completed.
 
-        A failed operation appears in `pending` only after its lease expires, so entries are kept for an extra
-        `lease` seconds.
+        `pending` names the instances known to have an unfinished operation. It can miss a failed operation
+        whose lease has not expired yet, so every delay is kept until `lease` seconds after its retry was
+        due.
         """
         with self._lock:
             now = self._clock.monotonic()
@@ -366,7 +374,7 @@ class RetrySchedule:
 
 
 class BackgroundLoops:
-    """The lease renewal and recovery threads."""
+    """Two threads: one renews this replica's leases, and one resumes operations that have no valid lease."""
 
     def __init__(self, executor: OperationExecutor) -> None:
         self._executor = executor
@@ -374,19 +382,22 @@ class BackgroundLoops:
         self._threads: list[Thread] = []
 
     def start(self) -> None:
-        """Start both threads. The first recovery pass runs immediately."""
+        """Start the threads that renew leases and resume interrupted operations. The latter scans at once."""
         limits = self._executor.limits
         self._start_loop("leases", self.renew, limits.lease_seconds / 4)
         self._start_loop("recovery", self.recover, limits.recovery_interval)
 
     def renew(self) -> None:
-        """Renew the leases of active runs that are due for renewal."""
+        """Renew the lease of each operation that this process is executing, unless recently renewed."""
         for run in self._executor.runs.active():
             if run.lease is not None:
                 run.lease.renew_if_due()
 
     def recover(self) -> int:
-        """Take over orphaned operations that are due for a retry, and return their number."""
+        """Resume unfinished operations that have no valid lease, and return how many were resumed.
+
+        An operation that recently failed on this replica is skipped until its retry delay has passed.
+        """
         active = self._executor.runs.active()
         capacity = self._executor.limits.max_recovering - sum(run.recovered for run in active)
         if capacity <= 0:
@@ -403,7 +414,11 @@ class BackgroundLoops:
         return taken
 
     def drain(self, timeout: float) -> bool:
-        """Wait half of `timeout` for operations to finish, and the other half for in-flight calls."""
+        """Stop executing operations. Return whether all of them stopped and their leases were released.
+
+        Running operations get half of `timeout` to finish. They are then told to stop, and get the other
+        half to complete their current Substrate call.
+        """
         executor = self._executor
         executor.runs.start_draining()
         executor.clock.wait(executor.runs.idle, timeout / 2)

@@ -96,8 +96,8 @@ class ServerStoppingError(ApplyError):
 class HeldLease:
     """A lease held by this replica, with the last stored version of the instance.
 
-    `started` is the monotonic time just before the lease was requested. The local expiry time is therefore
-    never later than the one in the store.
+    `started` is the monotonic time just before the lease was requested. Expiry is counted from then, so
+    that this replica never relies on a lease that has already expired in the store.
     """
 
     def __init__(

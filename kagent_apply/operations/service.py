@@ -1,4 +1,4 @@
-"""The entry point for lifecycle requests: claim or join an operation, then wait for its result."""
+"""The entry point for lifecycle requests: start an operation unless it is running, and await its result."""
 
 from __future__ import annotations
 
@@ -80,9 +80,9 @@ _UUID_RANDOM_MASK: Final = (1 << 76) - 1 - (0b11 << 62)
 class Operations:
     """Creates, suspends, resumes and deletes instances. Thread-safe.
 
-    Each operation waits up to `timeout` seconds and raises OperationError on failure. It continues in the
-    background after a timeout. Once `start` has been called, issued operations that fail are retried
-    automatically.
+    Each request waits up to `timeout` seconds and raises OperationError on failure. After a timeout, the
+    operation continues in the background. Once `start` has been called, an operation that is interrupted
+    after it may have changed Substrate is retried automatically.
     """
 
     def __init__(
@@ -145,11 +145,11 @@ class Operations:
         return self._change(Operation.DELETE, creator, name, timeout)
 
     def start(self) -> None:
-        """Start the threads that renew leases and recover orphaned operations."""
+        """Start the threads that renew leases and resume operations that no replica is executing."""
         self._loops.start()
 
     def recover(self) -> int:
-        """Run one recovery pass and return the number of operations taken over."""
+        """Scan once for unfinished operations that have no valid lease, and return how many were resumed."""
         return self._loops.recover()
 
     @property
@@ -215,7 +215,11 @@ class Operations:
         return self._await_claim(instance_name(instance), run, waiter)
 
     def _reserve(self, creator: str, request: CreateRequest) -> tuple[Run | None, _ReserveError | None]:
-        """Try to insert a new instance. Return `(None, None)` if the `request_id` is already used."""
+        """Store a new instance and start creating its actors in the background.
+
+        Return `(operation, None)` on success, `(None, error)` on failure, and `(None, None)` if the
+        `request_id` is already used.
+        """
         try:
             revision = self._serving_revision(request)
             planned = self._new_instance(creator, request, revision)
@@ -232,8 +236,8 @@ class Operations:
     ) -> Instance | None:
         """Wait for the instance that an earlier request with the same `request_id` created.
 
-        If there is no such instance, raise `error` from the failed insert, or return None if there is no
-        error.
+        `error` is the reason that this request could not store a new instance, if known. If no earlier
+        instance exists, `error` is raised. If there is neither, the result is None.
         """
         waiter.check()
         instance = self._executor.store.find_by_request(creator, request.agent.namespace, request.request_id)
@@ -247,7 +251,10 @@ class Operations:
         )
 
     def _await_claim(self, name: InstanceName, run: Run | None, waiter: _Waiter) -> Instance | None:
-        """Wait for the claimed operation. Return None if the claim lost a race and must be retried."""
+        """Wait for the operation that this request tried to start, and return the updated instance.
+
+        Return None if a concurrent request got in first. The caller must then try again.
+        """
         if run is not None and run.lease is not None:
             return _await_operation(self._executor, run.lease.instance, run.lease.claimed, waiter, run)
         waiter.check()
@@ -267,7 +274,11 @@ class Operations:
         return revision
 
     def _new_instance(self, creator: str, request: CreateRequest, revision: PreparedRevision) -> Instance:
-        """Build a new instance's record. `issued` starts as true, because a create cannot be abandoned."""
+        """Build the record to store for a new instance.
+
+        Its `issued` flag is set from the start, which prevents an error from canceling the create
+        operation.
+        """
         now = self._executor.clock.utc()
         instance_id = new_instance_id(now)
         return Instance(
@@ -355,7 +366,7 @@ def _await_operation(
 
 
 def _result_or_raise(current: Instance, claimed: LifecycleStatus) -> Instance:
-    """Return the instance if the claimed operation succeeded; otherwise raise OperationError."""
+    """Return the instance if the operation recorded in `claimed` succeeded, or raise OperationError."""
     ended = finish(current.status, claimed)
     if isinstance(ended, LifecycleStatus):
         return current
@@ -365,7 +376,11 @@ def _result_or_raise(current: Instance, claimed: LifecycleStatus) -> Instance:
 
 
 def _run_result(run: Run, claimed: LifecycleStatus) -> Instance | None:
-    """Return a finished run's result, or None if the caller must read it from the store."""
+    """Return the instance that a finished attempt at an operation produced, or raise the attempt's error.
+
+    Return None if the attempt has no outcome for the operation recorded in `claimed`. The caller must then
+    read the outcome from the store.
+    """
     if run.lease is None or run.lease.claimed.claim != claimed.claim:
         return None
     if run.error is not None:

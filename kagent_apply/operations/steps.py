@@ -115,8 +115,8 @@ def resume(context: StepContext) -> Instance:
 def delete(context: StepContext) -> Instance:
     """Drain the open tasks, verify that the actors belong to the instance, then suspend and delete them.
 
-    After preempting a creation, this first waits for any in-flight CreateActor call. An actor that cannot be
-    suspended within the step timeout is deleted by force.
+    If the instance was still being created, this first waits for any CreateActor call that may be in
+    flight. An actor that cannot be suspended within `OperationLimits.step_timeout` is deleted by force.
     """
     if context.instance.status.state is State.CREATING and _has_unconfirmed_actors(context):
         context.wait_for_earlier_calls()
@@ -152,10 +152,10 @@ class MemberFailedError(ApplyError):
 
 @dataclass(frozen=True, slots=True)
 class StepContext:
-    """Gives steps access to the driver and the store under the operation's lease.
+    """Lets an operation call Substrate and update the store while it holds its lease.
 
-    `claimed` is true if this run began the operation rather than taking it over. `is_preempted` returns
-    whether a deletion is waiting.
+    `claimed` is true if this attempt began the operation, and false if it resumed an interrupted one.
+    `is_preempted` returns whether a delete request is waiting to replace the operation.
     """
 
     lease: HeldLease
@@ -185,7 +185,8 @@ class StepContext:
     def call_driver(self, phase: Phase, call: Callable[[float], T]) -> T:
         """Invoke `call` with a timeout that ends before the lease expires.
 
-        A call that times out is repeated until the step timeout passes or a deletion preempts the operation.
+        A call that times out is repeated until `limits.step_timeout` passes or a request arrives to delete
+        the instance.
         """
         deadline = self.clock.monotonic() + self.limits.step_timeout
         while True:
@@ -232,8 +233,8 @@ class StepContext:
     def issue(self, members: tuple[Member, ...]) -> None:
         """Record that the operation is about to change Substrate, along with the members' progress.
 
-        Nothing is written if the status stays the same. Checking the `issued` flag would not be enough: a
-        deletion inherits that flag from the operation it replaces, but must still set the state to DELETING.
+        The write is skipped only if the whole status is unchanged. A deletion that replaces another
+        operation may find the `issued` flag already set, but must still store the state DELETING.
         """
         issued = _require_status(lifecycle.issue(self.instance.status, self.lease.claimed))
         if issued != self.instance.status:
@@ -415,7 +416,7 @@ def _delete_actor(context: StepContext, actor: Actor, stuck: DriverUnavailableEr
 
 
 def _require_status(outcome: LifecycleStatus | Rejected) -> LifecycleStatus:
-    """Treat a rejection by the state machine as a lost lease."""
+    """Return the new status, or raise LeaseLostError if the state machine rejected the change."""
     if not isinstance(outcome, LifecycleStatus):
         raise LeaseLostError
     return outcome

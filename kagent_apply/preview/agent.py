@@ -70,7 +70,10 @@ def build_revision(
 
 @dataclass(frozen=True, slots=True)
 class RunOverrides:
-    """Computes the variables that `run` changes in an actor. `environment` is the user's own."""
+    """Computes the environment variables with which `kagent-apply run` overrides models, keys and skills.
+
+    `environment` is the user's shell environment, from which API keys are read.
+    """
 
     model: str
     base_url: str

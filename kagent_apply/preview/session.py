@@ -54,7 +54,7 @@ class Conversation(BaseModel):
 
     @classmethod
     def latest(cls, project: Path, pair: str = "") -> Conversation:
-        """Return the most recently opened conversation, with any agent if `pair` is empty."""
+        """Return the project's most recently opened conversation. A non-empty `pair` filters by agent."""
         hint = "start a new conversation without `--continue`"
         for path in _records(_home(project)):
             try:
@@ -146,7 +146,10 @@ def _remove_if_unused(directory: Path) -> None:
 
 
 def _write_token(directory: Path) -> tuple[Path, Path]:
-    """Write a token and its TokenList. Without them, any local user could talk to the agent."""
+    """Write a random bearer token and the file that makes the server accept it. Return both paths.
+
+    Without authentication, any user on this machine could talk to the agent.
+    """
     token = secrets.token_urlsafe(32)
     entry = {"subject": "local", "sha256": hashlib.sha256(token.encode()).hexdigest()}
     tokens = {"apiVersion": "apply.kagent.dev/v1alpha1", "kind": "TokenList", "spec": {"tokens": [entry]}}

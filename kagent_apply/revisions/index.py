@@ -1,6 +1,7 @@
 """Poll a Git ref, prepare its revisions in Substrate and serve each one when it is ready.
 
-A single loader thread publishes immutable views, so requests never wait for Git or Substrate.
+One background thread does this work and keeps the results in memory, so requests never wait for Git or
+Substrate to look up a revision.
 """
 
 from __future__ import annotations
@@ -143,7 +144,10 @@ class RevisionIndex:
         return bool(self._view.commit or self._view.pairs)
 
     def refresh(self) -> None:
-        """Read the ref once and prepare the revisions that are due. Errors are reported as events."""
+        """Poll the Git ref once, and try to make the revisions' ActorTemplates ready in Substrate.
+
+        Revisions that are waiting for a retry delay are skipped. Errors are reported as events.
+        """
         with self._loading:
             self._read_ref()
             self._prepare()
@@ -198,7 +202,7 @@ class RevisionIndex:
         self._reporter.report_ref_problem(problem)
 
     def _apply_snapshot(self, snapshot: CommitSnapshot) -> None:
-        """Switch to a new snapshot and withdraw the pairs that it no longer lists."""
+        """Switch to the pairs that were just read from a commit, and stop serving those that were removed."""
         before, is_new = self._view, snapshot.commit != self._snapshot.commit
         self._snapshot = snapshot
         for agent in list(self._served):
@@ -216,7 +220,7 @@ class RevisionIndex:
         self._reporter.report_pairs(pairs)
 
     def _prepare(self) -> None:
-        """Prepare the revisions that are due, publishing each one as soon as it is ready."""
+        """Try to make pending revisions ready in Substrate, and serve each one as soon as it is ready."""
         if self._retry_requested:
             self._retry_requested = False
             self._readiness.reset_backoff()
@@ -234,9 +238,9 @@ class RevisionIndex:
                 return
 
     def _promote(self, found: PairEntry) -> None:
-        """Serve a pair's latest valid revision if it is ready.
+        """Use a pair's latest valid revision for new instances, if its ActorTemplates are ready.
 
-        The served revision is also updated if its labels changed but its digest did not.
+        This also picks up edited labels, which do not change the revision's digest.
         """
         if found.candidate is None or not self._is_ready(found.agent, found.candidate):
             return
@@ -305,7 +309,10 @@ def _new_backoff() -> Backoff:
 
 @dataclass(frozen=True, slots=True)
 class Attempt:
-    """The result of the last attempt to prepare a revision. `due` is the monotonic time of the next."""
+    """The result of the last attempt to make a revision's ActorTemplates ready in Substrate.
+
+    `due` is the monotonic time at which to try again.
+    """
 
     revision: str
     commit: str
@@ -317,7 +324,7 @@ class Attempt:
 
 
 class ReadinessTracker:
-    """Prepares revisions in Substrate and schedules retries. Only the loader thread may use it."""
+    """Makes the ActorTemplates of revisions ready in Substrate, and schedules retries. Not thread-safe."""
 
     def __init__(self, driver: RevisionPreparer, clock: Callable[[], float], timeout: float) -> None:
         self._driver = driver
@@ -333,9 +340,10 @@ class ReadinessTracker:
         return attempt if attempt is not None and attempt.revision == revision else None
 
     def prepare_due(self, wanted: Mapping[AgentName, PreparedRevision], commit: str) -> Iterator[AgentName]:
-        """Prepare the revisions that are due, and yield each pair when its attempt ends.
+        """Try to make the `wanted` revisions ready in Substrate, and yield each pair when its attempt ends.
 
-        A rejected revision is not retried until the commit changes. Pairs missing from `wanted` are dropped.
+        A revision is skipped until its retry delay has passed or, if it was rejected, until the commit
+        changes. Earlier attempts for pairs that are not in `wanted` are forgotten.
         """
         self._attempts = {agent: attempt for agent, attempt in self._attempts.items() if agent in wanted}
         now = self._clock()
@@ -351,7 +359,7 @@ class ReadinessTracker:
             yield from self._run(pool, waiting)
 
     def reset_backoff(self) -> None:
-        """Make every revision that is not ready due immediately, including rejected ones."""
+        """Clear the retry delay of every revision that is not ready, including rejected ones."""
         self._attempts = {
             agent: attempt
             if attempt.ready

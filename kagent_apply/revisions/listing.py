@@ -101,7 +101,10 @@ class TreeCache:
         return None if found is None else found.id
 
     def config_path(self, tree: str) -> str:
-        """Return `kagent-render.yaml` if the tree has it, or else its copy's path on an output branch."""
+        """Return the path at which to look for the project's configuration in a Git tree.
+
+        This is `kagent-render.yaml` if it exists, and otherwise the path where output branches keep a copy.
+        """
         return CONFIG_FILE if CONFIG_FILE in self.entries(tree) else BRANCH_CONFIG
 
     def prefetch(self, blobs: Collection[str]) -> None:
@@ -130,7 +133,10 @@ class PairLocation:
 
 @dataclass(frozen=True, slots=True)
 class Scope:
-    """A project root, or one namespace in it. With `recursive`, nested roots are included."""
+    """The part of a repository that a read error affects: a project, or one namespace in it.
+
+    With `recursive`, it includes the projects in subdirectories of `root`.
+    """
 
     root: str
     namespace: str = ""
@@ -145,7 +151,7 @@ class Scope:
 
 @dataclass(slots=True)
 class Listing:
-    """The locations of a commit's pairs, and an error for each scope that could not be listed.
+    """The directories of a commit's pairs, and an error for each project or namespace that is unreadable.
 
     `tree` is the commit's tree. `transient` is true if a Git object was unreadable, so a retry may succeed.
     """
@@ -305,7 +311,7 @@ class PairLister:
 
 @contextmanager
 def _record_errors(listing: Listing, scope: Scope) -> Iterator[None]:
-    """Record an error against `scope` so that the rest of the commit can still be listed."""
+    """Catch and record errors in one project or namespace, so that the others can still be read."""
     try:
         yield
     except (ObjectError, ValueError) as error:

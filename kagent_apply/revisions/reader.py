@@ -83,7 +83,10 @@ class CommitReader:
         self._total_bytes = 0
 
     def read(self, tip: Commit, before: CommitSnapshot | None) -> CommitSnapshot:
-        """Read the pairs in `tip`, given the previous snapshot. Raise RefError if fetching fails."""
+        """Read and verify the pairs in the commit `tip`. Raise RefError if fetching fails.
+
+        The result of the previous call supplies the last valid revision of pairs that have become invalid.
+        """
         self._previous = before.pairs if before is not None else {}
         self._total_bytes = 0
         listing = self._lister.list_pairs(tip)
@@ -214,7 +217,10 @@ class CommitReader:
     def _unlisted(
         self, listing: Listing, before: CommitSnapshot | None
     ) -> Iterator[tuple[AgentName, tuple[str, InvalidPair]]]:
-        """Yield the pairs in `before` whose project or namespace cannot be listed in this commit."""
+        """Yield the previously known pairs whose project or namespace is unreadable in this commit.
+
+        They are reported as invalid instead of deleted, so their last valid revision is still served.
+        """
         for agent, found in before.pairs.items() if before else ():
             if agent not in listing.locations and (problem := listing.problem(agent, found.root)):
                 yield agent, (found.root, InvalidPair(problem))
@@ -242,8 +248,9 @@ class _HistorySearch:
     ) -> Mapping[AgentName, PairEntry]:
         """Return an entry for each invalid pair, with its latest valid revision if there is one.
 
-        `broken` has the projects and namespaces that cannot be listed. Their pairs are taken from the latest
-        commit in which listing succeeds.
+        `broken` maps each project or namespace whose list of pairs is unreadable, for example because of a
+        malformed kustomization, to the error. Its pairs are taken from the latest commit with a readable
+        list.
         """
         self._unresolved = {agent: (root, state.problem) for agent, (root, state) in unusable.items()}
         unlisted = dict(broken)
@@ -258,7 +265,7 @@ class _HistorySearch:
         return self._found
 
     def _commits(self) -> Iterator[Commit]:
-        """Yield ancestors of the tip, stopping at the previous snapshot or the history limit."""
+        """Yield up to `MAX_HISTORY_DEPTH` earlier commits, stopping at the one that the last poll read."""
         parent = self._tip.parent
         for _ in range(MAX_HISTORY_DEPTH):
             if not parent:
@@ -283,7 +290,11 @@ class _HistorySearch:
                     self._unresolved.setdefault(agent, (locations[0].root, problem))
 
     def _resolve_from(self, listing: Listing) -> None:
-        """End the search for each pair that this earlier commit shows to be valid or not to exist."""
+        """Look in one earlier commit for a valid revision of each pair that still needs one.
+
+        If a pair did not exist in that commit, it gets no revision and older commits are not searched for
+        it.
+        """
         for agent, state in self._reader.states(listing, list(self._unresolved)).items():
             root, problem = self._unresolved[agent]
             if isinstance(state, VerifiedRevision):
@@ -296,7 +307,10 @@ class _HistorySearch:
         self._found[found.agent] = found
 
     def _inherit(self) -> None:
-        """Fall back to the previous snapshot's revision for pairs that the search did not settle."""
+        """Give each remaining invalid pair the revision that it had when the Git ref was last read.
+
+        If the search through history did not get back to that commit, the pair gets no revision.
+        """
         before = self._before.pairs if self._before and self._reached_previous else {}
         for agent, (root, problem) in list(self._unresolved.items()):
             known = before.get(agent)

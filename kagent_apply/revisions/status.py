@@ -69,7 +69,7 @@ class PairView:
 
 @dataclass(frozen=True, slots=True)
 class IndexView:
-    """An immutable snapshot of the index. `problem` is the last error from reading the ref."""
+    """An immutable record of every pair's status. `problem` is the last error from reading the Git ref."""
 
     pairs: Mapping[AgentName, PairView] = field(default_factory=dict)
     commit: str = ""
@@ -126,7 +126,7 @@ class CommitRead:
 
 @dataclass(frozen=True, slots=True)
 class ListingProblem:
-    """Part of a commit cannot be listed. Known pairs in that part are still served."""
+    """A project's or namespace's list of pairs is unreadable. Its previously known pairs are still served."""
 
     problem: str
     commit: str
@@ -193,7 +193,7 @@ class EventReporter:
             self._on_event(RefProblem(problem))
 
     def report_listing_problems(self, problems: Iterable[str], commit: str) -> None:
-        """Report listing errors that the previous snapshot did not have."""
+        """Report the projects and namespaces whose list of pairs is unreadable, omitting repeated errors."""
         before, self._listing_problems = self._listing_problems, frozenset(problems)
         for problem in sorted(self._listing_problems - before):
             self._on_event(ListingProblem(problem, commit))

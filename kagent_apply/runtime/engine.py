@@ -47,10 +47,10 @@ class Turn:
 
 
 class Engine(Protocol):
-    """Produces replies.
+    """Produces an agent's replies to user messages.
 
-    A constructor may only import and parse: Substrate boots the runtime once, without egress, and copies
-    its memory to every actor.
+    A constructor may only import modules and parse configuration. Substrate boots the runtime once, without
+    network access, and starts every actor from a copy of that process's memory.
     """
 
     @property

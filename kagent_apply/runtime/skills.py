@@ -35,7 +35,10 @@ def _path(directory: Path, digest: str) -> Path:
 
 
 def _unpack(archive: bytes, digest: str) -> dict[str, bytes] | None:
-    """Unpack in memory and compare with the tree digest, as `kagent_render.artifacts.package` defines it."""
+    """Return the files in a skill's ZIP archive, or None if it is invalid or does not match `digest`.
+
+    The digest covers file names, modes and content, as defined in `kagent_render.artifacts.package`.
+    """
     files, tree = {}, hashlib.sha256()
     try:
         with zipfile.ZipFile(io.BytesIO(archive)) as source:

@@ -185,7 +185,7 @@ class A2AHttpApp:
 
 
 def _split_path(path: str) -> tuple[list[tuple[str, str]], str]:
-    """Return routing headers for the instance at the start of a path, and the rest of the path."""
+    """Convert a URL path's `/agents/NAMESPACE/ID` prefix to headers. Return them and the remaining path."""
     found = _INSTANCE_PREFIX.match(path)
     if found is None:
         return [], path.rstrip("/")
@@ -209,7 +209,7 @@ async def _read_json(request: Request, max_bytes: int) -> Any:
 
 
 def _parse_json_rpc(body: Any, responder: _Responder) -> tuple[str, list[Any]]:
-    """Return the method's name and the JSON documents that make up its request."""
+    """Validate a JSON-RPC request, and return its method name and a list that holds its `params`."""
     if not isinstance(body, dict) or type(body.get("id")) not in (str, int):
         raise RpcError(_NOT_JSON_RPC)
     responder.call_id = body["id"]

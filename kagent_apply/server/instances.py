@@ -248,7 +248,7 @@ def share_message(share: Share) -> AgentInstanceShare:
 
 
 def paginate(found: Sequence[Item], limit: int) -> tuple[Sequence[Item], PageResponse]:
-    """Return up to `limit` items and the next page token. An extra item in `found` signals another page."""
+    """Return the first `limit` items, with a next page token if `found` has more than that."""
     items = found[:limit]
     return items, PageResponse(next_page_token=encode_page_token(items[-1].id) if len(found) > limit else "")
 

@@ -77,7 +77,11 @@ class RevisionHandlers:
         return api.ListNamespacesResponse(namespaces=[it for it in names if call.is_allowed(Verb.LIST, it)])
 
     def _may_see_ref_problem(self, namespace: str, call: RpcContext) -> bool:
-        """Require some list permission to see Git errors, which reveal the repository's location."""
+        """Return whether to show Git errors to a caller whose request matched no pairs.
+
+        The errors reveal the repository's location. The caller needs permission to list the requested
+        namespace, which was already checked, or all namespaces if none was requested.
+        """
         return bool(namespace) or call.is_allowed(Verb.LIST, "")  # Only a `*` rule matches "".
 
     def _visible_pairs(self, namespace: str, call: RpcContext) -> Sequence[PairStatus]:

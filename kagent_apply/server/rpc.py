@@ -238,7 +238,11 @@ def require_valid(result: Valid | list[FieldViolation]) -> Valid:
 
 @dataclass(frozen=True, slots=True)
 class RpcMethod:
-    """A method and its handler. `waits` is true if the handler waits for actors."""
+    """An RPC method and its handler.
+
+    `waits` is true if the handler waits for actors. Blocking handlers of that kind get a separate thread
+    pool, so that they cannot delay quick requests.
+    """
 
     name: str
     request: type[Message]

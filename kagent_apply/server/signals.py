@@ -56,9 +56,10 @@ class SignalQueue:
             os.kill(os.getpid(), number)
 
     def receive(self, number: int) -> None:
-        """Queue a signal or exit. Runs in a helper thread, so it works while the main thread is blocked.
+        """Queue a signal for the main thread. Exit on a stop signal that is repeated or arrives at startup.
 
-        A Python signal handler cannot do the queueing: a `get()` that is just starting would miss it.
+        This runs in a helper thread, so it works while the main thread is blocked. A Python signal handler
+        would not run if the signal arrived just as the main thread began to wait on the queue.
         """
         if number != signal.SIGHUP:
             if not self._serving.is_set():

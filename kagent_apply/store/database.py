@@ -137,7 +137,10 @@ class Batcher(Generic[WorkT]):
             self._wake_waiters(items)
 
     def _wake_waiters(self, items: Sequence[BatchItem[WorkT]]) -> None:
-        """Wake the next leader and the finished items' threads. The first item is the current thread's."""
+        """Wake the threads whose `items` are finished, and the thread that will process the next batch.
+
+        The first item belongs to the current thread, which needs no waking.
+        """
         with self._lock:
             next_leader = self._waiting[0] if self._waiting else None
             self._has_leader = next_leader is not None

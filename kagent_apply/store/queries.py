@@ -264,13 +264,13 @@ _PROBE_LIST_LENGTH: Final = (
 
 
 def index_instance(connection: Connection, instance: Instance) -> None:
-    """Add an instance to the listing index."""
+    """Add an instance to the `listing` table, which finds instances by namespace, creator and label."""
     keys = {f"key{index}": key for index, key in enumerate(listing_keys(instance))}
     connection.execute(_insert_statement(len(keys)), {**keys, "instance": instance.id})
 
 
 def unindex_instance(connection: Connection, instance: Instance) -> None:
-    """Remove an instance from the listing index."""
+    """Remove an instance from the `listing` table, so that list requests no longer return it."""
     connection.execute(_DELETE_LISTING, {"owner": instance.id, "keys": list(listing_keys(instance))})
 
 
@@ -291,7 +291,11 @@ def list_instances(
 
 
 def sort_short_lists_first(connection: Connection, keys: Sequence[bytes], after: str) -> Sequence[bytes]:
-    """Put the listing keys that match few instances first, because the page query scans the first key."""
+    """Order a list request's filters so that those matching few instances come first.
+
+    Each of `keys` stands for one filter, such as a label. The query scans the matches of the first filter,
+    so it is faster if there are few.
+    """
     if len(keys) == 1:
         return keys
     return sorted(keys, key=lambda key: _is_long(connection, key, after))
@@ -299,9 +303,10 @@ def sort_short_lists_first(connection: Connection, keys: Sequence[bytes], after:
 
 @cache
 def page_statement(lists: int) -> Select[Any]:
-    """Build a query that scans the first list and keeps the IDs present in all the others.
+    """Build a query for one page of the instances that match every filter. `lists` is the filter count.
 
-    The IDs are selected in a subquery. With a plain join, PostgreSQL scans the instance table.
+    It scans the IDs that match the first filter and checks each against the others. The IDs are selected in
+    a subquery, because with a plain join PostgreSQL scans the instance table.
     """
     entry = LISTING.alias("entry")
     others = [_is_in(f"key{index}", entry.c.instance) for index in range(1, lists)]

@@ -316,7 +316,10 @@ def revision_key(agent: AgentName, revision: str) -> bytes:
 
 @lru_cache(_KEY_CACHE_SIZE)
 def listing_key(namespace: str, creator: str | None, label: Label | None) -> bytes:
-    """Return the index key for a list filter. None matches any creator or any label."""
+    """Return the key under which the `listing` table holds the instances that match a filter.
+
+    A `creator` or `label` of None matches any value.
+    """
     return _digest("listing", namespace, creator, label)
 
 

@@ -42,7 +42,7 @@ class Stop(StrEnum):
 
 
 class Conflict(Enum):
-    """Why a message was not admitted to a READY instance."""
+    """Why a message was rejected even though its instance is READY."""
 
     MESSAGE_ID_USED = auto()
     BUSY = auto()
@@ -85,7 +85,7 @@ class StoredTask(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class NewTask:
-    """A task to admit. `parent` is the calling task's ID, and `timeout` is in seconds."""
+    """A task to insert. `parent` is the ID of the calling agent's task, and `timeout` is in seconds."""
 
     id: str
     instance: str
@@ -286,7 +286,7 @@ class TaskStore:
         return not rows
 
     def stopping(self, holder: str) -> dict[int, Stop]:
-        """Return the holder's tasks that were asked to stop or are past their deadline."""
+        """Return the tasks leased by the replica `holder` that were asked to stop or have timed out."""
         return {key: Stop(stop or Stop.DEADLINE) for key, stop in self._read(_STOPPING, owner=holder)}
 
     def acquire(self, lease: LeaseRequest) -> Sequence[int]:
@@ -307,8 +307,9 @@ class TaskStore:
         self._write(update(TASK).where(_HELD).values(holder=None, held_until=0), owner=holder)
 
     def claim_idle(self, idle_seconds: float, lease_seconds: float) -> tuple[Instance, list[str]] | None:
-        """Lease an instance in order to suspend its idle members. Return it and the idle members' paths.
+        """Find and lease an instance whose idle actors should be suspended, or return None.
 
+        Return the instance and the binding paths of its members that have been idle for `idle_seconds`.
         `is_suspending` is true for the instance until `release_idle` is called or the lease expires.
         """
         due = SELECT_INSTANCE.where(

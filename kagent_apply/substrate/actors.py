@@ -65,9 +65,9 @@ TRANSITIONAL_STATES: Final[Mapping[ActorState, Goal]] = {
 def next_call(goal: Goal, state: ActorState, *, rejected: bool) -> Goal | None:
     """Choose the RPC that moves an actor towards `goal`, or None to wait.
 
-    Newer servers refuse to reverse a transition, such as resuming an actor that is being suspended. If that
-    happened (`rejected`), return the RPC that completes the transition, because whoever started it may have
-    died.
+    Newer Substrate servers refuse to reverse a transition, such as resuming an actor that is being
+    suspended. `rejected` is true after such a refusal. The result is then the RPC that completes the
+    transition (SuspendActor in this example), because the client that started it may have died.
     """
     if state in _WAIT_ONLY_STATES:
         return None
@@ -75,7 +75,7 @@ def next_call(goal: Goal, state: ActorState, *, rejected: bool) -> Goal | None:
 
 
 def is_moving_away(state: ActorState, goal: Goal) -> bool:
-    """Return whether an actor in `state` is in transition to the opposite goal."""
+    """Return whether an actor is being suspended when the goal is to resume it, or the reverse."""
     return state in TRANSITIONAL_STATES and TRANSITIONAL_STATES[state] is not goal
 
 
@@ -240,7 +240,7 @@ class ControlDriver:
         return Transition(self._transport, self._messages, read_back, goal, deadline).run(found)
 
     def _ensure_atespace(self, name: str, deadline: RetryBudget) -> None:
-        """Create the atespace if needed. PERMISSION_DENIED is ignored if it already exists."""
+        """Create the atespace if needed. If the atespace exists, permission to create it is not required."""
         call = self._messages.create_atespace(name)
         reply = call_with_retry(self._transport, call, deadline)
         if not isinstance(reply, StatusError) or reply.code == "ALREADY_EXISTS":
@@ -263,10 +263,11 @@ def _not_deletable_error(found: Actor) -> DriverUnavailableError:
 
 @dataclass(slots=True)
 class Transition:
-    """Moves one actor to a goal state, reading it back with `find` after each call.
+    """Resumes or suspends one actor, polling its state with `find` until the change is complete.
 
-    `_accepted_in` is the transitional state returned by the last accepted call; in that state the driver only
-    polls. `_rejected_in` is the state in which the server rejected reversing a transition.
+    `_accepted_in` is the state, such as RESUMING, that the last successful RPC returned. The RPC is not
+    repeated while the actor stays in that state. `_rejected_in` is the actor's state when Substrate refused
+    an RPC because the opposite change was in progress.
     """
 
     transport: Transport

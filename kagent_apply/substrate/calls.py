@@ -105,7 +105,7 @@ class RetryBudget:
         return max(self._deadline.remaining(), 0.001)
 
     def mutation_timeout(self) -> float:
-        """Return a timeout, in seconds, that leaves time to read the state back."""
+        """Return a timeout, in seconds, for a write RPC, leaving time to check whether it took effect."""
         return self.remaining() * (1 - _READ_BACK_FRACTION)
 
     def is_expired(self) -> bool:
@@ -160,7 +160,10 @@ def read_resource(transport: Transport, call: Call[ReplyT], deadline: RetryBudge
 
 
 def _invoke(transport: Transport, call: Call[ReplyT], timeout: float) -> ReplyT | StatusError:
-    """Return errors as values so that unsanitized server text never enters an exception chain."""
+    """Send one RPC and return its response or its StatusError.
+
+    The error is not raised, because its text comes from the server and could leak secrets into tracebacks.
+    """
     try:
         return transport.call(call.method, call.request, call.reply, timeout)
     except StatusError as error:

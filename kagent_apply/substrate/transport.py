@@ -131,7 +131,7 @@ class ClientTLS:
 
 
 def stat_files(tls: ClientTLS) -> FileStamp:
-    """Return the current stamp of the TLS files. Raise OSError if one is missing."""
+    """Return each TLS file's modification time, size and inode. Raise OSError if a file is missing."""
     found = [path.stat() for path in tls.files]
     return tuple((status.st_mtime_ns, status.st_size, status.st_ino) for status in found)
 
@@ -267,7 +267,7 @@ def open_async_channel(target: str, tls: ClientTLS | None, authority: str) -> gr
 
 
 def tls_stamp(tls: ClientTLS | None) -> FileStamp | None:
-    """Return the stamp of the TLS files, or None if there are none or one is missing."""
+    """Return a value that changes when the TLS files change, or None if TLS is off or a file is missing."""
     try:
         return stat_files(tls) if tls else None
     except OSError:  # A file may be missing briefly during rotation.

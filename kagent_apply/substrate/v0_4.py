@@ -247,8 +247,8 @@ def write_policy(
 ) -> None:
     """Create or update an actor's egress policy until it matches `rules`.
 
-    `find` must raise if the actor is gone. Policy RPCs take no actor UID, so the caller must verify the actor
-    before and after this call.
+    `find` reads the actor and must raise if it no longer exists. Policy RPCs identify an actor only by
+    name, so the caller must check before and after this call that the actor's UID has not changed.
     """
     current: ateapi_pb2.EgressPolicy | None = None
     while current is None or not _has_rules(current, rules):
@@ -339,7 +339,10 @@ def _normalize_destinations(
 
 
 def _normalize_effects(part: ateapi_pb2.HTTPRule | ateapi_pb2.HTTPSRule) -> None:
-    """Lowercase and sort the header names, and remove empty effects."""
+    """Lowercase and sort the names of the headers that an egress rule replaces, so rules can be compared.
+
+    An empty `effects` field is cleared, so that it equals an unset one.
+    """
     headers = []
     for header in part.effects.replace_headers:
         copied = ateapi_pb2.CredentialHeader()

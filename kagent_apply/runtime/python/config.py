@@ -101,7 +101,7 @@ class SkillConfig(_Strict):
 
     @property
     def digest(self) -> str:
-        """The tree digest, with its algorithm."""
+        """The digest of the skill's files, in the form `sha256:<hex>`."""
         return f"sha256:{self.sha256}"
 
 

@@ -61,7 +61,7 @@ async def open_tools(agent: AgentConfig, turn: Turn, stack: contextlib.AsyncExit
 
 
 def _expand(header: str) -> str:
-    """Replace a header value that refers to a Secret. Nothing else in the configuration is expanded."""
+    """Return an MCP header's value, reading it from the environment if it is a placeholder for a Secret."""
     match = _PLACEHOLDER.fullmatch(header)
     if match is None:
         return header
@@ -217,9 +217,10 @@ class _DedicatedAgent:
     async def _retry(
         self, action: Callable[[_Session], Awaitable[_Result]], *, long_running: bool
     ) -> _Result:
-        """Retry `action` until the gateway has been unavailable for too long.
+        """Call `action` on a new MCP session, retrying for up to `_GATEWAY_OUTAGE_SECONDS`.
 
-        Proxies disconnect long calls, so with `long_running` each successful connection resets the timer.
+        With `long_running`, that period restarts whenever an established connection breaks, because proxies
+        disconnect long calls even when the gateway is healthy.
         """
         last_contact = time.monotonic()
         while True:
