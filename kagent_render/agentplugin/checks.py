@@ -1,4 +1,4 @@
-"""Check a compiled agent for problems with profiles, mounts, size and plugin images."""
+"""Check a compiled PlatformAgent's plugins: their `targetProfile`, mounts, config size and images."""
 
 from __future__ import annotations
 
@@ -160,7 +160,7 @@ def check_images(
 def _report_tag(
     plugin: AgentPlugin, image: PluginImage, before: PluginImage | None, now: PluginImage | PullFailure | None
 ) -> Diagnostic:
-    """Warn that a tag has moved, has been deleted, or could move."""
+    """Warn that a plugin's image tag now points to another digest, was deleted, or could change later."""
     if before is not None and isinstance(now, PullFailure):
         return _report_deleted_tag(plugin, before.digest, now)
     if before is not None and isinstance(now, PluginImage) and before.digest != now.digest:
@@ -236,9 +236,10 @@ def _check_dependencies(
 
 
 def _plugin_names_by_profile(compiled: CompiledAgent) -> dict[str, set[str]]:
-    """Return the names by which one plugin can depend on another, for each profile.
+    """Map each `targetProfile` to the plugin names that can satisfy a `requires_plugins` entry there.
 
-    Hermes accepts both the AgentPlugin's name and the name in its `plugin.yaml`.
+    Hermes, the PlatformAgent's runtime, accepts both the AgentPlugin's name and the name in its
+    `plugin.yaml`.
     """
     names: dict[str, set[str]] = {}
     for plugin in compiled.rendered:

@@ -56,7 +56,8 @@ from kagent_render.source.objects import suggest_kind
 _PROFILE_MOUNT_ROOT: Final = "/opt/agent-plugins"
 """The directory under which plugins with a `targetProfile` are mounted.
 
-It is outside the agent's home, because a mount in a profile's directory stops the profile from being created.
+A profile is a separate agent configuration with its own directory in the agent's home. Mounting a plugin
+there would stop the pod from creating the profile.
 """
 
 _DEFAULT_PULL_POLICY: Final = "IfNotPresent"
@@ -112,7 +113,7 @@ def _group_by_agent(plugins: Iterable[AgentPlugin]) -> Mapping[PlatformAgentRef,
 
 
 class _AgentCompiler:
-    """Compiles agents one at a time, and collects non-blocking problems in `diagnostics`."""
+    """Compiles PlatformAgents. Problems that do not prevent writing output are collected in `diagnostics`."""
 
     def __init__(
         self,
@@ -154,7 +155,10 @@ class _AgentCompiler:
         return AgentOutcome(_agent_ref(agent), compiled)
 
     def _check_lost_pins(self, agent: PlatformAgent, selected: Sequence[AgentPlugin]) -> Iterator[Diagnostic]:
-        """Report a damaged lock if it may have held the only pinned digest for a tag."""
+        """Report an unreadable lock if a plugin uses an image tag that no other lock pins to a digest.
+
+        Resolving the tag again could silently select a different image.
+        """
         lock_error = self._images.lock_errors.get(_agent_ref(agent))
         tags = [plugin.image for plugin in selected if "@" not in plugin.image]
         if lock_error is not None and any(tag not in self._images.locked for tag in tags):

@@ -61,7 +61,7 @@ def _lock_agent(outcome: AgentOutcome, config: RenderConfig, digests: SpecDigest
 
 
 def component_files(compiled: CompiledAgent) -> dict[str, bytes]:
-    """Render the two patches and the status report, keyed by file name."""
+    """Render the ConfigMap patch, the workload patch and `status.yaml`, keyed by file name."""
     texts = {
         CONFIG_MAP_FILE: dump_yaml(_config_map_patch(compiled)),
         GATEWAY_FILE: dump_yaml(gateway_patch(compiled)),
@@ -110,10 +110,10 @@ def _component(compiled: CompiledAgent) -> dict[str, Any]:
 
 
 def _patch_target(compiled: CompiledAgent, suffix: str) -> dict[str, str]:
-    """Return the name and namespace patterns of a patch target, which are regular expressions.
+    """Return the name and namespace regular expressions that select the object for kustomize to patch.
 
-    The namespace also matches `default`, because kustomize applies patches before its `namespace:` field and
-    treats a missing namespace as `default`.
+    The namespace pattern also matches `default`. The object may get its namespace from a kustomization's
+    `namespace:` field, which is applied after patches. Until then, kustomize treats it as being in `default`.
     """
     namespaces = dict.fromkeys((_escape_regex(compiled.agent.namespace), "default"))
     return {"name": _escape_regex(f"{compiled.agent.name}-{suffix}"), "namespace": "|".join(namespaces)}
@@ -140,8 +140,9 @@ def _config_map_patch(compiled: CompiledAgent) -> dict[str, Any]:
 def gateway_patch(compiled: CompiledAgent) -> dict[str, Any]:
     """Build the strategic merge patch for the Deployment or StatefulSet `<agent>-gateway`.
 
-    kustomize puts patched variables first, whereas the operator appends them. As a result, a plugin's
-    `$(NAME)` cannot refer to one of the operator's variables.
+    kustomize puts the plugins' environment variables before the existing ones, whereas the operator puts them
+    after. Kubernetes expands `$(NAME)` only for earlier variables, so with this patch a plugin cannot refer
+    to the operator's variables.
     """
     template = {**_pod_metadata(compiled), **_pod_spec(compiled)}
     annotations = flux_annotations([str(template)])

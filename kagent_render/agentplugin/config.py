@@ -33,10 +33,10 @@ _MAX_NAMES_SHOWN: Final = 5
 _MAX_SHOWN_LENGTH: Final = 100
 
 MANAGED_SUBTREES: Final = ("platforms",)
-"""The keys that are merged into `managed-config.yaml`, which applies to every profile."""
+"""The `spec.config` keys that are merged into `managed-config.yaml`, which applies to the whole pod."""
 
 OVERLAY_SUBTREES: Final = ("approvals", "platform_toolsets")
-"""The keys that are merged into the overlay of the plugin's profile."""
+"""The `spec.config` keys that apply only to the agent configuration that `targetProfile` selects."""
 
 _MERGE_KEY: Final = "<<"
 
@@ -48,10 +48,11 @@ _MAX_LOSSES_SHOWN: Final = 3
 
 
 def read_config(text: str) -> PluginConfig:
-    """Parse the first YAML document in `text`. Blank text is an empty config.
+    """Parse the first YAML document in a plugin's `spec.config`. Blank text is an empty config.
 
-    A config that expands to more than 1 MiB is ignored, which guards against YAML alias bombs. The `problem`
-    text is written to `status.yaml`, so rewording it changes the rendered output.
+    If the config is invalid, or exceeds 1 MiB once its YAML aliases are expanded, the result has no values
+    and `PluginConfig.problem` says why. That message is written to `status.yaml`, so rewording it changes the
+    rendered output.
     """
     if not text.strip():
         return PluginConfig()
@@ -74,7 +75,7 @@ def read_config(text: str) -> PluginConfig:
 
 
 def config_status_message(config: PluginConfig) -> str:
-    """Return the sentence that the operator appends to the status if config is ignored, or else ""."""
+    """Return the sentence in a plugin's status that describes ignored config, or "" if there is none."""
     if config.problem:
         location = "" if config.line is None else f"line {config.line}: "
         return f"spec.config is not valid YAML and was ignored: {location}{config.problem}."
@@ -184,7 +185,7 @@ def _copy(value: Any) -> Any:
 
 @dataclass(slots=True)
 class TrackedValue:
-    """A config value and the plugin that last set it.
+    """A config value and `writer`, the name of the plugin that last set it, or "" if the operator did.
 
     `writer` is empty for the operator. If the value is a mapping, its entries are TrackedValues too.
     """
@@ -214,7 +215,7 @@ class Replacement:
 
 
 def track_value(value: Any, writer: str) -> TrackedValue:
-    """Attribute a value and all its nested entries to `writer`."""
+    """Wrap a config value and its nested entries to record that the plugin named `writer` set them."""
     if isinstance(value, dict):
         return TrackedValue(writer, {key: track_value(entry, writer) for key, entry in value.items()})
     return TrackedValue(writer, list(value) if isinstance(value, list) else value)
@@ -252,8 +253,8 @@ def check_configs(
 
     Args:
         configured: The rendered plugins and their configs.
-        base: The operator's managed config before any plugin is merged.
-        overlays: The operator's overlays before any plugin is merged, keyed by `targetProfile`.
+        base: The contents of `managed-config.yaml` before any plugin is merged.
+        overlays: The operator's own settings for each `targetProfile`, before any plugin is merged.
     """
     managed = _track_operator_values(base)
     profiles = {profile: _track_operator_values(overlay) for profile, overlay in overlays.items()}
@@ -306,7 +307,7 @@ def _subtrees(config: PluginConfig, names: Sequence[str]) -> dict[str, Any]:
 
 
 def _find_nulls(value: Any, path: FieldPath) -> Iterator[FieldPath]:
-    """Yield the paths of null values, which erase the profile's own settings."""
+    """Yield the paths of null values. When the pod merges the config, a null erases the existing setting."""
     for key, entry in value.items():
         if entry is None:
             yield (*path, key)
@@ -338,7 +339,7 @@ def _find_unreadable(value: Any, path: FieldPath) -> Iterator[FieldPath]:
 
 
 def _find_shadowed(value: Mapping[str, Any], base: Mapping[str, Any], path: FieldPath) -> Iterator[FieldPath]:
-    """Yield the paths that `base` overrides with a different value."""
+    """Yield the paths of plugin settings that are overridden by `base`, the config set by the operator."""
     for key, entry in value.items():
         pinned = base.get(key, entry)
         if isinstance(entry, dict) and isinstance(pinned, dict):

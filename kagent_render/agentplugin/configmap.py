@@ -1,7 +1,8 @@
 """Build the data of a PlatformAgent's ConfigMap as the operator does.
 
-`managed-config.yaml` and `managed.env` apply to every profile. Each profile can also have an overlay, which
-the pod merges into the configuration in its image.
+A profile is one of several named agent configurations in the same pod. `managed-config.yaml` and
+`managed.env` apply to all of them. Each profile can also have an overlay: a YAML file that the pod merges
+over that profile's configuration from the container image.
 """
 
 from __future__ import annotations
@@ -39,7 +40,7 @@ _RELAY_URL: Final = "http://127.0.0.1:8765"
 """The address of the credential proxy in the agent's pod."""
 
 _SPECIALIST_MEMORY: Final = frozenset({"kube_agents_memory", "hindsight"})
-"""Memory providers that work for a profile that is not tied to one user."""
+"""The `memory.provider` values that also work for an agent that is not tied to one user."""
 
 _FRONT_DOOR_TOOLSETS: Final = (
     "hermes-cli",
@@ -74,7 +75,7 @@ def config_hash(data: Mapping[str, str]) -> str:
 
 
 def managed_config(agent: PlatformAgent, configs: Iterable[PluginConfig]) -> dict[str, Any]:
-    """Merge each plugin's `platforms` into the operator's config, regardless of its profile."""
+    """Build `managed-config.yaml` from the operator's settings plus every plugin's `platforms`."""
     added = ({"platforms": config.values["platforms"]} for config in configs if "platforms" in config.values)
     return merge_configs(operator_config(agent), *added)
 
@@ -153,7 +154,7 @@ def _allow_all_users(allowed: Sequence[str]) -> str:
 
 
 def build_overlays(agent: PlatformAgent, plugins: Iterable[ConfiguredPlugin]) -> dict[str, Any]:
-    """Return the non-empty profile overlays, keyed by ConfigMap key.
+    """Return the config overrides for each profile (agent configuration) that has any, by ConfigMap key.
 
     As in the operator, a plugin with an explicit `targetProfile: default` is skipped. The CRD rejects that
     value.
@@ -165,7 +166,7 @@ def build_overlays(agent: PlatformAgent, plugins: Iterable[ConfiguredPlugin]) ->
 
 
 def operator_overlay(agent: PlatformAgent, profile: str) -> Mapping[str, Any]:
-    """Return a profile's overlay before any plugin is merged."""
+    """Return the settings that the operator, without plugins, puts in `profile-<name>.overlay.yaml`."""
     return _profile_overlay(agent, profile, ())
 
 
@@ -186,7 +187,7 @@ def _profile_overlay(
 def _overlay_layers(
     agent: PlatformAgent, profile: str, plugins: Sequence[ConfiguredPlugin]
 ) -> Iterator[Mapping[str, Any]]:
-    """Yield the layers of an overlay, from lowest to highest precedence."""
+    """Yield the settings to merge into `profile-<name>.overlay.yaml`, from lowest to highest precedence."""
     if profile in (DEFAULT_PROFILE, PLATFORM_PROFILE):
         yield limits_overlay(agent.tuning.get(profile))
     if profile == PLATFORM_PROFILE:
@@ -201,7 +202,7 @@ def _overlay_layers(
 
 
 def limits_overlay(limits: ProfileLimits | None) -> dict[str, Any]:
-    """Return an `agent` block with the configured limits, or {} if there are none."""
+    """Return the config that sets `agent.api_max_retries` and `agent.max_turns`, or {} if neither is set."""
     if limits is None:
         return {}
     values = {"api_max_retries": limits.api_max_retries, "max_turns": limits.max_turns}
@@ -210,13 +211,21 @@ def limits_overlay(limits: ProfileLimits | None) -> dict[str, Any]:
 
 
 def memory_overlay(agent: PlatformAgent) -> dict[str, Any]:
-    """Return the platform profile's `memory` block, disabling any per-user provider."""
+    """Return the `memory` section of `profile-platform.overlay.yaml`.
+
+    That file configures an agent that is not tied to one user, so a provider that stores memories per user is
+    replaced with "".
+    """
     provider = agent.memory_provider.strip()
     return {"memory": {"provider": provider if provider.lower() in _SPECIALIST_MEMORY else ""}}
 
 
 def front_door_overlay(agent: PlatformAgent) -> dict[str, Any]:
-    """Return the settings that route chats to the platform profile if `platformFrontDoor` is set."""
+    """Return the settings that `platformFrontDoor` adds, or {} if that PlatformAgent field is off.
+
+    The pod runs several named agent configurations. With this field, the one named `platform` answers Slack
+    and Google Chat messages in place of the default one, so it needs tools and plugins for chat.
+    """
     if not agent.front_door:
         return {}
     return {
@@ -230,7 +239,7 @@ def front_door_overlay(agent: PlatformAgent) -> dict[str, Any]:
 
 
 def kanban_overlay(agent: PlatformAgent) -> Mapping[str, Any]:
-    """Return the default profile's `kanban` block, or {} if `maxInProgress` is unset."""
+    """Return the config that sets `kanban.max_in_progress` to the agent's `maxInProgress`, or {} if unset."""
     if agent.max_in_progress is None:
         return {}
     return {"kanban": {"max_in_progress": agent.max_in_progress}}

@@ -133,7 +133,8 @@ def plugin_variables(plugins: Iterable[AgentPlugin]) -> Iterator[PluginVariable]
 def gateway_variables(plugins: Iterable[AgentPlugin]) -> tuple[PluginVariable, ...]:
     """Return the merged variables that the plugins add to the container.
 
-    Reserved names are omitted, because server-side apply rejects a list with duplicate names.
+    Variables in `RESERVED_VARIABLES` are omitted. The operator sets those too, and server-side apply rejects
+    an `env` list with duplicate names.
     """
     return merge_env(
         (), (entry for entry in plugin_variables(plugins) if entry.name not in RESERVED_VARIABLES)

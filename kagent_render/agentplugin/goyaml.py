@@ -128,9 +128,9 @@ def _ends_in_number(text: str) -> bool:
 
 
 def _parse_digits(text: str, index: int, number: int) -> tuple[int, int]:
-    """Parse the digits at `index` as a continuation of `number`, and return (value, end index).
+    """Read the digits at `index`, append them to `number`, and return (value, end index).
 
-    The value wraps around on overflow, like Go's int64.
+    For example, 1 followed by "23" gives 123. The value wraps around on overflow, like Go's int64.
     """
     for digit in itertools.takewhile(str.isdecimal, text[index:]):
         number = (number * 10 + ord(digit) - ord("0") + _INT64_OFFSET) % (2 * _INT64_OFFSET) - _INT64_OFFSET

@@ -1,9 +1,10 @@
 """Resolve plugin images to digests and inspect their contents.
 
-The `plugin.yaml` format follows hermes_cli/plugins_manifest.py in NousResearch/hermes-agent. Images are
-untrusted, so only names and versions that match a strict pattern are kept.
+Images are untrusted, so names and versions from their `plugin.yaml` are kept only if they match a strict
+pattern. That file's format follows hermes_cli/plugins_manifest.py in NousResearch/hermes-agent.
 
-The notes about an image are written to the lock. Rewording one changes the revision.
+Problems with an image's contents are written to the lock as `PluginImage.note`. Rewording one of those
+messages therefore changes the lock's revision digest.
 """
 
 from __future__ import annotations
@@ -33,10 +34,10 @@ _UNREADABLE: Final = frozenset({Reason.ARTIFACT_UNSAFE, Reason.ARTIFACT_TOO_LARG
 """Errors that prevent inspection here, although a kubelet may still be able to mount the image."""
 
 MANIFEST_FILES: Final = ("plugin.yaml", "plugin.yml")
-"""The manifest file names that Hermes tries, in order."""
+"""The names under which the PlatformAgent's runtime looks for a plugin's manifest, in order."""
 
 MODULE_FILE: Final = "__init__.py"
-"""The module whose `register(ctx)` Hermes calls."""
+"""The plugin's entry point. The PlatformAgent's runtime calls `register(ctx)` in this file."""
 
 _MAX_MANIFEST_BYTES: Final = 1 << 18
 _MAX_REQUIREMENTS: Final = 100
@@ -55,7 +56,8 @@ def resolve_images(
 ) -> dict[str, ImageOutcome]:
     """Resolve each image reference, reusing the `pinned` results when possible.
 
-    If `require_contents` is true, an offline run also needs each unpinned image to be in the cache.
+    If `require_contents` is true, then working offline gives an error for any image that is in neither
+    `pinned` nor the cache. Otherwise a reference with a digest is accepted without inspecting the image.
 
     Returns:
         For each reference, a PluginImage, a PullFailure that a kubelet would also hit, or an artifact error
@@ -103,7 +105,8 @@ def _resolve_offline(
 def mark_uninspected(image: PluginImage) -> PluginImage:
     """Return a copy of `image` that is marked as not inspected.
 
-    The note omits the reason, so that the lock is the same whatever prevented the inspection.
+    Its `note` field is written to the lock. The note gives no reason, so that the lock does not depend on
+    what prevented the inspection.
     """
     return dataclasses.replace(image, manifest=None, note=_UNINSPECTED_NOTE)
 
@@ -200,13 +203,13 @@ def _inspect_image(
 
 
 class _InvalidManifestError(Exception):
-    """The manifest cannot be used. The message is appended to its file name."""
+    """A `plugin.yaml` cannot be used. The message is a phrase such as "is not a mapping"."""
 
 
 def read_image(package: Package) -> tuple[HermesManifest, str]:
-    """Return an image's manifest and a note that lists any problems with its contents.
+    """Return an image's parsed `plugin.yaml`, and a message that lists any problems with the image's files.
 
-    If the image has no manifest, the result has an empty name.
+    If `plugin.yaml` is missing, the returned manifest has an empty name.
     """
     manifest, problems = HermesManifest(""), ["it has no `plugin.yaml` at its root"]
     path = next((path for path in MANIFEST_FILES if path in package.files), None)
@@ -219,7 +222,7 @@ def read_image(package: Package) -> tuple[HermesManifest, str]:
 
 
 def read_manifest(data: bytes) -> tuple[HermesManifest, tuple[str, ...]]:
-    """Return the usable fields of a `plugin.yaml`, and its problems as phrases to follow the file name."""
+    """Return the valid fields of a `plugin.yaml`, and its problems as phrases such as "is not a mapping"."""
     problems: list[str] = []
     try:
         members = _parse_manifest(data)
@@ -259,7 +262,10 @@ def _read_name(members: Members, problems: list[str]) -> str:
 
 
 def _read_version(members: Members) -> str:
-    """Return the version if it is a string. An unquoted `1.10` has already been parsed as 1.1."""
+    """Return the `version` in a `plugin.yaml`, or "" unless it is a valid version string.
+
+    Numbers are ignored because they may be inexact: YAML reads an unquoted `1.10` as 1.1.
+    """
     version = members.get("version")
     return version if isinstance(version, str) and _VERSION.fullmatch(version) else ""
 

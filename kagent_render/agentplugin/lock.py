@@ -62,7 +62,11 @@ class LockedAgent:
 
 @dataclass(frozen=True, slots=True)
 class LockedImageVolumes:
-    """Image volume support. `kube_version` comes from RenderConfig, unless an annotation overrides it."""
+    """Whether the cluster supports Kubernetes image volumes, as recorded in the lock.
+
+    `kube_version` is the project's `spec.kubeVersion`. It is None if that is unset, or if an annotation on
+    the PlatformAgent turned support on or off.
+    """
 
     supported: StrictBool
     decided_by: str
@@ -294,7 +298,11 @@ def _platform_agent_causes(old: AgentLock, new: AgentLock) -> Iterator[StaleCaus
 
 
 def _kube_version_causes(old: AgentLock, new: AgentLock) -> Iterator[StaleCause]:
-    """Report a changed `kubeVersion`, unless an annotation change explains the difference."""
+    """Report an edit to `spec.kubeVersion` as a reason why the lock is stale.
+
+    Nothing is reported if the PlatformAgent's image volume annotation changed too. The lock omits the version
+    while that annotation is set, so the recorded version can change without an edit.
+    """
     previous, volumes = old.image_volumes, new.image_volumes
     if previous.kube_version != volumes.kube_version and old.agent.annotations == new.agent.annotations:
         message = "`spec.kubeVersion` was edited in RenderConfig"

@@ -1,6 +1,8 @@
-"""Data types for compiled PlatformAgents, their plugins and their Hermes profiles.
+"""Data types for compiled PlatformAgents and their plugins.
 
-HermesManifest, PluginImage and PullFailure are written to the lock, so their fields are part of its format.
+A PlatformAgent runs on the Hermes runtime, which hosts several named agent configurations, called profiles,
+in one pod. HermesManifest, PluginImage and PullFailure are written to the lock, so changing their fields
+changes the lock format.
 """
 
 from __future__ import annotations
@@ -14,13 +16,13 @@ from kagent_render.artifacts.errors import ArtifactError
 from kagent_render.diagnostics.model import Diagnostic, PlatformAgentRef
 
 DEFAULT_PROFILE: Final = "default"
-"""The profile of a plugin that has no `targetProfile`."""
+"""The profile (named agent configuration) that loads the plugins that have no `targetProfile`."""
 
 PLATFORM_PROFILE: Final = "platform"
-"""The specialist profile that the agent's image creates at startup."""
+"""A profile (named agent configuration) that the pod creates at startup, besides the default one."""
 
 CLUSTER_CLASS_KEY: Final = "profileclass-cluster.overlay.yaml"
-"""The ConfigMap key of the overlay that applies to every `cluster-*` profile."""
+"""The ConfigMap key of the settings shared by all profiles (agent configurations) named `cluster-*`."""
 
 UPSTREAM: Final = "gke-labs/kube-agents@f4e8b934"
 """The operator commit whose behaviour this package reproduces."""
@@ -29,16 +31,16 @@ ConfiguredPlugin = tuple["AgentPlugin", "PluginConfig"]
 """A plugin and its parsed `spec.config`."""
 
 BUILT_IN_PROFILES: Final = (PLATFORM_PROFILE,)
-"""The named profiles that exist before any cluster is onboarded."""
+"""The `targetProfile` values that work even before a cluster is added to kube-agents."""
 
 
 def overlay_key(profile: str) -> str:
-    """Return the ConfigMap key of a profile's overlay."""
+    """Return the ConfigMap key that holds the settings for one profile (named agent configuration)."""
     return f"profile-{profile}.overlay.yaml"
 
 
 def is_cluster_profile(profile: str) -> bool:
-    """Return whether the profile is created when a cluster is onboarded."""
+    """Return whether a `targetProfile` names an agent configuration that kube-agents creates per cluster."""
     return profile.startswith("cluster-")
 
 
@@ -63,9 +65,10 @@ class PluginConfig:
 
 @dataclass(frozen=True, slots=True)
 class HermesManifest:
-    """The fields of a Hermes `plugin.yaml` that the renderer checks.
+    """The fields that kagent-render checks in a plugin image's `plugin.yaml`.
 
-    `name` is empty if the file is missing or has no name. Hermes then uses the directory name.
+    `name` is empty if the file is missing or has no name. Hermes, the PlatformAgent's runtime, then names the
+    plugin after its directory.
     """
 
     name: str

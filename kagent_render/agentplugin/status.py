@@ -139,7 +139,8 @@ def select_plugins(agent: PlatformAgent, plugins: Iterable[AgentPlugin]) -> tupl
 def admit_plugins(selected: Iterable[AgentPlugin]) -> tuple[AgentPlugin, ...]:
     """Return the plugins that the operator renders: those with a valid, unique name.
 
-    Plugins with invalid names are ignored when looking for duplicates. `plugin_statuses` does count them.
+    Names are compared ignoring case, `-` and `_`. Of several valid names that are equal, the first is kept. A
+    name that equals that of a built-in plugin is rejected.
     """
     seen: set[str] = set()
     admitted = []
@@ -166,7 +167,7 @@ def agent_image_volumes(agent: PlatformAgent, kube_version: str | None) -> Image
 
 
 def detect_image_volumes(annotation: str | None, major: str, minor: str) -> ImageVolumes:
-    """Decide image volume support from the annotation or, without one, the Kubernetes version.
+    """Decide whether image volumes work, from the PlatformAgent's annotation or else the cluster version.
 
     An unparsable version counts as unsupported, because a cluster without image volumes would reject the
     whole workload.
@@ -200,8 +201,9 @@ def plugin_statuses(
 ) -> tuple[PluginStatus, ...]:
     """Compute each selected plugin's status. `configs` is keyed by plugin name.
 
-    This reproduces an operator quirk: the invalid name `my-plugin` makes `myplugin` a duplicate here,
-    although `admit_plugins` still renders it.
+    Names are compared ignoring `-` and `_`, and invalid names take part in the comparison, as in the
+    operator. Given the invalid `my-plugin` and the valid `myplugin`, the second therefore gets a duplicate
+    name status, even though it is still rendered.
     """
     seen: set[str] = set()
     statuses = []

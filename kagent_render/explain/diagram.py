@@ -1,4 +1,4 @@
-"""Convert overviews to Mermaid and Graphviz diagrams."""
+"""Draw a project's agents and their dependencies as Mermaid and Graphviz diagrams."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ class Vertex:
 
 @dataclass(frozen=True, slots=True)
 class Arrow:
-    """An edge between two vertices. `kind` is a binding's isolation mode, or `uses`."""
+    """A diagram edge. `kind` distinguishes a Shared or Dedicated sub-agent from a dependency (`uses`)."""
 
     source: str
     target: str

@@ -60,7 +60,7 @@ class Impact:
 
     @property
     def marked(self) -> frozenset[tuple[str, str]]:
-        """The affected agents and plugins, in the format of `Overview.marked`."""
+        """The affected nodes to highlight, as (pair, binding path) or (PlatformAgent, plugin name) tuples."""
         return frozenset(
             (dependent.subject, chain.agent or "")
             for dependent in self.dependents
@@ -111,7 +111,7 @@ class DependencyGraph:
         return Impact(tuple(dict.fromkeys(map(_qualified_name, origins))), tuple(dependents))
 
     def _find_chains(self, origin: Vertex) -> Iterator[tuple[str, DependencyChain]]:
-        """Yield (subject, chain) for every simple path from `origin` to an agent or subject."""
+        """Yield each chain of references from `origin`, with the pair or PlatformAgent that it reaches."""
         descendants = nx.descendants(self._graph, origin)
         targets = {vertex for vertex in descendants if vertex[0] in (_AGENT, _SUBJECT)}
         subgraph = self._graph.subgraph({origin, *descendants})

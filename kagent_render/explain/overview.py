@@ -306,7 +306,7 @@ def _plugin_view(plugin: AgentPlugin, compiled: CompiledAgent | None, preparatio
 
 
 def _failure_reason(diagnostics: Iterable[Diagnostic], *, blocked: bool) -> str:
-    """Return the reason of the first false condition."""
+    """Return the reason code that explains why a pair failed, taken from its first false status condition."""
     conditions = derive_conditions(diagnostics, blocked=blocked)
     return next((condition.reason for condition in conditions if not condition.status), "Blocked")
 
@@ -314,9 +314,10 @@ def _failure_reason(diagnostics: Iterable[Diagnostic], *, blocked: bool) -> str:
 def template_dependencies(
     template: AgentTemplate, inventory: Inventory, resolved: ResolvedTemplate | None
 ) -> tuple[Dependency, ...]:
-    """List a template's dependencies.
+    """List the model, MCP servers, prompt sources and artifacts that an AgentTemplate depends on.
 
-    If `resolved` is None, the result does not say which ConfigMap keys the prompt includes.
+    `resolved` is the template with its references looked up. Without it, the result cannot say which
+    ConfigMap keys the prompt includes.
     """
     dependencies = [
         *_model_dependencies(template, inventory, resolved),

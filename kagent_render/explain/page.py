@@ -1,4 +1,4 @@
-"""Render overviews as a self-contained HTML page with no scripts or external resources."""
+"""Show agents and their dependencies as an HTML page with no scripts or external resources."""
 
 from __future__ import annotations
 

@@ -87,10 +87,11 @@ class Explanation:
 def filter_explanations(
     explanations: Sequence[Explanation], fields: Mapping[str | None, str]
 ) -> list[Explanation]:
-    """Select the explanations for a field. `fields` maps each boundary path to the field requested.
+    """Select the explanations that match the field that the user asked about.
 
-    Return the first of these that exists: the field and its children, its closest parent, or all fields whose
-    path contains the requested text.
+    `fields` gives that field's path for each boundary. The result covers the field and everything nested in
+    it. If there is no such field, its closest parent is used, and failing that, every field whose path
+    contains the requested text.
     """
     wanted = {path: field.strip().strip(".") for path, field in fields.items()}
     if CREDENTIALS in wanted.values() and (secret := [e for e in explanations if e.credential]):
@@ -183,7 +184,7 @@ class _BoundaryExplainer:
         yield from self._requirements()
 
     def _requirements(self) -> Iterator[Explanation]:
-        """Explain each required capability with its recorded value and the fields that need it."""
+        """Explain each runtime feature that the boundary needs: why, and whether it is supported."""
         record = self._compiled.record
         by_name: defaultdict[str, list[Requirement]] = defaultdict(list)
         for requirement in self._bundle.requirements:
@@ -194,7 +195,7 @@ class _BoundaryExplainer:
             yield self._entry(f"requirements[{name}]", value, *(need.provenance for need in by_name[name]))
 
     def _infrastructure(self, harness: Harness) -> Iterator[Explanation]:
-        """Explain the images, worker pool and snapshot location, then the target's fixed values."""
+        """Explain the images, worker pool and snapshot location, and the values hard-coded for the target."""
         policy, fields = self._policy, self._target.SETTINGS
         pool, location = ("workerPoolRef", "name"), ("snapshotPolicy", "location")
         chosen = {
@@ -335,7 +336,11 @@ class _BoundaryExplainer:
             yield from self._container_entry(f"{path}.{headers}.{name}", text, source)
 
     def _identity(self, agent: AgentConfiguration) -> tuple[Provenance, Provenance]:
-        """Return the sources of an agent's name and description: its binding, or the root template."""
+        """Return the manifest fields that set an agent's name and description.
+
+        A sub-agent gets both from the binding in its parent. The root agent gets them from its own
+        AgentTemplate.
+        """
         node = self._nodes[agent.path]
         if node.parent is None or node.tool is None:
             document = agent.template.document
@@ -407,7 +412,10 @@ def egress_sources(bundle: Bundle, adapter: Adapter, policy: Policy, origin: str
 
 
 def egress_setting(policy: Policy, origin: str) -> FieldPath:
-    """Return the RenderConfig field that sets `origin`, which must be a controller or tools address."""
+    """Return the field of `kagent-render.yaml` that makes agents connect to the URL origin `origin`.
+
+    Raises KeyError unless the address comes from `spec.controller` or `spec.tools.url`.
+    """
     settings: dict[str | None, FieldPath] = {
         url_origin(policy.controller_url): ("spec", "controller"),
         url_origin(f"http://{policy.controller_grpc}"): ("spec", "controller"),
@@ -425,7 +433,7 @@ def server_address(server: McpServer) -> Provenance:
 def binding_sources(
     boundary: CompiledBoundary, adapter: Adapter
 ) -> list[tuple[CredentialBinding, tuple[Provenance, ...]]]:
-    """Return each credential binding with the source fields that reference its Secret."""
+    """Return each header that the egress gateway injects, with the manifest fields that name its Secret."""
     sources: dict[tuple[str, str], dict[Provenance, None]] = {}
     for use in secret_headers(boundary.bundle, adapter, _env_by_name(boundary)):
         sources.setdefault((use.destination.host, use.header), {})[use.origin] = None
@@ -439,7 +447,10 @@ def _describe_injection(binding: CredentialBinding) -> str:
 
 
 def placeholder_note(boundary: CompiledBoundary, adapter: Adapter, name: str, secret: SecretKeyRef) -> str:
-    """Describe where the egress gateway injects the Secret that a placeholder variable represents."""
+    """Describe an environment variable that holds a placeholder instead of a Secret's value.
+
+    The text names the request headers into which the egress gateway puts the real value.
+    """
     uses = secret_headers(boundary.bundle, adapter, _env_by_name(boundary))
     headers = dict.fromkeys(
         f"header {use.header} of {use.destination.host}" for use in uses if use.variable == name
@@ -467,7 +478,7 @@ def _describe_secret(secret: SecretKeyRef) -> str:
 
 @dataclass(frozen=True, slots=True)
 class CapabilityNeed:
-    """A required capability, written as in the lock. `met` is None if runtime support is untested."""
+    """A runtime feature that a pair needs. `met` says whether the runtime has it, or is None if untested."""
 
     requirement: str
     met: bool | None
@@ -475,7 +486,10 @@ class CapabilityNeed:
 
 @dataclass(frozen=True, slots=True)
 class CapabilityLine:
-    """A capability's recorded value, the pair's requirements for it, and the fields that cause them."""
+    """One row of the capability report: what the runtime supports, and what the pair needs.
+
+    `fields` are the manifest fields that make the pair need this feature.
+    """
 
     name: str
     capability: Capability

@@ -95,7 +95,8 @@ _SIGNS: Final = {
 class PictureNode:
     """An agent to draw, with its sub-agents.
 
-    A `dedicated` node starts a new runtime box. `caption` labels that box and `boundary_mark` highlights it.
+    If `dedicated` is true, the agent runs in a separate sandbox and is drawn in a new box. `caption` labels
+    that box and `boundary_mark` highlights it.
     """
 
     name: str
@@ -152,7 +153,7 @@ def lay_out_tree(root: PictureNode, width: float) -> TreeLayout:
 
 
 def box_members(head: PictureNode) -> Iterator[tuple[PictureNode, int]]:
-    """Yield (node, depth) for each agent in a runtime box, starting with its head."""
+    """Yield (node, depth) for an agent and the Shared sub-agents that are drawn in the same box."""
     stack = [(head, 0)]
     while stack:
         node, depth = stack.pop()

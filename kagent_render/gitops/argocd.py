@@ -44,8 +44,8 @@ class PluginParameters:
 def discover_roots(path: Path) -> list[str]:
     """Return the roots that the plugin would deploy for an application at `path`, relative to `path`.
 
-    An empty list declines the application. Claiming an unrelated application would make Argo CD prune its
-    objects, so a directory that is not a root is declined if it:
+    An empty list tells Argo CD not to use this plugin. Using it for an unrelated application would prune that
+    application's objects, so the list is empty if `path` is not itself a project root and:
 
     - has a kustomization or a Helm chart,
     - is inside a root but has no agent manifests, or

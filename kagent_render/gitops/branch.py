@@ -373,7 +373,8 @@ def _open_source(options: RunOptions) -> SourceCommit:
 class _BranchPublisher:
     """Renders and commits the output for one `CommitRequest`.
 
-    Each retry renders again, because the revisions to retain depend on the branch's latest commit.
+    If another process updates the branch first, the output is rendered again before retrying, because the
+    branch's latest commit determines which old ActorTemplates must be retained.
     """
 
     def __init__(
@@ -464,7 +465,7 @@ class _BranchPublisher:
         )
 
     def _is_superseded(self, parent: str) -> bool:
-        """Check whether `parent` was rendered from a descendant of the source commit."""
+        """Check whether the output commit `parent` was rendered from a descendant of our source commit."""
         log_format = f"--format=%(trailers:key={SOURCE_TRAILER},valueonly)"
         later = self._git.run("log", "-1", "--no-show-signature", log_format, parent).text
         if later == self._source.commit or not _OBJECT_ID.fullmatch(later):

@@ -1,7 +1,8 @@
 """Plan the file changes that bring an output branch up to date with a source commit.
 
-Besides the output, the branch has one source record per pair and PlatformAgent. Records name the source
-commit, and are used to find output directories whose root was moved or deleted.
+For each pair and PlatformAgent, the branch also has a file in `.kagent/rendered-from/` (a `SourceRecord`)
+that names its source commit and output directory. These files reveal output left behind by a project that was
+moved or deleted.
 """
 
 from __future__ import annotations
@@ -65,7 +66,7 @@ from kagent_render.source.readers import GitRevision
 from kagent_render.target.registry import newest_target
 
 RECORD_DIRECTORY: Final = ".kagent/rendered-from"
-"""Relative to the project root."""
+"""The directory, relative to the project root, that records which commit each agent was rendered from."""
 
 MAX_RECORD_BYTES: Final = 64 * 1024
 _MAX_MANIFEST_BYTES: Final = 16 * 1024 * 1024
@@ -94,19 +95,19 @@ class SourceRecord:
 
 @dataclass(frozen=True, slots=True)
 class RecordLocation:
-    """The project root and the agent that a record belongs to."""
+    """The project root and the pair or PlatformAgent that a file in `.kagent/rendered-from/` describes."""
 
     root: str
     owner: Owner
 
 
 def record_path(owner: Owner) -> str:
-    """Return the path of a record, relative to the project root."""
+    """Return the project-relative path of the file that records which commit an agent was rendered from."""
     return f"{RECORD_DIRECTORY}/{owner_directory(owner)}.yaml"
 
 
 def parse_record_path(path: str) -> RecordLocation | None:
-    """Parse a repository path, or return None if it is not the path of a record."""
+    """Return the project and agent for a file in `.kagent/rendered-from/`, or None for any other path."""
     match = _RECORD_PATH.fullmatch(path)
     location = classify_path(f"{match['owner']}/kustomization.yaml") if match else None
     if match is None or location is None or location.owner is None:
@@ -115,7 +116,7 @@ def parse_record_path(path: str) -> RecordLocation | None:
 
 
 def dump_record(owner: Owner, record: SourceRecord) -> bytes:
-    """Serialize a record as YAML."""
+    """Return the YAML for the file that records which commit an agent was rendered from."""
     spec = {"commit": record.commit, "output": record.output}
     if record.revision is not None:
         spec["revision"] = record.revision
@@ -129,7 +130,7 @@ def dump_record(owner: Owner, record: SourceRecord) -> bytes:
 
 
 def read_record(text: bytes) -> SourceRecord | None:
-    """Parse a record, or return None if it is invalid or lacks the generated-file header."""
+    """Parse a file in `.kagent/rendered-from/`. Return None if it is invalid or not marked as generated."""
     if not text.startswith(HEADER.encode()):
         return None
     try:
@@ -239,7 +240,11 @@ class TreeOutputReader:
 
 
 def _join_path(prefix: str, name: bytes) -> str:
-    """Join a path. Lossy decoding is safe, because rendered file names are always valid UTF-8."""
+    """Append the name of a Git tree entry to the directory path `prefix`.
+
+    Git stores names as bytes. Any that are not valid UTF-8 become U+FFFD, which never happens for files that
+    kagent-render wrote.
+    """
     readable = name.decode(errors="replace")
     return f"{prefix}/{readable}" if prefix else readable
 
@@ -389,7 +394,7 @@ class _RootPlan:
     """The planned output of one root.
 
     Attributes:
-        plan: None if errors prevent writing.
+        plan: The files to write, or None if errors prevent writing.
         origins: Directories on the branch that may contain this root's output under an old path.
     """
 
@@ -470,7 +475,11 @@ def _plan_root(
 
 
 def _combine_plans(planned: Sequence[_RootPlan], cleanups: Sequence[Cleanup], source: str) -> BranchUpdate:
-    """Combine the changes of all roots. Records are updated only if some output changed."""
+    """Combine the file changes of all projects into one update of the output branch.
+
+    The files in `.kagent/rendered-from/`, which name the source commit, are updated only if some output
+    changed.
+    """
     changes: dict[str, bytes | None] = {}
     for cleanup in cleanups:
         changes.update(cleanup.changes)
@@ -507,7 +516,11 @@ def _changed_owners(item: _RootPlan) -> set[Owner]:
 
 
 def _record_changes(item: _RootPlan, source: str) -> Iterator[tuple[str, bytes | None]]:
-    """Yield updates for records that are outdated or missing, and deletions for removed agents."""
+    """Yield (path, content) for the files that record which commit each agent was rendered from.
+
+    A file is written if the agent's output changed or the file is missing or invalid. For a removed agent the
+    content is None, which deletes the file.
+    """
     run, plan = item.run, item.plan
     assert run is not None
     assert plan is not None
@@ -560,7 +573,11 @@ def _describe_change(run: RootRun, locks: Collection[str], owner: Owner) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Cleanup:
-    """The file changes, removed agents and record deletions for an abandoned output directory."""
+    """The changes that clear an output directory that its project no longer uses.
+
+    `owners` are the pairs and PlatformAgents being removed, and `records` are the files to delete from
+    `.kagent/rendered-from/`.
+    """
 
     changes: Mapping[str, bytes | None]
     owners: tuple[Owner, ...]
@@ -585,7 +602,7 @@ class AbandonedOutput:
 
 
 def find_abandoned_outputs(tip: BranchTip, source: SourceCommit) -> list[AbandonedOutput]:
-    """Find the output directories that a `SourceRecord` names but that their project no longer uses.
+    """Find the directories on the output branch that a project once rendered to but no longer uses.
 
     Only the projects that the command's PATH selects are considered.
     """
@@ -633,8 +650,9 @@ def _plan_removal(
 ) -> Cleanup:
     """Plan to delete a directory's rendered files, except ActorTemplates that are still in use.
 
-    `successors` are the roots that may have replaced the old one, so their InUse documents count too.
-    `moved` lists the pairs whose ActorTemplates have moved to those roots.
+    An ActorTemplate is in use if it is listed in `.kagent/in-use/` of the old project or of one of
+    `successors`, the directories to which the project may have moved. The pairs in `moved` are now rendered
+    there, so nothing is kept for them here.
     """
     prefix = abandoned.directory
     directory = tip.open_directory(prefix)
@@ -657,7 +675,8 @@ def _plan_removal(
 def _retained_output(pair: PairRef, manifests: Mapping[str, bytes]) -> PairOutput:
     """Build the output that keeps the in-use ActorTemplates of a removed pair.
 
-    The target is inferred from the manifests, because the project's old RenderConfig is not available.
+    The Substrate API version is inferred from those ActorTemplates, because the project's old
+    `kagent-render.yaml` is not available.
     """
     target = newest_target(manifests.values())
     others = find_other_target_manifests(manifests, target)

@@ -44,14 +44,17 @@ class CommittedObject:
 
 @dataclass(frozen=True, slots=True)
 class GenerateResult:
-    """A report per root, and the objects sorted by identity. There are no objects if verification failed."""
+    """A verification report per project, and the objects to apply, sorted by namespace, name and kind.
+
+    There are no objects if verification failed.
+    """
 
     reports: Sequence[RootReport]
     objects: Sequence[CommittedObject]
     status: ExitCode
 
     def serialize(self, output_format: str, *, allow_empty: bool) -> bytes:
-        """Format the objects as YAML or JSON. Raises RenderError if there are none, unless allowed."""
+        """Format the objects as YAML or JSON. Having none is a RenderError unless `allow_empty` is set."""
         if not self.objects and not allow_empty:
             raise RenderError(
                 "no objects to apply; empty output would make Argo CD prune the application",

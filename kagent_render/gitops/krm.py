@@ -1,7 +1,7 @@
-"""The KRM function: compile the manifests in a ResourceList and add the rendered objects to it.
+"""Run as a kustomize or kpt (KRM) function, which adds rendered objects to a ResourceList of manifests.
 
-A KagentRender `functionConfig` checks the result against committed locks, and a RenderConfig does not. They
-are separate kinds so that omitting a field cannot turn verification off.
+If the `functionConfig` has kind KagentRender, the result is verified against the committed locks. With kind
+RenderConfig it is not. The kind decides this, so that forgetting a field cannot turn verification off.
 """
 
 from __future__ import annotations
@@ -56,9 +56,9 @@ _AGENT_GROUPS: Final = frozenset(group for group, _ in PRIMARY_KINDS)
 
 
 def run_function(data: bytes, *, strict: bool, use_cache: bool) -> tuple[bytes, list[Result]]:
-    """Process a serialized ResourceList, and return the output ResourceList and its results.
+    """Process a serialized ResourceList, and return the output ResourceList and its diagnostics (`results`).
 
-    If any result is an error, the items are returned unchanged.
+    If there is an error, the output contains the input objects unchanged.
     """
     resources = ResourceList()
     try:
@@ -129,7 +129,7 @@ class PreparedItems:
 
 
 def _prepare_items(resource_list: ResourceList, *, strict: bool, use_cache: bool) -> PreparedItems:
-    """Compile the items or, if they include no agent manifests, load the root's committed objects."""
+    """Compile the objects in a ResourceList, or load the committed output if none defines an agent."""
     config = read_function_config(resource_list.config)
     directory = _resolve_root_directory(config)
     options = RunOptions(
@@ -206,7 +206,7 @@ def _load_committed(options: RunOptions, config: FunctionConfig) -> PreparedItem
 
 
 def _make_root(config: FunctionConfig, directory: Path, inputs: Mapping[str, Item]) -> Root:
-    """Build a project root whose source files are the input items."""
+    """Build a project whose source manifests are the objects in the input ResourceList."""
     committed: Reader = (
         WorkTree(directory)
         if config.render_config is None
@@ -250,7 +250,10 @@ def _compile_items(
 
 
 def _lock_diagnostics(run: RootRun) -> Iterable[Diagnostic]:
-    """Yield drift for the compiled agents only, because the input may be a subset of the project."""
+    """Yield a diagnostic for each difference between a compiled agent and its committed output.
+
+    The output of other agents is ignored, because the ResourceList may hold only part of the project.
+    """
     yield from (diagnostic for pair in run.drift.by_pair.values() for diagnostic in pair)
     yield from (diagnostic for agent in run.agent_drift.by_agent.values() for diagnostic in agent)
 
@@ -264,7 +267,8 @@ def _rendered_objects(run: RootRun, config: FunctionConfig) -> Iterable[tuple[st
 def _output_path(applied: AppliedObject, config: FunctionConfig, path: str) -> str:
     """Return the path to which a tool such as kpt should write the object.
 
-    ConfigMaps go outside the output directory, where `check` would report them as unmanaged files.
+    ConfigMaps get a path outside the output directory. `render` does not write them as files, so
+    `kagent-render check` would report them if they were inside it.
     """
     if applied.kind == CONFIG_MAP:
         path = f"{CONFIG_MAP_DIRECTORY}/{applied.pair.namespace}/{applied.name}.yaml"
@@ -272,7 +276,7 @@ def _output_path(applied: AppliedObject, config: FunctionConfig, path: str) -> s
 
 
 def input_files(items: Sequence[Item]) -> dict[str, Item]:
-    """Assign a synthetic file name to each item that the compiler may need."""
+    """Give each input object that the compiler may need a made-up file name, like `items/000001.yaml`."""
     return {
         f"items/{number:06}.yaml": item for number, item in enumerate(items, 1) if _may_be_input(item.value)
     }
@@ -287,7 +291,7 @@ def has_agent_manifests(items: Iterable[Item]) -> bool:
 
 
 def serialize_item(item: Item) -> bytes:
-    """Serialize an item without the annotations that the orchestrator added."""
+    """Serialize a ResourceList item without the bookkeeping annotations that kustomize or kpt added."""
     return dump_node(without_entries(item.node, ("metadata", "annotations"), is_orchestrator_annotation))
 
 
@@ -305,7 +309,10 @@ def merge_objects(items: Sequence[Item], objects: Mapping[str, Any]) -> list[Ite
 
 
 def find_duplicates(items: Sequence[Item], objects: Iterable[Any]) -> list[Any]:
-    """Return the objects that cannot be replaced, because the input has them twice or inside a List."""
+    """Return the rendered objects that already appear in the input more than once, or inside a `List`.
+
+    `merge_objects` can replace only a single top-level copy, so these would end up duplicated.
+    """
     top_level = Counter(_identity(item.value) for item in items)
     listed = {_identity(value) for item in items for value in _walk_list_items(item.value)}
     return [value for value in objects if top_level[_identity(value)] > 1 or _identity(value) in listed]
@@ -319,7 +326,7 @@ def _walk_list_items(value: object) -> Iterator[Any]:
 
 
 def _replace_item(item: Item, value: dict[str, Any]) -> Item:
-    """Replace an item's content, but keep its orchestrator annotations."""
+    """Replace a ResourceList item's content, but keep the annotations that kustomize or kpt added."""
     if without_orchestrator_annotations(item.value) == value:
         return item
     return make_item(with_annotations(value, orchestrator_annotations(item.value)))

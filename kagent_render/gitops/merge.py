@@ -69,7 +69,8 @@ class RenderedFile:
 
     Attributes:
         complete: The merged tree already contains every ActorTemplate that the file's agent needs.
-        has_other_conflicts: Another file has conflicts, so Git will not run the hook.
+        has_other_conflicts: Another file has conflicts, so Git will not run the `pre-merge-commit` hook,
+            which writes missing ActorTemplates.
     """
 
     content: bytes
@@ -110,7 +111,10 @@ def _read_versions(*paths: Path) -> FileVersions:
 
 
 def _locate_in_output(path: str) -> PathInfo | None:
-    """Classify a repository path without knowing the name of the output directory."""
+    """Determine which kind of output file a repository path is, such as a pair's lock, or return None.
+
+    The output directory is not known here, so each parent directory is tried in turn.
+    """
     parts = path.split("/")
     locations = (classify_path("/".join(parts[start:])) for start in range(1, len(parts)))
     return next((location for location in locations if location is not None), None)
@@ -193,8 +197,8 @@ class FileVersions:
 class MergeOperation:
     """The commits that Git is combining.
 
-    `base` is None for a merge. When one commit is applied, as in a cherry-pick, it is the base of that
-    change.
+    `base` is None for a true merge. For a cherry-pick, rebase or stash, `theirs` is the commit being applied
+    and `base` is its parent.
     """
 
     ours: str
@@ -374,7 +378,7 @@ def _extract_file(run: RootRun, output: GitOutputReader, path: str) -> RenderedF
 
 
 def _explain_missing_file(run: RootRun, owner: Owner | None) -> str:
-    """Return the agent's first error, falling back to the root's first error."""
+    """Explain why a file was not rendered, using its agent's first error or else that of the project."""
     owner_diagnostics: list[Diagnostic] = []
     if isinstance(owner, PairRef):
         owner_diagnostics = [
@@ -403,7 +407,7 @@ def _first_error(diagnostics: Iterable[Diagnostic]) -> str:
 
 @dataclass(frozen=True, slots=True)
 class _Kustomization:
-    """The entries of a generated kustomization: ConfigMap files if `pair` is set, and otherwise resources."""
+    """A generated kustomization's list: the files of `pair`'s ConfigMap generator, or else `resources`."""
 
     entries: frozenset[str]
     pair: PairRef | None = None
@@ -460,7 +464,8 @@ def _format_kustomization(side: _Kustomization) -> str:
 def format_conflict(git: GitRunner, contents: FileVersions, ours: str, theirs: str) -> bytes:
     """Return the file with conflict markers labelled `ours` and `theirs`.
 
-    Markers are added even if the lines merge cleanly, because the result would not be valid output.
+    Markers are added even if the lines merge cleanly, because a line-by-line merge of two generated files is
+    not what `kagent-render render` would write.
     """
     with tempfile.TemporaryDirectory() as directory:
         names = {"ours": contents.ours, "base": contents.base, "theirs": contents.theirs}

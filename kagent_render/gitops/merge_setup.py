@@ -128,7 +128,11 @@ def is_hook_installed(git: GitRunner) -> bool:
 
 
 def _hook_install_path(hook: Path) -> Path:
-    """Return the hook's path. If pre-commit manages the hook, use the `.legacy` file that it runs first."""
+    """Return the path at which to install the Git hook.
+
+    If the pre-commit tool already owns the hook, this is `<hook>.legacy`, which pre-commit runs before its
+    own checks.
+    """
     return hook.with_name(f"{hook.name}.legacy") if _PRE_COMMIT in _read_text(hook) else hook
 
 
@@ -180,7 +184,7 @@ def is_tracked(git: GitRunner, output: str) -> bool:
 
 
 def list_unstaged(git: GitRunner, output: str) -> Iterator[str]:
-    """Yield the rendered files that differ from the index. Unmanaged files are skipped."""
+    """Yield the output files that differ from the Git index, except paths that kagent-render never writes."""
     start = len(output) + 1
     for path in _ls_files(git, output, *_UNSTAGED):
         if classify_path(path[start:]) is not None:

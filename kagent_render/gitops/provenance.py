@@ -38,7 +38,7 @@ BUILD_TYPE: Final = "https://render.kagent.dev/buildtypes/render/v1"
 DEFAULT_BUILDER: Final = "https://render.kagent.dev/kagent-render"
 
 TREE_DIGEST: Final = "kagentTreeSha256"
-"""The algorithm name under which the statement lists an artifact's tree digest."""
+"""The algorithm name under which the provenance statement lists the digest of an artifact's files."""
 
 _WITHHELD = (("withheld", "the file contains a Secret, and a digest would help to guess its values"),)
 _RETAINED = (("retained", "copied from earlier output; not derived from these sources"),)
@@ -67,7 +67,10 @@ class ResourceDescriptor:
 
 
 def build_statement(runs: Sequence[RootRun], options: RunOptions, builder: str | None) -> str:
-    """Return the statement as JSON. Every run must have passed verification.
+    """Return an in-toto provenance statement for the rendered files, as JSON.
+
+    `runs` holds one compilation result per project. The caller must already have verified that each project's
+    output is up to date.
 
     Raises:
         RenderError: The roots have no output.
@@ -197,7 +200,7 @@ def _find_source_commit(runs: Sequence[RootRun], options: RunOptions) -> str | N
 
 
 def _is_committed(run: RootRun, commit: Reader) -> bool:
-    """Check that `commit` contains exactly the inputs and outputs of `run`."""
+    """Check that a project's input and output files in `commit` are exactly those that were verified."""
     files, output = run.root.files, run.config.output
     planned = {f"{output}/{path}": content for path, content in run.planned.plan.files.items()}
     if any(commit.read(path) != content for path, content in planned.items()):

@@ -39,7 +39,7 @@ _INDEX_ANNOTATIONS: Final = (f"{_INTERNAL_PREFIX}index", "config.kubernetes.io/i
 
 Result = dict[str, Any]
 _ITEM_PATH: Final = re.compile(r"(?P<path>items/(?P<number>\d{6,})\.yaml)(?::\d+)*")
-"""Matches an item's synthetic file name and position, which mean nothing to the user."""
+"""Matches a made-up file name such as `items/000001.yaml` and its position, to replace them in messages."""
 
 
 class ResourceListError(RenderError):
@@ -48,7 +48,7 @@ class ResourceListError(RenderError):
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Item:
-    """One object, as plain data without Secret values and as the original YAML node."""
+    """One object in a ResourceList, held both as its original YAML node and as data without Secret values."""
 
     value: Any
     node: Node
@@ -173,7 +173,7 @@ def _string_node(text: str) -> ScalarNode:
 
 
 def is_orchestrator_annotation(name: str) -> bool:
-    """Check whether an annotation is reserved for the orchestrator, including legacy names."""
+    """Check whether kustomize or kpt uses an annotation for bookkeeping, under a current or legacy name."""
     return name.startswith(_INTERNAL_PREFIX) or name in _LEGACY_ANNOTATIONS
 
 
@@ -186,12 +186,12 @@ def get_annotations(value: object) -> dict[str, str]:
 
 
 def orchestrator_annotations(value: object) -> dict[str, str]:
-    """Return the annotations that the orchestrator added to an object."""
+    """Return the bookkeeping annotations, such as the file path, that kustomize or kpt added to an object."""
     return {name: text for name, text in get_annotations(value).items() if is_orchestrator_annotation(name)}
 
 
 def without_orchestrator_annotations(value: dict[str, Any]) -> dict[str, Any]:
-    """Return an object without the annotations that the orchestrator added."""
+    """Return an object without the bookkeeping annotations that kustomize or kpt added."""
     kept = {
         name: text for name, text in get_annotations(value).items() if not is_orchestrator_annotation(name)
     }
@@ -213,7 +213,7 @@ def path_annotations(path: str) -> dict[str, str]:
 
 
 def get_source_location(value: object) -> tuple[str, int | None] | None:
-    """Return the file and document index that the orchestrator recorded for an object, if any."""
+    """Return the file and document index that kustomize or kpt recorded for an object, if any."""
     entries = get_annotations(value)
     path = next((entries[name] for name in _PATH_ANNOTATIONS if isinstance(entries.get(name), str)), None)
     if path is None:
@@ -223,9 +223,10 @@ def get_source_location(value: object) -> tuple[str, int | None] | None:
 
 
 def diagnostic_to_result(diagnostic: Diagnostic, items: Mapping[str, Item], root: str = "") -> Result:
-    """Convert a diagnostic to a KRM result, omitting empty fields.
+    """Convert a diagnostic to an entry in a ResourceList's `results`, omitting empty fields.
 
-    `items` maps synthetic file names to input items. Other paths are relative to `root`.
+    `items` holds the input objects under the made-up file names that the compiler saw, such as
+    `items/000001.yaml`. Any other path in the diagnostic is a real file, relative to `root`.
     """
     item = items.get(diagnostic.source.path) if diagnostic.source is not None else None
     result: Result = {
@@ -255,7 +256,7 @@ def error_result(message: str, hint: str | None = None) -> Result:
 
 
 def _describe_item(match: re.Match[str], items: Mapping[str, Item]) -> str:
-    """Replace a synthetic file name with the item's original path or its position in the list."""
+    """Replace a made-up name like `items/000001.yaml` with the object's real path or list position."""
     item = items.get(match["path"])
     if item is None:
         return match[0]

@@ -99,7 +99,7 @@ class Patch:
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """A classified difference in one fact.
+    """A difference in one property of an agent, classified as widening, narrowing or neutral.
 
     Attributes:
         path: The binding path of the agent, or the name of the plugin.
@@ -129,7 +129,7 @@ class Change:
 
 
 def compare_facts(before: Iterable[Fact], after: Iterable[Fact]) -> tuple[Change, ...]:
-    """Return the classified differences between two sets of facts, widening changes first.
+    """Compare an agent's old and new properties, and return the differences, widening ones first.
 
     Removing a whole server, boundary or agent never widens access, and adding one never narrows it. For
     example, a timeout that is removed along with its server does not count as a lifted limit.
@@ -150,11 +150,11 @@ def compare_facts(before: Iterable[Fact], after: Iterable[Fact]) -> tuple[Change
 
 
 def _drop_redundant_merged(changes: list[Change]) -> list[Change]:
-    """Drop the changes to a PlatformAgent's merged config and environment that tell a reviewer nothing.
+    """Drop redundant changes to the config and environment that result from merging all plugins.
 
-    Only widening ones are kept, because an edit that looks harmless can cause them: removing a plugin can
-    restore a value that it overrode. Even those are dropped if another change widens access and none narrows
-    it.
+    The edits to each plugin are already reported. A change to the merged result is kept only if it widens
+    access, as when removing a plugin restores a value that the plugin overrode. It is also dropped if the
+    edits themselves include a widening one and no narrowing one, because the reviewer is then already warned.
     """
     edits = [change for change in changes if change.topic != topics.MERGED]
     effects = {change.effect for change in edits}
@@ -164,7 +164,10 @@ def _drop_redundant_merged(changes: list[Change]) -> list[Change]:
 
 
 def _index_facts(facts: Iterable[Fact]) -> dict[tuple[str, str, str], Fact]:
-    """Index facts by key. Values that share a key are joined, so that a change to any of them is seen."""
+    """Index an agent's properties by `Fact.key`.
+
+    If several have the same key, their values are concatenated, so that a change to any of them is detected.
+    """
     by_key: dict[tuple[str, str, str], Fact] = {}
     for fact in facts:
         other = by_key.setdefault(fact.key, fact)
@@ -178,9 +181,10 @@ def _index_facts(facts: Iterable[Fact]) -> dict[tuple[str, str, str], Fact]:
 
 
 def _unmatched_facts(facts: FactsByKey, others: FactsByKey, scopes: set[str]) -> Iterator[Fact]:
-    """Yield the facts that are missing from `others`.
+    """Yield the agent properties in `facts` that the other version, `others`, lacks.
 
-    Skip a fact whose topic is `implied_by_scope` if its whole agent, server or other parent is missing too.
+    `scopes` names the agents, servers and other owners of properties in the other version. If a whole owner
+    was added or removed, its properties marked `Topic.implied_by_scope` are not listed separately.
     """
     for key, fact in facts.items():
         if key not in others and not (fact.topic.implied_by_scope and fact.scope not in scopes):
@@ -188,12 +192,12 @@ def _unmatched_facts(facts: FactsByKey, others: FactsByKey, scopes: set[str]) ->
 
 
 def change_sort_key(change: Change) -> tuple[object, ...]:
-    """Sort widening changes first, then by path, topic and name."""
+    """Sort widening changes first, then by binding path, category and name."""
     return change.effect is not Effect.WIDENS, change.path, RANK[change.topic.name], change.name
 
 
 def _classify_added(fact: Fact, old_scopes: set[str], credentials: Collection[tuple[str, str]]) -> Change:
-    """Classify a fact that exists only in the new version.
+    """Decide how a property that exists only in the new version affects the agent's access.
 
     Injecting a credential into a request header is neutral if the runtime already had that credential.
     """
@@ -258,7 +262,8 @@ def _display_value(fact: Fact | None) -> str | None:
 class TrackedField:
     """The digest of a manifest field, for detecting edits that the review would otherwise miss.
 
-    `covered_by` lists the topics under which an edit is normally reported, or is None if there are none.
+    `covered_by` lists the categories of change, such as prompt or tool, under which an edit to this field is
+    normally reported. It is None if the review has no category for the field.
     """
 
     digest: str

@@ -39,7 +39,7 @@ class DeployedFiles:
         self.reader = reader
 
     def entries(self, directory: str) -> list[str]:
-        """List all paths in `directory`, or else the symlink or submodule through which it is reached."""
+        """List all paths in `directory`. If a symlink or submodule hides them, list its path instead."""
         listing = self.reader.files(directory, hidden=True)
         paths = [
             *listing.paths,
@@ -56,9 +56,10 @@ class DeployedFiles:
             return None
 
     def branch_roots(self) -> list[str]:
-        """List the directories that have an output branch's config copy but no `kagent-render.yaml`.
+        """List the directories that look like a project on an output branch.
 
-        kagent-apply serves the agents in such a directory.
+        They have no `kagent-render.yaml`, only the copy of it that `kagent-render commit` writes. The review
+        does not compile them, but kagent-apply would serve their agents.
         """
         markers = (path for path in self._listing.paths if f"/{path}".endswith(f"/{BRANCH_CONFIG}"))
         roots = (path.removesuffix(BRANCH_CONFIG).rstrip("/") for path in markers)
@@ -85,7 +86,7 @@ class DeployedFiles:
 def find_unexplained_output(
     base: DeployedFiles, head: DeployedFiles, before: RootRun | None, after: RootRun | None
 ) -> dict[Owner | None, list[Change]]:
-    """Report output changes that the source manifests do not account for as widening.
+    """Return a widening change for each change to the output that does not follow from the manifests.
 
     The result is keyed by pair or PlatformAgent, with None for changes to the project as a whole.
 
@@ -132,7 +133,10 @@ def _list_overlays(kustomizations: Kustomizations, run: RootRun) -> set[Overlay]
 
 
 def find_unread_submodules(base: DeployedFiles, head: DeployedFiles, run: RootRun) -> Iterator[Change]:
-    """Report new or updated submodules that the review could not read, but a later `commit` may compile."""
+    """Report new or updated Git submodules that the review could not read.
+
+    They count as widening, because they may define agents that `kagent-render commit` would later render.
+    """
     unread = {
         posixpath.join(run.root.repo_path, it.source.path)
         for it in run.diagnostics

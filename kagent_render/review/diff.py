@@ -48,14 +48,15 @@ def diff_revisions(
     progress: Progress,
     output_branch: str | None = None,
 ) -> Review:
-    """Compare the project roots that `options.path` selects on either side.
+    """Compare two Git revisions of the projects that `options.path` selects in either revision.
 
     Args:
         base: A revision, or a range such as `a..b` or `a...b`, as in `git diff`. Defaults to HEAD.
         head: A revision. Defaults to the working tree, or to the index if `options.staged` is set.
         options: Where to look for roots and how to compile them.
         progress: Called with a description of each step.
-        output_branch: The branch whose locks pin the artifacts and images of roots that have no output here.
+        output_branch: Where to read pinned artifact and image digests for projects whose output is not
+            committed beside their manifests.
 
     Raises:
         RenderError: The arguments conflict, a revision does not exist, or neither side has a root.
@@ -81,7 +82,7 @@ def diff_revisions(
 
 @dataclass(frozen=True, slots=True)
 class _Side:
-    """One side of the comparison, with the files of the whole repository."""
+    """The base or the head of the comparison, with the files of the whole repository."""
 
     ref: SideRef
     options: RunOptions
@@ -178,7 +179,7 @@ class _ReviewBuilder:
     errors: list[SideErrors] = field(default_factory=list)
 
     def add_root(self, old: Root | None, new: Root | None) -> None:
-        """Compare a root that exists on at least one side."""
+        """Compare a project's base and head versions and record the result. One of the two may be missing."""
         sources_only = not any(
             side.files.entries(output_path(root.repo_path, root.config.output))
             for side in (self.base, self.head)

@@ -109,7 +109,11 @@ FIXED_FIELD_GROUPS: Final[Mapping[str, str]] = {
     "volumes": "volumes",
     "wakeupProbe": "readiness",
 }
-"""Groups a target's fixed fields by purpose, so that equivalent fields of two targets are compared."""
+"""Maps each hard-coded ActorTemplate field to its purpose.
+
+Substrate API versions name some fields differently, such as `readyz` and `wakeupProbe`. When a project
+changes its target, fields with the same purpose are compared with each other.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,12 +139,12 @@ class Fact:
 
     @property
     def key(self) -> tuple[str, str, str]:
-        """The identity used to match this fact with its counterpart on the other side."""
+        """The key that identifies the same property in the base and the head."""
         return self.topic.name, self.path, self.name
 
     @property
     def scope(self) -> str:
-        """The server, boundary, skill or plugin that this fact describes, or else its agent."""
+        """The server, boundary, skill or plugin that has this property, or else the agent that has it."""
         return self.parent or f"agent {self.path}"
 
 
@@ -149,13 +153,13 @@ def _hash_text(text: str) -> str:
 
 
 def literal_fact(topic: Topic, path: str, name: str, value: str, parent: str = "") -> Fact:
-    """Create a fact whose value is redacted if its name or value suggests a credential."""
+    """Create a property to compare, hiding its value in the review if it looks like a credential."""
     shown = REDACTED if value not in _BOOLEANS and may_be_credential(name, value) else value
     return Fact(topic, path, name, shown, _hash_text(value), parent)
 
 
 def redacted_fact(topic: Topic, path: str, name: str, value: str, parent: str = "") -> Fact:
-    """Create a fact whose value is always redacted."""
+    """Create a property whose value is compared but never shown in the review."""
     return Fact(topic, path, name, REDACTED, _hash_text(value), parent)
 
 
@@ -208,7 +212,7 @@ def _format_scalar(value: Any) -> str:
 
 
 def lock_facts(lock: Lock) -> Iterator[Fact]:
-    """Yield the facts in a pair's lock. A lock has no tool lists or model names."""
+    """Yield the properties to compare from a pair's lock. Tools and model names come from `pair_facts`."""
     yield Fact(topics.TARGET, "", "", lock.target)
     variant = lock.harness.variant
     yield Fact(topics.VARIANT, "", "", _ADK_LABEL if variant in _ADK_VARIANTS else variant)
@@ -296,7 +300,7 @@ def _boundary_scope(path: str) -> str:
 
 
 def pair_facts(compiled: CompiledPair, policy: Policy) -> Iterator[Fact]:
-    """Yield the facts that cannot be read from a pair's lock, such as its tools and model settings."""
+    """Yield the properties to compare that a pair's lock lacks, such as tools and model settings."""
     harness, target = compiled.harness, get_target(compiled.target)
     yield Fact(topics.SUBSTRATE, "", "worker pool", effective_worker_pool(harness, policy))
     yield Fact(topics.SUBSTRATE, "", "snapshot location", effective_snapshot_location(harness, policy))
@@ -313,7 +317,7 @@ def pair_facts(compiled: CompiledPair, policy: Policy) -> Iterator[Fact]:
 
 
 def _env_facts(boundary: CompiledBoundary, builtin_names: frozenset[str]) -> Iterator[Fact]:
-    """Yield a fact for each literal environment variable, except those that the renderer reserves."""
+    """Yield the environment variables with literal values, except those that kagent-render reserves."""
     path = boundary.bundle.path
     for variable in boundary.env:
         if isinstance(variable.value, str) and variable.name not in RESERVED_NAMES | builtin_names:
@@ -391,12 +395,12 @@ def _header_fact(path: str, name: str, value: str | SecretKeyRef | ConfigMapKeyR
 
 
 def _url_fact(topic: Topic, path: str, name: str, url: str, parent: str = "") -> Fact:
-    """Create a fact for a URL. The query may contain a credential, so it is compared but not shown."""
+    """Record a URL for comparison. Its query string may contain a credential, so the review hides it."""
     return Fact(topic, path, name, redact_url(url) if url else "", url, parent)
 
 
 def model_topic(path: str) -> Topic:
-    """Return the topic for a ModelConfig field."""
+    """Return the category under which the review reports a change to a ModelConfig field."""
     match = _PROVIDER_FIELD.fullmatch(path)
     name = match[1] if match else ""
     if name in LIMIT_PARAMETERS:
@@ -405,12 +409,12 @@ def model_topic(path: str) -> Topic:
 
 
 def agent_topic(path: str) -> Topic:
-    """Return the topic for a PlatformAgent field."""
+    """Return the category under which the review reports a change to a PlatformAgent field."""
     return topics.LIMIT if _AGENT_LIMIT_FIELD.fullmatch(path) else topics.SETTING
 
 
 def agent_lock_facts(lock: AgentLock) -> Iterator[Fact]:
-    """Yield the facts in a PlatformAgent's lock."""
+    """Yield the properties to compare from a PlatformAgent's lock."""
     yield Fact(topics.VERSION, "", "operator", lock.upstream)
     yield Fact(topics.VERSION, "", "PlatformAgent", lock.agent.api_version)
     volumes = lock.image_volumes
@@ -437,7 +441,7 @@ def _locked_plugin_facts(plugin: LockedPlugin) -> Iterator[Fact]:
 
 
 def agent_facts(compiled: CompiledAgent) -> Iterator[Fact]:
-    """Yield the facts that cannot be read from a PlatformAgent's lock, such as its config values."""
+    """Yield the properties to compare that a PlatformAgent's lock does not record, such as config values."""
     yield from _platform_agent_spec_facts(compiled.agent)
     yield from _merged_env_facts(compiled)
     yield from _merged_config_facts(compiled)
@@ -453,7 +457,7 @@ def agent_facts(compiled: CompiledAgent) -> Iterator[Fact]:
 
 
 def _merged_env_facts(compiled: CompiledAgent) -> Iterator[Fact]:
-    """Yield a fact for each environment variable that results from merging all plugins.
+    """Yield, for comparison, each environment variable that results from merging all plugins.
 
     Removing a variable widens access only if it overrode an operator default, which then applies again.
     """
@@ -465,10 +469,11 @@ def _merged_env_facts(compiled: CompiledAgent) -> Iterator[Fact]:
 
 
 def _merged_config_facts(compiled: CompiledAgent) -> Iterator[Fact]:
-    """Yield a fact for each plugin-settable config value, after all plugins are merged.
+    """Yield, for comparison, each config value that plugins can set, after all plugins are merged.
 
-    Removing a key can widen access, because an unknown default then applies. Removing a whole toolset or
-    platform cannot, so each of those is a separate `Fact.scope`.
+    Removing a single key counts as widening, because an unknown default then applies. Removing a whole
+    toolset or enabled chat platform does not. Each of those gets its own `Fact.scope`, so that
+    `compare_facts` can tell the two cases apart.
     """
     for file, config in config_map_values(compiled.agent, compiled.configured).items():
         for subtree in (name for name in ALLOWED_SUBTREES if name in config):
@@ -522,7 +527,7 @@ def _plugin_scope(plugin: str) -> str:
 
 
 def config_facts(config: RenderConfig) -> Iterator[Fact]:
-    """Yield the facts in a RenderConfig."""
+    """Yield the settings in `kagent-render.yaml` that the review compares."""
     yield Fact(topics.OUTPUT, "", "output", config.output)
     yield Fact(topics.LIMIT, "", "retention.revisions", str(config.retention.revisions))
     yield Fact(topics.PROTECTION, "", "retention.protect", "true" if config.retention.protect else "false")
@@ -537,7 +542,10 @@ def config_facts(config: RenderConfig) -> Iterator[Fact]:
 
 
 def target_facts(policy: Policy) -> Iterator[Fact]:
-    """Yield the properties that the target gives every ActorTemplate. These are reported once per root."""
+    """Yield the ActorTemplate properties that depend on the Substrate API version, such as the sandbox.
+
+    They are the same for all pairs, so the review reports them once per project.
+    """
     target = get_target(policy.target)
     for name, value in _describe_target(target):
         yield _target_fact(name, value)
@@ -570,7 +578,10 @@ def _describe_target(target: Target) -> Iterable[tuple[str, str]]:
 
 
 def _format_builtin_env(target: Target, policy: Policy) -> str:
-    """Describe the variables that the target adds. The controller URL is reported as a separate fact."""
+    """Describe the environment variables that every ActorTemplate gets for this Substrate API version.
+
+    The URL from `spec.controller` is shown as "the controller", so that a change to it is not reported twice.
+    """
     names: defaultdict[str, list[str]] = defaultdict(list)
     for variable in target.variables(policy):
         value = "the controller" if variable.value == policy.controller_url else str(variable.value)

@@ -55,7 +55,7 @@ _MAX_LEADING_AGENTS: Final = 20
 
 
 class _Stage(IntEnum):
-    """The order in which blocks get space in the comment."""
+    """The priority of a part of the pull request comment, used when not everything fits the size limit."""
 
     PRIORITY_ROW = auto()
     PRIORITY_CHANGE = auto()

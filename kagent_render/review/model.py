@@ -68,7 +68,9 @@ STATE_DESCRIPTIONS: Final[Mapping[LockState, str]] = {
 
 @dataclass(frozen=True, slots=True)
 class SubjectSnapshot:
-    """A subject on one side of the comparison. Facts are loaded lazily, because most subjects are unchanged.
+    """The state of a pair, PlatformAgent or project configuration in either the base or the head.
+
+    The properties to compare (facts) are loaded on demand, because most agents are unchanged.
 
     Attributes:
         messages: The errors that explain `state`.
@@ -106,11 +108,11 @@ def classify_lock(diagnostics: Iterable[Diagnostic]) -> LockState:
 
 @dataclass(frozen=True, slots=True)
 class DiffNode:
-    """A sub-agent or plugin in a subject's tree.
+    """A sub-agent or plugin in the tree that the review draws for a pair or PlatformAgent.
 
     Attributes:
         template: The AgentTemplate name. Empty for a plugin.
-        note: The agent's isolation mode, or the plugin's profile.
+        note: Shared or Dedicated for an agent, or the `targetProfile` of a plugin.
         kind: How the node changed, or None if it did not.
     """
 
@@ -157,7 +159,7 @@ def _make_node(
 
 
 def _index_nodes(facts: Iterable[Fact]) -> dict[str, tuple[str, str]]:
-    """Map each node's path to its template and note."""
+    """Map each sub-agent's binding path, or plugin's name, to its `DiffNode.template` and `DiffNode.note`."""
     values = {fact.key: fact.value for fact in facts}
     agents = {
         path: (value, values.get((topics.ISOLATION.name, path, ""), ""))
@@ -191,10 +193,10 @@ class Caveat:
 
     @property
     def widens(self) -> bool:
-        """Whether this caveat counts as widening.
+        """Whether this problem, such as a stale lock, makes the review report widening.
 
-        All do, except when another kagent-render release wrote the base's lock, as is normal after an
-        upgrade.
+        It normally does, because the review cannot tell what is deployed. The exception is a lock in the base
+        that is stale only because another kagent-render release wrote it, as is normal after an upgrade.
         """
         return not (self.side == BASE and self.state is LockState.OTHER_RELEASE)
 
@@ -206,7 +208,7 @@ class Caveat:
 
 @dataclass(frozen=True, slots=True)
 class Subject:
-    """A pair, PlatformAgent or root that changed or has caveats.
+    """A pair, PlatformAgent or project that changed or has a caveat, such as a stale lock.
 
     Attributes:
         root: The project root's path in the repository. Empty for the top level.
@@ -225,7 +227,7 @@ class Subject:
 
     @property
     def effect(self) -> Effect:
-        """The overall effect. New agents and uncertain subjects count as widening."""
+        """The overall effect on access. It is widening for any new agent, or if `is_uncertain` is true."""
         if self.is_uncertain or self._is_new or any(change.widens for change in self.changes):
             return Effect.WIDENS
         narrowing = any(change.effect is Effect.NARROWS for change in self.changes)
@@ -233,7 +235,7 @@ class Subject:
 
     @property
     def is_uncertain(self) -> bool:
-        """Whether any caveat counts as widening."""
+        """Whether a problem, such as a stale lock or a compile error, could hide a gain in access."""
         return any(caveat.widens for caveat in self.caveats)
 
     @property
@@ -249,9 +251,10 @@ def compare_subject(
     after: SubjectSnapshot | None,
     output_changes: Sequence[Change] = (),
 ) -> Subject | None:
-    """Compare two snapshots of a subject. Return None if there are no changes or caveats.
+    """Compare the base and head versions of a pair, PlatformAgent or project configuration.
 
-    `output_changes` are the changes to the subject's output that its manifests do not explain.
+    Return None if nothing changed and neither version has a problem such as a stale lock. `output_changes`
+    are added to the result. They describe edits to output files that do not follow from the manifests.
     """
     same = before and after and before.is_current and after.is_current and before.files == after.files
     if same and not output_changes:
@@ -307,9 +310,9 @@ def _collect_caveats(name: str, side: SubjectSnapshot | None) -> tuple[Caveat, .
 
 
 def _source_facts(side: SubjectSnapshot | None) -> tuple[Fact, ...] | None:
-    """Return the facts compiled from a subject's manifests.
+    """Return the properties to compare for a pair, PlatformAgent or project, compiled from its manifests.
 
-    The result is empty if the manifests do not define the subject, and None if they fail to compile.
+    The result is empty if it does not exist in this version, and None if its manifests fail to compile.
     """
     if not _is_declared(side):
         return ()
@@ -336,7 +339,7 @@ def _lock_only_changes(
 
 @dataclass(frozen=True, slots=True)
 class SideRef:
-    """The display name and commit ID of one side. `commit` is None for the working tree and the index."""
+    """The display name and commit ID of the base or head. `commit` is None for the working tree or index."""
 
     name: str
     commit: str | None = None
@@ -350,7 +353,7 @@ class SideRef:
 
 @dataclass(frozen=True, slots=True)
 class SideErrors:
-    """The errors found while compiling one root on one side."""
+    """The errors found while compiling one project in either the base or the head."""
 
     side: SideRef
     root: Root
@@ -364,7 +367,7 @@ class Review:
     Attributes:
         base: The older side.
         head: The newer side.
-        subjects: The pairs, PlatformAgents and roots that changed or have caveats.
+        subjects: The pairs, PlatformAgents and roots that changed or have a problem such as a stale lock.
         unchanged: The number of remaining subjects of each type.
         errors: Compilation errors, grouped by side and root.
     """
@@ -377,12 +380,12 @@ class Review:
 
     @property
     def changes(self) -> list[Change]:
-        """The changes to all subjects."""
+        """The changes to all pairs, PlatformAgents and project configurations."""
         return [change for subject in self.subjects for change in subject.changes]
 
     @property
     def differs(self) -> bool:
-        """Whether any subject changed or has a caveat."""
+        """Whether there is anything to report: a change, or a problem such as a stale lock."""
         return bool(self.subjects)
 
     @property
@@ -397,7 +400,7 @@ class Review:
 
     @property
     def uncertain(self) -> Sequence[Subject]:
-        """The subjects that do not compile or whose committed output does not match their manifests."""
+        """The agents and projects that do not compile, or whose output does not match their manifests."""
         return [subject for subject in self.subjects if subject.is_uncertain]
 
     @property
@@ -410,7 +413,7 @@ class Review:
 
     @property
     def from_other_release(self) -> Sequence[Subject]:
-        """The subjects whose base lock was written by a different release."""
+        """The pairs and PlatformAgents whose lock in the base came from another kagent-render release."""
         caveats = ((subject, caveat) for subject in self.subjects for caveat in subject.caveats)
         return [subject for subject, caveat in caveats if not caveat.widens]
 
@@ -463,7 +466,7 @@ _JSON_NAME_KEYS = {
 
 
 def review_to_json(review: Review) -> dict[str, Any]:
-    """Convert a review to JSON data. Unchanged subjects appear only as counts."""
+    """Convert a review to JSON data. Unchanged pairs and PlatformAgents appear only as counts."""
     subjects = {
         key: [_subject_to_json(subject) for subject in review.subjects if subject.type is kind]
         for kind, key in _JSON_KEYS.items()

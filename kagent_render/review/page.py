@@ -117,7 +117,7 @@ def _group_by_path(section: Section) -> tuple[tuple[str, tuple[Change, ...]], ..
 
 
 def _draw_subject(index: int, subject: Subject) -> str:
-    """Draw a subject's agent tree as SVG, or return "" for a project root."""
+    """Draw the tree of a pair or PlatformAgent as SVG. Return "" for a project configuration."""
     if subject.type is SubjectType.ROOT:
         return ""
     root_changed = any(not change.path for change in subject.changes)

@@ -1,6 +1,7 @@
-"""Arrange a review for reading: shared changes appear once, and the most important changes come first.
+"""Arrange a review into sections, with the most important changes first.
 
-The text, Markdown and HTML formats show these sections. JSON output lists every change of every subject.
+A change that several agents have in common is shown once. The text, Markdown and HTML formats use these
+sections, whereas JSON output repeats the change for each agent.
 """
 
 from __future__ import annotations
@@ -18,18 +19,18 @@ from kagent_render.review.topics import Effect
 
 _MIN_GROUP_SIZE: Final = 3
 _ROUTINE_TOPICS: Final = (topics.REQUIREMENT, topics.RETAINED)
-"""Topics that change as a side effect of other edits. Their neutral changes are shown only as counts."""
+"""Categories of change that are side effects of other edits. Those not affecting access are only counted."""
 
 _Places = tuple[tuple[int, str], ...]
-"""The subject index and binding path of each occurrence of a change."""
+"""Where a change occurs, as (index in `Review.subjects`, binding path) tuples."""
 
 
 @dataclass(frozen=True, slots=True)
 class Section:
-    """A section of the review, for one subject or for a group of agents that have the same changes.
+    """A section of the review, for one agent or project, or for a group of agents with the same changes.
 
     Attributes:
-        subject: The source of the section's overall effect and summary. These also count the changes that
+        subject: What the section is about. The heading summarizes all its changes, including those that
             were moved to a group's section.
         changes: The changes to show in this section.
         agents: The members of a group. Empty for a single subject.
@@ -48,7 +49,7 @@ class Section:
 
 
 def subject_title(subject: Subject) -> str:
-    """Return a subject's unescaped name, with its type and root if they are not obvious."""
+    """Return an unescaped heading, such as `team/python/helper` or `platform agent team/ops in prod`."""
     root = f" in {subject.root}" if subject.root and subject.type is not SubjectType.ROOT else ""
     kind = f"{subject.type} " if subject.type is not SubjectType.PAIR else ""
     return f"{kind}{subject.name}{root}"
@@ -107,7 +108,8 @@ def _is_routine(change: Change) -> bool:
 def _arrange(changes: Iterable[Change]) -> tuple[Change, ...]:
     """Sort changes for display, with skills, tools and credentials first.
 
-    Neutral changes in `_ROUTINE_TOPICS` come last, reduced to one row of counts per topic.
+    Side effects that do not affect access, such as newly retained ActorTemplates, come last and are shown
+    only as counts.
     """
     ordered = sorted(
         changes, key=lambda change: (change.topic not in topics.PRIORITY, change_sort_key(change))

@@ -1,4 +1,4 @@
-"""Load one side of a review: compile a root in memory and compare it with its committed output."""
+"""Load the base or head of a review: compile a project in memory and check its committed output."""
 
 from __future__ import annotations
 
@@ -76,7 +76,7 @@ class CommittedLock:
 
     @property
     def facts(self) -> FactLoader | None:
-        """A loader for the lock's facts, or None if there is no readable lock."""
+        """A function that returns the lock's properties to compare, or None if there is no readable lock."""
         lock = self.lock
         if lock is None:
             return None
@@ -109,7 +109,7 @@ class CommittedLocks:
 
 @dataclass(frozen=True, slots=True)
 class RootSnapshot:
-    """A project root on one side of the comparison.
+    """A compiled project in either the base or the head.
 
     Attributes:
         root_subject: The root's own configuration and errors.
@@ -187,7 +187,7 @@ def _needs_download(preparation: Preparation) -> bool:
 def _snapshot_root_subject(
     root: Root, run: RootRun, subjects: Mapping[Owner, SubjectSnapshot]
 ) -> SubjectSnapshot:
-    """Collect the root's configuration and every error that `subjects` do not already account for."""
+    """Collect a project's settings, and the errors not already reported for a pair or PlatformAgent."""
     facts = tuple(config_facts(run.config))
     files = {"": repr([(fact.key, fact.value, fact.fingerprint) for fact in facts]).encode()}
     if run.config.target is not None and run.preparation.inventory.harnesses:
@@ -216,14 +216,17 @@ def _error_messages(diagnostics: Iterable[Diagnostic]) -> tuple[str, ...]:
 
 
 class _SubjectLoader:
-    """Builds subject snapshots from a compiled root. The output reader must still be open."""
+    """Collects what the review compares for each pair and PlatformAgent in a compiled project.
+
+    Committed locks are read on demand, so `output` must stay open while the loader is used.
+    """
 
     def __init__(self, run: RootRun, output: OutputReader) -> None:
         self._run = run
         self._locks = CommittedLocks(output)
 
     def load_all(self) -> dict[Owner, SubjectSnapshot]:
-        """Return every pair and PlatformAgent, including those that failed or have only an orphaned lock."""
+        """Return every pair and PlatformAgent, even if it failed to compile or only its lock remains."""
         run = self._run
         declared: dict[Owner, SubjectSnapshot] = {
             outcome.pair: self._load_pair(outcome) for outcome in run.preparation.pairs
@@ -290,7 +293,10 @@ class _SubjectLoader:
     def _with_committed_lock(
         self, side: SubjectSnapshot, owner: Owner, same_inputs: Callable[[CommittedLock], bool]
     ) -> SubjectSnapshot:
-        """Add the committed lock's facts and revision to `side` if that lock is out of date."""
+        """Return `side` with the contents and revision of the committed lock, if that lock is out of date.
+
+        The review can then also show how the committed locks differ, not only how the manifests do.
+        """
         if side.is_current:
             return side
         committed = self._locks.read(owner)
@@ -313,7 +319,7 @@ class _SubjectLoader:
 
 
 class SkillReader:
-    """Reads one side's skills and checks where their content comes from."""
+    """Reads the files of skills in the base or the head, and verifies them against their pinned digests."""
 
     def __init__(self, side: RootSnapshot | None, options: RunOptions, progress: Progress) -> None:
         self._side = side
@@ -322,9 +328,10 @@ class SkillReader:
         self._packages: dict[tuple[ArtifactSource, bool], Package | None] = {}
 
     def is_from_source(self, pair: PairRef, path: str, name: str) -> bool:
-        """Return whether the skill's pinned digest matches what its source serves, or a cached download.
+        """Return whether downloading the skill from its declared source gives the digest pinned for it.
 
-        Vendored copies and locks are not trusted for this, because the change under review can edit them.
+        A cached download is accepted. A vendored copy is not, because the author of the change under review
+        could have edited both that copy and the lock.
         """
         assert self._side is not None
         load_facts = self._side.subjects[pair].prepared
@@ -379,9 +386,10 @@ def _skill_sources(template: AgentTemplate, name: str) -> Iterator[tuple[Artifac
 
 
 def add_skill_patches(subject: Subject, pair: PairRef, before: SkillReader, after: SkillReader) -> Subject:
-    """Return a copy of `subject` with file diffs for its changed skills.
+    """Return a copy of a pair's review result with file diffs added for its changed skills.
 
-    If a skill's source changed, also check that the new source serves the pinned content.
+    Moving a skill to another source, such as a new registry, counts as widening. This function makes the
+    change neutral if a download from the new source matches the skill's pinned digest.
     """
     patched = _patch_skill_changes(subject.changes, pair, before, after)
     changes = sorted((_verify_source(change, pair, after) for change in patched), key=change_sort_key)

@@ -96,7 +96,7 @@ def display_name(change: Change) -> str:
 
 
 def summarize_changes(subject: Subject) -> str:
-    """List the topics that changed, most important first, such as `tool ×2, prompt`."""
+    """List the categories of the changes, most important first, such as `tool ×2, prompt`."""
     if subject.kind is ChangeKind.ADDED:
         return f"new {subject.type}"
     if subject.kind is ChangeKind.REMOVED:
@@ -117,7 +117,7 @@ def summarize_changes(subject: Subject) -> str:
 
 
 def describe_caveat(caveat: Caveat, sides: Mapping[str, str]) -> str:
-    """Format a caveat. `sides` maps `BASE` and `HEAD` to their display names."""
+    """Describe a problem such as a stale lock. `sides` maps `BASE` and `HEAD` to their display names."""
     return f"in {sides[caveat.side]}, {caveat.text}"
 
 
@@ -128,12 +128,12 @@ def patch_title(patch: Patch) -> str:
 
 
 def count_effects(subject: Subject) -> Mapping[Effect, int]:
-    """Count a subject's changes by effect."""
+    """Count how many of the changes to an agent or project are widening, narrowing and neutral."""
     return {effect: sum(change.effect is effect for change in subject.changes) for effect in Effect}
 
 
 def format_text(review: Review, style: Style) -> Iterator[str]:
-    """Yield the lines of terminal output: the verdict, then each subject's tree and changes."""
+    """Yield the lines of terminal output: a one-line summary, then the details for each agent or project."""
     base, head = (style.bold(one_line(str(side))) for side in (review.base, review.head))
     yield f"{base} {style.dim('→')} {head}"
     paint = style.bad if review.widens else style.good

@@ -1,7 +1,7 @@
 """Unified diffs with bounded run time and redacted credentials.
 
-`difflib` is quadratic, so long texts are first split at lines that are unique in both. A segment that would
-exceed the comparison budget is reported as replaced.
+`difflib` takes quadratic time, so long texts are first split into segments at lines that occur exactly once
+in each text. A segment that is still too expensive to compare is shown as entirely removed and added.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from kagent_render.api.credentials import looks_like_credential
 
 _CONTEXT_LINES: Final = 3
 _BASE_COMPARISON_BUDGET: Final = 1_000_000
-"""The minimum budget. Comparing a segment costs its old line count times its new line count."""
+"""The number of line comparisons that any diff may use. Very long texts are allowed more."""
 _COMPARISON_BUDGET_PER_LINE: Final = 100
 _AUTOJUNK_LINES: Final = 200
 """From this length, `SequenceMatcher` ignores frequent lines."""

@@ -18,7 +18,7 @@ READY: Final = "Ready"
 PROTECTED: Final = "true"
 EGRESS_ENFORCED: Final = "enforced"
 PLACEHOLDER_SUFFIX: Final = ", injected by the gateway"
-"""Marks a credential for which the runtime gets only a placeholder."""
+"""Appended to a credential's description if the egress gateway injects it and the agent never sees it."""
 
 
 class Effect(StrEnum):
@@ -69,7 +69,10 @@ def _classify_limit(before: str, after: str) -> Effect:
 
 
 def _classify_reference(before: str, after: str) -> Effect:
-    """Treat a new tag as neutral, because images are pulled by digest."""
+    """Classify a changed image reference: neutral if only the tag differs, and otherwise widening.
+
+    Images are pulled by digest, so the tag alone does not decide what runs.
+    """
     old, new = (re.sub(r":[^:/]*$", "", reference) for reference in (before, after))
     return Effect.NEUTRAL if old == new else Effect.WIDENS
 
@@ -102,7 +105,7 @@ PROTECTION_CHANGE: Final = _on_transition_to(PROTECTED, Effect.WIDENS, "widens i
 
 @dataclass(frozen=True, slots=True)
 class EffectRule:
-    """The effects of adding, removing and changing a fact."""
+    """How adding, removing or changing a property, such as a tool, affects an agent's access."""
 
     added: Classifier
     removed: Classifier
@@ -121,13 +124,13 @@ ALWAYS_NEUTRAL: Final = EffectRule(NEUTRAL, NEUTRAL, NEUTRAL)
 
 @dataclass(frozen=True, slots=True)
 class Topic:
-    """A category of facts, with the rule that classifies changes to them.
+    """A category of agent properties, such as tools or hosts, with the rule that classifies their changes.
 
     Attributes:
         name: The identifier in JSON output.
         title: The label in other output formats.
         is_text: Show long values as a line diff.
-        implied_by_scope: Omit the change if the fact's whole scope was added or removed.
+        implied_by_scope: Omit the change if the whole agent, server or other owner was added or removed.
     """
 
     name: str
@@ -255,9 +258,9 @@ EDIT: Final = Topic("edit", "edit", "an edit with no effect, such as reordering"
 RETAINED: Final = Topic("retained", "retained", "a retained revision", ALWAYS_NEUTRAL)
 
 TOPICS: Final = tuple(topic for topic in tuple(globals().values()) if isinstance(topic, Topic))
-"""All topics, most important first."""
+"""All categories of change, most important first."""
 
 PRIORITY: Final = (SKILL, SOURCE, S3_ENDPOINT, TOOL, CREDENTIAL, BINDING)
-"""The topics that a review shows first and always names in a summary."""
+"""The categories of change that a review shows first and always names in a summary."""
 
 RANK: Final = {topic.name: rank for rank, topic in enumerate(TOPICS)}
