@@ -87,7 +87,7 @@ def validate_issuers(issuers: Sequence[Issuer]) -> list[FieldViolation]:
         problems.append(FieldViolation("issuer", "an issuer is configured twice", "merge the two entries"))
     elif any(a.prefix.startswith(b.prefix) for a, b in permutations(issuers, 2)):
         # One issuer could impersonate a subject of the other and access its instances.
-        message = "two issuers could produce the same subject"
+        message = "the `prefix` values of two issuers overlap, so one could impersonate the other's users"
         problems.append(FieldViolation("prefix", message, "give the issuers non-overlapping prefixes"))
     return problems
 

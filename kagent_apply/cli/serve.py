@@ -152,7 +152,9 @@ def summarize_settings(settings: Settings, directory: Path) -> Mapping[str, str]
         "ref": settings.ref,
         "commits": f"polled every {settings.poll:g} s and on SIGHUP",
         "calls": f"{settings.listen}, {'with TLS' if settings.tls_cert else 'without TLS (loopback only)'}",
-        "callers": "must authenticate" if settings.authenticated else "not authenticated; all act as `local`",
+        "callers": "must authenticate"
+        if settings.authenticated
+        else "not authenticated; all are user `local`",
         "actors": _describe_actors(settings),
         "store": _describe_store(settings, directory),
     }

@@ -265,7 +265,7 @@ class GarbageCollector:
                 EventKind.TEMPLATE_KEPT,
                 identity.namespace,
                 identity.name,
-                "not deleted: the object was modified",
+                "not deleted: the ActorTemplate changed after it was found to be unused",
             )
         elif response.status != _NOT_FOUND:
             message = f"deletion failed with HTTP {response.status}"

@@ -162,7 +162,7 @@ def _pair_ready_condition(
         return StatusCondition("Ready", "True", "Ready")
     problem = status.problem if status is not None else ""
     return StatusCondition(
-        "Ready", "False", "ActorTemplatePending", problem or "the revision is not serving yet"
+        "Ready", "False", "ActorTemplatePending", problem or "new instances cannot use this revision yet"
     )
 
 

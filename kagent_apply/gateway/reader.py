@@ -52,7 +52,7 @@ _TASK_LOST: Final = Failure(
     "its tools may already have run; send the message again if that is safe",
 )
 _OUT_OF_ORDER: Final = Failure(
-    "ACTOR_PROTOCOL_ERROR", "the agent's runtime did not send the task's next event", _LOG_HINT
+    "ACTOR_PROTOCOL_ERROR", "the agent's runtime skipped part of its reply or ended it early", _LOG_HINT
 )
 _TOO_LARGE: Final = Failure(
     "OUTPUT_TOO_LARGE", "the agent's output exceeds the limit for one task", "ask for a shorter answer"

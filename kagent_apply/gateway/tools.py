@@ -79,7 +79,7 @@ async def _route(conversations: Conversations, request: Request) -> ASGIApp:
     path = request.scope["path"].removeprefix(_PREFIX)
     if _parent_member(caller.instance, path) != caller.path:
         fields = {"instance": caller.instance.id, "member": caller.path}
-        _LOGGER.warning("an agent tried to call a binding outside its boundary", extra=fields)
+        _LOGGER.warning("an agent tried to call a sub-agent that is not bound to it", extra=fields)
         return PlainTextResponse("the agent has no such Dedicated binding", HTTPStatus.FORBIDDEN)
     if request.method != "POST":
         return Response(status_code=HTTPStatus.METHOD_NOT_ALLOWED, headers={"Allow": "POST"})

@@ -268,7 +268,7 @@ class PairLister:
         path = f"{output.path}/{namespace}"
         names = self._read_resources(path, tree)
         if names is None:
-            raise ValueError(f"`{sanitize_text(path)}` is listed but has no `{KUSTOMIZATION}`")
+            raise ValueError(f"`{sanitize_text(path)}` is listed as a resource but has no `{KUSTOMIZATION}`")
         for name in dict.fromkeys(names):
             harness, _, template = name.partition("/")
             if has_valid_path(PairRef(namespace, harness, template)):
@@ -320,7 +320,7 @@ def _record_errors(listing: Listing, scope: Scope) -> Iterator[None]:
 
 
 def _not_a_directory(path: str) -> str:
-    return f"`{sanitize_text(path)}` is listed but is not a directory"
+    return f"`{sanitize_text(path)}` is listed in a kustomization but is not a directory"
 
 
 def _parse_output_directory(path: str, data: bytes) -> str:

@@ -154,7 +154,9 @@ class CommitReader:
     def _state(self, location: PairLocation) -> VerifiedRevision | InvalidPair | None:
         tree = location.tree
         if tree is None:
-            return InvalidPair(f"`{sanitize_text(location.directory)}` is listed but is not a directory")
+            return InvalidPair(
+                f"`{sanitize_text(location.directory)}` is listed in a kustomization but is not a directory"
+            )
         if self._total_bytes > MAX_SNAPSHOT_BYTES:
             return InvalidPair(
                 f"the commit's locks and manifests exceed {MAX_SNAPSHOT_BYTES >> 20} MiB in total"

@@ -122,7 +122,7 @@ class _Service(a2a_pb2_grpc.A2AServiceServicer):
         except OSError as error:
             await abort(context, "FAILED_PRECONDITION", f"cannot use the data directory: {error.strerror}")
         if any(first.message_id != message.message_id for first in log.events[0].task.history):
-            await abort(context, "FAILED_PRECONDITION", "the task is not waiting for another message")
+            await abort(context, "FAILED_PRECONDITION", "the task was started by a different message")
         return log
 
     async def _attach(self, task_id: str, context: ServicerContext) -> EventLog:

@@ -249,7 +249,7 @@ def _describe(error: BaseException) -> Failure:
         failure = Failure(
             "STORAGE_FAILED",
             f"cannot use the data directory: {error.strerror}",
-            "check its free space and permissions",
+            "check the directory's free space and permissions",
         )
     else:
         failure = Failure(

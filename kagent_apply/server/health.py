@@ -52,7 +52,7 @@ class HealthService:
     def check(self, service: str) -> Any:
         """Return a service's status, or raise `RpcError` if the service is unknown."""
         if service not in self._services:
-            hint = "omit the name to check the whole server"
+            hint = "leave `service` empty to check the health of the whole server"
             raise RpcError(RpcFailure("NOT_FOUND", Reason.CALL_NOT_SERVED, "unknown service", hint))
         return HealthCheckResponse(status=self._status)
 

@@ -39,7 +39,7 @@ from kagent_apply.server.rpc import Dependencies, RpcContext, RpcMethod, require
 _UNSUPPORTED_FILTERS: Final = {5: "agent_template", 6: "harness"}
 """Filters that later kagent versions added to ListAgentInstancesRequest, by field number."""
 
-_FILTER_HINT: Final = "remove the filter and apply it on the client"
+_FILTER_HINT: Final = "omit the filter, and filter the results in your client"
 
 Item = TypeVar("Item", Instance, Share)
 

@@ -140,7 +140,8 @@ def read_credentials(tls: ClientTLS) -> Any:
     """Load gRPC channel credentials. Raise DriverRejectedError if a file is unreadable or not PEM."""
     if tls.key and not tls.certificate:
         raise DriverRejectedError(
-            "the Substrate client key has no certificate", "specify both the key and the certificate"
+            "a client key for Substrate was given without a client certificate",
+            "specify both the key and the certificate",
         )
     certificate = _read_pem(tls.certificate) if tls.certificate else None
     key = _read_pem(tls.key) if tls.key else certificate

@@ -31,7 +31,7 @@ CONTROLLER_MESSAGES: Final = {
 
 _NORMAL_OUTCOMES: Final = {
     PhaseResult.DONE: "operation finished",
-    PhaseResult.LOST: "operation was taken over or superseded",
+    PhaseResult.LOST: "operation was taken over by another replica or replaced by a newer request",
     PhaseResult.STOPPED: "operation paused for shutdown",
 }
 
@@ -132,7 +132,9 @@ class EventReporter:
         else:
             fields |= {"behind": event.behind, "problem": event.example.problem}
             fields |= _pair_fields(event.example.agent)
-            _REVISION_LOG.warning("some pairs are not up to date; showing the first", extra=fields)
+            _REVISION_LOG.warning(
+                "some pairs do not serve their committed revision; showing one", extra=fields
+            )
 
     def on_controller(self, event: ControllerEvent) -> None:
         """Count and log a controller event."""

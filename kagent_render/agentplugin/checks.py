@@ -54,8 +54,8 @@ def _check_profile(plugin: AgentPlugin, *, front_door: bool) -> Iterator[Diagnos
         yield plugin.document.diagnostic(
             Reason.PLUGIN_NOT_SERVED,
             _PROFILE_FIELD,
-            "the plugin is in the default profile, but `platformFrontDoor` sends every chat to"
-            f" `{PLATFORM_PROFILE}`",
+            "chats will not use this plugin: it has no `targetProfile`, but `platformFrontDoor`"
+            f" sends every chat to the profile `{PLATFORM_PROFILE}`",
             hint=f"set `targetProfile: {PLATFORM_PROFILE}`",
             severity=Severity.WARNING,
         )
@@ -210,7 +210,9 @@ def _check_contents(plugin: AgentPlugin, manifest: HermesManifest, note: str) ->
     """Warn about missing files, or a manifest name that differs from the AgentPlugin's."""
     problems = [note] if note else []
     if manifest.name not in ("", plugin.name):
-        problems.append(f"its manifest has the name `{manifest.name}`, which Hermes uses to look up skills")
+        problems.append(
+            f"its manifest has the name `{manifest.name}`, so the agent looks up its skills under that name"
+        )
     if problems:
         yield _image_warning(
             plugin,

@@ -384,7 +384,7 @@ def _report_erased(plugin: AgentPlugin, replacements: Sequence[Replacement]) -> 
 
 
 def _report_nulls(plugin: AgentPlugin, paths: Sequence[FieldPath]) -> Diagnostic:
-    message = f"setting {format_paths(paths)} to null erases the profile's own settings there"
+    message = f"setting {format_paths(paths)} to null erases the agent's existing settings under the same key"
     hint = "set a value, or remove the key"
     position = config_position(plugin, *paths)
     return _config_diagnostic(plugin, Reason.PLUGIN_CONFIG_ERASES, message, hint, position, _WARNING)
@@ -424,7 +424,9 @@ def _report_unreadable(plugin: AgentPlugin, paths: Sequence[FieldPath]) -> Diagn
 
 
 def _report_shadowed(plugin: AgentPlugin, paths: Sequence[FieldPath]) -> Diagnostic:
-    message = f"the operator's managed config overrides {format_paths(paths)} in every profile"
+    message = (
+        f"this setting has no effect, because the operator overrides {format_paths(paths)} in every profile"
+    )
     hint = f"remove {format_paths(paths)}"
     position = config_position(plugin, *paths)
     return _config_diagnostic(plugin, Reason.PLUGIN_NOT_SERVED, message, hint, position, _WARNING)

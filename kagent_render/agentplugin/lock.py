@@ -354,4 +354,4 @@ def _external_causes(old: AgentLock, new: AgentLock) -> Iterator[StaleCause]:
     if old.plugins == new.plugins and old.files.get(status) != new.files.get(status):
         yield StaleCause(f"the plugin statuses in `{status}` of {_AGENT} `{new.agent.name}` changed")
     if old.schema != new.schema:
-        yield StaleCause("the lock uses a different schema revision")
+        yield StaleCause("the lock was written in a different version of the lock format")

@@ -173,7 +173,7 @@ def _format_check_summary(report: RootReport, lines: Sequence[_ArtifactRow]) -> 
 def _format_write_summary(root: VendoredRoot, report: RootReport, lines: Sequence[_ArtifactRow]) -> str:
     if not root.written:
         failed = any(diagnostic.is_error for diagnostic in report.diagnostics)
-        return "nothing was written" if failed else "nothing was written, because another root failed"
+        return "nothing was written" if failed else "nothing was written, because another project failed"
     counts = Counter(line.state for line in lines)
     parts = [f"{state} {counts[state]}" for state in ArtifactState if counts[state]]
     if root.store is not None and root.store.uses.source_errors:

@@ -48,7 +48,7 @@ def command(options: CliOptions, statement: str | None, builder_id: str | None) 
         runs = [result.run for result in results if result.run is not None]
         _write_statement(build_statement(runs, options, builder_id), statement)
     elif statement is not None:
-        click.echo("no statement was written, because verification failed", err=True)
+        click.echo("no provenance statement was written, because verification failed", err=True)
     sys.exit(status)
 
 

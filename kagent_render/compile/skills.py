@@ -94,7 +94,7 @@ def check_skill_names(template: AgentTemplate) -> Iterator[Diagnostic]:
                 Reason.DUPLICATE_SKILL_NAME,
                 field,
                 f"the template selects two skills named `{name}`",
-                hint="select it from one source only",
+                hint="select the skill from only one artifact",
             )
         known.add(directory)
 

@@ -48,7 +48,7 @@ _ENV_INDEX = re.compile(r"env\[(\d+)\]")
 CREDENTIALS: Final = "credentials"
 """A special field name that selects every value that comes from a Secret."""
 
-_FIXED_NOTE = "the same for every boundary of this target"
+_FIXED_NOTE = "set by kagent-render in every ActorTemplate for this `spec.target`"
 _MAX_VALUE_LENGTH = 100
 _SETTINGS: Mapping[str, FieldPath] = {
     "KAGENT_URL": ("spec", "controller"),
@@ -57,7 +57,7 @@ _SETTINGS: Mapping[str, FieldPath] = {
     "KAGENT_GATEWAY_URL": ("spec", "controller"),
     TOOLS_URL: ("spec", "tools", "url"),
 }
-_HIDDEN_CREDENTIAL = "a literal that looks like a credential, not shown"
+_HIDDEN_CREDENTIAL = "the value looks like a credential, so it is not shown"
 _HIDDEN_LITERAL = "a literal, not shown"
 _MODEL_HEADERS: FieldPath = ("spec", "defaultHeaders")
 _FILES_NOTE = "configuration files for the runtime's CLI, generated from the same values"
@@ -226,7 +226,7 @@ class _BoundaryExplainer:
         template = self._compiled.nodes[0].template
         name_source = Provenance(template.document, ("metadata", "name"))
         harness_source = Provenance(self._bundle.harness.document, ("metadata", "name"))
-        name_note = "built from the template, Harness and binding path, plus a hash that covers the spec"
+        name_note = "the AgentTemplate name, Harness name and binding path, plus a content hash"
         namespace = Provenance(template.document, ("metadata", "namespace"))
         sources = {
             "metadata.namespace": (namespace,),
@@ -251,7 +251,7 @@ class _BoundaryExplainer:
         if annotation == BINDING_PATH:
             return self._entry(field, value, self._identity(self._bundle.agent)[0])
         if annotation == NO_SUBSTITUTION:
-            return self._entry(field, value, note="a value in this boundary contains `${`")
+            return self._entry(field, value, note="stops Flux from expanding a `${` in this ActorTemplate")
         return self._config_entry(field, value, ("spec", "retention", "protect"))
 
     def _harness_or_config(

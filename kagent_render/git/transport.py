@@ -175,7 +175,7 @@ class HttpTransport:
         if not is_confidential(url, proxied=_find_proxy(url, config) is not None):
             problem = "the connection does not use TLS"
         elif has_catch_all_helper(url, timeout):
-            problem = "your credential helper is not limited to specific hosts"
+            problem = "your credential helper is not configured specifically for this host"
         else:
             return found
         raise fetch_error(
@@ -505,7 +505,7 @@ def _status_error(status: int, *, authorized: bool) -> GitFetchError:
     if status == 407:
         return fetch_error(
             "the proxy requires credentials",
-            "add them to the URL in `http.proxy`, `http_proxy` or `https_proxy`",
+            "add the proxy credentials to the URL in `http.proxy`, `http_proxy` or `https_proxy`",
         )
     return fetch_error(
         f"the server returned HTTP {status}", "try again later" if is_transient_status(status) else None

@@ -104,9 +104,9 @@ def _find_duplicates(objects: Iterable[CommittedObject]) -> Iterator[Diagnostic]
             namespace, name, kind = item.identity
             yield Diagnostic(
                 Reason.DUPLICATE_OBJECT,
-                f"two roots produce the {kind} `{name}` in `{namespace}`:"
+                f"two projects produce the {kind} `{name}` in `{namespace}`:"
                 f" `{first.root.prefix or '.'}` and `{item.root.prefix or '.'}`",
-                hint="generate each root separately, or remove the pair from one of them",
+                hint="generate each project separately, or remove the pair from one of them",
                 source=SourcePosition(item.path, 1, 1),
                 sensitive=True,
             )

@@ -196,7 +196,10 @@ def _load_committed(options: RunOptions, config: FunctionConfig) -> PreparedItem
     ]
     if not generated.status and not generated.objects:
         results.append(
-            error_result("the project has no rendered objects", "add a pair, or pass manifests as items")
+            error_result(
+                "the project has no rendered objects",
+                "add a pair, or pass manifests in the ResourceList's `items`",
+            )
         )
     objects = {
         _output_path(entry.applied, config, entry.path): read_yaml(entry.applied.text)[0].value

@@ -153,7 +153,9 @@ def _lock_status(git: GitRunner, owner: Owner | None, rendered: RenderedFile) ->
         return MergeResult(resolved=True, message=message)
     is_git_merge = any(name.startswith("GITHEAD_") for name in os.environ)
     if is_git_merge and not rendered.has_other_conflicts and is_hook_installed(git):
-        return MergeResult(resolved=True, message=f"{message}; the hook will write the remaining files")
+        return MergeResult(
+            resolved=True, message=f"{message}; the Git hook will write the other rendered files"
+        )
     return MergeResult(resolved=False, message=f"{message}; its ActorTemplates still need to be written")
 
 

@@ -83,7 +83,8 @@ def build_statement(runs: Sequence[RootRun], options: RunOptions, builder: str |
     ]
     if not subjects:
         raise RenderError(
-            "there is no output for the statement to describe", "add a pair and run `kagent-render render`"
+            "there are no rendered files to list in the provenance statement",
+            "add a pair and run `kagent-render render`",
         )
     dependencies = [resource for run in runs for resource in _root_dependencies(run)]
     commit = _find_source_commit(runs, options)

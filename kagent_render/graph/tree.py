@@ -244,6 +244,7 @@ def _too_large_error(parent: AgentTemplate, tool: int, root: AgentTemplate) -> D
     return parent.document.diagnostic(
         Reason.TREE_TOO_LARGE,
         ("spec", "tools", tool, "agent"),
-        f"the tree of AgentTemplate `{root.name}` has more than {MAX_NODES} nodes, counting each binding",
+        f"the tree of AgentTemplate `{root.name}` has more than {MAX_NODES} agents"
+        " (an agent that is bound twice counts twice)",
         hint=f"remove agent bindings from the tree of AgentTemplate `{root.name}`",
     )

@@ -314,7 +314,7 @@ def _check_content(
         )
     if text != canonical.encode():
         line = find_first_differing_line(canonical.encode(), text)
-        message = f"line {line} of the lock is not in canonical form"
+        message = f"line {line} of the lock is not formatted as kagent-render writes it"
         hint = f"exclude the output directory from formatters such as prettier, then {_RENDER_AGAIN}"
         return _make_problem(LockProblemKind.NOT_CANONICAL, path, message, hint, line=line, ref=ref)
     return None

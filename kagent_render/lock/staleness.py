@@ -231,4 +231,4 @@ def _bookkeeping_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
     if old.retained != new.retained:
         yield StaleCause("the list of retained revisions is out of date")
     if old.schema != new.schema:
-        yield StaleCause("the lock uses a different schema revision")
+        yield StaleCause("the lock was written in a different version of the lock format")

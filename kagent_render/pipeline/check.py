@@ -104,7 +104,8 @@ class RootRun:
                         diagnostic,
                         severity=Severity.WARNING,
                         message=f"the lock of `{pair}` is invalid, so its earlier revisions are not retained",
-                        hint="if instances use them, restore the pair's directory from Git and commit it",
+                        hint="if instances use those revisions,"
+                        " restore the pair's directory from Git and commit it",
                     )
                     for diagnostic in self.drift.by_pair[pair]
                     if diagnostic.reason is Reason.LOCK_INVALID

@@ -37,7 +37,10 @@ def check_config(config: RenderConfig) -> Iterator[Diagnostic]:
     if config.target is None:
         known = " or ".join(f"`{target}`" for target in TARGETS)
         yield _config_error(
-            config, "target", "a target is required to render a Harness", f"set `spec.target` to {known}"
+            config,
+            "target",
+            "rendering a Harness requires a target, which selects the Substrate API version",
+            f"set `spec.target` to {known}",
         )
         return
     target_api, substrate = get_target(config.target), config.substrate

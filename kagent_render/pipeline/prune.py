@@ -407,7 +407,7 @@ class _Pruner:
     def _stale_lock_error(self, pair: PairRef, path: str) -> Diagnostic:
         return Diagnostic(
             Reason.LOCK_STALE,
-            f"cannot prune `{pair}` because its lock is not based on the lock at HEAD",
+            f"cannot prune `{pair}` because its lock was not rendered on top of the lock committed at HEAD",
             hint="run `kagent-render render` first",
             source=SourcePosition(f"{self._directory}/{path}", 1, 1),
             pair=pair,

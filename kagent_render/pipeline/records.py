@@ -72,7 +72,11 @@ class _RecordLoader:
             return
         if len(documents) != 1 or not isinstance(documents[0].value, dict):
             self._add_error(
-                path, 1, 1, "expected exactly one CapabilityRecord", "put each record in a separate file"
+                path,
+                1,
+                1,
+                "expected exactly one CapabilityRecord",
+                "put each capability record in a separate file",
             )
             return
         document = Document(path, documents[0].value, documents[0].locator)
@@ -89,7 +93,7 @@ class _RecordLoader:
         if record.name in self.known:
             hint = "choose a different name"
             raise RecordInvalidError(("metadata", "name"), f"the record `{record.name}` already exists", hint)
-        message = "a custom record must list its images and cannot be a default"
+        message = "a custom capability record must list `spec.images` and cannot set `spec.default`"
         if record.default:
             raise RecordInvalidError(("spec", "default"), message, "remove `default`")
         if not record.images:
@@ -98,7 +102,9 @@ class _RecordLoader:
             other = self._images.setdefault((record.adapter, image), record)
             if other is not record:
                 message = f"the record `{other.name}` already lists the image `{image}`"
-                raise RecordInvalidError(("spec", "images"), message, "list each image in only one record")
+                raise RecordInvalidError(
+                    ("spec", "images"), message, "list each image in only one capability record"
+                )
         self.known[record.name] = record
         self.custom[record.name] = document
 
@@ -192,7 +198,7 @@ def check_records_used(
     for document in documents:
         is_record = (document.ref.api_version, document.ref.kind) == (RECORD_API_VERSION, RECORD_KIND)
         if is_record and document.path not in read:
-            message = "the record is ignored because RenderConfig does not list this file"
+            message = "this capability record is ignored because RenderConfig does not list its file"
             yield _unused_warning(
                 document, ("kind",), message, f"add `{document.path}` to `spec.capabilities`"
             )

@@ -31,9 +31,9 @@ MAX_TEXT_FILE_BYTES: Final = 256 * 1024
 """Larger skill files are compared only by digest."""
 
 REDACTED_ADDITION_NOTE: Final = "the added text is redacted and cannot be reviewed"
-HIDDEN_CHANGE_NOTE: Final = "the part that changed is not shown"
-UNVERIFIED_SOURCE_NOTE: Final = "the pinned content was not read from the new source"
-CONTENT_UNAVAILABLE_NOTE: Final = "content is not cached or vendored; compared by digest"
+HIDDEN_CHANGE_NOTE: Final = "the change is in a redacted or truncated part of the value"
+UNVERIFIED_SOURCE_NOTE: Final = "the new source was not downloaded, so it may not contain the locked content"
+CONTENT_UNAVAILABLE_NOTE: Final = "only digests were compared, because the files are not cached or vendored"
 
 # The topics that fully describe each manifest field. If a listed field changes but none of its topics do,
 # the edit has no effect. An edit to an unlisted field has an unknown effect.

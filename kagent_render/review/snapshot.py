@@ -53,7 +53,7 @@ _MAX_LOCK_BYTES = 64 * 1024 * 1024
 _INVALID_CONFIG = "the configuration is invalid, so no agents can be compared"
 _INCOMPLETE = "some files cannot be read or compiled"
 _BLOCKED = "the agent depends on an invalid manifest"
-_OUTPUT_MODIFIED = "the output directory differs from the rendered output"
+_OUTPUT_MODIFIED = "the output directory differs from what `kagent-render render` would write"
 
 
 @dataclass(frozen=True, slots=True)

@@ -88,9 +88,11 @@ NEUTRAL: Final = _always(Effect.NEUTRAL)
 
 LIMIT_CHANGE: Final = Classifier("narrows if lowered to a positive value, otherwise widens", _classify_limit)
 CREDENTIAL_CHANGE: Final = Classifier(
-    "narrows if moved to the gateway, otherwise widens", _classify_credential
+    "narrows if the egress gateway now injects the Secret, otherwise widens", _classify_credential
 )
-SOURCE_CHANGE: Final = Classifier("widens unless the content was read from the new source", WIDENS.classify)
+SOURCE_CHANGE: Final = Classifier(
+    "widens unless the skill was downloaded from its new location", WIDENS.classify
+)
 REFERENCE_CHANGE: Final = Classifier("neutral if only the tag differs, otherwise widens", _classify_reference)
 EGRESS_CHANGE: Final = _on_transition_to(
     EGRESS_ENFORCED, Effect.NARROWS, "narrows if now enforced, otherwise widens"
@@ -145,7 +147,7 @@ AGENT: Final = Topic("agent", "sub-agent", "an agent bound as a tool", GRANT)
 ISOLATION: Final = Topic(
     "isolation",
     "isolation",
-    "which runtime a sub-agent runs in",
+    "whether a sub-agent is Shared or Dedicated",
     EffectRule(NEUTRAL, NEUTRAL, ISOLATION_CHANGE),
     implied_by_scope=True,
 )
@@ -159,11 +161,11 @@ CREDENTIAL: Final = Topic(
     EffectRule(WIDENS, NARROWS, CREDENTIAL_CHANGE),
 )
 BINDING: Final = Topic("binding", "credential binding", "a header that the egress gateway injects", GRANT)
-HOST: Final = Topic("host", "host", "an origin that a runtime may reach", GRANT)
+HOST: Final = Topic("host", "host", "a host that an agent may connect to", GRANT)
 EGRESS: Final = Topic(
     "egress",
     "egress",
-    "whether the host list is enforced",
+    "whether an agent can connect only to its allowed hosts",
     EffectRule(NEUTRAL, NEUTRAL, EGRESS_CHANGE),
     implied_by_scope=True,
 )
@@ -179,7 +181,7 @@ SOURCE: Final = Topic(
 S3_ENDPOINT: Final = Topic(
     "s3Endpoint",
     "S3 endpoint",
-    "the endpoint of an S3 skill that names none",
+    "the default endpoint for S3 skills that do not set `endpoint`",
     SOURCE.rule,
     implied_by_scope=True,
 )

@@ -110,5 +110,5 @@ def _check_skills(bundle: Bundle) -> Iterator[Diagnostic]:
                 Reason.DUPLICATE_SKILL_NAME,
                 skill.provenance.field,
                 f"AgentTemplate `{owner}` has {which} `{skill.name}`{source} in the same runtime boundary",
-                hint="select it from the same source in both, or bind the agent as Dedicated",
+                hint="use the same source in both AgentTemplates, or bind the agent as Dedicated",
             )

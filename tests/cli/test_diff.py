@@ -153,7 +153,7 @@ def test_unavailable_skill_is_compared_by_digest(edited: Path, tmp_path: Path) -
     changed = pairs(diff(directory, "main", "branch"))[LEAD]
     (skill,) = (change for change in changed["changes"] if change["topic"] == "skill")
     assert skill["patches"] == []
-    assert "compared by digest" in skill["note"]
+    assert "only digests were compared" in skill["note"]
     assert states(changed) == []
 
 

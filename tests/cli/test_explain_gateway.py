@@ -71,7 +71,7 @@ VALUES: dict[str, tuple[str, str, str | None, list[tuple[str, str]]]] = {
     "fixed variable": (
         "containers[0].env[SSL_CERT_FILE]",
         "/run/kagent/egress/trust-bundle.pem",
-        "the same for every boundary of this target",
+        "set by kagent-render in every ActorTemplate for this `spec.target`",
         [],
     ),
     "an address of the controller": (

@@ -180,7 +180,7 @@ def test_failed_root_prevents_writing_others(roots: Path) -> None:
     result = run("render", cwd=roots)
     assert result.status == 1
     assert tree(roots) == before
-    assert "✗ a: nothing was written, because another root failed" in result.err
+    assert "✗ a: nothing was written, because another project failed" in result.err
     assert "✗ b: nothing was written (1 error" in result.err
     partial = run("render", "--keep-going", "-o", "json", cwd=roots)
     assert partial.status == 1

@@ -148,7 +148,7 @@ def test_failed_root_prevents_writing_others(tmp_path: Path, downloads: list[str
     write_root(tmp_path / "roots/b", helper=["lost"])
     result = run("vendor", cwd=tmp_path / "roots")
     assert result.status == 1
-    assert "a: nothing was written, because another root failed" in result.err
+    assert "a: nothing was written, because another project failed" in result.err
     assert not list((tmp_path / "roots").rglob(".kagent"))
     write_root(tmp_path / "roots/b", helper=["review"])
     result = vendor(tmp_path / "roots")

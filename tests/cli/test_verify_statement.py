@@ -274,7 +274,7 @@ def test_failed_verification_writes_no_statement(pairs: Path) -> None:
     edit(pairs / "lead.yaml", "You lead.", "You rule.")
     result = run("verify", "--offline", "--statement", "out.json", cwd=pairs)
     assert result.status == 1
-    assert "no statement was written" in result.err
+    assert "no provenance statement was written" in result.err
     assert not (pairs / "out.json").exists()
 
 
@@ -316,4 +316,4 @@ def test_project_without_output_is_an_error(tmp_path: Path) -> None:
     )
     result = run("verify", "--offline", "--statement", "-", cwd=tmp_path)
     assert (result.status, result.out) == (2, "")
-    assert "no output for the statement" in result.err
+    assert "no rendered files to list" in result.err

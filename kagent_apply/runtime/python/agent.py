@@ -55,7 +55,7 @@ class _Progress:
             raise TurnError(
                 "TOOL_LOOP_LIMIT",
                 f"the agent was still calling tools after the limit of {MAX_MODEL_REQUESTS} model requests",
-                "ask it to continue, or check its prompt and tools for a loop",
+                "ask the agent to continue, or check its prompt and tools for a loop",
             )
 
 

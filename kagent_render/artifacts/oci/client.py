@@ -149,7 +149,8 @@ def _check_recipients(login: Login, endpoint: Endpoint, challenge: Challenge) ->
     denied = f"access was denied by `{endpoint.host}`, and no credentials were sent because"
     if not login.is_scoped and not is_trusted(endpoint.url):
         return fetch_error(
-            f"{denied} your credential helper is not limited to specific hosts", trust_hint(endpoint.url)
+            f"{denied} your credential helper is not configured specifically for this host",
+            trust_hint(endpoint.url),
         )
     realm = challenge.parameters.get("realm", "") if challenge.scheme == "bearer" else ""
     for url in filter(endpoint.allows_url, (endpoint.url, realm)):

@@ -300,7 +300,9 @@ def _report_ignored_fields(fields: dict[str, Any]) -> Iterator[ContentFinding]:
     if not isinstance(extensions, dict):
         yield _ignored_finding("field `extensions` is not an object and is ignored")
     elif extensions:
-        yield _ignored_finding("has client `extensions`; they are ignored", Severity.INFO)
+        yield _ignored_finding(
+            "has client-specific settings in `extensions`, which are ignored", Severity.INFO
+        )
 
 
 def _invalid_finding(

@@ -30,7 +30,7 @@ _OLLAMA_OPTIONS: Final[Mapping[str, type]] = {
 _SYSTEM_CAS: Final[_Problem] = (
     ("tls", "disableSystemCAs"),
     "`disableSystemCAs`",
-    "remove it, and set SSL_CERT_FILE in the image to use other CAs",
+    "remove the field, and set SSL_CERT_FILE in the image to use other CAs",
 )
 
 

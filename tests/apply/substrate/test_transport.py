@@ -84,5 +84,5 @@ def test_invalid_pem_is_not_quoted(tmp_path: Path) -> None:
 
 
 def test_key_requires_certificate(tmp_path: Path) -> None:
-    with pytest.raises(DriverRejectedError, match="no certificate"):
+    with pytest.raises(DriverRejectedError, match="without a client certificate"):
         GrpcTransport("localhost:443", ClientTLS(key=tmp_path / "key.pem"))
