@@ -94,7 +94,7 @@ class Rejected:
 
 
 INVALID_TOKEN = Rejected("the bearer token is not valid", "retry with a new token")
-"""Deliberately vague, so that an attacker does not learn which check failed."""
+"""The rejection for a bad token. It is vague, so that an attacker cannot tell which check failed."""
 
 EXPIRED_TOKEN = Rejected("the bearer token has expired", "retry with a new token")
 
@@ -293,7 +293,10 @@ def _read_uri(uris: tuple[str, ...]) -> str | None:
 
 
 def _read_common_name(text: str) -> str | None:
-    """Reject a common name that looks like a URI, because it could impersonate a SPIFFE ID."""
+    """Read a certificate's common name for use as the caller's identity.
+
+    A name that looks like a URI is not accepted, because it could impersonate a SPIFFE ID.
+    """
     if not text:
         return None
     return "" if "://" in text else text

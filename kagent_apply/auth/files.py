@@ -78,7 +78,7 @@ class FileStamp:
 
 
 def read_config_file(path: str, *, private: bool) -> tuple[bytes, FileStamp]:
-    """Return a file's contents and stamp.
+    """Return a file's contents, and the metadata used to detect later changes to it.
 
     The file must not be world-writable. A `private` file must also not be world-readable or group-writable.
 
@@ -103,7 +103,10 @@ def read_config_file(path: str, *, private: bool) -> tuple[bytes, FileStamp]:
 
 
 def read_stamp(path: str) -> FileStamp | None:
-    """Return a file's current stamp, following symlinks, or None if `stat` fails."""
+    """Return the metadata used to detect changes to a file, or None if `stat` fails.
+
+    Symlinks are followed.
+    """
     try:
         return _make_stamp(Path(path).stat())
     except (OSError, ValueError):
@@ -234,7 +237,7 @@ Names = Annotated[list[Name], Field(max_length=MAX_ITEMS)]
 
 
 def parse_document(path: str, data: bytes, model: type[DocumentT]) -> tuple[DocumentT, Locator]:
-    """Validate a YAML document against `model`, and return it with a locator for its fields.
+    """Validate a YAML document against `model`, and return it with a lookup of field positions.
 
     Raises:
         InvalidFileError: The document is invalid. Up to 20 errors are listed in line order.

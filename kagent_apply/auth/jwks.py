@@ -90,7 +90,10 @@ def _is_verification_key(member: Mapping[str, Any]) -> bool:
 
 
 def _allowed_algorithms(member: Mapping[str, Any]) -> frozenset[str]:
-    """Derive algorithms from the key instead of the token, which prevents algorithm confusion attacks."""
+    """Return the signature algorithms that may be used with a key.
+
+    They depend only on the key, so an attacker cannot choose another algorithm in a token's header.
+    """
     curve = member.get("crv")
     if member.get("kty") == "RSA":
         possible = _RSA
@@ -192,7 +195,7 @@ class KeyCache:
         return self._problem
 
     def reload(self) -> None:
-        """Start a background fetch, unless one is running or the cooldown has not passed."""
+        """Fetch the keys in the background, unless a fetch is running or was attempted too recently."""
         with self._changed:
             self._start_fetch()
 

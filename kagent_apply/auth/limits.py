@@ -17,7 +17,7 @@ _RETRY_AFTER_SECONDS: Final = 1.0
 """The suggested retry delay when a concurrency limit is reached."""
 
 MAX_TRACKED_CALLERS: Final = 10_000
-"""The maximum number of token buckets. Further callers share one bucket."""
+"""The maximum number of callers that are rate limited separately. Further callers share one limit."""
 
 
 class LimitExceededError(ApplyError):
@@ -46,7 +46,10 @@ class RequestLimiter:
 
     @contextmanager
     def admit(self, subject: str) -> Iterator[None]:
-        """Count a request for the duration of the block, or raise `LimitExceededError`."""
+        """Count a request against the limits while the `with` block runs.
+
+        Raises `LimitExceededError` if the request would exceed the rate limit or a concurrency limit.
+        """
         if (scope := self._concurrency.enter(subject)) is not None:
             raise _concurrency_error(scope)
         try:
@@ -116,11 +119,11 @@ class RateLimiter:
 
     @property
     def callers(self) -> int:
-        """The number of callers that have a separate bucket."""
+        """The number of callers that are currently rate limited separately."""
         return len(self._buckets)
 
     def take(self, caller: str) -> float:
-        """Take a token and return 0, or return the seconds to wait if the bucket is empty."""
+        """Count a request and return 0, or return the seconds to wait if the caller is over its rate."""
         with self._lock:
             now = self._now = max(self._now, self._clock())  # Ignore a clock that moves backwards.
             # New callers start from the shared bucket, which is full unless the table recently overflowed.

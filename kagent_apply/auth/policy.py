@@ -56,7 +56,10 @@ class Policy:
     rules: tuple[PolicyRule, ...]
 
     def allows(self, caller: Caller, verb: Verb, namespace: str, name: str = "") -> bool:  # noqa: ARG002
-        """Return whether any rule allows the request. Rules do not depend on `name`."""
+        """Return whether any rule allows the request.
+
+        The object's `name` is ignored, because rules apply to whole namespaces.
+        """
         return any(rule.allows(caller, verb, namespace) for rule in self.rules)
 
 

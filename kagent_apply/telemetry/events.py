@@ -50,7 +50,10 @@ class EventReporter:
         self._synced = False
 
     def on_rpc(self, method: str, status: str, seconds: float, incident: str = "", cause: str = "") -> None:
-        """Log a completed RPC. `incident` and `cause` are set only for internal errors."""
+        """Log a completed RPC at debug level, or at error level if it had an internal error.
+
+        For an internal error, `incident` is an ID for finding the log line, and `cause` says what failed.
+        """
         fields: dict[str, object] = {"method": method, "status": status, "seconds": round(seconds, 3)}
         if incident:
             _RPC_LOG.error("internal error in RPC", extra=fields | {"incident": incident, "cause": cause})
@@ -58,7 +61,11 @@ class EventReporter:
             _RPC_LOG.debug("RPC finished", extra=fields)
 
     def on_operation(self, event: OperationEvent) -> None:
-        """Record a takeover, a finished step or a finished operation."""
+        """Record the progress of an operation on an instance in metrics and logs.
+
+        The event says that a step ended, that the whole operation ended, or that this replica took over an
+        interrupted operation.
+        """
         fields: dict[str, object] = {"namespace": event.instance.namespace, "instance": event.instance.id}
         if event.phase is Phase.TAKE_OVER:
             self._metrics.record_takeover()

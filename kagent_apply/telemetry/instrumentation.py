@@ -33,7 +33,7 @@ T = TypeVar("T")
 
 @dataclass(slots=True)
 class RpcOutcome:
-    """The name of the gRPC status with which an RPC ended. The listener sets it if the RPC fails."""
+    """The gRPC status name to record for an RPC. The code that serves the RPC sets it on failure."""
 
     code: str = "OK"
 

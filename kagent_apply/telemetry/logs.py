@@ -329,7 +329,11 @@ class _LastLogged:
 
 
 class Deduplicator:
-    """Suppresses repeated reports of the same problem. Remembers at most `max_subjects` subjects."""
+    """Suppresses repeated log messages about the same problem.
+
+    It remembers the last problem of up to `max_subjects` subjects. A subject is the thing that has the
+    problem, such as a readiness check.
+    """
 
     def __init__(
         self, clock: Callable[[], float] = time.monotonic, max_subjects: int = _MAX_SUBJECTS
@@ -340,9 +344,11 @@ class Deduplicator:
         self._lock = threading.Lock()
 
     def should_log(self, subject: str, problem: str) -> bool:
-        """Return whether a subject's problem is new, changed, resolved or due for its hourly reminder.
+        """Return whether to log the state of `subject`, such as the name of a readiness check.
 
-        An empty `problem` means that the subject is healthy. A true result is recorded as logged.
+        The result is True if `problem` is new, has changed, has just been resolved or was last logged at
+        least an hour ago. Pass an empty `problem` if the subject is healthy. After returning True, this
+        method assumes that the caller logs the message.
         """
         with self._lock:
             last = self._logged.get(subject)

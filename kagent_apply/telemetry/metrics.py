@@ -225,7 +225,7 @@ class InstanceMetrics(Collector):
         yield family
 
     def _start_query(self) -> Future[Mapping[State, int]]:
-        """Return the cached query, or start a new one if it is stale. Only one query runs at a time."""
+        """Return a future for the store's instance counts, reusing a recent or still running query."""
         with self._lock:
             now = self._clock()
             if self._query is None or (self._query.done() and now - self._queried_at >= COUNT_CACHE_SECONDS):
@@ -262,8 +262,9 @@ class PairMetrics(Collector):
 def pair_state(pair: PairStatus) -> str:
     """Classify a pair as `serving`, `behind` or `not_serving`.
 
-    A pair with a problem is behind even if the revision IDs match: the newest commit may have broken its
-    manifests without changing its lock.
+    `not_serving` means that no revision is available for new instances. `behind` means that one is, but it
+    differs from the committed revision or the pair has a problem. For example, the newest commit may have
+    made the manifests invalid without changing the lock.
     """
     if not pair.serving:
         return "not_serving"

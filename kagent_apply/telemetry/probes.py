@@ -63,7 +63,10 @@ class ReadinessReport:
 
 @dataclass(slots=True)
 class ReadinessChecker:
-    """Runs checks in parallel. A check that hangs is not restarted, so it uses only one thread."""
+    """Runs readiness checks in parallel threads.
+
+    A check is not started again while it is still running, so one that hangs cannot pile up threads.
+    """
 
     checks: Sequence[ReadinessCheck]
     timeout: float = CHECK_TIMEOUT_SECONDS
@@ -202,7 +205,10 @@ class _Server(ThreadingHTTPServer):
         super().__init__(address, _Handler)
 
     def verify_request(self, request: Any, client_address: Any) -> bool:  # noqa: ARG002
-        """Accept a connection. At the limit, drop the oldest, so that idle clients cannot block probes."""
+        """Accept a connection, closing the oldest one if too many are open.
+
+        This stops idle clients from blocking Kubernetes probes.
+        """
         with self._lock:
             if len(self._open) >= MAX_CONNECTIONS:
                 self._disconnect(min(self._open, key=self._open.__getitem__))
@@ -210,7 +216,10 @@ class _Server(ThreadingHTTPServer):
         return True
 
     def service_actions(self) -> None:
-        """Close old connections. A client can evade socket timeouts by sending one byte at a time."""
+        """Close connections that have been open for longer than `MAX_CONNECTION_SECONDS`.
+
+        A socket timeout is not enough, because a client can avoid it by sending one byte at a time.
+        """
         with self._lock:
             cutoff = time.monotonic() - MAX_CONNECTION_SECONDS
             for request in [found for found, since in self._open.items() if since < cutoff]:

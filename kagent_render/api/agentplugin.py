@@ -191,7 +191,7 @@ class AgentPluginSpec(StrictModel):
 
 
 def convert_plugin(document: Document, spec: Mapping[str, Any], model: AgentPluginSpec) -> hub.AgentPlugin:
-    """Convert a validated AgentPlugin to its hub type."""
+    """Convert a validated AgentPlugin to its version-independent type."""
     sources = [entry.get("valueFrom") for entry in spec.get("env", ())]
     return hub.AgentPlugin(
         ref=document.ref,

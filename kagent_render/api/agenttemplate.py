@@ -179,7 +179,7 @@ class ArtifactSourceWithEndpoint(ArtifactSource):
 
 
 def convert_source(source: ArtifactSource) -> hub.ArtifactSource:
-    """Convert a validated source to its hub type and normalize its path."""
+    """Convert a validated source to its version-independent type and normalize its path."""
     path = "/".join(segment for segment in (source.path or "").split("/") if segment not in ("", "."))
     return hub.ArtifactSource(_convert_origin(source), path)
 
@@ -223,7 +223,7 @@ class AgentTool(StrictModel):
 
 
 def convert_agent_tool(tool: AgentTool) -> hub.AgentBinding:
-    """Convert a sub-agent entry to its hub type."""
+    """Convert a sub-agent entry to its version-independent type."""
     isolation = hub.Isolation(tool.isolation)
     return hub.AgentBinding(tool.name, tool.description, tool.template_ref.name, isolation)
 

@@ -39,9 +39,9 @@ class CrossFieldRule:
 
     Attributes:
         is_valid: Predicate on the raw object, after defaults are applied.
-        reads: The rule is skipped if any of these fields already has an error.
+        reads: The fields that the rule examines. It is skipped if one of them already has an error.
         field: Path at which to report a violation, relative to the object.
-        alternatives: If none of these fields is set, an unknown field is assumed to be a typo of one.
+        alternatives: Fields of which one is required. If none is set, an unknown field counts as a typo.
         cel: Equivalent CEL expression, for CRDs.
         schema: Equivalent JSON Schema keywords, for editors.
     """
@@ -60,8 +60,8 @@ class CrossFieldRule:
 class StringCheck:
     """A validation rule for a single string.
 
-    `cel` is the equivalent expression for CRDs. `schema` has the equivalent JSON Schema keywords for editors,
-    which CRDs also use if there is no `cel`.
+    `cel` is the same rule as a CEL expression, for CRDs. `schema` is the same rule as JSON Schema keywords,
+    for editors. If `cel` is not set, CRDs use `schema` too.
     """
 
     message: str
@@ -227,9 +227,10 @@ NoUserinfoInImage: Final = StringCheck(
     schema={"anyOf": [{"pattern": _PINNED}, {"not": {"pattern": USERINFO_PATTERN}}]},
 )
 NoUserinfoInPinnedImage: Final = dataclasses.replace(NoUserinfoInImage, cel=None, schema={})
-"""`NoUserinfoInImage` without its CEL and JSON Schema rules, for images that are pinned by digest.
+"""Rejects `user:password@` in an image reference that is pinned by digest.
 
-The pattern of those fields already forbids the extra `@` that credentials would need.
+Unlike `NoUserinfoInImage`, it adds no rule to CRDs or JSON Schemas, because the pattern for a pinned image
+already allows only the `@` before the digest.
 """
 
 Url = Annotated[str, NoUserinfo]
@@ -282,7 +283,7 @@ class TlsConfig(StrictModel):
 
 
 def convert_tls(tls: TlsConfig | None) -> hub.Tls | None:
-    """Convert TLS settings to their hub type."""
+    """Convert TLS settings to their version-independent type."""
     if tls is None:
         return None
     name, key = tls.ca_cert_secret_ref, tls.ca_cert_secret_key

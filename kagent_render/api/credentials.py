@@ -101,7 +101,10 @@ def check_credential_literals(document: Document, spec: Mapping[str, Any]) -> It
 
 
 def contains_credential(name: str, value: object, depth: int = 8) -> bool:
-    """Search a value recursively for credentials. Anything nested beyond `depth` counts as one."""
+    """Return whether a value, or any string nested in it, looks like a credential.
+
+    To be safe, also return True for data that is nested more than `depth` levels deep.
+    """
     if isinstance(value, str):
         return looks_like_credential(name, value)
     if depth == 0:

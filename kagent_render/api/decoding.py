@@ -72,7 +72,7 @@ class KindVersion:
         return model
 
     def convert(self, document: Document, spec: Mapping[str, Any], validated: StrictModel) -> Resource:
-        """Convert a validated object to its hub type."""
+        """Convert a validated object to its version-independent type."""
         convert: Callable[[Document, Mapping[str, Any], StrictModel], Resource]
         convert = getattr(importlib.import_module(f"{__package__}.{self.module}"), self.convert_name)
         return convert(document, spec, validated)
@@ -129,7 +129,7 @@ class DecodedDocument:
 
 
 def decode_document(document: Document) -> DecodedDocument:
-    """Validate a manifest and convert it to its hub type."""
+    """Validate a manifest and convert it to its version-independent type."""
     ref = document.ref
     read = _SUPPORTING_DECODERS.get((ref.group, ref.kind))
     if read is not None:
@@ -147,17 +147,18 @@ def decode_document(document: Document) -> DecodedDocument:
 
 
 def restore_decoded(document: Document, resource: Resource | None) -> DecodedDocument:
-    """Rebuild the decoding result of a valid manifest from its cached resource."""
+    """Build the result of `decode_document` from a cached object, without validating it again."""
     return DecodedDocument(document, resource, deferred=isinstance(resource, ConfigMap | Secret))
 
 
 def decode_documents(
     documents: Sequence[Document], decode_one: Callable[[Document], DecodedDocument] = decode_document
 ) -> tuple[Inventory, list[Diagnostic]]:
-    """Decode manifests into an inventory, and return it with the diagnostics.
+    """Validate manifests, and return an index of their objects together with the diagnostics.
 
-    Invalid and duplicate objects appear only in `Inventory.broken`. Errors in ConfigMaps and Secrets go to
-    `Inventory.deferred_errors`. Pass `decode_one` to use cached results.
+    Invalid and duplicate objects are listed only in `Inventory.broken`. Errors in ConfigMaps and Secrets
+    are kept in `Inventory.deferred_errors`, to be reported if another object references them. `decode_one`
+    decodes each manifest; a caller can replace it with a function that uses a cache.
     """
     builder = _InventoryBuilder()
     for document in documents:
@@ -191,7 +192,7 @@ def _decode_primary(document: Document, kind_version: KindVersion) -> DecodedDoc
 
 
 def _check_not_encrypted(document: Document) -> list[Diagnostic]:
-    """Reject SOPS ciphertext, which would otherwise be pinned and sent to the agent as if it were text."""
+    """Reject SOPS-encrypted content, because the agent would receive the ciphertext as its text."""
     for key, value in document.value.items():
         if key != "sops" and any(map(_SOPS_VALUE.fullmatch, walk_strings(value))):
             message = f"{document.ref.kind} `{document.ref.name}` is encrypted with SOPS"

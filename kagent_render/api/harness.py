@@ -260,7 +260,7 @@ Environment = Annotated[list[HarnessEnvVar], Field(max_length=100), ListMap("nam
 
 
 def convert_env(env: list[HarnessEnvVar] | None) -> tuple[hub.EnvEntry, ...]:
-    """Convert environment variables to their hub type, preserving order."""
+    """Convert environment variables to their version-independent type, preserving order."""
     return tuple(
         hub.EnvEntry(entry.name, entry.value, _convert_credential(entry.credential_ref))
         for entry in env or ()
@@ -268,7 +268,7 @@ def convert_env(env: list[HarnessEnvVar] | None) -> tuple[hub.EnvEntry, ...]:
 
 
 def convert_admission(admission: Admission | None) -> hub.LabelSelector | None:
-    """Convert `allowedAgentTemplates` to a selector. None means that no template is admitted."""
+    """Convert `allowedAgentTemplates` to a label selector, or to None if no template is allowed."""
     return None if admission is None else convert_selector(admission.selector)
 
 

@@ -129,8 +129,8 @@ class EnvEntry:
 class Harness(ManifestObject):
     """A runtime for agents, with its infrastructure settings.
 
-    In v1alpha2, `image`, `worker_pool` and `snapshot_location` can be None to use the project defaults. If
-    `admission` is None, the Harness admits no templates.
+    In v1alpha2, `image`, `worker_pool` and `snapshot_location` can be None to use the project defaults.
+    `admission` selects the AgentTemplates that may run on the Harness. If it is None, none may.
     """
 
     variant: Variant
@@ -243,7 +243,7 @@ class AgentTemplate(ManifestObject):
 
     Attributes:
         prompt_sources: None if the prompt is plain text rather than a Go template.
-        harnesses: The included Harnesses. None in v1alpha3, where only selectors decide.
+        harnesses: The names in `spec.harnesses.include`. None in v1alpha3, which has no such field.
     """
 
     labels: Mapping[str, str]
@@ -361,7 +361,7 @@ class AgentPlugin(ManifestObject):
 
 @dataclass(frozen=True, slots=True)
 class ProfileLimits:
-    """Retry and turn limits of a Hermes profile."""
+    """Retry and turn limits for one profile (named configuration) of a PlatformAgent."""
 
     api_max_retries: int | None = None
     max_turns: int | None = None
@@ -433,7 +433,7 @@ class Inventory:
 
     Attributes:
         mcp_servers: RemoteMCPServers and MCPServers.
-        broken: Invalid objects. A reference to one is blocked rather than reported as missing.
+        broken: Objects that exist but are invalid. Pairs that use one fail without a "not found" error.
         deferred_errors: Errors in ConfigMaps and Secrets, to report if the object is referenced.
     """
 

@@ -151,7 +151,7 @@ class RemoteMCPServerSpec(StrictModel):
 def convert_remote_server(
     document: Document, spec: Mapping[str, Any], model: RemoteMCPServerSpec
 ) -> hub.McpServer:
-    """Convert a validated RemoteMCPServer to its hub type."""
+    """Convert a validated RemoteMCPServer to its version-independent type."""
     protocol = hub.McpProtocol(model.protocol)
     return hub.McpServer(
         ref=document.ref,
@@ -227,7 +227,10 @@ class McpServerSpec(StrictModel):
 
 
 def convert_server(document: Document, spec: Mapping[str, Any], model: McpServerSpec) -> hub.McpServer:
-    """Convert an MCPServer to its hub type. kmcp serves streamable HTTP at `/mcp` on a Service."""
+    """Convert an MCPServer to its version-independent type.
+
+    kmcp, the MCPServer controller, exposes the server through a Service, with streamable HTTP at `/mcp`.
+    """
     ref = document.ref
     return hub.McpServer(
         ref=ref,

@@ -444,5 +444,5 @@ class ModelConfigSpecV1alpha2(ModelSettings):
 
 
 def convert_model(document: Document, spec: Mapping[str, Any], model: ModelSettings) -> hub.ModelConfig:
-    """Convert a validated ModelConfig to its hub type."""
+    """Convert a validated ModelConfig to its version-independent type."""
     return hub.ModelConfig(document.ref, spec, document, provider=model.provider, model=model.model)

@@ -16,9 +16,10 @@ NAMESPACE_PATTERN: Final = re.compile(r"[a-z0-9](?:[-a-z0-9]{0,61}[a-z0-9])?")
 NAME_PATTERN: Final = re.compile(r"[a-z0-9](?:[-a-z0-9.]{0,251}[a-z0-9])?")
 
 BRANCH_CONFIG: Final = ".kagent/rendered-from/config.yaml"
-"""The path of the copy of `kagent-render.yaml` on a branch written by `kagent-render commit`.
+"""The path of the copy of `kagent-render.yaml` on an output branch.
 
-The original name would mark a project, but the branch has no source manifests to render.
+The copy has a different name so that the branch, which has no source manifests, is not mistaken for a
+project.
 """
 
 CONFIG_API_VERSION: Final = "render.kagent.dev/v1alpha1"

@@ -247,7 +247,7 @@ class PlatformAgentSpec(OpenModel):
 
 
 def convert_agent(document: Document, spec: Mapping[str, Any], model: PlatformAgentSpec) -> hub.PlatformAgent:
-    """Convert a validated PlatformAgent to its hub type."""
+    """Convert a validated PlatformAgent to its version-independent type."""
     harness, deployment = model.harness, model.deployment or Deployment()
     hermes, memory = harness.hermes or Hermes(), harness.memory or Memory()
     tuning, experimental = harness.tuning or Tuning(), harness.experimental or Experimental()

@@ -1,4 +1,4 @@
-"""Serialize hub objects for the render cache, so that unchanged manifests skip validation."""
+"""Serialize validated manifests for the render cache, so that unchanged ones skip validation."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ def serialize_resource(resource: hub.Resource) -> list[Any]:
     """Convert a resource to JSON-compatible data, without its source document.
 
     Raises:
-        TypeError: The resource is a Secret, or its identity differs from its document's.
+        TypeError: The resource is a Secret, or its `ref` differs from that of its source document.
     """
     kind = type(resource)
     if kind not in _RESOURCES or resource.ref != resource.document.ref:

@@ -1,6 +1,7 @@
 """Describe the structure of manifest models, and apply their defaults to raw data.
 
-Shapes make it possible to walk a manifest even if pydantic rejects it.
+A shape lists the fields of a pydantic model and how they nest. Validation uses shapes to visit every field
+of a raw manifest, even one that pydantic rejects.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ from kagent_render.diagnostics.model import FieldPath
 
 @dataclass(frozen=True, slots=True)
 class FieldShape:
-    """The structure and markers of a field.
+    """The structure of a model's field, and the rules attached to it with `Annotated`.
 
     Attributes:
         model: The model, if the field is an object.
@@ -79,7 +80,7 @@ _UNKNOWN: Final = FieldShape(free_form=True, sensitive=True, pydantic_only=False
 
 @functools.cache
 def get_shape(model: type[StrictModel]) -> ModelShape:
-    """Return the shape of a model."""
+    """Return a description of a pydantic model's fields and their defaults."""
     fields = {}
     defaults = {}
     for name, info in model.model_fields.items():
@@ -92,7 +93,7 @@ def get_shape(model: type[StrictModel]) -> ModelShape:
 
 
 def find_field_shape(model: type[StrictModel], path: FieldPath) -> FieldShape | None:
-    """Return the shape of the field at `path`, or None if the model does not define it."""
+    """Return the structure of the field at `path`, or None if the model does not define it."""
     node: FieldShape | None = FieldShape(model=model)
     for step in path:
         if node is None:
@@ -137,7 +138,7 @@ def _is_pydantic_only(node: FieldShape) -> bool:
 
 
 def unwrap_annotation(annotation: Any) -> tuple[Any, list[Any]]:
-    """Strip `Annotated` and `| None` from a type, and return it with the collected markers."""
+    """Strip `Annotated` and `| None` from a type, and return it with the `Annotated` metadata."""
     markers: list[Any] = []
     while True:
         origin = get_origin(annotation)

@@ -53,7 +53,10 @@ def parse_identity(identity: object) -> ArtifactSource:
 
 
 def parse_safe_identity(identity: SourceIdentity) -> ArtifactSource | None:
-    """Parse an identity for display. Return None if it is invalid or its URL contains credentials."""
+    """Parse an artifact source, as recorded in a lock, so that it can be displayed.
+
+    Return None if the source is invalid or its URL contains credentials.
+    """
     try:
         source = parse_identity(identity)
     except ValueError:
@@ -67,7 +70,7 @@ def source_key(source: ArtifactSource) -> str:
 
 
 def identity_key(identity: SourceIdentity) -> str:
-    """Return a string for comparing and sorting identities, independent of key order."""
+    """Return a string for comparing and sorting serialized artifact sources, ignoring key order."""
     return json.dumps(identity, sort_keys=True, ensure_ascii=False, separators=(",", ":"))
 
 
@@ -78,7 +81,10 @@ def format_source(source: ArtifactSource) -> str:
 
 
 def format_origin(origin: Origin) -> str:
-    """Format an origin for a message, omitting credentials and query strings from URLs."""
+    """Format an OCI image, Git commit or S3 object for a message.
+
+    Credentials and query strings are omitted from URLs.
+    """
     if isinstance(origin, OciSource):
         return f"`{sanitize_text(origin.reference.rpartition('://')[2])}`"
     if isinstance(origin, GitSource):

@@ -72,8 +72,8 @@ def is_label_value(text: str) -> bool:
 def has_userinfo(address: str) -> bool:
     """Return whether a URL contains a username or password, even if the URL is malformed.
 
-    The scheme is optional, and backslashes count as slashes. An invalid port followed later by `@` is treated
-    as an unescaped password.
+    The scheme is optional, and backslashes count as slashes. A password with an unescaped slash, as in
+    `https://user:pa/ss@host`, is detected too.
     """
     scheme = _SCHEME.match(address.lstrip())
     rest = address.lstrip()[scheme.end() if scheme else 0 :].lstrip("/\\")

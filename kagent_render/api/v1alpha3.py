@@ -131,7 +131,7 @@ class AgentTemplateSpec(StrictModel):
 
 
 def convert_harness(document: Document, spec: Mapping[str, Any], model: HarnessSpec) -> hub.Harness:
-    """Convert a validated Harness to its hub type."""
+    """Convert a validated Harness to its version-independent type."""
     return hub.Harness(
         ref=document.ref,
         spec=spec,
@@ -148,7 +148,7 @@ def convert_harness(document: Document, spec: Mapping[str, Any], model: HarnessS
 def convert_template(
     document: Document, spec: Mapping[str, Any], model: AgentTemplateSpec
 ) -> hub.AgentTemplate:
-    """Convert a validated AgentTemplate to its hub type."""
+    """Convert a validated AgentTemplate to its version-independent type."""
     return hub.AgentTemplate(
         ref=document.ref,
         spec=spec,

@@ -110,7 +110,7 @@ def _to_diagnostic(
 def _mark_sensitive_lines(
     document: Document, model: type[StrictModel], spec: Any, diagnostics: list[Diagnostic]
 ) -> list[Diagnostic]:
-    """Mark diagnostics as sensitive if their source line also contains a sensitive field."""
+    """Stop diagnostics from quoting a source line on which any field may contain credentials."""
     sensitive_lines = {
         document.position(SPEC + field).line
         for field in _find_sensitive_strings(FieldShape(model=model), spec, ())
@@ -170,7 +170,10 @@ def _drop_empty_strings(
 
 @dataclass(frozen=True, slots=True)
 class _RuleViolation:
-    """A violated rule. `empty` means that the object sets none of the rule's alternatives."""
+    """A cross-field rule that the object at `path` violates.
+
+    `empty` is true if the rule requires one of several fields and the object sets none of them.
+    """
 
     path: FieldPath
     rule: CrossFieldRule
@@ -361,9 +364,10 @@ def _translate_error(model: type[StrictModel], error: ErrorDetails, root: FieldP
 
 
 def _uses_custom_message(error: str, custom: CustomMessage) -> bool:
-    """Return whether `custom` replaces the message for this type of pydantic error.
+    """Return whether a field's custom message replaces the default one for this pydantic error type.
 
-    For a missing field, it does so only if its reason code is not the generic `InvalidSpec`.
+    A missing field keeps the default message, unless `custom` has a more specific reason code than
+    `InvalidSpec`.
     """
     return error in _CUSTOMIZABLE_ERRORS or (error == "missing" and custom.reason is not Reason.INVALID_SPEC)
 

@@ -151,7 +151,10 @@ def harness_variables(harness: Harness) -> tuple[EnvVar, ...]:
 def order_environment(
     adapter: Iterable[EnvVar], harness: Iterable[EnvVar], fixed: Iterable[EnvVar]
 ) -> tuple[EnvVar, ...]:
-    """Merge adapter, Harness and fixed variables. Later values override earlier ones."""
+    """Merge the environment variables set by the adapter, the Harness and the renderer.
+
+    If a name is repeated, the later of these three sources supplies the value.
+    """
     return deduplicate((*adapter, *harness, *fixed))
 
 

@@ -39,7 +39,7 @@ class Requirement:
 
 @dataclass(frozen=True, slots=True)
 class ResolvedSkill:
-    """A skill with its source and the SHA-256 tree digest of its directory."""
+    """A skill with its source and a SHA-256 digest of the files in its directory."""
 
     name: str
     source: ArtifactSource

@@ -71,7 +71,11 @@ _METADATA_PROVIDERS = {
 
 @dataclass(frozen=True, slots=True)
 class SecretHeader:
-    """A request header whose value comes from a Secret. `variable` contains its placeholder."""
+    """A request header whose value comes from a Secret.
+
+    The runtime sends a placeholder from the environment variable `variable`, and the egress gateway
+    replaces it with the Secret's value.
+    """
 
     destination: Destination
     header: str
@@ -122,9 +126,10 @@ def credential_uri(namespace: str, secret: SecretKeyRef) -> str:
 def bind_credentials(
     bundle: Bundle, adapter: Adapter, env: tuple[EnvVar, ...], policy: Policy
 ) -> tuple[tuple[CredentialBinding, ...], list[Diagnostic]]:
-    """Return a boundary's bindings, sorted by host and header, and any diagnostics.
+    """Work out which Secrets the egress gateway must add to a boundary's requests.
 
-    `env` is the final environment. A credential that the Harness overrides with a literal is not bound.
+    Return one entry per host and header, in sorted order, and any diagnostics. `env` is the container's
+    final environment. A Secret is skipped if the Harness overrides its variable with a literal value.
     """
     env_by_name = {variable.name: variable for variable in env}
     diagnostics = list(_check_sources(bundle, adapter, env_by_name))
@@ -224,7 +229,7 @@ def _describe_secret(use: SecretHeader) -> str:
 
 
 def _check_literals(bound: BoundHeaders, literals: Iterable[LiteralHeader]) -> Iterator[Diagnostic]:
-    """Report literal and passthrough header values that the gateway would overwrite."""
+    """Report literal headers and forwarded API keys that the egress gateway would overwrite."""
     any_of_host = {host: bound[host, header] for host, header in sorted(bound, reverse=True)}
     for literal in literals:
         host, header = literal.destination.host, literal.header
@@ -335,7 +340,10 @@ def secret_headers(bundle: Bundle, adapter: Adapter, env: Environment) -> Iterat
 
 
 def literal_headers(bundle: Bundle, adapter: Adapter, env: Environment) -> Iterator[LiteralHeader]:
-    """Yield the literal and passthrough headers, first for models and then for MCP servers."""
+    """Yield the request headers that do not come from Secrets, for models and then MCP servers.
+
+    Each has either a literal value or the caller's API key, forwarded by `apiKeyPassthrough`.
+    """
     for provider in _bundle_providers(bundle):
         origins = [use.destination for use in model_uses(provider, adapter)]
         for name, origin in _model_literals(provider, adapter, env):

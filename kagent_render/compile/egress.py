@@ -28,10 +28,10 @@ MAX_RULES: Final = 256
 
 @dataclass(frozen=True, slots=True)
 class EgressUse:
-    """A host that a boundary connects to, and the manifest fields that are responsible.
+    """A host that a boundary connects to, and the manifest fields that cause the connection.
 
-    `field` makes the connection necessary, and `host_field` contains the host name. Each is None if the
-    setting is in RenderConfig instead of a manifest.
+    `field` is the setting that needs the connection, and `host_field` is the one that contains the host
+    name. Each is None if that setting is in `kagent-render.yaml` instead of a manifest.
     """
 
     destination: Destination
@@ -50,9 +50,9 @@ def describe_object(origin: Provenance) -> str:
 
 
 def egress_uses(bundle: Bundle, adapter: Adapter, policy: Policy | None = None) -> Iterator[EgressUse]:
-    """Yield one entry for each field that requires a destination, in tree order.
+    """Yield each host that a boundary connects to, once per manifest field that needs it.
 
-    Destinations from RenderConfig are included only if `policy` is given.
+    Hosts set in `kagent-render.yaml` are included only if its settings are passed as `policy`.
     """
     if policy is not None and not bundle.on_kagent_runtime:
         yield from _url_uses(policy.controller_url, None, None)

@@ -22,7 +22,10 @@ _NUMBER = re.compile(r"0x[0-9a-f]*|[0-9]+")
 
 @functools.lru_cache(maxsize=1024)
 def url_origin(url: str) -> str | None:
-    """Return the origin of an HTTP or HTTPS URL with an explicit port, or None if the URL is invalid."""
+    """Reduce an HTTP or HTTPS URL to `scheme://host:port`, or return None if it is invalid.
+
+    For example, `https://example.com/v1` becomes `https://example.com:443`.
+    """
     if _CONTROL_CHARACTER.search(url):  # `urlsplit` strips some of these, but HTTP clients may not
         return None
     try:
@@ -46,7 +49,7 @@ def s3_endpoint(source: S3Source, endpoint: str | None, region: str | None) -> s
 def artifact_origin(
     source: Origin, endpoint: str | None, region: str | None, insecure: tuple[str, ...]
 ) -> str | None:
-    """Return the origin from which a runtime downloads an artifact."""
+    """Return the `scheme://host:port` from which a runtime downloads an artifact."""
     if isinstance(source, GitSource):
         return url_origin(source.url)
     if isinstance(source, S3Source):
@@ -58,7 +61,7 @@ def artifact_origin(
 
 @dataclass(frozen=True, slots=True)
 class Destination:
-    """A parsed origin. The host is lowercase and has no trailing dot."""
+    """A parsed `scheme://host:port`. The host is lowercase and has no trailing dot."""
 
     scheme: str
     host: str

@@ -21,10 +21,11 @@ _MARKER: Final = "__KAGENT_ENV["
 
 
 def check_placeholders(agent: AgentConfiguration, output: AdapterOutput) -> Iterator[Diagnostic]:
-    """Report `__KAGENT_ENV[...]__` placeholders that come from a manifest instead of the adapter.
+    """Report user-written `__KAGENT_ENV[...]__` text, which could expose an environment variable.
 
-    The `python` adapter writes one per header that uses a Secret, so any further one came from the user.
-    Counting them in the generated configuration also finds those that a prompt template assembles.
+    The `python` adapter itself writes one such placeholder for each header that uses a Secret. If the
+    generated configuration contains more than that, the rest came from the user. Checking the generated
+    text also catches a placeholder that a prompt template builds from pieces.
     """
     found = sum(str(document.value).count(_MARKER) for document in output.documents)
     if found > (_count_secret_headers(agent) if output.name == python.NAME else 0):

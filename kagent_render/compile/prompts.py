@@ -52,7 +52,7 @@ def compose_prompt(template: AgentTemplate, config_maps: ConfigMapLookup) -> Pro
 
 
 def tool_names(template: AgentTemplate) -> tuple[str, ...]:
-    """Return the value of `.ToolNames`: the selected MCP tools in declaration order."""
+    """Return the selected MCP tools in declaration order, for `.ToolNames` in a prompt template."""
     bindings = (tool for tool in template.tools if isinstance(tool, McpBinding))
     return tuple(name for binding in bindings for name in binding.tools)
 
@@ -84,7 +84,7 @@ def _prompt_text(
 def _source_keys(
     template: AgentTemplate, config_maps: ConfigMapLookup, diagnostics: list[Diagnostic]
 ) -> dict[str, _SourceKey]:
-    """Index the data sources by their `include` path, `identifier/key`."""
+    """Index the ConfigMap entries that a prompt can `include`, by `<alias or ConfigMap name>/<key>`."""
     found: dict[str, _SourceKey] = {}
     for index, source in enumerate(template.prompt_sources or ()):
         config_map = config_maps(source.config_map)

@@ -307,7 +307,11 @@ def _setting_variables(model: ModelConfig, endpoint: str | None) -> list[EnvVar]
 def _credential_variables(
     model: ModelConfig, secret: Callable[[str], Secret | None]
 ) -> tuple[list[EnvVar], tuple[str, tuple[str, ...]] | None, list[Diagnostic]]:
-    """Return the credential variables, the value for `Provider.secret_keys` and any warnings."""
+    """Return a model's credential variables, the Secret keys chosen for Bedrock, and any warnings.
+
+    The second item is `(Secret name, key names)`. It is None for other providers, or if the keys are not
+    known.
+    """
     name = model.spec.get("apiKeySecret")
     origin = Provenance(model.document, ("spec", "apiKeySecret"))
 

@@ -44,7 +44,10 @@ _HINTS: Mapping[str, str] = {
 
 
 def derive_requirements(agent: AgentConfiguration) -> tuple[Requirement, ...]:
-    """Return a boundary's requirements sorted by name, with one entry per requiring field."""
+    """List the runtime features that a boundary needs, sorted by name.
+
+    A feature appears once for each manifest field that needs it.
+    """
     distinct = {(str(need), need.provenance): need for need in _boundary_requirements(agent)}
     return tuple(sorted(distinct.values(), key=str))
 
@@ -83,7 +86,7 @@ def _agent_requirements(member: AgentConfiguration) -> Iterator[Requirement]:
 
 
 def _child_requirements(child: AgentConfiguration, parent: AgentConfiguration) -> Iterator[Requirement]:
-    """Yield a requirement for each way in which a Shared agent differs from its parent."""
+    """Yield the runtime features needed to give a Shared agent different settings from its parent."""
     child_tools, parent_tools = _selected_tools(child), _selected_tools(parent)
     for tool, names in _missing_tools(child_tools, parent_tools):
         detail = f"the parent does not select {_describe_tools(tool, names)}"

@@ -26,7 +26,7 @@ _SEVERITY_ORDER: Final = (Severity.ERROR, Severity.WARNING, Severity.INFO)
 
 @dataclass(frozen=True, slots=True)
 class PinnedSkill:
-    """A skill's name and the tree digest of its directory."""
+    """A skill's name and the digest of the files in its directory."""
 
     name: str
     digest: str
@@ -119,7 +119,7 @@ class _ArtifactPinner:
             self._pin(source, outcome)
 
     def add_plugin(self, index: int, source: ArtifactSource, selected: tuple[str, ...]) -> None:
-        """Pin each selected skill of a plugin as if it were standalone."""
+        """Record a separate content digest for each skill that the template selects from a plugin."""
         field: FieldPath = ("spec", "plugins", index)
         outcome = self._lookup(source, (*field, "source"), selected, plugin=True)
         if isinstance(outcome, Package):
@@ -161,7 +161,10 @@ class _ArtifactPinner:
     def _lookup(
         self, source: ArtifactSource, field: FieldPath, names: tuple[str, ...], *, plugin: bool
     ) -> Package | PinnedSelection | None:
-        """Return the artifact or its locked digests. Report an error if neither is available."""
+        """Return the fetched artifact or, when offline, the digests that a lock records for it.
+
+        If neither is available, report an error and return None.
+        """
         outcome = self._packages[source]
         if isinstance(outcome, Package):
             return outcome
@@ -205,7 +208,11 @@ class _ArtifactPinner:
         field: FieldPath,
         selection: FieldPath,
     ) -> None:
-        """Emit one diagnostic per reason and field, using the highest severity in each group."""
+        """Report the problems found in an artifact's files.
+
+        Problems with the same reason code and manifest field are merged into one diagnostic, which gets the
+        highest of their severities.
+        """
         groups: dict[tuple[Reason, FieldPath], list[ContentFinding]] = {}
         for finding in findings:
             path = field if finding.skill_index is None else (*selection, finding.skill_index)
@@ -225,7 +232,10 @@ class _ArtifactPinner:
 def _unavailable_error(
     source: ArtifactSource, outcome: LockedContent | ArtifactError, names: tuple[str, ...], *, plugin: bool
 ) -> ArtifactError:
-    """Return the error for an unavailable artifact. If locks disagree about its digest, report that."""
+    """Return the error to report for an artifact that could not be fetched.
+
+    This is the fetch error, or `ArtifactDigestMismatch` if two locks record different digests for it.
+    """
     if not isinstance(outcome, LockedContent):
         return outcome
     contradiction = outcome.find_conflict(names, plugin=plugin)

@@ -48,7 +48,8 @@ class Candidate:
 class BrokenTemplate:
     """The fields of an invalid AgentTemplate that are needed to find its pairs.
 
-    `includes` is None in v1alpha3, where pairs depend only on `labels`.
+    `includes` lists the Harnesses that the template names. It is None in v1alpha3, where Harnesses select
+    templates by `labels` alone.
     """
 
     namespace: str
@@ -59,7 +60,10 @@ class BrokenTemplate:
 
 @dataclass(frozen=True, slots=True)
 class BrokenHarness:
-    """The name and selector of an invalid Harness. If `admission` is None, it admits no templates."""
+    """The name and label selector of an invalid Harness.
+
+    `admission` is the selector. If it is None, the Harness selects no AgentTemplates.
+    """
 
     namespace: str
     name: str
@@ -93,7 +97,7 @@ def resolve_pairs(
     broken: Iterable[BrokenTemplate] = (),
     broken_harnesses: Iterable[BrokenHarness] = (),
 ) -> list[PairGraph]:
-    """Resolve all candidate pairs, sorted by namespace, Harness and template."""
+    """Build and check the agent tree of every pair, sorted by namespace, Harness and template."""
     namespaces = split_namespaces(inventory)
     return [
         resolve_pair(candidate, namespaces.get(candidate.pair.namespace, Namespace()))
@@ -102,7 +106,7 @@ def resolve_pairs(
 
 
 def resolve_pair(candidate: Candidate, namespace: Namespace) -> PairGraph:
-    """Expand a candidate's agent tree and collect its structural errors."""
+    """Build a pair's agent tree and collect its structural errors, such as cycles."""
     if candidate.template is None:
         return PairGraph(candidate, None, (), (), blocked=True)
     expansion = build_tree(candidate.template, namespace)
@@ -130,10 +134,10 @@ def find_candidates(
     broken: Iterable[BrokenTemplate] = (),
     broken_harnesses: Iterable[BrokenHarness] = (),
 ) -> list[Candidate]:
-    """List the declared pairs in sorted order, including those blocked by an invalid manifest.
+    """List the declared pairs in sorted order, even if their Harness or template is invalid.
 
-    A template with an include list has one candidate per entry. Any other template has one for each Harness
-    in its namespace whose selector matches.
+    A template that sets `spec.harnesses.include` forms a pair with each Harness in that list. Any other
+    template forms a pair with each Harness in its namespace whose selector matches.
     """
     invalid_templates: defaultdict[str, list[BrokenTemplate]] = defaultdict(list)
     for template in broken:

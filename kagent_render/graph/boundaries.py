@@ -18,7 +18,7 @@ from kagent_render.graph.tree import AgentNode, AgentTree, agent_bindings
 
 _MAX_NAME_LENGTH: Final = 64
 _RESERVED_NAME: Final = "user"
-"""Runtimes use this name for the caller in a conversation."""
+"""A name that bindings cannot have, because runtimes use it for the caller in a conversation."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,12 +37,12 @@ class Boundary:
 
     @property
     def path(self) -> str:
-        """The binding path of the head; empty for the root's boundary."""
+        """The binding path of the boundary's top agent. Empty if that agent is the pair's root."""
         return self.head.path
 
     @property
     def nodes(self) -> tuple[AgentNode, ...]:
-        """All agents in this runtime, starting with the head."""
+        """The boundary's top agent, followed by its Shared sub-agents."""
         return (self.head, *self.shared)
 
 

@@ -89,7 +89,7 @@ class AgentNode:
 
     @property
     def isolation(self) -> Isolation:
-        """The binding's isolation. The root counts as Dedicated."""
+        """Whether the agent is Shared or Dedicated. The root agent counts as Dedicated."""
         return self.binding.isolation if self.binding else Isolation.DEDICATED
 
     @property
@@ -117,7 +117,10 @@ class AgentTree:
 
 @dataclass(frozen=True, slots=True)
 class TreeExpansion:
-    """A possibly partial tree and its errors. `blocked` is set if it references an invalid template."""
+    """An agent tree, which may be incomplete, and the errors found while building it.
+
+    `blocked` is true if a binding refers to an AgentTemplate that exists but is invalid.
+    """
 
     tree: AgentTree
     diagnostics: tuple[Diagnostic, ...]
@@ -160,7 +163,7 @@ class _TreeBuilder:
         self._full = False
 
     def expand(self, node: AgentNode, ancestors: tuple[str, ...]) -> AgentNode:
-        """Return `node` with its descendants. The node limit also limits the recursion depth."""
+        """Return `node` with its descendants added recursively, up to `MAX_NODES` in the tree."""
         lineage = (*ancestors, node.template.name)
         children = []
         for tool, binding in agent_bindings(node.template):

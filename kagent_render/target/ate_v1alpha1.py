@@ -84,7 +84,7 @@ _LIMITS = EnvLimits(TARGET, lambda variable: variable.size, MAX_ENV_BYTES, "byte
 
 
 def variables(policy: Policy) -> tuple[EnvVar, ...]:  # noqa: ARG001 - Target protocol
-    """Return no variables, because this target needs only the common ones."""
+    """Return no environment variables, because this target adds none of its own to containers."""
     return ()
 
 
@@ -174,9 +174,10 @@ def identity_fields(value: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
 
 
 def is_intact(content: bytes, value: Any, name: str, namespace: str, harness: str, template: str) -> bool:
-    """Return whether a manifest matches the hash in its name and belongs to this pair.
+    """Return whether a rendered ActorTemplate is unmodified and belongs to the given pair.
 
-    Prune protection may be on or off, because the setting may have changed since the file was rendered.
+    Its content must match the hash in its name. The annotations that stop GitOps tools from pruning it may
+    be present or absent, because that setting may have changed since the file was rendered.
     """
     try:
         path = value["metadata"].get("annotations", {}).get(BINDING_PATH, "")
@@ -192,7 +193,7 @@ def is_intact(content: bytes, value: Any, name: str, namespace: str, harness: st
 
 
 def toggle_protection(value: dict[str, Any]) -> dict[str, Any]:
-    """Return a copy of the manifest with the prune protection annotations added or removed."""
+    """Return a copy with the annotations that prevent GitOps pruning added, or removed if present."""
     metadata = dict(value["metadata"])
     annotations = metadata.pop("annotations", {})
     protected = _PROTECTION.keys() <= annotations.keys()
@@ -214,12 +215,15 @@ def check_names(template: AgentTemplate, harness: Harness) -> Iterator[Diagnosti
 
 
 def check_environment(env: tuple[EnvVar, ...], documents: tuple[EnvVar, ...]) -> Iterator[Diagnostic]:
-    """Report variables that exceed the target's limits. `env` must end with `documents`."""
+    """Report environment variables that exceed the target's limits.
+
+    `documents` are the variables that hold the runtime's JSON configuration. They must be last in `env`.
+    """
     return check_env_limits(_LIMITS, env, documents)
 
 
 def setting_problem(setting: Setting, text: str) -> str | None:  # noqa: ARG001 - Target protocol
-    """Return None, because the custom resource accepts any value."""
+    """Return None, because this target does not restrict Harness or project settings further."""
     return None
 
 

@@ -33,9 +33,10 @@ class StringFormat:
 
 @dataclass(frozen=True, slots=True)
 class FieldRule:
-    """The constraints on one field. For a list, `max_length`, `between` and `form` apply to each item.
+    """The constraints on one field of a Substrate API message.
 
-    `unique` names the item field that must be unique. An empty string compares whole items.
+    For a list, `max_length`, `between` and `form` apply to each item. `unique` names the field in which all
+    items must differ. If `unique` is an empty string, the items themselves must differ.
     """
 
     required: bool = False
@@ -205,7 +206,11 @@ FORMER_NAMES: Final = {
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Release:
-    """A set of validation rules. `obsolete` has the format of FORMER_NAMES, and `rules` that of RULES."""
+    """The validation rules of one Substrate release, keyed by `Message.jsonFieldName`.
+
+    `rules` has each field's constraints. `obsolete` has an explanation and a hint for each field that the
+    release no longer accepts.
+    """
 
     name: str
     obsolete: Mapping[str, tuple[str, str]]

@@ -126,7 +126,10 @@ def variables(policy: Policy) -> tuple[EnvVar, ...]:
 
 
 def build_manifest(actor: ActorTemplate, *, protect: bool) -> BuiltManifest:  # noqa: ARG001 - Target protocol
-    """Build the resource. It has no annotations, so a leading comment records the binding path."""
+    """Build a boundary's ActorTemplate manifest.
+
+    This API has no annotations, so a comment at the top of the file records the binding path.
+    """
     spec = _spec(actor)
     encoded = canonical_json(spec)
     name = actor_template_name(actor, encoded).replace(".", "-")  # must be a DNS label
@@ -137,7 +140,10 @@ def build_manifest(actor: ActorTemplate, *, protect: bool) -> BuiltManifest:  # 
 
 
 def check_environment(env: tuple[EnvVar, ...], documents: tuple[EnvVar, ...]) -> Iterator[Diagnostic]:
-    """Report variables that exceed the target's limits. `env` must end with `documents`."""
+    """Report environment variables that exceed the target's limits.
+
+    `documents` are the variables that hold the runtime's JSON configuration. They must be last in `env`.
+    """
     return check_env_limits(EnvLimits(TARGET, _characters, MAX_VALUE, "characters", MAX_NAME), env, documents)
 
 
@@ -162,8 +168,8 @@ def _characters(variable: EnvVar) -> int:
 def _assert_valid(value: dict[str, Any]) -> None:
     """Assert that the manifest is a valid ActorTemplate. A failure is a bug in the renderer.
 
-    The name and the environment values are checked separately. Without them, most manifests of a Harness are
-    identical, so the validation result can be cached.
+    Schema validation runs on a copy without the real name and environment values, which are checked
+    separately. Most pairs of a Harness produce the same copy, so they share one cached result.
     """
     metadata = {**value["metadata"], "name": "name"}
     containers = [{**container, "env": _names(container["env"])} for container in value["containers"]]
@@ -246,7 +252,7 @@ def _parse_binding_path(text: str) -> str:
 
 
 def toggle_protection(value: dict[str, Any]) -> None:
-    """Return None, because these manifests have no prune protection."""
+    """Return None, because this target has no annotations that prevent pruning by GitOps tools."""
 
 
 def check_names(template: AgentTemplate, harness: Harness) -> Iterator[Diagnostic]:  # noqa: ARG001 - Target protocol

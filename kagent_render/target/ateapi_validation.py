@@ -76,9 +76,10 @@ def _read(value: Mapping[str, Any], message: _Read, release: Release) -> _Read |
 
 
 def _kubernetes_object_error(value: Mapping[str, Any]) -> SchemaViolation:
-    """Report that a Kubernetes object was given instead of an `ateapi` resource.
+    """Build the error for a Kubernetes object that was given instead of an `ateapi` resource.
 
-    `pauseImage` distinguishes Substrate's June 2026 CRD from its August 2026 one.
+    For a Substrate custom resource, the message names the CRD version: June 2026 if the spec has
+    `pauseImage`, and August 2026 otherwise.
     """
     kind, spec = "a Kubernetes object", value["spec"]
     if str(value.get("apiVersion")).startswith("ate.dev/") and isinstance(spec, Mapping):

@@ -91,7 +91,10 @@ class Target(Protocol):
         ...
 
     def toggle_protection(self, value: dict[str, Any]) -> dict[str, Any] | None:
-        """Return the manifest with prune protection inverted, or None if the target has none."""
+        """Return the manifest with the annotations that prevent GitOps pruning added or removed.
+
+        They are removed if present, and added otherwise. Return None if the target has no such annotations.
+        """
         ...
 
     def check_names(self, template: AgentTemplate, harness: Harness) -> Iterator[Diagnostic]:
@@ -101,7 +104,11 @@ class Target(Protocol):
     def check_environment(
         self, env: tuple[EnvVar, ...], documents: tuple[EnvVar, ...]
     ) -> Iterator[Diagnostic]:
-        """Report variables that exceed the target's limits. `env` must end with `documents`."""
+        """Report environment variables that exceed the target's limits.
+
+        `documents` are the variables that hold the runtime's JSON configuration. They must be last in
+        `env`.
+        """
         ...
 
     def setting_problem(self, setting: Setting, text: str) -> str | None:
@@ -167,9 +174,10 @@ def base_name(template: str, harness: str, path: str) -> str:
 
 
 def actor_template_name(actor: ActorTemplate, spec: bytes) -> str:
-    """Return the base name, truncated to 50 characters, followed by a content hash.
+    """Return an ActorTemplate's name: `<template>-<harness>[-<binding path>]-<content hash>`.
 
-    `spec` is the manifest's spec as canonical JSON (RFC 8785).
+    The part before the hash is cut to 50 characters. `spec` is the manifest's spec as canonical JSON (RFC
+    8785).
     """
     readable = base_name(actor.template, actor.harness, actor.path).lower().replace("_", "-")
     suffix = identity_hash(actor.namespace, actor.harness, actor.template, actor.path, spec)
@@ -177,10 +185,10 @@ def actor_template_name(actor: ActorTemplate, spec: bytes) -> str:
 
 
 def identity_hash(namespace: str, harness: str, template: str, path: str, spec: bytes) -> str:
-    """Return the first 12 hex digits of the SHA-256 of a boundary's identity and spec.
+    """Return the hash that ends an ActorTemplate's name.
 
-    The input is a canonical JSON object (RFC 8785). `spec` is already serialized, so it is spliced in at
-    its sorted position instead of being encoded again.
+    It is the first 12 hex digits of the SHA-256 of a canonical JSON object (RFC 8785) that contains all
+    five arguments. `spec` must already be canonical JSON, because it is inserted unchanged.
     """
     before = {"bindingPath": path, "harness": harness, "namespace": namespace}
     identity = (

@@ -32,7 +32,8 @@ from kagent_render.target.registry import get_target
 class CompiledBoundary:
     """A boundary that is ready to be written as an ActorTemplate.
 
-    `env` is in its final order. `bindings` is empty unless the target uses the egress gateway.
+    `env` is the container's environment in its final order. `bindings` lists the Secrets that the egress
+    gateway adds to request headers, and is empty if the target does not use that gateway.
     """
 
     bundle: Bundle
@@ -85,9 +86,10 @@ def _bind_and_check_egress(
 def _drop_already_reported(
     diagnostics: Iterable[Diagnostic], candidates: Iterable[Diagnostic]
 ) -> Iterator[Diagnostic]:
-    """Skip capability diagnostics for fields that the adapter has already reported.
+    """Yield the diagnostics in `candidates` whose field has no entry in `diagnostics` yet.
 
-    An adapter warning does not suppress a capability error.
+    This avoids reporting an unsupported feature twice. An error is still yielded if the field has only a
+    warning so far.
     """
     reported = {(diagnostic.object, diagnostic.field) for diagnostic in diagnostics}
     rejected = {(diagnostic.object, diagnostic.field) for diagnostic in diagnostics if diagnostic.is_error}

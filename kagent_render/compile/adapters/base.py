@@ -41,7 +41,7 @@ _INVOKE_ENDPOINT = "http://127.0.0.1:8082/mcp"
 
 
 _SAFE_DOCUMENT_LENGTH = 32_000
-"""Every target accepts a document with this many characters."""
+"""A length, in characters, at which a JSON document fits in an environment variable on every target."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,7 +71,7 @@ class AdapterOutput:
 
     @property
     def env(self) -> tuple[EnvVar, ...]:
-        """The model and server variables, which precede the Harness's variables."""
+        """The environment variables for models and MCP servers, which precede the Harness's own."""
         return (*(model.variable for model in self.models), *self.servers)
 
 
@@ -117,7 +117,7 @@ class Adapter(Protocol):
         ...
 
     def origins(self, provider: Provider) -> tuple[str, ...]:
-        """Return the origins that the runtime contacts to call a model."""
+        """Return each `scheme://host:port` that the runtime contacts to call a model."""
         ...
 
     def config_paths(self, bundle: Bundle) -> Mapping[str, ConfigPaths]:
@@ -129,7 +129,7 @@ class Adapter(Protocol):
         ...
 
     def can_express(self, requirement: Requirement) -> bool:
-        """Return whether the runtime's configuration format can express a requirement."""
+        """Return whether the runtime's configuration format supports a feature that an agent needs."""
         ...
 
 
@@ -161,10 +161,10 @@ def invoke_url(tool: DedicatedTool) -> str:
 
 @dataclass(frozen=True, slots=True)
 class NamedServer:
-    """An MCP server or Dedicated agent, configured once for all agents in a CLI process.
+    """An MCP server or Dedicated agent, as configured in a Claude Code or Codex process.
 
-    `tools` is the union of the tools that the agents select. `provenance` is the first binding to the
-    server.
+    All agents in the process share this entry, so `tools` lists every tool that any of them selects.
+    `provenance` is the manifest field of the first binding to the server.
     """
 
     name: str
@@ -174,7 +174,7 @@ class NamedServer:
 
 
 def server_name(tool: McpTool | DedicatedTool) -> str:
-    """Return a server's name in the CLI configuration, with `.` replaced by `_`."""
+    """Return an MCP server's name for Claude Code or Codex, with `.` replaced by `_`."""
     name = tool.name if isinstance(tool, DedicatedTool) else tool.server.server.name
     return name.replace(".", "_")
 
@@ -218,7 +218,7 @@ def all_tools(agent: AgentConfiguration) -> Iterator[McpTool | DedicatedTool]:
 
 
 def skill_resource(skill: ResolvedSkill, policy: Policy) -> dict[str, Any]:
-    """Build the entry that a runtime uses to download a skill and verify its tree digest."""
+    """Build the entry that a runtime uses to download a skill and verify the digest of its files."""
     return {
         "name": skill.name,
         "source": _source_entry(skill.source, policy),
@@ -249,10 +249,10 @@ def _source_entry(source: ArtifactSource, policy: Policy) -> dict[str, Any]:
 
 
 def document_variables(bundle: Bundle, documents: Mapping[str, Mapping[str, Any]]) -> tuple[EnvVar, ...]:
-    """Serialize JSON documents into environment variables.
+    """Serialize a runtime's JSON configuration documents into environment variables.
 
-    An oversized document is attributed to its largest source field, so that the size error points at the
-    text to shorten.
+    Each variable records the manifest field at which to report errors. If the configuration may be too
+    large, this is the field that contributes the most text, so that the user knows what to shorten.
     """
     texts = {name: compact_json(value) for name, value in documents.items()}
     fits = all(len(text) <= _SAFE_DOCUMENT_LENGTH for text in texts.values())

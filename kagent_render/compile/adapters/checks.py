@@ -148,7 +148,7 @@ def _ignored_field_warning(
 def check_server_names(
     agent: AgentConfiguration, normalize: Callable[[str], str] = str
 ) -> Iterator[Diagnostic]:
-    """Report MCP server names that are invalid or collide in a CLI.
+    """Report MCP server names that are invalid or collide in Claude Code or Codex.
 
     `normalize` converts a name to the form that the model sees.
     """

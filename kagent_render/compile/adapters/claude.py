@@ -229,7 +229,10 @@ def is_reserved_env(name: str) -> bool:
 
 
 def origins(provider: Provider) -> tuple[str, ...]:
-    """Return the origins for a model. Vertex AI multi-regions use a different host."""
+    """Return each `scheme://host:port` that Claude Code contacts to call a model.
+
+    For a Vertex AI multi-region location, the host is `aiplatform.<location>.rep.googleapis.com`.
+    """
     location = provider.block.get("location")
     if provider.model.provider == "AnthropicVertexAI" and location in _MULTI_REGIONS:
         return (f"https://aiplatform.{location}.rep.googleapis.com:443",)
@@ -386,7 +389,11 @@ def _model_header_problem(provider: str, name: str, value: str, seen: set[str]) 
 
 
 def _has_credential(provider: Provider, variables: Collection[str]) -> bool:
-    """Return whether the CLI can authenticate. Cloud providers may use the workload's identity."""
+    """Return whether Claude Code has a way to authenticate to the model provider.
+
+    Anthropic needs an API key or an `Authorization` header. Other providers always pass this check, because
+    they can use the cloud's workload identity.
+    """
     if provider.model.provider != "Anthropic":
         return True
     names = {variable.name for variable in provider.env} | {*variables}

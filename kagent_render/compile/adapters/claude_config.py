@@ -191,10 +191,10 @@ def _option_variables(provider: Provider) -> Iterator[EnvVar]:
 
 
 def _padded_option_variables(provider: Provider, names: set[str]) -> Iterator[EnvVar]:
-    """Return a variable for each name, with an empty value if this model does not set it.
+    """Return an environment variable for each model option in `names`, empty if this model omits it.
 
-    Model options apply to every agent in the process. If only some agents set an option, the empty values of
-    the others conflict with theirs, and `check_collisions` reports it.
+    Claude Code applies these variables to every agent in the process. The empty value lets
+    `check_collisions` report a conflict when one agent sets an option and another does not.
     """
     configured = {variable.name: variable for variable in _option_variables(provider)}
     return (configured.get(name, EnvVar(name, "")) for name in sorted(names))

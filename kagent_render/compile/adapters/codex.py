@@ -158,7 +158,7 @@ def adapt(bundle: Bundle, policy: Policy, record: CapabilityRecord) -> AdapterOu
 
 
 def can_express(requirement: Requirement) -> bool:
-    """Return whether Codex's configuration files can express a requirement."""
+    """Return whether Codex's configuration files support a feature that an agent needs."""
     name, member = requirement.capability, requirement.member
     return name not in _UNSUPPORTED_CAPABILITIES and (
         name not in _SUPPORTED_MEMBERS or member in _SUPPORTED_MEMBERS[name]
@@ -193,7 +193,10 @@ def is_reserved_env(name: str) -> bool:
 
 
 def origins(provider: Provider) -> tuple[str, ...]:
-    """Return the origins for a model. Bedrock serves the Responses API from a separate host."""
+    """Return each `scheme://host:port` that Codex contacts to call a model.
+
+    Codex uses the OpenAI Responses API, which Bedrock serves from a different host than its own API.
+    """
     if provider.model.provider == "Bedrock":
         return (f"https://bedrock-mantle.{provider.block['region']}.api.aws:443",)
     return provider.origins

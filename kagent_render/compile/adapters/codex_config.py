@@ -137,7 +137,10 @@ def model_endpoint(provider: Provider) -> ModelEndpoint:
 
 
 def provider_name(endpoint: ModelEndpoint) -> str:
-    """Return the provider's name in config.toml. The built-in `openai` cannot be redefined."""
+    """Return the name under which config.toml refers to the model provider.
+
+    The name is never `openai`, because Codex does not allow that built-in provider to be redefined.
+    """
     return _PROVIDER_TABLES.get(endpoint.provider, endpoint.provider)
 
 
@@ -168,9 +171,10 @@ def agent_files(agent: AgentConfiguration) -> dict[str, str]:
 
 
 def agents_table(agent: AgentConfiguration) -> dict[str, Any]:
-    """Build the `agents` table of config.toml.
+    """Build the `agents` table of config.toml, which controls Codex's sub-agents.
 
-    Built-in agents cannot be removed. They get an invalid reasoning effort instead, so spawning them fails.
+    Codex has no setting that removes its built-in sub-agents. To make them fail when spawned, the table
+    points them at a configuration file with an invalid reasoning effort.
     """
     if not agent.children:
         return {"enabled": False}

@@ -181,12 +181,15 @@ def is_reserved_env(name: str) -> bool:  # noqa: ARG001 - required by the Adapte
 
 
 def can_express(requirement: Requirement) -> bool:  # noqa: ARG001 - required by the Adapter protocol
-    """Accept every requirement. Settings that AgentConfig lacks are reported as `FieldIgnored` instead."""
+    """Return True, because this adapter rejects no feature that an agent needs.
+
+    A setting that kagent's AgentConfig format cannot hold gets a `FieldIgnored` warning instead.
+    """
     return True
 
 
 def origins(provider: Provider) -> tuple[str, ...]:
-    """Return the provider's standard origins."""
+    """Return each `scheme://host:port` that the runtime contacts to call a model."""
     return provider.origins
 
 
@@ -351,9 +354,9 @@ def _invalid_number_error(provider: Provider, field: str) -> Diagnostic:
 
 
 def check_agent_name(bundle: Bundle) -> Iterator[Diagnostic]:
-    """Report a root agent name that ADK rejects.
+    """Report a root agent name that Google's Agent Development Kit (ADK) rejects.
 
-    Other agents take the name of their binding, which is validated when the tree is built.
+    Sub-agents are named after their bindings, which `check_binding_names` validates.
     """
     if bundle.path:
         return

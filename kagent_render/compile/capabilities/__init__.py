@@ -153,7 +153,7 @@ class CapabilityRecord:
         return self.capabilities.get(name, _DENIED)
 
     def denies(self, requirement: Requirement) -> bool:
-        """Return whether the record marks a requirement as unsupported."""
+        """Return whether the record says that the runtime lacks a required feature."""
         found = self.capability(requirement.capability)
         value = found.value
         if isinstance(value, tuple):
@@ -163,7 +163,7 @@ class CapabilityRecord:
         return isinstance(value, int) and value < requirement.minimum
 
     def is_unproven(self, requirement: Requirement) -> bool:
-        """Return whether the record marks a requirement as untested."""
+        """Return whether the record says that a required feature is untested on the runtime."""
         found = self.capability(requirement.capability)
         if isinstance(found.value, tuple):
             return found.others_unproven and requirement.member not in found.value

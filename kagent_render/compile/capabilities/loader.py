@@ -1,7 +1,7 @@
-"""Parse capability records and load the built-in catalog.
+"""Parse capability records and load the built-in ones from `catalog/`.
 
-Locks contain the digest of a record, which covers its `evidence` strings. Editing a catalog file therefore
-makes the locks that use it stale, and the tests that it cites must keep their names.
+A lock contains the digest of the record that it used, so editing a record makes those locks stale. That
+includes edits to the `evidence` strings, which cite tests by name. Do not rename those tests.
 """
 
 from __future__ import annotations
@@ -119,7 +119,7 @@ def load_catalog() -> tuple[CapabilityRecord, ...]:
 
 
 def read_record(document: Mapping[str, Any], digest: str) -> CapabilityRecord:
-    """Parse a record that does not use `sameAs`.
+    """Parse a capability record that does not inherit from another one through `sameAs`.
 
     Raises:
         RecordInvalidError: The document is invalid. Only the first error is reported.
@@ -147,7 +147,8 @@ def read_custom_record(
     The digest of an inheriting record also covers the digest of its base.
 
     Raises:
-        RecordInvalidError: The document is invalid, or claims a capability without a transcript.
+        RecordInvalidError: The document is invalid, or claims a capability without setting
+            `spec.transcript`, the digest of the test output that proves it.
     """
     parsed = _validate(_Document, document, ())
     if "sameAs" not in parsed.spec:
