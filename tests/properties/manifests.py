@@ -18,7 +18,7 @@ PROVIDERS: Final[dict[str, dict[str, Any]]] = {
         **LLM,
         "azureOpenAI": {"azureEndpoint": "https://azure.example.com", "apiVersion": "2024-10-21"},
     },
-    "Ollama": {"ollama": {"host": "ollama.team:11434", "options": {"num_ctx": "2048"}}},
+    "Ollama": {"ollama": {"host": "ollama.team:11434", "options": {"temperature": "0.5"}}},
     "Gemini": {**LLM, "gemini": {"maxOutputTokens": 200}},
     "GeminiVertexAI": {"geminiVertexAI": {"projectID": "project", "location": "europe-west1"}},
     "AnthropicVertexAI": {"anthropicVertexAI": {"projectID": "project", "location": "global"}},
@@ -38,6 +38,11 @@ DEFAULTS: Final[dict[str, tuple[tuple[str, Any], ...]]] = {
     "foundry": (("apiVersion", "2024-10-21"),),
 }
 """The defaults that an API server sets in each provider block."""
+
+
+def providers(version: str) -> list[str]:
+    """List the providers that `harness(version)` supports. kagent-runtime has no SAP AI Core client."""
+    return [name for name in sorted(PROVIDERS) if (version, name) != ("v1alpha2", "SAPAICore")]
 
 
 def manifest(api: str, kind: str, name: str, namespace: str = "team", **content: Any) -> Manifest:

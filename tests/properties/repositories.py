@@ -122,7 +122,7 @@ def namespaces(draw: Callable[..., Any], namespace: str = "team") -> list[Manife
     version = draw(st.sampled_from(["v1alpha2", "v1alpha3"]))
     names = draw(st.sampled_from([["runtime"], ["runtime", "other.runtime"]]))
     env = draw(st.lists(st.sampled_from(make.ENV), unique_by=lambda entry: entry["name"]))
-    provider = draw(st.sampled_from(sorted(make.PROVIDERS)))
+    provider = draw(st.sampled_from(make.providers(version)))
     models = [make.model(version, provider, name, namespace) for name in ("model", "model-b")]
     servers = [
         make.server(version, "plain", namespace),

@@ -67,12 +67,12 @@ def test_generated_repositories(oracle: CrdOracle, manifests: list[Manifest]) ->
 @pytest.mark.parametrize("version", ["v1alpha2", "v1alpha3"])
 def test_every_provider(oracle: CrdOracle, tmp_path: Path, version: str) -> None:
     objects = [make.harness(version, "runtime", env=make.ENV), *make.supporting()]
-    for provider in make.PROVIDERS:
+    for provider in make.providers(version):
         name = provider.lower()
         objects.append(make.model(version, provider, name))
         objects.append(make.template(version, name, ["runtime"], modelConfig={"name": name}))
     output = render(write(tmp_path, one_file_each(objects)))
-    assert_all_stored_as_written(oracle, output, len(make.PROVIDERS))
+    assert_all_stored_as_written(oracle, output, len(make.providers(version)))
     assert len(make.PROVIDERS) == 10
 
 

@@ -36,9 +36,7 @@ spec:
   - path: ""
     template: true
     digest: sha256:e3c51f67949df68fb273c435d9fb58cb55ace5eb1006253586dd8ea7dc24cd4e
-    text: |
-      You are templated with <find> <open> 
-      Be brief.
+    text: "You are templated with <find> <open> \nBe brief.\n"
   inputs:
   - apiVersion: v1
     kind: ConfigMap
