@@ -24,12 +24,12 @@ def _manifest(example: str, stem: str) -> dict[str, Any]:
 
 
 _ROOT = "incident-coordinator-python-runtime-"
-_V1ALPHA1 = _manifest("incident", f"{_ROOT}6")
+_V1ALPHA1 = _manifest("incident", f"{_ROOT}[0-9a-f]")
 
 
 def test_conversion_matches_v04_rendering_on_shared_fields(echo: Client) -> None:
     got = from_custom_resource(_V1ALPHA1)
-    wanted = read_template(_manifest("substrate-v0.4", f"{_ROOT}1"))
+    wanted = read_template(_manifest("substrate-v0.4", f"{_ROOT}[0-9a-f]"))
     assert isinstance(wanted, ateapi_pb2.ActorTemplate)
     echo.atespace(got.metadata.atespace)
     created = echo.template(got)
