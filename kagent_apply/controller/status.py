@@ -143,7 +143,7 @@ def _placeholder_revision(live: LiveObject, pair: CommittedPair) -> str:
 def _pair_conditions(
     live: LiveObject, pair: CommittedPair, status: PairStatus | None
 ) -> Iterable[StatusCondition]:
-    """Return a pair's conditions. In v1alpha3, `Ready` replaces `Prepared`."""
+    """Return a pair's status conditions. The last is named `Prepared`, or `Ready` in v1alpha3."""
     if not live.identity.api_version.endswith(f"/{_UPSTREAM_VERSION}"):
         return pair.conditions
     return [

@@ -156,7 +156,7 @@ class Settings(BaseModel):
     substrate_router: OptionalListen = _setting(
         "",
         "HOST:PORT",
-        "Address of Substrate's router, which conversations need. Uses Substrate's TLS settings.",
+        "Substrate router that forwards messages to actors. The --substrate-* TLS options apply.",
     )
     secrets: Path | None = _setting(
         None, "FILE", "Kubernetes Secret manifests with the agents' credentials. Local backend only."

@@ -155,7 +155,7 @@ class _AgentCompiler:
         return AgentOutcome(_agent_ref(agent), compiled)
 
     def _check_lost_pins(self, agent: PlatformAgent, selected: Sequence[AgentPlugin]) -> Iterator[Diagnostic]:
-        """Report an unreadable lock if a plugin uses an image tag that no other lock pins to a digest.
+        """Report an error if a corrupt lock may have held the only record of an image tag's digest.
 
         Resolving the tag again could silently select a different image.
         """

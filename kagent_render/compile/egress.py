@@ -133,7 +133,7 @@ def config_egress_problem(url: str) -> str | None:
 
 
 def config_schemes_problem(policy: Policy) -> str | None:
-    """Return an error message if `tools.url` uses HTTPS on one of the controller's HTTP ports."""
+    """Return an error if `tools.url` uses HTTPS on a host and port where kagent's controller uses HTTP."""
     tools = parse_destination(url_origin(policy.tools_url) or policy.controller_url)
     ports = [
         parse_destination(url).port for url in (policy.controller_url, f"http://{policy.controller_grpc}")

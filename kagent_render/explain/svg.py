@@ -440,7 +440,7 @@ def platform_picture(agent: PlatformView, marked: Marked = frozenset()) -> Pictu
 
 
 def _short_image_name(use: Dependency) -> str:
-    """Return an image's last path segment and tag, or "" for other dependencies."""
+    """Return a dependency's image name and tag without the registry, or "" if it is not an image."""
     return use.name.partition("@")[0].rpartition("/")[2] if use.kind == "Image" else ""
 
 

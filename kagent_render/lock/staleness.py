@@ -118,7 +118,7 @@ def field_causes(
 
 
 def _input_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
-    """Yield a `StaleCause` for each edited object that the pair references, such as a ModelConfig.
+    """Compare a pair's old and new lock, and yield a cause for each edited input, such as a ModelConfig.
 
     An object that is in only one lock is skipped, because the edit that added or removed the reference
     is reported instead. Secrets are the exception: a Secret's manifest is optional, so it can be added
