@@ -36,7 +36,11 @@ _IMAGE_FIELD: Final = ("spec", "image")
 def check_agent(
     compiled: CompiledAgent, images: Mapping[str, PluginImage | PullFailure]
 ) -> Iterator[Diagnostic]:
-    """Check plugin statuses, profiles, variables and mounts, the config hash, and the ConfigMap size."""
+    """Report problems with a compiled PlatformAgent's plugins.
+
+    This covers each plugin's status, `targetProfile`, environment variables and mount path. It also checks
+    the size of the agent's ConfigMap, and the pod annotation that holds that ConfigMap's hash.
+    """
     yield from report_degraded(compiled, images)
     for plugin in compiled.rendered:
         yield from _check_profile(plugin, front_door=compiled.agent.front_door)
@@ -207,7 +211,7 @@ def _report_uninspected(plugin: AgentPlugin, image: PluginImage) -> Iterator[Dia
 
 
 def _check_contents(plugin: AgentPlugin, manifest: HermesManifest, note: str) -> Iterator[Diagnostic]:
-    """Warn about missing files, or a manifest name that differs from the AgentPlugin's."""
+    """Warn if a plugin's image lacks files, or its `plugin.yaml` has a name other than the AgentPlugin's."""
     problems = [note] if note else []
     if manifest.name not in ("", plugin.name):
         problems.append(
@@ -226,7 +230,7 @@ def _check_contents(plugin: AgentPlugin, manifest: HermesManifest, note: str) ->
 def _check_dependencies(
     plugin: AgentPlugin, manifest: HermesManifest, installed: Collection[str], variables: Collection[str]
 ) -> Iterator[Diagnostic]:
-    """Warn about required plugins and environment variables that are missing."""
+    """Warn if a plugin's `plugin.yaml` requires plugins or environment variables that the agent lacks."""
     plugins, env = _missing(manifest.requires_plugins, installed), _missing(manifest.requires_env, variables)
     if plugins or env:
         yield _image_warning(
@@ -238,10 +242,10 @@ def _check_dependencies(
 
 
 def _plugin_names_by_profile(compiled: CompiledAgent) -> dict[str, set[str]]:
-    """Map each `targetProfile` to the plugin names that can satisfy a `requires_plugins` entry there.
+    """Return the names of the installed plugins, grouped by `targetProfile`.
 
-    Hermes, the PlatformAgent's runtime, accepts both the AgentPlugin's name and the name in its
-    `plugin.yaml`.
+    The result is used to check the dependencies that a `plugin.yaml` lists in `requires_plugins`. That list
+    may use either an AgentPlugin's name or the name in its `plugin.yaml`, so both are included.
     """
     names: dict[str, set[str]] = {}
     for plugin in compiled.rendered:

@@ -129,7 +129,7 @@ class _AgentCompiler:
         self._images = images
 
     def compile(self, agent: PlatformAgent) -> AgentOutcome:
-        """Compile and check one agent. It fails only if its images cannot be resolved."""
+        """Compile and check one PlatformAgent. This fails only if plugin images cannot be resolved."""
         plugins = self._plugins[_agent_ref(agent)]
         required = required_images(agent, plugins)
         selected = [plugin for plugin in select_plugins(agent, plugins) if plugin.image in required]
@@ -168,7 +168,7 @@ class _AgentCompiler:
 def _report_unverified(
     plugins: Sequence[AgentPlugin], failures: Mapping[str, ArtifactError]
 ) -> Iterator[Diagnostic]:
-    """Warn about digests that were accepted without contacting the registry."""
+    """Warn about plugin images whose digest is used unchecked because the registry was unreachable."""
     for plugin in plugins:
         if (failure := failures.get(plugin.image)) is not None:
             message = f"{failure.message}; using the digest without checking that it can be pulled"
@@ -203,7 +203,7 @@ def _report_registry_errors(
 def _find_blocked(
     documents: Sequence[Document], inventory: Inventory, *, unreadable_sources: bool
 ) -> set[PlatformAgentRef]:
-    """Return the agents that are invalid, or that an invalid plugin may reference."""
+    """Return the PlatformAgents to skip because their manifest, or possibly a plugin's, is invalid."""
     known = {*map(_agent_ref, inventory.platform_agents.values())}
     blocked = {
         PlatformAgentRef(namespace, name)
@@ -227,7 +227,7 @@ def _is_broken_plugin(document: Document, inventory: Inventory) -> bool:
 
 
 def _is_unidentified_agent(document: Document, existing: Collection[tuple[str, str]]) -> bool:
-    """Return whether a document looks like a PlatformAgent but matches no known agent."""
+    """Return whether a document resembles a PlatformAgent whose (namespace, name) is not in `existing`."""
     ref = document.ref
     return _resembles_kind(document, "PlatformAgent") and (ref.namespace, ref.name) not in existing
 
@@ -259,10 +259,11 @@ def compile_agent(
     kube_version: str | None,
     images: Mapping[str, PluginImage | PullFailure],
 ) -> CompiledAgent:
-    """Compute what the operator would render for an agent. `images` is keyed by reference.
+    """Compute the ConfigMap, volumes, variables and statuses that the operator would produce for an agent.
 
-    If image volumes are supported, a plugin whose image cannot be pulled is omitted entirely. Mounting it
-    would stop the pod from starting.
+    `images` maps each plugin's image reference to the result of looking it up. If the cluster supports image
+    volumes, a plugin whose image cannot be pulled gets a status but is not installed, because mounting that
+    image would stop the pod from starting.
     """
     selected = select_plugins(agent, plugins)
     volumes = agent_image_volumes(agent, kube_version)
@@ -324,14 +325,18 @@ def plugin_volumes(
 
 
 def mount_path(home: str, plugin: AgentPlugin) -> str:
-    """Return a plugin's mount path. Like the operator, this keeps a trailing slash in `home`."""
+    """Return the directory at which a plugin's image is mounted in the agent's container.
+
+    Without a `targetProfile`, this is `<home>/plugins/<name>`. If `home` ends in a slash, the path contains
+    `//`, as it does in the operator's output.
+    """
     if plugin.profile:
         return f"{_PROFILE_MOUNT_ROOT}/{plugin.profile}/{plugin.name}"
     return f"{home}/plugins/{plugin.name}"
 
 
 def pin_reference(reference: str, image: PluginImage | PullFailure | None) -> str:
-    """Append the resolved digest to a reference that does not already have one."""
+    """Append `@<digest>` to an image reference, unless it already has a digest."""
     if "@" in reference or not isinstance(image, PluginImage):
         return reference
     return f"{reference}@{image.digest}"

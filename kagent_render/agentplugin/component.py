@@ -124,7 +124,7 @@ def _escape_regex(name: str) -> str:
 
 
 def _config_map_patch(compiled: CompiledAgent) -> dict[str, Any]:
-    """Build a patch that sets the rendered keys and leaves the ConfigMap's other keys alone."""
+    """Build a patch that sets the generated keys of the ConfigMap `<agent>-config` and keeps its others."""
     annotations = flux_annotations(compiled.data.values())
     return {
         "apiVersion": "v1",
@@ -158,7 +158,10 @@ def gateway_patch(compiled: CompiledAgent) -> dict[str, Any]:
 
 
 def _pod_metadata(compiled: CompiledAgent) -> dict[str, Any]:
-    """Set the config-hash annotation, unless the PlatformAgent overrides it."""
+    """Return the pod annotation with the ConfigMap's hash, which restarts the pod when the config changes.
+
+    The result is empty if the PlatformAgent sets that annotation itself.
+    """
     if CONFIG_HASH_ANNOTATION in compiled.agent.pod_annotations:
         return {}
     return {"metadata": {"annotations": {CONFIG_HASH_ANNOTATION: compiled.config_hash}}}

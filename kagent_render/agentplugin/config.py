@@ -75,7 +75,7 @@ def read_config(text: str) -> PluginConfig:
 
 
 def config_status_message(config: PluginConfig) -> str:
-    """Return the sentence in a plugin's status that describes ignored config, or "" if there is none."""
+    """Return the sentence for a plugin's status that says what was ignored in `spec.config`, or ""."""
     if config.problem:
         location = "" if config.line is None else f"line {config.line}: "
         return f"spec.config is not valid YAML and was ignored: {location}{config.problem}."
@@ -108,9 +108,10 @@ def _decode_like_go(value: Any) -> Any:
 
 
 def config_position(plugin: AgentPlugin, *paths: FieldPath) -> SourcePosition:
-    """Return the source position of the earliest of the given keys in a valid config.
+    """Return the position in a plugin's manifest of the first of the `spec.config` keys in `paths`.
 
-    Keys can only be located in a literal (`|`) block. Otherwise this returns the position of `spec.config`.
+    `spec.config` is a string that must contain valid YAML. Unless it is written as a literal (`|`) block, its
+    keys cannot be located, and the position of `spec.config` itself is returned.
     """
     if not paths or plugin.document.locator.locate_literal(plugin.document.prefix + CONFIG_FIELD) is None:
         return plugin.document.position(CONFIG_FIELD)
@@ -119,7 +120,7 @@ def config_position(plugin: AgentPlugin, *paths: FieldPath) -> SourcePosition:
 
 
 def config_line(plugin: AgentPlugin, line: int) -> SourcePosition:
-    """Return the source position of a 1-based line in the config."""
+    """Convert a 1-based line number within a plugin's `spec.config` to a position in the manifest file."""
     return plugin.document.text_position(CONFIG_FIELD, line, 1)
 
 
@@ -185,9 +186,10 @@ def _copy(value: Any) -> Any:
 
 @dataclass(slots=True)
 class TrackedValue:
-    """A config value and `writer`, the name of the plugin that last set it, or "" if the operator did.
+    """A config value, together with who last set it, so that a conflict can name both plugins.
 
-    `writer` is empty for the operator. If the value is a mapping, its entries are TrackedValues too.
+    `writer` is the name of a plugin, or "" for the kube-agents operator. If the value is a mapping, its
+    entries are TrackedValues too.
     """
 
     writer: str
@@ -196,7 +198,7 @@ class TrackedValue:
 
 @dataclass(frozen=True, slots=True)
 class Replacement:
-    """A value at `path` that a later plugin overwrote."""
+    """A config value at the key path `path` that a plugin overwrote while the configs were merged."""
 
     path: FieldPath
     earlier: TrackedValue
@@ -325,7 +327,7 @@ def _find_nested_lists(value: Any, path: FieldPath) -> Iterator[FieldPath]:
 
 
 def _find_unreadable(value: Any, path: FieldPath) -> Iterator[FieldPath]:
-    """Yield the paths of strings that would break the pod's YAML parser."""
+    """Yield the paths of config strings that the YAML parser in the agent's pod would fail to read."""
     if isinstance(value, dict):
         for key, entry in value.items():
             if key == _MERGE_KEY:

@@ -75,7 +75,7 @@ def config_hash(data: Mapping[str, str]) -> str:
 
 
 def managed_config(agent: PlatformAgent, configs: Iterable[PluginConfig]) -> dict[str, Any]:
-    """Build `managed-config.yaml` from the operator's settings plus every plugin's `platforms`."""
+    """Build `managed-config.yaml` from the operator's settings and each plugin config's `platforms` key."""
     added = ({"platforms": config.values["platforms"]} for config in configs if "platforms" in config.values)
     return merge_configs(operator_config(agent), *added)
 
@@ -118,7 +118,7 @@ def _verbosity(chat: GoogleChat) -> Mapping[str, Any]:
 
 
 def managed_env(agent: PlatformAgent) -> str:
-    """Return the text of `managed.env`, which is empty if no chat platform is enabled."""
+    """Return the ConfigMap entry `managed.env`, which is empty unless Slack or Google Chat is enabled."""
     return "".join(f"{name}={value}\n" for name, value in managed_variables(agent))
 
 
@@ -149,7 +149,6 @@ def _slack_variables(slack: Slack) -> Iterator[tuple[str, str]]:
 
 
 def _allow_all_users(allowed: Sequence[str]) -> str:
-    """Return "true" if the allowlist is empty or contains only an empty string."""
     return "true" if tuple(allowed) in ((), ("",)) else "false"
 
 

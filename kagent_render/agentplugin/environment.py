@@ -87,7 +87,7 @@ _DEFAULTS: Final = (
 
 
 def operator_defaults(agent: PlatformAgent) -> tuple[str, ...]:
-    """Return the names of the operator's variables that a plugin can override."""
+    """Return the names of the environment variables that the operator sets but a plugin may override."""
     google_chat = agent.google_chat is not None and agent.google_chat.enabled
     slack = agent.slack is not None and agent.slack.enabled
     return (
@@ -113,9 +113,10 @@ Variable = TypeVar("Variable", bound=Named)
 
 
 def merge_env(defaults: Iterable[Variable], custom: Iterable[Variable]) -> tuple[Variable, ...]:
-    """Merge variables as the operator does: override defaults in place and append new names.
+    """Merge two lists of environment variables in the same way as the kube-agents operator.
 
-    A name that is repeated in `custom` keeps its first position but takes its last value.
+    A variable in `custom` replaces the one of the same name in `defaults`, or is appended if there is none. A
+    name that is repeated in `custom` keeps its first position but takes its last value.
     """
     overrides = {variable.name: variable for variable in custom}
     merged = [overrides.get(variable.name, variable) for variable in defaults]
@@ -131,10 +132,10 @@ def plugin_variables(plugins: Iterable[AgentPlugin]) -> Iterator[PluginVariable]
 
 
 def gateway_variables(plugins: Iterable[AgentPlugin]) -> tuple[PluginVariable, ...]:
-    """Return the merged variables that the plugins add to the container.
+    """Merge the `spec.env` of all plugins into the list to add to the agent's container.
 
-    Variables in `RESERVED_VARIABLES` are omitted. The operator sets those too, and server-side apply rejects
-    an `env` list with duplicate names.
+    Entries whose name is in `RESERVED_VARIABLES`, such as `PATH`, are dropped. The operator sets those
+    variables too, and server-side apply rejects an `env` list with duplicate names.
     """
     return merge_env(
         (), (entry for entry in plugin_variables(plugins) if entry.name not in RESERVED_VARIABLES)
@@ -142,7 +143,7 @@ def gateway_variables(plugins: Iterable[AgentPlugin]) -> tuple[PluginVariable, .
 
 
 def check_environment(agent: PlatformAgent, rendered: Sequence[AgentPlugin]) -> Iterator[Diagnostic]:
-    """Report reserved names, overridden operator variables and conflicts between plugins."""
+    """Report plugin environment variables that clash with the operator's or with another plugin's."""
     allowed = []
     for entry in _effective_definitions(rendered):
         if entry.name in RESERVED_VARIABLES:
@@ -157,7 +158,7 @@ def check_environment(agent: PlatformAgent, rendered: Sequence[AgentPlugin]) -> 
 
 
 def _effective_definitions(plugins: Sequence[AgentPlugin]) -> Iterator[PluginVariable]:
-    """Yield each plugin's last definition of each variable."""
+    """Yield each plugin's `spec.env` entries. If a plugin repeats a name, yield only the last entry."""
     for plugin in plugins:
         yield from merge_env((), plugin_variables([plugin]))
 
@@ -225,7 +226,10 @@ def _env_diagnostic(
 def check_secret_keys(
     compiled: CompiledAgent, secrets: Mapping[tuple[str, str], Secret]
 ) -> Iterator[Diagnostic]:
-    """Warn about references to missing Secret keys. Secrets without a manifest cannot be checked."""
+    """Warn if a plugin's `spec.env` refers to a key that the Secret lacks.
+
+    Only Secrets that have a manifest in the project can be checked.
+    """
     for variable in compiled.env:
         reference = (variable.variable.source or {}).get("secretKeyRef")
         if reference is None or reference.get("optional"):

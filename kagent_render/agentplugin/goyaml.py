@@ -67,7 +67,7 @@ def _scalar_event(value: Any) -> Event:
 
 
 def _string_style(text: str) -> str | None:
-    """Choose a scalar style. The emitter falls back to double quotes if that style is not possible."""
+    """Choose how to write a string in YAML: as a `|` block, in double quotes, or unquoted (None)."""
     if "\n" in text:
         return "|"
     return None if _is_plain(text) else '"'

@@ -54,10 +54,11 @@ def resolve_images(
     *,
     require_contents: bool = False,
 ) -> dict[str, ImageOutcome]:
-    """Resolve each image reference, reusing the `pinned` results when possible.
+    """Look up the digest and `plugin.yaml` of each plugin image in `required`.
 
-    If `require_contents` is true, then working offline gives an error for any image that is in neither
-    `pinned` nor the cache. Otherwise a reference with a digest is accepted without inspecting the image.
+    `pinned` holds the results recorded in existing locks, which are reused. Offline, an image that is in
+    neither `pinned` nor the cache cannot be inspected. Such an image is still accepted if its reference
+    includes a digest and `require_contents` is false.
 
     Returns:
         For each reference, a PluginImage, a PullFailure that a kubelet would also hit, or an artifact error
@@ -78,7 +79,7 @@ def resolve_images(
 
 
 def _matches_reference(image: PluginImage, reference: str) -> bool:
-    """Return whether a pinned image agrees with the digest in `reference`, if it has one."""
+    """Return whether `reference` has either no digest or the same digest as the image from the lock."""
     _, at, digest = reference.partition("@")
     return not at or digest == image.digest
 
@@ -103,10 +104,10 @@ def _resolve_offline(
 
 
 def mark_uninspected(image: PluginImage) -> PluginImage:
-    """Return a copy of `image` that is marked as not inspected.
+    """Return a copy of `image` whose `note` says that the files in the image were not examined.
 
-    Its `note` field is written to the lock. The note gives no reason, so that the lock does not depend on
-    what prevented the inspection.
+    The note is written to the lock. It gives no reason, such as being offline, so that the lock is the same
+    whatever the reason was.
     """
     return dataclasses.replace(image, manifest=None, note=_UNINSPECTED_NOTE)
 
@@ -238,7 +239,7 @@ def read_manifest(data: bytes) -> tuple[HermesManifest, tuple[str, ...]]:
 
 
 def _parse_manifest(data: bytes) -> Members:
-    """Parse the manifest as one mapping, allowing duplicate keys and an empty file."""
+    """Parse a `plugin.yaml` as one mapping, allowing duplicate keys and an empty file."""
     if len(data) > _MAX_MANIFEST_BYTES:
         raise _InvalidManifestError("is larger than 256 KiB")
     try:
@@ -271,7 +272,11 @@ def _read_version(members: Members) -> str:
 
 
 def _read_requirements(members: Members, key: str, name_key: str, problems: list[str]) -> tuple[str, ...]:
-    """Read names from a list whose items are strings or mappings with the key `name_key`."""
+    """Return the names that a `plugin.yaml` lists under `key`, such as `requires_plugins`.
+
+    Each item is either a name or a mapping that holds the name under `name_key`. Invalid items are skipped,
+    and a message is appended to `problems`.
+    """
     entries = members.get(key) or []
     if not isinstance(entries, list) or len(entries) > _MAX_REQUIREMENTS:
         problems.append(

@@ -51,7 +51,7 @@ _PLUGIN = "AgentPlugin"
 
 @dataclass(frozen=True, slots=True)
 class LockedAgent:
-    """The PlatformAgent's spec digests, and the annotations that affect the output."""
+    """The lock's record of a PlatformAgent: digests of its spec, and annotations that affect the output."""
 
     api_version: str
     name: str
@@ -75,7 +75,7 @@ class LockedImageVolumes:
 
 @dataclass(frozen=True, slots=True)
 class LockedPlugin:
-    """A plugin that references the agent, whether or not it was rendered.
+    """The lock's record of an AgentPlugin that references the agent, even if the plugin was rejected.
 
     `image` is None if the image was not resolved, and `pull_failure` is set if the registry rejected the
     pull. `config_digest` is the digest of the `spec.config` string.
@@ -122,7 +122,7 @@ def pinned_images(lock: AgentLock) -> dict[str, PluginImage]:
 
 
 def recorded_pull_failures(lock: AgentLock) -> dict[str, PullFailure]:
-    """Return the lock's pull failures, keyed by image reference."""
+    """Return the errors that the lock records for images that could not be pulled, by image reference."""
     failures = (plugin.pull_failure for plugin in lock.plugins)
     return {failure.reference: failure for failure in failures if failure is not None}
 
@@ -212,7 +212,7 @@ def seal_agent_lock(lock: AgentLock) -> AgentLock:
 
 
 def document_revision(document: Mapping[str, Any]) -> str:
-    """Compute the revision digest from the namespace and all of `spec` except `schema` and `revision`."""
+    """Compute a lock's revision: a digest of its namespace and `spec`, without `schema` and `revision`."""
     content = {name: value for name, value in document["spec"].items() if name not in _NOT_DIGESTED}
     return json_digest({"namespace": document["metadata"]["namespace"], **content})
 
@@ -265,7 +265,10 @@ _CODEC: Final = LockCodec(KIND, SCHEMA, _decode, document_revision, dump_agent_l
 
 
 def find_agent_causes(old: AgentLock, new: AgentLock) -> list[StaleCause]:
-    """List the root causes of the differences between two locks, source edits first."""
+    """List the reasons why a PlatformAgent's lock `old` differs from the freshly computed lock `new`.
+
+    Other causes, such as a changed registry response, are listed only if no edit explains the difference.
+    """
     causes = [
         *_platform_agent_causes(old, new),
         *_kube_version_causes(old, new),
@@ -341,7 +344,7 @@ def _upstream_causes(old: AgentLock, new: AgentLock) -> Iterator[StaleCause]:
 
 
 def _external_causes(old: AgentLock, new: AgentLock) -> Iterator[StaleCause]:
-    """Yield changes that no spec edit explains, such as a different registry response."""
+    """Yield reasons for a stale lock other than manifest edits, such as a changed registry response."""
     before = {plugin.name: plugin for plugin in old.plugins}
     for plugin in sorted(new.plugins, key=lambda plugin: plugin.name):
         previous, location = before[plugin.name], (_PLUGIN, plugin.name, ("spec", "image"))

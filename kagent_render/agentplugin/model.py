@@ -49,7 +49,7 @@ class PluginConfig:
     """A plugin's parsed `spec.config`.
 
     Attributes:
-        values: The allowed top-level keys, with YAML aliases expanded into copies.
+        values: The top-level keys that a plugin may set, with YAML aliases expanded into copies.
         dropped: The other top-level keys, sorted.
         problem: Why the whole config is ignored, or empty if it is valid.
         line: The 1-based line of the problem, or None if it has no single location.
@@ -102,9 +102,11 @@ class PullFailure:
 
 @dataclass(frozen=True, slots=True)
 class ImageVolumes:
-    """Whether the cluster supports image volumes.
+    """Whether the cluster can mount plugin images as Kubernetes image volumes, and how that was decided.
 
-    `decided_by` is `annotation`, `kubeVersion` or `default`.
+    `decided_by` is `annotation` if an annotation on the PlatformAgent gave the answer, or `kubeVersion` if
+    the Kubernetes version in `kagent-render.yaml` did. It is `default` if neither did, and image volumes then
+    count as unsupported.
     """
 
     supported: bool
@@ -143,8 +145,8 @@ class PluginVariable:
 class PluginStatus:
     """The status that the operator would give a plugin, without timestamps.
 
-    `target_agents` is None for AgentNotFound. `observed_generation` is None if the manifest has no
-    `metadata.generation`.
+    `target_agents` names the PlatformAgents that the plugin is attached to, and is None if the referenced
+    agent does not exist. `observed_generation` is None if the manifest has no `metadata.generation`.
     """
 
     plugin: AgentPlugin
@@ -218,7 +220,8 @@ class ResolvedImages:
 class AgentOutcome:
     """The result of compiling one PlatformAgent.
 
-    On failure `compiled` is None. `blocked` means that the cause is an invalid manifest, reported elsewhere.
+    On failure `compiled` is None. `blocked` is true if the agent was skipped because a manifest is invalid.
+    That manifest's errors are reported by validation and are not repeated here.
     """
 
     ref: PlatformAgentRef
@@ -232,7 +235,7 @@ class PlatformAgents:
     """The results of compiling all PlatformAgents in a project.
 
     Attributes:
-        diagnostics: Problems with individual plugins. Even the errors among them do not block writing.
+        diagnostics: Problems with individual plugins. Output is written even if some are errors.
         orphans: The statuses of plugins whose agent does not exist.
     """
 
@@ -242,12 +245,12 @@ class PlatformAgents:
 
     @property
     def errors(self) -> list[Diagnostic]:
-        """The errors that prevent agents from being written."""
+        """The errors that prevent the output files of PlatformAgents from being written."""
         return [error for outcome in self.outcomes for error in outcome.errors]
 
 
 def has_platform_agents(inventory: Inventory) -> bool:
-    """Return whether the inventory has any PlatformAgent or AgentPlugin, including invalid ones."""
+    """Return whether the project defines any PlatformAgent or AgentPlugin, even an invalid one."""
     kinds = ("AgentPlugin", "PlatformAgent")
     return bool(
         inventory.platform_agents

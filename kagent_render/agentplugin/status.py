@@ -1,6 +1,7 @@
-"""Decide which plugins the operator accepts, compute their statuses, and report degraded ones.
+"""Decide which AgentPlugins the kube-agents operator accepts, and compute the status of each.
 
-The capitalized status messages follow the operator's wording and are written to `status.yaml`.
+Status messages are written to `status.yaml`. Unlike diagnostics, they start with a capital letter, because
+they copy the operator's wording.
 """
 
 from __future__ import annotations
@@ -100,7 +101,7 @@ _INVALID_NAME_CHARACTERS: Final = re.compile(r"^[0-9]+|[^a-z0-9]")
 
 
 def is_valid_name(name: str) -> bool:
-    """Return whether a plugin name is valid. It is used as a directory and Python module name."""
+    """Return whether a plugin's name is valid for use as its directory and Python module name."""
     return len(name.encode()) <= MAX_NAME_BYTES and _NAME.fullmatch(name) is not None
 
 
@@ -110,7 +111,7 @@ def normalize_name(name: str) -> str:
 
 
 def find_built_in(name: str) -> str | None:
-    """Return the built-in plugin that `name` collides with, if any."""
+    """Return the plugin built into kube-agents whose name collides with `name`, if any."""
     return _BUILT_IN_BY_NORMALIZED_NAME.get(normalize_name(name))
 
 
@@ -265,7 +266,7 @@ def _ready_status(agent: PlatformAgent, plugin: AgentPlugin, config: PluginConfi
 
 
 def _target_agents(agent: PlatformAgent, plugin: AgentPlugin) -> tuple[str, ...]:
-    """Add the agent to the manifest's `status.targetAgents`. The operator never removes old entries."""
+    """Return a plugin's `status.targetAgents` plus this agent, keeping old entries as the operator does."""
     known = plugin.target_agents
     return known if agent.name in known else (*known, agent.name)
 
@@ -273,7 +274,7 @@ def _target_agents(agent: PlatformAgent, plugin: AgentPlugin) -> tuple[str, ...]
 def report_degraded(
     compiled: CompiledAgent, images: Mapping[str, PluginImage | PullFailure]
 ) -> Iterator[Diagnostic]:
-    """Yield an error for each degraded plugin, at the field that caused it."""
+    """Yield an error for each plugin with an invalid or duplicate name, or an image it cannot mount."""
     owners: dict[str, str] = {}
     rendered = {id(plugin) for plugin in compiled.rendered}
     for status in compiled.statuses:

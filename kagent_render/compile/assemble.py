@@ -121,7 +121,10 @@ def _egress_origins(bundle: Bundle, policy: Policy) -> Iterator[str]:
 
 
 def fixed_variables(name: str, namespace: str, policy: Policy, *, tools: bool) -> tuple[EnvVar, ...]:
-    """Return the variables common to all runtimes. Set `tools` if the boundary calls Dedicated agents."""
+    """Return the environment variables that every runtime gets, such as `KAGENT_NAME` and `PORT`.
+
+    If `tools` is true, also include the URL through which the boundary calls its Dedicated sub-agents.
+    """
     values = {
         "KAGENT_NAME": name,
         "KAGENT_NAMESPACE": namespace,
@@ -164,9 +167,10 @@ def check_harness_env(
     adapter: Adapter,
     reserved: Mapping[str, str],
 ) -> Iterator[Diagnostic]:
-    """Report Harness variables that are reserved or that override an adapter's variable.
+    """Report entries in a Harness's `spec.env` that would override generated configuration.
 
-    `reserved` maps each name that the target reserves to an explanation.
+    `adapter_env` holds the variables generated for models and MCP servers. `reserved` maps each name that the
+    target forbids a Harness to set to the explanation to show.
     """
     provided = {variable.name for variable in adapter_env}
     for variable in harness:
@@ -199,9 +203,10 @@ def check_harness_env(
 
 
 def check_collisions(models: Iterable[ModelVariable], overridden: frozenset[str]) -> Iterator[Diagnostic]:
-    """Report variables for which two agents in a boundary need different values.
+    """Report environment variables for which two agents in one boundary need different values.
 
-    Names in `overridden` are skipped, because the Harness replaces both values.
+    `overridden` names the variables that the Harness sets. They are skipped, because the Harness's value
+    replaces those of both agents.
     """
     first: dict[str, EnvVar] = {}
     for model in models:

@@ -17,11 +17,11 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Requirement:
-    """A runtime capability that a source field requires.
+    """A feature that the runtime must support because a manifest field uses it.
 
     Attributes:
-        minimum: The required value of a numeric capability.
-        member: The required item of a list capability.
+        minimum: The lowest acceptable value of a limit, such as `maxNativeAgentDepth`.
+        member: An item that the capability must list, such as `sse` for `mcpTransports`.
         detail: An optional explanation for error messages.
     """
 
@@ -122,7 +122,7 @@ class Bundle:
     on_kagent_runtime: bool
 
     def fetched_skills(self, member: AgentConfiguration) -> tuple[ResolvedSkill, ...]:
-        """Return the skills that the runtime downloads for an agent."""
+        """Return the agent's skills if this runtime downloads skills itself, and otherwise none."""
         return () if self.on_kagent_runtime else member.skills
 
     @property

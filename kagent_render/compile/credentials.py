@@ -1,7 +1,7 @@
-"""Bind Secrets to request headers for targets that use the egress gateway.
+"""Work out which Secrets Substrate's egress gateway must add to which request headers.
 
-The container receives only placeholders. The gateway replaces a header based on its name and the request's
-host, so all requests from a boundary to one host must agree on the value. See
+The container receives placeholders instead of Secret values. The egress gateway chooses the real value by
+header name and host alone, so a boundary cannot send two different values in the same header to one host. See
 `docs/design/decisions/one-credential-per-host-and-header.md`.
 """
 
@@ -89,7 +89,8 @@ class SecretHeader:
 class LiteralHeader:
     """A request header whose value does not come from a Secret.
 
-    `header` is None for `apiKeyPassthrough`, which may use any header.
+    `header` is None if the ModelConfig sets `apiKeyPassthrough`. The runtime then forwards the caller's API
+    key, and may do so in any header.
     """
 
     destination: Destination
@@ -99,7 +100,7 @@ class LiteralHeader:
 
 @dataclass(frozen=True, slots=True)
 class CredentialBinding:
-    """An instruction for the gateway to set a header to `prefix` plus a Secret's value.
+    """An instruction for the egress gateway to set a request header to `prefix` plus a Secret's value.
 
     `hostname` and `header` are lowercase. `variables` lists, in sorted order, the environment variables
     whose placeholders the runtime sends in this header.
@@ -155,7 +156,7 @@ def bind_credentials(
 def egress_rules(
     namespace: str, origins: tuple[str, ...], bindings: tuple[CredentialBinding, ...]
 ) -> list[dict[str, Any]]:
-    """Build the `rules` of an EgressPolicy as protojson, with one rule per origin in sorted order."""
+    """Build the `rules` of a Substrate EgressPolicy as JSON, one per `scheme://host:port`, sorted."""
     destinations = {str(found): found for found in map(parse_destination, origins)}
     return [_egress_rule(namespace, destinations[origin], bindings) for origin in sorted(destinations)]
 
@@ -290,7 +291,7 @@ def _check_tools_host(bundle: Bundle, bound: BoundHeaders, policy: Policy) -> It
 
 
 def _limit_headers(bound: BoundHeaders) -> tuple[BoundHeaders, list[Diagnostic]]:
-    """Keep at most MAX_HEADERS per host, and report the first header over the limit."""
+    """Keep at most MAX_HEADERS Secret headers per host, and report the first one over that limit."""
     count: defaultdict[str, int] = defaultdict(int)
     admitted, diagnostics = {}, []
     for (host, header), use in bound.items():
@@ -319,9 +320,10 @@ def _check_plaintext(uses: Iterable[SecretHeader]) -> Iterator[Diagnostic]:
 
 
 def secret_headers(bundle: Bundle, adapter: Adapter, env: Environment) -> Iterator[SecretHeader]:
-    """Yield the headers that come from Secrets, first for models and then for MCP servers.
+    """Yield the request headers whose values come from Secrets, for models and then for MCP servers.
 
-    Variables that the Harness or another agent has overridden in `env` are skipped.
+    The runtime reads each value from an environment variable. A header is skipped if the Harness or another
+    agent gives that variable a different value in `env`, the container's final environment.
     """
     for provider in _bundle_providers(bundle):
         variable = _api_key_variable(provider, env)
@@ -410,7 +412,7 @@ def _server_literals(
 
 
 def _harness_override(variable: EnvVar) -> Iterator[Provenance]:
-    """Yield the Harness field that replaced this credential with a literal, if any."""
+    """Yield the Harness `spec.env` field that sets a credential variable to a literal value, if any."""
     if isinstance(variable.value, str) and variable.origin is not None:
         yield Provenance(variable.origin.document, (*variable.origin.field[:-1], "value"))
 
@@ -447,7 +449,7 @@ def _check_header(use: SecretHeader, namespace: str) -> Iterator[Diagnostic]:
 
 
 def _check_sources(bundle: Bundle, adapter: Adapter, env: Environment) -> Iterator[Diagnostic]:
-    """Report credentials that cannot be injected as a request header."""
+    """Report credentials that the egress gateway cannot supply as a request header."""
     for variable in env.values():
         origin = variable.origin
         if not isinstance(variable.value, SecretKeyRef) or origin is None:

@@ -40,7 +40,7 @@ class EgressUse:
 
     @property
     def caller(self) -> str:
-        """The object that requires the destination, formatted for messages."""
+        """The kind and name of the object that needs this connection, for use in messages."""
         return describe_object(self.field) if self.field is not None else "RenderConfig"
 
 
@@ -65,7 +65,7 @@ def egress_uses(bundle: Bundle, adapter: Adapter, policy: Policy | None = None) 
 
 
 def model_uses(provider: Provider, adapter: Adapter) -> Iterator[EgressUse]:
-    """Yield the destinations that the runtime contacts for a model."""
+    """Yield the hosts that the runtime connects to when it calls a model."""
     endpoint, token = (
         url_origin(provider.endpoint or ""),
         url_origin(str(provider.block.get("authUrl") or "")),
@@ -78,7 +78,7 @@ def model_uses(provider: Provider, adapter: Adapter) -> Iterator[EgressUse]:
 
 
 def server_uses(server: McpServer) -> Iterator[EgressUse]:
-    """Yield the destination of an MCP server, or nothing if its URL is invalid."""
+    """Yield the host that the runtime connects to for an MCP server, or nothing if the URL is invalid."""
     path: FieldPath = ("spec", "url")
     host_field = path
     if server.ref.kind == "MCPServer":  # the URL is derived from the name and port
@@ -119,7 +119,7 @@ def _url_uses(
 
 
 def check_egress(bundle: Bundle, adapter: Adapter, policy: Policy) -> Iterator[Diagnostic]:
-    """Report destinations that an egress policy cannot express, once per field."""
+    """Report connections that a boundary needs but that a Substrate egress policy cannot allow."""
     uses = list(egress_uses(bundle, adapter, policy))
     yield from deduplicate([*_check_hosts(uses), *_check_schemes(uses), *_check_rule_count(uses)])
 

@@ -30,7 +30,7 @@ class Provenance:
 class EnvVar:
     """An environment variable with a literal value or a Secret reference.
 
-    `origin` is None if the renderer generates the variable.
+    `origin` is the manifest field that the variable comes from, or None if kagent-render generates it.
     """
 
     name: str
@@ -45,7 +45,10 @@ class EnvVar:
 
 
 def deduplicate(variables: Iterable[EnvVar]) -> tuple[EnvVar, ...]:
-    """Remove duplicate names, keeping the first position and the last value, as kagent does."""
+    """Merge environment variables of the same name, keeping the first position and the last value.
+
+    The kagent controller does the same.
+    """
     kept: dict[str, EnvVar] = {}
     for variable in variables:
         kept[variable.name] = variable

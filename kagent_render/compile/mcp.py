@@ -27,7 +27,7 @@ class ResolvedServer:
 def resolve_server(
     server: McpServer, config_map_value: Callable[[ConfigMapKeyRef, McpServer, int], str | Diagnostic]
 ) -> tuple[ResolvedServer | None, list[Diagnostic]]:
-    """Resolve a server's headers. The returned server is None if any diagnostic is an error."""
+    """Look up the values of an MCP server's headers. Return the result (None on error) and diagnostics."""
     diagnostics = _check_server(server)
     headers: list[tuple[str, str | SecretKeyRef]] = []
     used: list[ConfigMapKeyRef] = []

@@ -87,7 +87,7 @@ class Provider:
 
     @property
     def model_name(self) -> tuple[str, FieldPath]:
-        """The model name to send and its source field. Azure uses the deployment name."""
+        """The model name for API requests, and the field that sets it. On Azure, it names a deployment."""
         if self.model.provider == "AzureOpenAI" and (deployment := self.block.get("azureDeployment")):
             return str(deployment), ("spec", "azureOpenAI", "azureDeployment")
         return self.model.model, ("spec", "model")
@@ -194,7 +194,7 @@ def _check_provider_block(model: ModelConfig) -> list[Diagnostic]:
 
 
 def _check_credentials(model: ModelConfig) -> list[Diagnostic]:
-    """Report credentials that are missing, need a volume or are written in plain text."""
+    """Report ModelConfig credentials that are missing, must be mounted as files or are in plain text."""
     document, spec = model.document, model.spec
     diagnostics = []
     if (spec.get("tls") or {}).get("caCertSecretRef"):
@@ -264,7 +264,7 @@ def _endpoint_url(model: ModelConfig) -> str | None:
 
 
 def _setting_variables(model: ModelConfig, endpoint: str | None) -> list[EnvVar]:
-    """Return a provider's literal variables in the order that kagent writes them."""
+    """Return the environment variables for a provider's non-secret settings, in kagent's order."""
     block, name = provider_block(model), PROVIDER_BLOCKS[model.provider]
 
     def variable(env: str, value: object, field: str) -> EnvVar:
@@ -345,7 +345,7 @@ def _credential_variables(
 
 
 def _bedrock_keys(model: ModelConfig, secret: Secret | None) -> tuple[tuple[str, ...], list[Diagnostic]]:
-    """Choose between a bearer token and SigV4 keys, based on the Secret's key names."""
+    """Return the keys of a Bedrock Secret to use (a bearer token or AWS access keys), and any warnings."""
     if secret is not None:
         if _BEARER in secret.keys:
             return (_BEARER,), []

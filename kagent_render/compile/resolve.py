@@ -51,9 +51,9 @@ class ResolvedTemplate:
 
 @dataclass(frozen=True, slots=True)
 class Resolution:
-    """The result of resolving a template. `resolved` is None on failure.
+    """The result of looking up the objects that an AgentTemplate references.
 
-    `blocked` is True if a referenced object exists but is invalid.
+    `resolved` is None on failure. `blocked` is true if a referenced object exists but is invalid.
     """
 
     resolved: ResolvedTemplate | None
@@ -157,7 +157,7 @@ class _Resolver:
         return found
 
     def _config_map(self, name: str) -> ConfigMap | None:
-        """Look up a ConfigMap. An invalid ConfigMap is reported only when a template uses it."""
+        """Look up a ConfigMap. If it is invalid, report its errors, which are ignored while it is unused."""
         identity = ("ConfigMap", self._template.namespace, name)
         if identity in self._inventory.broken:
             self.blocked = True

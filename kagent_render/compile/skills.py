@@ -58,7 +58,7 @@ class PinnedContent:
 
 
 def artifact_fields(template: AgentTemplate) -> Iterator[tuple[FieldPath, ArtifactSource]]:
-    """Yield the field path and source of each skill and plugin in a template."""
+    """Yield the field path and source of each skill and plugin (collection of skills) in an AgentTemplate."""
     for index, skill in enumerate(template.skills):
         yield ("spec", "skills", index, "source"), skill.source
     for index, plugin in enumerate(template.plugins):
@@ -119,7 +119,7 @@ class _ArtifactPinner:
             self._pin(source, outcome)
 
     def add_plugin(self, index: int, source: ArtifactSource, selected: tuple[str, ...]) -> None:
-        """Record a separate content digest for each skill that the template selects from a plugin."""
+        """Record a digest for each skill that the template selects from a plugin (a collection of skills)."""
         field: FieldPath = ("spec", "plugins", index)
         outcome = self._lookup(source, (*field, "source"), selected, plugin=True)
         if isinstance(outcome, Package):

@@ -49,7 +49,10 @@ class Box:
 
 @dataclass(frozen=True, slots=True)
 class Vertex:
-    """A diagram node. `kind` is `agent`, `plugin` or `object`, and `box` is the id of the enclosing box."""
+    """A diagram node for an `agent`, a `plugin`, or an `object` that they depend on, as given by `kind`.
+
+    `box` is the id of the box in which the node is drawn.
+    """
 
     id: str
     lines: tuple[str, ...]
@@ -69,7 +72,7 @@ class Arrow:
 
 @dataclass
 class Diagram:
-    """A format-independent diagram. Its ids are generated, so they never need escaping."""
+    """A diagram that can be written as Mermaid or DOT. Its ids hold no user text, so need no escaping."""
 
     boxes: list[Box] = field(default_factory=list)
     vertices: list[Vertex] = field(default_factory=list)
@@ -91,7 +94,7 @@ def build_diagram(overviews: Iterable[Overview], *, brief: bool = False) -> Diag
 
 
 class _DiagramBuilder:
-    """Adds one project to a diagram, with a single vertex for each shared object."""
+    """Adds one project to a diagram. An object that several agents use is drawn only once."""
 
     def __init__(self, diagram: Diagram, overview: Overview, *, brief: bool) -> None:
         self.diagram = diagram
@@ -100,7 +103,7 @@ class _DiagramBuilder:
         self._brief = brief
 
     def add_pair(self, pair: PairView) -> None:
-        """Add a box for the pair, a nested box per runtime, and a vertex per agent."""
+        """Add a box for the pair, a nested box per boundary, and a vertex per agent."""
         outer = self._add_box(
             self._overview.display_name(pair) + (f" ({pair.problem})" if pair.problem else "")
         )

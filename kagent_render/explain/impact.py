@@ -53,7 +53,7 @@ class Dependent:
 
 @dataclass(frozen=True, slots=True)
 class Impact:
-    """The result of a query: the matching objects, as `NAMESPACE/KIND/NAME`, and their dependents."""
+    """The objects that the user asked about, as `NAMESPACE/KIND/NAME`, and the agents that use them."""
 
     origins: tuple[str, ...]
     dependents: tuple[Dependent, ...]
@@ -204,7 +204,7 @@ class DependencyGraph:
 
 
 def _label(vertex: Vertex) -> str:
-    """Return the display name of an object or key vertex, or "" for any other vertex."""
+    """Return the display name of a vertex for an object or a ConfigMap or Secret key, or else ""."""
     if vertex[0] in (_OBJECT, _KEY):
         return "/".join(vertex[2:])
     return ""

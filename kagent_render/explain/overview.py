@@ -70,7 +70,11 @@ class Dependency:
 
 @dataclass(frozen=True, slots=True)
 class AgentView:
-    """An agent in a pair's tree. `path`, `parent` and `boundary` are binding paths."""
+    """An agent in a pair's tree, as shown by `kagent-render graph`.
+
+    `path` is the agent's binding path, `parent` is that of its parent, and `boundary` is that of the top
+    agent in its sandbox.
+    """
 
     path: str
     name: str
@@ -84,9 +88,10 @@ class AgentView:
 
 @dataclass(frozen=True, slots=True)
 class RuntimeView:
-    """The runtime of one boundary. Only `path` is set if the pair failed to compile.
+    """One boundary of a pair, as shown by `kagent-render graph`.
 
-    `bindings` describes the headers into which the egress gateway injects credentials.
+    `bindings` describes the request headers to which the egress gateway adds credentials. If the pair failed
+    to compile, the only field set is `path`, the binding path of the boundary's top agent.
     """
 
     path: str
@@ -112,7 +117,7 @@ class HarnessView:
 
 @dataclass(frozen=True, slots=True)
 class PairView:
-    """A pair with its agents and runtimes in tree order. `problem` is a reason code if it failed."""
+    """A pair with its agents and boundaries. If it failed to compile, `problem` is the reason code."""
 
     pair: PairRef
     problem: str
@@ -183,7 +188,7 @@ class Overview:
     marked: Marked = frozenset()
 
     def display_name(self, view: PairView | PlatformView) -> str:
-        """Return a pair's or PlatformAgent's name, prefixed with `root` if that is set."""
+        """Return a pair's or PlatformAgent's name, prefixed with its project if several are drawn."""
         name = str(view.pair if isinstance(view, PairView) else view.agent)
         return f"{self.root}: {name}" if self.root else name
 
@@ -428,7 +433,10 @@ def _artifact(source: ArtifactSource, skills: tuple[str, ...]) -> Dependency:
 
 
 def _origin_aliases(origin: Origin) -> tuple[str, ...]:
-    """Return an artifact's full name followed by shorter forms, with URL credentials removed."""
+    """Return the names by which a user can look up an artifact, starting with the most specific.
+
+    For Git, these include `<url>@<commit>`, the URL and the commit. Credentials in the URL are hidden.
+    """
     if isinstance(origin, OciSource):
         reference = origin.reference.rpartition("://")[2]
         return (reference, *_image_aliases(reference))
@@ -440,7 +448,7 @@ def _origin_aliases(origin: Origin) -> tuple[str, ...]:
 
 
 def _image_aliases(reference: str) -> tuple[str, ...]:
-    """Return the reference without its digest, the repository alone, and the digest alone."""
+    """Return shorter names for an image: its reference without the digest, its repository, its digest."""
     location, _, digest = reference.partition("@")
     directory, separator, last = location.rpartition("/")
     untagged = f"{directory}{separator}{last.partition(':')[0]}"
@@ -464,14 +472,14 @@ def _keys(key: str) -> tuple[str, ...] | None:
 
 
 def _parse_key_ref(reference: Mapping[str, object] | None) -> tuple[str, str] | None:
-    """Return (name, key) from a key reference, or None if it has no name."""
+    """Return (name, key) from a `secretKeyRef` or `configMapKeyRef`, or None if it has no name."""
     if not isinstance(reference, dict) or not reference.get("name"):
         return None
     return str(reference["name"]), str(reference.get("key") or "")
 
 
 def _merge_duplicates(dependencies: Iterable[Dependency]) -> tuple[Dependency, ...]:
-    """Merge repeated dependencies, combining their keys and details."""
+    """Merge dependencies on the same object into one that lists all the keys, tools or skills used."""
     merged: dict[tuple[str, str, str], Dependency] = {}
     for use in dependencies:
         existing = merged.setdefault((use.kind, use.name, use.through), use)

@@ -20,7 +20,7 @@ from kagent_render.explain.svg import STYLE, draw_tree, pair_picture, platform_p
 
 @dataclass(frozen=True, slots=True)
 class _Card:
-    """The template data for one pair or PlatformAgent. `svg` is already escaped."""
+    """The data for one pair's or PlatformAgent's section of the page. `svg` is safe to insert as HTML."""
 
     name: str
     problem: str
@@ -92,7 +92,10 @@ def _describe(use: Dependency) -> str:
 
 
 def _find_shared(overview: Overview) -> list[tuple[tuple[str, str], list[str]]]:
-    """Return ((namespace, label), users) for each dependency with several users, most used first."""
+    """Return each dependency of several pairs or PlatformAgents, most used first.
+
+    Each item is `((namespace, "KIND/NAME"), users)`, where `users` are those pairs and PlatformAgents.
+    """
     users: defaultdict[tuple[str, str], list[str]] = defaultdict(list)
 
     def record(user: str, namespace: str, uses: Sequence[Dependency]) -> None:

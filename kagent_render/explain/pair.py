@@ -108,7 +108,7 @@ def _is_within(field: str, outer: str) -> bool:
 
 
 def resolve_env_indexes(boundary: CompiledBoundary, field: str) -> str:
-    """Replace `env[3]` with `env[NAME]`, which is the form that explanations use."""
+    """Replace an index such as `env[3]` in a field path with the variable's name, as in `env[PORT]`."""
 
     def name(match: re.Match[str]) -> str:
         index = int(match[1])
@@ -147,7 +147,7 @@ def explain_pair(
 
 
 class _BoundaryExplainer:
-    """Explains the ActorTemplate of one boundary."""
+    """Finds the manifest field or built-in rule behind each value in one boundary's ActorTemplate."""
 
     def __init__(
         self,
@@ -170,7 +170,7 @@ class _BoundaryExplainer:
         self._nodes = {node.path: node for node in compiled.nodes}
 
     def explain(self) -> Iterator[Explanation]:
-        """Explain the metadata, infrastructure, variables, agents, egress and requirements."""
+        """Explain where each value in the boundary's ActorTemplate comes from."""
         yield from self._metadata()
         yield from self._infrastructure(self._bundle.harness)
         for variable in self._boundary.env:
@@ -257,7 +257,7 @@ class _BoundaryExplainer:
     def _harness_or_config(
         self, harness: Harness, harness_field: FieldPath, setting: FieldPath
     ) -> Provenance:
-        """Return the Harness field if it is set, otherwise the RenderConfig field."""
+        """Return where a value was set: `harness_field` if present, else `setting` in RenderConfig."""
         value: object = harness.document.value
         for step in harness_field:
             value = value.get(step) if isinstance(value, dict) else None
@@ -303,7 +303,7 @@ class _BoundaryExplainer:
         return self._entry(field, text, variable.origin, credential=not isinstance(value, str))
 
     def _agent(self, agent: AgentConfiguration, paths: ConfigPaths) -> Iterator[Explanation]:
-        """Explain the parts of an agent's configuration that its runtime uses."""
+        """Explain where an agent's settings, such as its prompt, model and tools, come from."""
         model, chosen = agent.provider.model_name
         name_source, description_source = self._identity(agent)
         yield from self._container_entry(paths.name, paths.runtime_name, name_source)
@@ -396,7 +396,7 @@ class _BoundaryExplainer:
 
 
 def egress_sources(bundle: Bundle, adapter: Adapter, policy: Policy, origin: str) -> Iterator[Provenance]:
-    """Yield the manifest fields that make a boundary connect to `origin`."""
+    """Yield the manifest fields that make a boundary connect to `origin`, a `scheme://host:port`."""
     for member in bundle.agent.members():
         if origin in adapter.origins(member.provider):
             yield Provenance(member.provider.model.document, ("spec", "provider"))

@@ -171,7 +171,7 @@ def _format_value(path: tuple[str, ...], value: Any) -> str:
 
 @dataclass(frozen=True, slots=True)
 class ConfigProvenance(Provenance):
-    """A source key inside the YAML string of a plugin's `spec.config`."""
+    """The origin of a rendered value that comes from a key inside a plugin's `spec.config` YAML."""
 
     plugin: AgentPlugin
     path: FieldPath
@@ -185,9 +185,10 @@ class ConfigProvenance(Provenance):
 def plugin_sources(
     compiled: CompiledAgent, configs: Mapping[str, Mapping[str, Any]], key: str, path: tuple[str, ...]
 ) -> Iterator[Provenance]:
-    """Yield the plugin fields that determine a config value.
+    """Yield the plugin fields that set the value at `path` in the ConfigMap entry `key`.
 
-    Lists are merged, so every plugin that sets one counts. For any other value, only the last plugin counts.
+    If several plugins set a list there, the lists are merged, so all their fields are yielded. For any other
+    value the last plugin wins, and only its field is yielded.
     """
     contributors = [plugin for plugin in compiled.rendered if _contributes_to(plugin, key, path)]
     if path == ("plugins", "enabled"):
@@ -229,7 +230,10 @@ def _contributes_to(plugin: AgentPlugin, key: str, path: tuple[str, ...]) -> boo
 
 
 def _find_config_key(config: Mapping[str, Any], path: tuple[str, ...]) -> FieldPath | None:
-    """Return the config key that sets `path` or replaces one of its parents, if any."""
+    """Return the path of the key in a plugin's config that decides the value at `path`, or None.
+
+    This may be a parent of `path`. For example, `a: null` decides the value of `a.b`.
+    """
     value: Any = config
     for depth, step in enumerate(path):
         if not isinstance(value, dict) or step not in value:

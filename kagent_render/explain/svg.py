@@ -1,8 +1,9 @@
 """Lay out agent trees and draw them as SVG.
 
-Each runtime is a box that contains its first agent (the "head") and that agent's Shared sub-agents. Dedicated
-sub-agents get their own boxes, below and indented. Edges to those boxes run in vertical lanes on the left.
-The rightmost lane's boxes are placed first, so that edges never cross.
+Each boundary is a box that contains its top agent (`head` in the code) and that agent's Shared sub-agents.
+Dedicated sub-agents get their own boxes, below and indented. The lines to those boxes run down the left side,
+in one column (a "lane") per parent. Boxes reached from the rightmost lane are placed first, so that lines
+never cross.
 
 All lengths are in pixels. Long text is truncated and shown in full in a tooltip.
 """
@@ -75,7 +76,7 @@ _TREE_GAP = 14
 
 
 class Mark(StrEnum):
-    """How a node is highlighted. REACHED means that a change to something else affects it."""
+    """How an agent is highlighted in a picture. REACHED marks one affected by a change made elsewhere."""
 
     ADDED = "added"
     REMOVED = "removed"
@@ -162,7 +163,7 @@ def box_members(head: PictureNode) -> Iterator[tuple[PictureNode, int]]:
 
 
 def _max_indent(head: PictureNode) -> float:
-    """Return the indentation of the deepest node, before scaling."""
+    """Return the largest indentation in the tree, in pixels, before it is reduced to fit the picture."""
     deepest, stack = 0.0, [(head, 0.0)]
     while stack:
         node, start = stack.pop()
@@ -190,7 +191,7 @@ def _has_dedicated_child(node: PictureNode) -> bool:
 
 @dataclass
 class _LayoutBuilder:
-    """Accumulates a layout. `scale` multiplies all indentation."""
+    """Computes the positions of boxes, agents and edges. A `scale` below 1 reduces their indentation."""
 
     width: float
     scale: float

@@ -1,1 +1,1 @@
-"""Match Harnesses with AgentTemplates, expand agent trees, and split the trees into runtimes."""
+"""Match Harnesses with AgentTemplates, build each pair's agent tree, and split it into boundaries."""

@@ -60,7 +60,7 @@ class BrokenTemplate:
 
 @dataclass(frozen=True, slots=True)
 class BrokenHarness:
-    """The name and label selector of an invalid Harness.
+    """The name and label selector of an invalid Harness, kept to find the pairs that it affects.
 
     `admission` is the selector. If it is None, the Harness selects no AgentTemplates.
     """

@@ -124,7 +124,7 @@ def _check_unique(boundary: Boundary) -> Iterator[Diagnostic]:
 
 
 def _find_name_problem(name: str) -> tuple[str, str] | None:
-    """Return a message and hint if the name is invalid."""
+    """Return an error message and a hint if a sub-agent's binding name is invalid."""
     if len(name) > _MAX_NAME_LENGTH:
         return (
             f"the binding name is too long ({len(name)} characters)",

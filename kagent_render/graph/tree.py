@@ -98,7 +98,7 @@ class AgentNode:
         return self.binding.name if self.binding else self.template.name
 
     def child_path(self, binding: AgentBinding) -> str:
-        """Return the path of the child that `binding` creates."""
+        """Return the binding path of the sub-agent that `binding` adds to this agent."""
         return f"{self.path}/{binding.name}" if self.binding else binding.name
 
     @property
@@ -153,7 +153,7 @@ def build_tree(root: AgentTemplate, namespace: Namespace) -> TreeExpansion:
 
 
 class _TreeBuilder:
-    """State of a depth-first expansion. `errors` is keyed by template name and tool index."""
+    """Builds a pair's agent tree depth first. `errors` is keyed by (template name, `spec.tools` index)."""
 
     def __init__(self, root: AgentTemplate, namespace: Namespace) -> None:
         self.errors: dict[tuple[str, int], Diagnostic] = {}

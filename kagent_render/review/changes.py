@@ -150,11 +150,11 @@ def compare_facts(before: Iterable[Fact], after: Iterable[Fact]) -> tuple[Change
 
 
 def _drop_redundant_merged(changes: list[Change]) -> list[Change]:
-    """Drop redundant changes to the config and environment that result from merging all plugins.
+    """Avoid reporting a plugin edit twice: for the plugin, and for the merged settings of all plugins.
 
-    The edits to each plugin are already reported. A change to the merged result is kept only if it widens
-    access, as when removing a plugin restores a value that the plugin overrode. It is also dropped if the
-    edits themselves include a widening one and no narrowing one, because the reviewer is then already warned.
+    A change to the merged config or environment is kept only if it widens access. For example, removing a
+    plugin can restore a permissive value that it overrode. If the edits to individual plugins already include
+    a widening one and no narrowing one, the reviewer is warned anyway, and only those edits are returned.
     """
     edits = [change for change in changes if change.topic != topics.MERGED]
     effects = {change.effect for change in edits}
@@ -181,10 +181,11 @@ def _index_facts(facts: Iterable[Fact]) -> dict[tuple[str, str, str], Fact]:
 
 
 def _unmatched_facts(facts: FactsByKey, others: FactsByKey, scopes: set[str]) -> Iterator[Fact]:
-    """Yield the agent properties in `facts` that the other version, `others`, lacks.
+    """Yield the agent properties that one version has (`facts`) and the other lacks (`others`).
 
-    `scopes` names the agents, servers and other owners of properties in the other version. If a whole owner
-    was added or removed, its properties marked `Topic.implied_by_scope` are not listed separately.
+    `scopes` names the agents, servers, skills and so on that exist in the other version. If, for example, a
+    whole server is missing there, its properties marked `Topic.implied_by_scope` are skipped, because the
+    review already reports that the server was added or removed.
     """
     for key, fact in facts.items():
         if key not in others and not (fact.topic.implied_by_scope and fact.scope not in scopes):
@@ -271,7 +272,10 @@ class TrackedField:
 
 
 def lock_fields(lock: Lock) -> dict[str, TrackedField]:
-    """Return the fields and inputs that have digests in a pair's lock, keyed by display name."""
+    """Return the digests of manifest fields and referenced objects that a pair's lock records.
+
+    The keys are display names such as `spec.tools of AgentTemplate helper`.
+    """
     harness = lock.harness
     fields = {
         f"spec.{name} of Harness {harness.name}": TrackedField(digest, _HARNESS_TOPICS.get(name))
@@ -305,7 +309,7 @@ def agent_fields(lock: AgentLock) -> dict[str, TrackedField]:
 def find_unexplained_edits(
     before: Mapping[str, TrackedField], after: Mapping[str, TrackedField], changes: Collection[Change]
 ) -> Iterator[Change]:
-    """Yield a change for each edited field that none of `changes` accounts for."""
+    """Yield a change for each manifest field whose digest changed but whose edit `changes` does not show."""
     reported = {change.topic for change in changes}
     for name in sorted(before.keys() & after.keys()):
         field = after[name]

@@ -39,7 +39,7 @@ class DeployedFiles:
         self.reader = reader
 
     def entries(self, directory: str) -> list[str]:
-        """List all paths in `directory`. If a symlink or submodule hides them, list its path instead."""
+        """List all paths in `directory`. If it is inside a symlink or submodule, list only that entry."""
         listing = self.reader.files(directory, hidden=True)
         paths = [
             *listing.paths,
@@ -68,7 +68,10 @@ class DeployedFiles:
         ]
 
     def kustomizations(self, roots: Iterable[Root]) -> Kustomizations:
-        """Read every kustomization outside the output of `roots`, even those that `spec.sources` excludes."""
+        """Read the repository's kustomizations, except those in the output directories of `roots`.
+
+        Files that a project's `spec.sources` excludes are read too.
+        """
         outputs = tuple(f"{output_path(it.repo_path, it.config.output)}/" for it in roots if it.config)
         return Kustomizations(self.reader, (it for it in self._listing.paths if not it.startswith(outputs)))
 
@@ -113,7 +116,7 @@ def find_unexplained_output(
 def find_changed_overlays(
     base: Kustomizations, head: Kustomizations, before: RootRun | None, after: RootRun
 ) -> Iterator[Change]:
-    """Report new or edited kustomizations, anywhere in the repository, that change a root's objects."""
+    """Report new or edited kustomizations in the repository that modify a project's rendered objects."""
     new = _list_overlays(head, after)
     old = _list_overlays(base, before) if new and before else set()
     existing = {(it.path, it.field) for it in old}

@@ -1,4 +1,4 @@
-"""Compare two versions of a repository, root by root."""
+"""Compare two versions of a repository, one project at a time."""
 
 from __future__ import annotations
 
@@ -109,7 +109,10 @@ def _resolve_sides(base: str | None, head: str | None, options: RunOptions) -> t
 
 
 def _parse_range(base: str | None, head: str | None) -> tuple[str, str | None, bool]:
-    """Return the base, the head (None if it is uncommitted), and whether to use their merge base."""
+    """Parse revision arguments such as `a..b` into (base, head, whether to start from the merge base).
+
+    The head is None if none was given, which means the working tree or index.
+    """
     if base is None or ".." not in base:
         return base or "HEAD", head, False
     if head is not None:
@@ -147,13 +150,13 @@ def _fetch_hint(revision: str) -> str:
 
 
 def _nearest_existing_directory(path: Path) -> Path:
-    """Return `path` or its closest existing parent, because a root may exist only in an old commit."""
+    """Return `path` or its closest existing parent, since a project may exist only in an old commit."""
     absolute = path.resolve()
     return next(directory for directory in (absolute, *absolute.parents) if directory.is_dir())
 
 
 def _match_roots(base: RunOptions, head: RunOptions) -> Iterator[tuple[Root | None, Root | None]]:
-    """Match the roots of both sides by path. A root that exists on only one side is paired with None."""
+    """Match the projects in the base and the head by path. An added or removed one is matched with None."""
     paths = {root.repo_path for side in (base, head) for root in open_existing_roots(side, nested=True)}
     old, new = ({root.repo_path: root for root in open_roots_at(side, paths)} for side in (base, head))
     if not old and not new:
@@ -167,7 +170,7 @@ def _match_roots(base: RunOptions, head: RunOptions) -> Iterator[tuple[Root | No
 
 @dataclass
 class _ReviewBuilder:
-    """Collects the results of comparing each root."""
+    """Compares the base and head of each project, and collects the results into one review."""
 
     base: _Side
     head: _Side

@@ -122,7 +122,7 @@ class Fact:
 
     Attributes:
         path: The binding path of the agent, or the name of the plugin.
-        name: Distinguishes facts that have the same topic and path.
+        name: Distinguishes facts that have the same category (`topic`) and path.
         value: Compared and displayed.
         fingerprint: Compared but never displayed. Detects changes to redacted values.
         parent: The server, boundary, skill or plugin that the fact belongs to, if any.
@@ -144,7 +144,7 @@ class Fact:
 
     @property
     def scope(self) -> str:
-        """The server, boundary, skill or plugin that has this property, or else the agent that has it."""
+        """The name of what this property describes: a server, boundary, skill, plugin or agent."""
         return self.parent or f"agent {self.path}"
 
 
@@ -153,7 +153,7 @@ def _hash_text(text: str) -> str:
 
 
 def literal_fact(topic: Topic, path: str, name: str, value: str, parent: str = "") -> Fact:
-    """Create a property to compare, hiding its value in the review if it looks like a credential."""
+    """Record a value for the review to compare. It is not displayed if it looks like a credential."""
     shown = REDACTED if value not in _BOOLEANS and may_be_credential(name, value) else value
     return Fact(topic, path, name, shown, _hash_text(value), parent)
 
@@ -212,7 +212,10 @@ def _format_scalar(value: Any) -> str:
 
 
 def lock_facts(lock: Lock) -> Iterator[Fact]:
-    """Yield the properties to compare from a pair's lock. Tools and model names come from `pair_facts`."""
+    """Yield the agent properties that the review compares and a pair's lock records, such as hosts.
+
+    The lock does not record tools or model names. `pair_facts` yields those.
+    """
     yield Fact(topics.TARGET, "", "", lock.target)
     variant = lock.harness.variant
     yield Fact(topics.VARIANT, "", "", _ADK_LABEL if variant in _ADK_VARIANTS else variant)
@@ -300,7 +303,7 @@ def _boundary_scope(path: str) -> str:
 
 
 def pair_facts(compiled: CompiledPair, policy: Policy) -> Iterator[Fact]:
-    """Yield the properties to compare that a pair's lock lacks, such as tools and model settings."""
+    """Yield the agent properties that the review compares but a lock does not record, such as tools."""
     harness, target = compiled.harness, get_target(compiled.target)
     yield Fact(topics.SUBSTRATE, "", "worker pool", effective_worker_pool(harness, policy))
     yield Fact(topics.SUBSTRATE, "", "snapshot location", effective_snapshot_location(harness, policy))
@@ -317,7 +320,10 @@ def pair_facts(compiled: CompiledPair, policy: Policy) -> Iterator[Fact]:
 
 
 def _env_facts(boundary: CompiledBoundary, builtin_names: frozenset[str]) -> Iterator[Fact]:
-    """Yield the environment variables with literal values, except those that kagent-render reserves."""
+    """Yield a boundary's literal environment variables for the review to compare.
+
+    Variables that kagent-render itself sets for every runtime, such as `KAGENT_NAME`, are skipped.
+    """
     path = boundary.bundle.path
     for variable in boundary.env:
         if isinstance(variable.value, str) and variable.name not in RESERVED_NAMES | builtin_names:
@@ -414,7 +420,7 @@ def agent_topic(path: str) -> Topic:
 
 
 def agent_lock_facts(lock: AgentLock) -> Iterator[Fact]:
-    """Yield the properties to compare from a PlatformAgent's lock."""
+    """Yield the properties of a PlatformAgent that the review compares and its lock records."""
     yield Fact(topics.VERSION, "", "operator", lock.upstream)
     yield Fact(topics.VERSION, "", "PlatformAgent", lock.agent.api_version)
     volumes = lock.image_volumes
@@ -492,7 +498,7 @@ def _merged_config_facts(compiled: CompiledAgent) -> Iterator[Fact]:
 
 
 def _platform_agent_spec_facts(agent: PlatformAgent) -> Iterator[Fact]:
-    """Yield the spec's fields. Environment entries are redacted because any of them could be a secret."""
+    """Yield a PlatformAgent's spec fields for comparison, hiding environment values as possible secrets."""
     for field, value in flatten(agent.spec):
         is_variable = field.startswith("deployment.env[")
         yield (redacted_fact if is_variable else literal_fact)(agent_topic(field), "", field, value)

@@ -69,7 +69,7 @@ class _Stage(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class _Block:
-    """A part of the comment that is included or omitted as a whole. Lower ranks are included first."""
+    """A part of the pull request comment. If the comment is too long, parts with a low `rank` are kept."""
 
     kind: str
     section: int
@@ -109,7 +109,7 @@ def _format_verdict(review: Review) -> str:
 
 
 def _select_blocks(blocks: Sequence[_Block], sections: Sequence[Section], budget: int) -> list[_Block]:
-    """Choose the most important blocks that fit in `budget`, and return them in document order."""
+    """Choose the most important parts of the comment that fit in `budget` characters, in display order."""
     chosen: set[int] = set()
     opened: set[int] = set()
     for position in sorted(range(len(blocks)), key=lambda at: (blocks[at].rank, at)):
@@ -207,7 +207,7 @@ def _format_patch(change: Change, patch: Patch) -> str:
 
 
 def utf16_length(text: str) -> int:
-    """Count UTF-16 code units, which is never less than the length that GitHub measures."""
+    """Count UTF-16 code units, as a safe upper bound when checking GitHub's comment length limit."""
     return len(text.encode("utf-16-le", errors="replace")) // 2
 
 

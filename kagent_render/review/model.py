@@ -136,7 +136,7 @@ class DiffNode:
 def build_diff_tree(
     before: Iterable[Fact], after: Iterable[Fact], changes: Iterable[Change]
 ) -> tuple[DiffNode, ...]:
-    """Return the sub-agents and plugins of both sides as one tree, in depth-first order."""
+    """Merge the sub-agents and plugins of the base and the head into one tree, in depth-first order."""
     old, new = _index_nodes(before), _index_nodes(after)
     touched: dict[str, bool] = {}
     for change in changes:
@@ -184,7 +184,10 @@ class SubjectType(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Caveat:
-    """A reason why the review may not match what is deployed. `side` is `BASE` or `HEAD`."""
+    """A problem, such as a stale lock, that may make the review differ from what is deployed.
+
+    `side` says which of the compared versions has the problem: `BASE` or `HEAD`.
+    """
 
     side: str
     state: LockState
@@ -202,7 +205,7 @@ class Caveat:
 
     @property
     def label(self) -> str:
-        """The prefix shown before the caveat's text."""
+        """The prefix that the review prints before the description of this problem."""
         return "Uncertain" if self.widens else "Note"
 
 
@@ -227,7 +230,11 @@ class Subject:
 
     @property
     def effect(self) -> Effect:
-        """The overall effect on access. It is widening for any new agent, or if `is_uncertain` is true."""
+        """Whether the changes, taken together, are widening, narrowing or neutral.
+
+        A new agent always counts as widening. So does a problem that could hide a change, such as a stale
+        lock.
+        """
         if self.is_uncertain or self._is_new or any(change.widens for change in self.changes):
             return Effect.WIDENS
         narrowing = any(change.effect is Effect.NARROWS for change in self.changes)
@@ -278,9 +285,9 @@ def compare_subject(
 def _unexplained_changes(
     before: SubjectSnapshot | None, after: SubjectSnapshot | None, changes: tuple[Change, ...]
 ) -> tuple[Change, ...]:
-    """Return changes for the edited fields that `changes` does not account for.
+    """Return a change for each edited manifest field that is not already reported in `changes`.
 
-    If no change was found at all but the rendered files differ, return one generic change.
+    If no change was found at all but the rendered files differ, return one change that says so.
     """
     if before is None or after is None or before.prepared is None or after.prepared is None:
         return ()
@@ -327,7 +334,11 @@ def _committed_facts(side: SubjectSnapshot | None) -> tuple[Fact, ...]:
 def _lock_only_changes(
     before: SubjectSnapshot | None, after: SubjectSnapshot | None, source_changes: Iterable[Change]
 ) -> tuple[Change, ...]:
-    """Return changes that appear only in the locks, such as when a stale lock is rendered again."""
+    """Return the differences between the two committed locks that are not in `source_changes`.
+
+    For example, if a host was added earlier without rendering, the commit that finally renders it changes the
+    lock but no manifest.
+    """
     sides = [side for side in (before, after) if side is not None]
     unsure = any(side.state not in (LockState.CURRENT, LockState.OTHER_RELEASE) for side in sides)
     if not unsure or any(side.committed is None and side.state is not LockState.MISSING for side in sides):
@@ -365,11 +376,11 @@ class Review:
     """The differences between two versions of a repository.
 
     Attributes:
-        base: The older side.
-        head: The newer side.
+        base: The current version.
+        head: The proposed version.
         subjects: The pairs, PlatformAgents and roots that changed or have a problem such as a stale lock.
-        unchanged: The number of remaining subjects of each type.
-        errors: Compilation errors, grouped by side and root.
+        unchanged: How many pairs, PlatformAgents and projects have nothing to report.
+        errors: Compilation errors, grouped by version and project.
     """
 
     base: SideRef

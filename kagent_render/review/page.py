@@ -147,7 +147,7 @@ def _child_nodes(nodes: Sequence[DiffNode], parent: str) -> tuple[PictureNode, .
 
 
 def _patch_lines(patch: Patch) -> list[tuple[str, str]]:
-    """Return the CSS class and text of each displayed line."""
+    """Return the CSS class and text of each line of a diff that the page shows."""
     lines, _ = patch_lines(patch, _MAX_PATCH_LINES)
     return [(_CLASSES.get(line[:1], "same"), line) for line in lines]
 

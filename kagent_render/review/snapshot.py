@@ -76,7 +76,7 @@ class CommittedLock:
 
     @property
     def facts(self) -> FactLoader | None:
-        """A function that returns the lock's properties to compare, or None if there is no readable lock."""
+        """A function that extracts what the review compares from this lock, or None if it is unreadable."""
         lock = self.lock
         if lock is None:
             return None
@@ -132,7 +132,9 @@ class RootSnapshot:
 def load_snapshot(
     root: Root, options: RunOptions, progress: Progress, *, sources_only: bool = False
 ) -> RootSnapshot:
-    """Compile a root offline, and retry with the network only if an artifact is unavailable.
+    """Compile one version of a project for the review, and check that its committed output is current.
+
+    The network is used only if an artifact is not available offline.
 
     Set `sources_only` if the output is stored elsewhere, such as on another branch. The output is then
     assumed to be up to date.
@@ -158,7 +160,7 @@ def load_snapshot(
 def _render_in_memory(
     root: Root, config: RenderConfig, options: RunOptions, preparation: Preparation
 ) -> RootRun:
-    """Render a project into an empty in-memory directory, and return the result of checking that output."""
+    """Render a project in memory and check that result, so that the output always counts as current."""
     empty, history = GitOutputReader(MemoryFiles({}), config.output), MergedHistory((), config.output)
     run = plan_and_compare(root, config, options, preparation, empty, history=history)
     files = {f"{config.output}/{path}": content for path, content in run.planned.plan.files.items()}
@@ -293,9 +295,10 @@ class _SubjectLoader:
     def _with_committed_lock(
         self, side: SubjectSnapshot, owner: Owner, same_inputs: Callable[[CommittedLock], bool]
     ) -> SubjectSnapshot:
-        """Return `side` with the contents and revision of the committed lock, if that lock is out of date.
+        """Add the lock that is committed in Git to `side`, the review's data for one version of an agent.
 
-        The review can then also show how the committed locks differ, not only how the manifests do.
+        This is done only if the lock does not match the manifests. The review can then also show how the
+        committed locks differ, not only how the manifests do.
         """
         if side.is_current:
             return side

@@ -58,13 +58,13 @@ def _escape_ci_commands(line: str) -> str:
 
 
 def patch_lines(patch: Patch, max_lines: int) -> tuple[list[str], int]:
-    """Return up to `max_lines` escaped lines and the number omitted. Long lines are wrapped."""
+    """Return up to `max_lines` lines of a diff, escaped and wrapped, and the number of lines omitted."""
     lines = [piece for line in patch.lines for piece in _wrap_line(line)]
     return [_escape_patch_line(line) for line in lines[:max_lines]], max(len(lines) - max_lines, 0)
 
 
 def _wrap_line(line: str) -> Iterator[str]:
-    """Split a long diff line. Each continuation repeats the sign and starts with an ellipsis."""
+    """Wrap a long diff line. Each continuation starts with the same `+`, `-` or space, and an ellipsis."""
     sign, text = line[:1], line[1:]
     for start in range(0, len(text) or 1, _WRAP_CHARS):
         yield f"{sign}{'…' if start else ''}{text[start : start + _WRAP_CHARS]}"
@@ -91,7 +91,7 @@ def format_arrow(*values: str | None) -> str:
 
 
 def display_name(change: Change) -> str:
-    """Return the escaped name of a change, with hashes abbreviated."""
+    """Return the name of the thing that changed, escaped for display and with hashes abbreviated."""
     return abbreviate_hashes(one_line(change.name))
 
 
@@ -122,7 +122,7 @@ def describe_caveat(caveat: Caveat, sides: Mapping[str, str]) -> str:
 
 
 def patch_title(patch: Patch) -> str:
-    """Return the heading for a patch, or "" if it needs none."""
+    """Return the heading to show above the diff of a prompt or skill file, or "" if it needs none."""
     parts = (f"{patch.path} {patch.kind}" if patch.path else "", patch.note)
     return "; ".join(part for part in parts if part)
 

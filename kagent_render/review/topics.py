@@ -31,7 +31,10 @@ class Effect(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Classifier:
-    """A function from the old and new value to an effect, with a description for the documentation."""
+    """A rule that decides from a setting's old and new value whether the change widens access.
+
+    `text` describes the rule in the generated documentation.
+    """
 
     text: str
     classify: Callable[[str, str], Effect]
@@ -42,7 +45,7 @@ def _always(effect: Effect) -> Classifier:
 
 
 def _on_transition_to(value: str, effect: Effect, text: str) -> Classifier:
-    """Build a classifier for a setting in which only `value` has a known effect.
+    """Build a rule that classifies a change by whether a setting becomes `value` or stops being `value`.
 
     Changing to `value` has `effect`, and changing away from it has the opposite effect. Any other change is
     widening.
@@ -63,7 +66,10 @@ def _classify_credential(before: str, after: str) -> Effect:
 
 
 def _classify_limit(before: str, after: str) -> Effect:
-    """Return NARROWS only if the new limit is lower and positive. Zero or less often means unlimited."""
+    """Classify a changed limit: narrowing if it is lowered to a positive number, otherwise widening.
+
+    Zero or a negative number often means unlimited, so lowering a limit that far counts as widening.
+    """
     old, new = _parse_number(before), _parse_number(after)
     return Effect.NARROWS if old is not None and new is not None and 0 < new < old else Effect.WIDENS
 

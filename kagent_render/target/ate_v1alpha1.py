@@ -89,7 +89,11 @@ def variables(policy: Policy) -> tuple[EnvVar, ...]:  # noqa: ARG001 - Target pr
 
 
 def build_manifest(actor: ActorTemplate, *, protect: bool) -> BuiltManifest:
-    """Build the custom resource. Server defaults are explicit, so that GitOps tools see no drift."""
+    """Build a boundary's ActorTemplate custom resource.
+
+    Fields that the API server would default are written out, so that Argo CD and Flux see no difference
+    between the file and the live object.
+    """
     spec = _build_spec(actor)
     spec_json = canonical_json(spec)
     name = actor_template_name(actor, spec_json)
@@ -164,7 +168,7 @@ def _applied_size(spec: dict[str, Any]) -> int:
 
 
 def identity_fields(value: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
-    """Yield the path and value of the name, namespace, labels and annotations."""
+    """Yield (field path, value) for an ActorTemplate's name, namespace, labels and annotations."""
     metadata = value["metadata"]
     for name in ("name", "namespace"):
         yield f"metadata.{name}", metadata[name]
@@ -193,7 +197,10 @@ def is_intact(content: bytes, value: Any, name: str, namespace: str, harness: st
 
 
 def toggle_protection(value: dict[str, Any]) -> dict[str, Any]:
-    """Return a copy with the annotations that prevent GitOps pruning added, or removed if present."""
+    """Return a copy of an ActorTemplate with its protection from Argo CD and Flux pruning reversed.
+
+    The annotations that prevent pruning are removed if present, and added otherwise.
+    """
     metadata = dict(value["metadata"])
     annotations = metadata.pop("annotations", {})
     protected = _PROTECTION.keys() <= annotations.keys()
@@ -223,14 +230,15 @@ def check_environment(env: tuple[EnvVar, ...], documents: tuple[EnvVar, ...]) ->
 
 
 def setting_problem(setting: Setting, text: str) -> str | None:  # noqa: ARG001 - Target protocol
-    """Return None, because this target does not restrict Harness or project settings further."""
+    """Return None, because this target has no rules of its own for settings such as the image name."""
     return None
 
 
 def validate_resource(value: Mapping[str, Any]) -> list[SchemaViolation]:
-    """Validate a committed object's spec against the ActorTemplate schema.
+    """Validate the spec of a committed ActorTemplate against the CRD's schema.
 
-    A matching digest shows only that the file is unmodified, not that the API server will accept it.
+    This is needed even if the file matches the digest in its lock, because an unmodified file could still be
+    rejected by the API server.
     """
     return list(_SPEC(value.get("spec"), ("spec",)))
 
@@ -270,7 +278,7 @@ def _labels(value: Any, path: FieldPath) -> Iterator[SchemaViolation]:
 
 
 def _items(check: Check, maximum: int, minimum: int = 0, key: str = "name") -> Check:
-    """Return a check for a list of mappings in which `key` is unique."""
+    """Return a validator for a list whose items must pass `check` and differ in the field `key`."""
 
     def check_list(value: Any, path: FieldPath) -> Iterator[SchemaViolation]:
         if not isinstance(value, list) or not minimum <= len(value) <= maximum:
@@ -286,7 +294,7 @@ def _items(check: Check, maximum: int, minimum: int = 0, key: str = "name") -> C
 
 
 def _fields(required: Mapping[str, Check], optional: Mapping[str, Check] | None = None) -> Check:
-    """Return a check for a mapping that allows only the given fields."""
+    """Return a validator for a mapping that must have the `required` fields and may have `optional` ones."""
     known = {**required, **(optional or {})}
 
     def check(value: Any, path: FieldPath) -> Iterator[SchemaViolation]:
@@ -307,7 +315,7 @@ def _fields(required: Mapping[str, Check], optional: Mapping[str, Check] | None 
 
 
 def _one_field(known: Mapping[str, Check], others: Mapping[str, Check]) -> Check:
-    """Return a check that requires exactly one field from `known` and every field from `others`."""
+    """Return a validator for a mapping that needs exactly one field of `known` and all of `others`."""
     check_fields = _fields(others, known)
 
     def check(value: Any, path: FieldPath) -> Iterator[SchemaViolation]:

@@ -117,7 +117,10 @@ FIXED: Mapping[str, Any] = {
 
 
 def variables(policy: Policy) -> tuple[EnvVar, ...]:
-    """Return the controller addresses and the variables that make TLS clients trust the egress gateway."""
+    """Return the environment variables that this target adds to every container.
+
+    They give the addresses of kagent's controller, and make TLS clients trust the egress gateway.
+    """
     addresses = (policy.controller_url, policy.controller_url, "80")
     return (
         *(EnvVar(name, value) for name, value in zip(_API_VARIABLES, addresses, strict=True)),
@@ -148,7 +151,7 @@ def check_environment(env: tuple[EnvVar, ...], documents: tuple[EnvVar, ...]) ->
 
 
 def setting_problem(setting: Setting, text: str) -> str | None:
-    """Explain why a setting's value is invalid for this target, or return None."""
+    """Explain why this target rejects `text` as an image, worker pool or similar setting, or return None."""
     what, max_length = f"the {setting}", _MAX_SETTING_LENGTHS.get(setting)
     if max_length is not None and len(text) > max_length:
         return f"{what} has {len(text)} characters, but `{TARGET}` allows {max_length}"
@@ -168,8 +171,9 @@ def _characters(variable: EnvVar) -> int:
 def _assert_valid(value: dict[str, Any]) -> None:
     """Assert that the manifest is a valid ActorTemplate. A failure is a bug in the renderer.
 
-    Schema validation runs on a copy without the real name and environment values, which are checked
-    separately. Most pairs of a Harness produce the same copy, so they share one cached result.
+    For speed, this validates a copy in which the name and environment values are replaced. That copy is
+    identical for most pairs of a Harness, so the result can be cached. The real name and values are checked
+    separately.
     """
     metadata = {**value["metadata"], "name": "name"}
     containers = [{**container, "env": _names(container["env"])} for container in value["containers"]]
@@ -229,7 +233,7 @@ def _env_entry(variable: EnvVar) -> dict[str, str]:
 
 
 def identity_fields(value: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
-    """Yield the path and value of the name and atespace."""
+    """Yield (field path, value) for an ActorTemplate's name and atespace."""
     for name in ("name", "atespace"):
         yield f"metadata.{name}", value["metadata"][name]
 
@@ -256,7 +260,7 @@ def toggle_protection(value: dict[str, Any]) -> None:
 
 
 def check_names(template: AgentTemplate, harness: Harness) -> Iterator[Diagnostic]:  # noqa: ARG001 - Target protocol
-    """Report nothing, because this target does not use names as label values."""
+    """Accept any AgentTemplate and Harness name, because this target does not put them in labels."""
     return iter(())
 
 

@@ -76,7 +76,7 @@ def _read(value: Mapping[str, Any], message: _Read, release: Release) -> _Read |
 
 
 def _kubernetes_object_error(value: Mapping[str, Any]) -> SchemaViolation:
-    """Build the error for a Kubernetes object that was given instead of an `ateapi` resource.
+    """Build the error for a file that holds a Kubernetes object instead of a Substrate gRPC message.
 
     For a Substrate custom resource, the message names the CRD version: June 2026 if the spec has
     `pauseImage`, and August 2026 otherwise.
@@ -228,7 +228,7 @@ _TYPE_CHECKS: Final = {
 
 
 def check_limits(message: Message, release: Release, path: FieldPath = ()) -> Iterator[SchemaViolation]:
-    """Report missing fields and constraint violations in a message and its nested messages."""
+    """Report missing fields and invalid values in a protobuf message and the messages nested in it."""
     for field in cast("Descriptor", message.DESCRIPTOR).fields:
         yield from _check_field_limits(message, field, release, (*path, field.json_name))
     yield from _check_cross_field(message, path)
@@ -291,7 +291,7 @@ def _check_value_limits(value: Any, rule: FieldRule, path: FieldPath) -> Iterato
 
 
 def _check_unique(value: Iterable[Any], name: str, path: FieldPath) -> Iterator[SchemaViolation]:
-    """Report duplicate items. Header names are compared case-insensitively."""
+    """Report duplicates in a list field whose items must be unique, ignoring case in HTTP header names."""
     seen = set()
     for index, item in enumerate(value):
         key = getattr(item, _SNAKE.get(name, name)) if name else item
@@ -361,7 +361,7 @@ _CROSS_FIELD_CHECKS: Final[dict[str, Callable[[Any, FieldPath], Iterator[SchemaV
 
 
 def _check_rule_overlap(rules: Iterable[Any], path: FieldPath) -> Iterator[SchemaViolation]:
-    """Report rules that share a host and port, which Substrate rejects as ambiguous."""
+    """Report egress rules that share a host and port, which Substrate rejects as ambiguous."""
     taken: set[tuple[str, int]] = set()
     for index, rule in enumerate(rules):
         current: set[tuple[str, int]] = set()
@@ -377,7 +377,7 @@ def _check_rule_overlap(rules: Iterable[Any], path: FieldPath) -> Iterator[Schem
 
 
 def _ports(protocol: str, rule: Any) -> Iterable[int]:
-    """Return a rule's ports. 0 means all ports and does not conflict with a specific port."""
+    """Return the ports of an egress rule, or `[0]` if the rule applies to all ports."""
     if rule.ports.HasField("all"):
         return [0]
     return rule.ports.numbers or [_PORTS.get(protocol, 0)]

@@ -1,4 +1,4 @@
-"""The target protocol, and the naming rules and limits that targets share."""
+"""The interface, naming rules and limits shared by all targets (supported Substrate API versions)."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ class Setting(StrEnum):
 
 
 class Target(Protocol):
-    """The interface that each target module implements."""
+    """The interface of a module that builds ActorTemplates for one Substrate API version."""
 
     TARGET: str
     """The value of `spec.target` in RenderConfig."""
@@ -78,7 +78,7 @@ class Target(Protocol):
         ...
 
     def identity_fields(self, value: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
-        """Yield the path and value of each metadata field."""
+        """Yield (field path, value) for each metadata field of an ActorTemplate, such as its name."""
         ...
 
     def is_intact(
@@ -112,7 +112,7 @@ class Target(Protocol):
         ...
 
     def setting_problem(self, setting: Setting, text: str) -> str | None:
-        """Explain why a setting's value is invalid for this target, or return None."""
+        """Explain why this target rejects a value for a setting such as the image, or return None."""
         ...
 
 
@@ -152,7 +152,7 @@ class BuiltManifest:
 
 
 class Manifest:
-    """A manifest that is built on first access, so that unchanged pairs can skip the work."""
+    """An ActorTemplate manifest that is built on first access, to save time if the pair is unchanged."""
 
     def __init__(self, build: Callable[[], BuiltManifest]) -> None:
         self._build = build
@@ -169,7 +169,7 @@ class Manifest:
 
 
 def base_name(template: str, harness: str, path: str) -> str:
-    """Return the untruncated name `<template>-<harness>[-<binding path>]`."""
+    """Return `<template>-<harness>[-<binding path>]`, from which an ActorTemplate's name is derived."""
     return "-".join(filter(None, (template, harness, path.replace("/", "-"))))
 
 
@@ -289,7 +289,7 @@ def _env_error(variable: EnvVar, reason: Reason, message: str, hint: str) -> Dia
 
 
 def flux_annotations(texts: Iterable[str]) -> dict[str, str]:
-    """Return the annotation that disables Flux substitution if any text contains `${`."""
+    """Return the annotation that stops Flux from expanding `${...}`, or {} if no text contains `${`."""
     return {NO_SUBSTITUTION: "disabled"} if any("${" in text for text in texts) else {}
 
 

@@ -43,7 +43,7 @@ class CompiledBoundary:
 
     @property
     def credentials(self) -> tuple[EnvVar, ...]:
-        """The variables that are Secret references."""
+        """The container's environment variables whose values come from Secrets."""
         return tuple(variable for variable in self.env if not isinstance(variable.value, str))
 
 

@@ -77,9 +77,9 @@ class AdapterOutput:
 
 @dataclass(frozen=True, slots=True)
 class ConfigPaths:
-    """The paths of one agent's settings in the generated configuration, as shown by `explain`.
+    """Where one agent's settings appear in the ActorTemplate, as field paths for `kagent-render explain`.
 
-    Paths are relative to the container. A path is empty if the runtime has no such setting.
+    Each path starts at the ActorTemplate's container entry, and is empty if the runtime has no such setting.
 
     Attributes:
         runtime_name: The agent's name in the runtime. This is a value, not a path.
@@ -121,7 +121,7 @@ class Adapter(Protocol):
         ...
 
     def config_paths(self, bundle: Bundle) -> Mapping[str, ConfigPaths]:
-        """Return the paths of each agent's settings, keyed by binding path."""
+        """Return where each agent's settings appear in the generated configuration, by binding path."""
         ...
 
     def is_reserved_env(self, name: str) -> bool:
@@ -190,7 +190,7 @@ def selected_tools(agent: AgentConfiguration) -> dict[str, tuple[str, ...]]:
 
 
 def named_servers(agent: AgentConfiguration) -> tuple[NamedServer, ...]:
-    """Return the distinct servers of a boundary, in order of first use."""
+    """Return each MCP server and Dedicated agent that a boundary calls, once, in order of first use."""
     found: dict[str, NamedServer] = {}
     for tool in all_tools(agent):
         name = server_name(tool)
@@ -282,7 +282,10 @@ def description_field(agent: AgentConfiguration) -> Provenance:
 
 
 def agent_strings(agent: AgentConfiguration) -> Iterator[tuple[str, Provenance]]:
-    """Yield an agent's prompt, description, model name and MCP strings, each with its source field."""
+    """Yield the user-written text in an agent's configuration, each with its manifest field.
+
+    This covers the prompt, description, model name and MCP server settings.
+    """
     model = agent.provider.model
     yield agent.instruction, prompt_field(agent)
     yield agent.description, description_field(agent)

@@ -33,9 +33,10 @@ def is_header_name(text: str) -> bool:
 
 
 def header_problem(name: str, value: str | None, reserved: Collection[str]) -> str | None:
-    """Explain why a client would drop or change a header, or return None.
+    """Explain why the runtime's HTTP client would drop or change a configured header, or return None.
 
-    `value` is None if it comes from a Secret. `reserved` lists the lowercase headers that the client sets.
+    `value` is None if it comes from a Secret. `reserved` lists, in lowercase, the headers that the client
+    sets itself and that a manifest therefore cannot set.
     """
     if not is_header_name(name):
         return "the name is invalid (RFC 9110 §5.1)"
@@ -66,7 +67,7 @@ def check_ignored_model_fields(provider: Provider, configured: Collection[str]) 
 
 
 def check_ignored_zeros(provider: Provider, runtime: str = "python") -> Iterator[Diagnostic]:
-    """Warn about model options set to 0, which is treated as unset."""
+    """Warn about ModelConfig options that are set to 0, because the runtime treats them as unset."""
     model, name = provider.model, PROVIDER_BLOCKS[provider.model.provider]
     for field, value in provider.block.items():
         if _is_zero(value):
@@ -82,7 +83,7 @@ def _fields_passed_in_env(provider: Provider, block: str) -> Iterator[str]:
 
 
 def check_ignored_key(provider: Provider, runtime: str = "python") -> Iterator[Diagnostic]:
-    """Warn if the provider does not use `apiKeySecret` or `apiKeySecretKey`."""
+    """Warn if a ModelConfig sets `apiKeySecret` or `apiKeySecretKey` but its provider ignores the field."""
     model = provider.model
     used = [variable.value for variable in provider.env if isinstance(variable.value, SecretKeyRef)]
     given = {"apiKeySecret": [key.name for key in used], "apiKeySecretKey": [key.key for key in used]}

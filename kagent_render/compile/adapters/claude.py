@@ -183,7 +183,7 @@ _MULTI_REGIONS = ("eu", "us")
 
 
 def adapt(bundle: Bundle, policy: Policy, record: CapabilityRecord) -> AdapterOutput:
-    """Build a boundary's configuration for the Claude Code version in `record`."""
+    """Build a boundary's configuration for the Claude Code version that the capability record names."""
     agent = bundle.agent
     entries = server_entries(agent)
     documents: dict[str, Mapping[str, Any]] = {
@@ -215,7 +215,7 @@ def can_express(requirement: Requirement) -> bool:
 
 
 def config_paths(bundle: Bundle) -> dict[str, ConfigPaths]:
-    """Return the paths of each agent's settings, keyed by binding path."""
+    """Return where each agent's settings appear in the generated configuration, by binding path."""
     agent = bundle.agent
     resources = [skill.name for skill in _unique_skills(agent)]
     return {member.path: _agent_paths(member, agent, resources) for member in agent.members()}
@@ -242,7 +242,7 @@ def origins(provider: Provider) -> tuple[str, ...]:
 def _build_config(
     agent: AgentConfiguration, entries: Mapping[str, dict[str, Any]], policy: Policy, record: CapabilityRecord
 ) -> dict[str, Any]:
-    """Build KAGENT_CONFIG_JSON, which is read by the launcher that starts the CLI."""
+    """Build KAGENT_CONFIG_JSON, the settings for the program that starts Claude Code in the container."""
     parts: dict[str, Any] = {
         "agents": {
             child.name: {
@@ -441,7 +441,7 @@ def _connection_mismatch_error(member: AgentConfiguration) -> Diagnostic:
 
 
 def check_names(agent: AgentConfiguration) -> Iterator[Diagnostic]:
-    """Report server, tool and skill names that Claude Code would drop, change or confuse."""
+    """Report server, tool and skill names that Claude Code would drop, rename or treat as duplicates."""
     yield from check_server_names(agent)
     for member in agent.members():
         for tool in member.tools:

@@ -1,7 +1,8 @@
 """Generate the files in CLAUDE_CONFIG_DIR and the environment variables that Claude Code reads.
 
-The root is defined as a regular agent, because only an agent's `tools` list restricts which tools the model
-can see and call. `docs/reference/runtimes.md` gives the command line that these files require.
+The boundary's top agent is defined in agents.json just like its sub-agents, because the `tools` list in that
+file is the only way to restrict which tools the model can see and call. `docs/reference/runtimes.md` shows
+how to start Claude Code with these files.
 """
 
 from __future__ import annotations
@@ -75,7 +76,7 @@ def tool_name(server: str, tool: str) -> str:
 def config_files(
     agent: AgentConfiguration, entries: Mapping[str, Mapping[str, Any]]
 ) -> dict[str, Mapping[str, Any]]:
-    """Build a boundary's files, keyed by path. `entries` is the result of `server_entries`."""
+    """Build Claude Code's configuration files, by path. `entries` is the `mcpServers` mapping."""
     return {
         AGENTS_FILE: {
             agent_name(member, agent): _build_agent(member, is_root=member is agent)
@@ -87,7 +88,7 @@ def config_files(
 
 
 def _build_agent(agent: AgentConfiguration, *, is_root: bool) -> dict[str, Any]:
-    """Build an agent definition. Always set `tools`, because omitting it grants every tool."""
+    """Build an entry of agents.json. It always lists `tools`, or Claude Code would allow every tool."""
     definition = {
         # The CLI requires a description, even for the root agent.
         "description": agent.description or agent.name,
@@ -106,9 +107,10 @@ def _mcp_tools(agent: AgentConfiguration) -> Iterator[str]:
 
 
 def _agent_tools(agent: AgentConfiguration, *, is_root: bool) -> Iterator[str]:
-    """Yield the built-in tools for calling Shared agents and loading skills.
+    """Yield the built-in Claude Code tools that an agent needs to call Shared agents and load skills.
 
-    The Skill tool can load any skill, so only the root gets it. Shared agents have their skills preloaded.
+    The `Skill` tool can load any skill in the process, so only the boundary's top agent gets it. A Shared
+    agent's skills are loaded when it starts instead.
     """
     if agent.children:
         yield f"Agent({', '.join(child.name for child in agent.children)})"
@@ -206,7 +208,7 @@ def server_entries(agent: AgentConfiguration) -> dict[str, dict[str, Any]]:
 
 
 def connection_fields(entry: dict[str, Any]) -> dict[str, Any]:
-    """Return the fields of a server entry that also appear in KAGENT_CONFIG_JSON."""
+    """Return the `type`, `url` and `headers` of an `mcpServers` entry, for use in KAGENT_CONFIG_JSON."""
     return {key: entry[key] for key in ("type", "url", "headers") if key in entry}
 
 
@@ -224,6 +226,6 @@ def _server_entry(named: NamedServer) -> dict[str, Any]:
 
 
 def explicit_timeout(server: McpServer) -> float | None:
-    """Return the timeout in seconds if the manifest sets it, ignoring the CRD default."""
+    """Return an MCP server's `spec.timeout` in seconds, or None if its manifest omits the field."""
     spec = server.document.value.get("spec")
     return server.timeout if isinstance(spec, dict) and spec.get("timeout") is not None else None

@@ -134,7 +134,7 @@ _RESERVED_MCP_HEADERS = frozenset(
 
 
 def adapt(bundle: Bundle, policy: Policy, record: CapabilityRecord) -> AdapterOutput:
-    """Build a boundary's configuration for the Codex version in `record`."""
+    """Build a boundary's configuration for the Codex version that the capability record names."""
     agent = bundle.agent
     models = tuple(
         ModelVariable(variable, member.model_choice)
@@ -166,7 +166,7 @@ def can_express(requirement: Requirement) -> bool:
 
 
 def config_paths(bundle: Bundle) -> dict[str, ConfigPaths]:
-    """Return the paths of each agent's settings, keyed by binding path."""
+    """Return where each agent's settings appear in the generated configuration, by binding path."""
     agent, config = bundle.agent, f"env[{CONFIG_VARIABLE}]"
     card = f"env[{CARD_VARIABLE}]"
     skills = {skill.name: index for index, skill in enumerate(_unique_skills(agent))}
@@ -232,7 +232,7 @@ def provider_entry(endpoint: ModelEndpoint) -> dict[str, str]:
 
 
 def check_providers(agent: AgentConfiguration) -> Iterator[Diagnostic]:
-    """Report unsupported provider settings, and Shared agents whose endpoint differs from the root's."""
+    """Report unsupported model settings, and Shared agents that use a different model endpoint."""
     for member in agent.members():
         if member.provider.model.provider in _PROVIDER_NAMES:
             yield from _check_provider_settings(member.provider)

@@ -1,7 +1,7 @@
-"""Generate the files in CODEX_HOME.
+"""Generate the files in CODEX_HOME, the configuration directory of the Codex CLI.
 
-The files enable a boundary's agents and tools and disable Codex's built-in ones.
-`docs/reference/runtimes.md` gives the command line that they require.
+The files enable a boundary's agents and tools and disable Codex's built-in ones. `docs/reference/runtimes.md`
+shows how to start Codex with them.
 """
 
 from __future__ import annotations
@@ -97,7 +97,7 @@ class ModelEndpoint:
 
 
 def codex_files(agent: AgentConfiguration, variables: Collection[str]) -> dict[str, str]:
-    """Build all files, keyed by path. `variables` lists the process's environment variable names."""
+    """Build Codex's configuration files, by path. `variables` names the process's environment variables."""
     files = {
         **agent_files(agent),
         "config.toml": dump_toml(_build_config(agent, variables)),
@@ -228,9 +228,9 @@ def model_catalog(agent: AgentConfiguration) -> str:
 
 
 def _model_entry(model: str, efforts: Iterable[str]) -> dict[str, Any]:
-    """Build the catalog entry for a text-only model without built-in tools.
+    """Build the entry in Codex's model catalog that declares a model as text-only, with no built-in tools.
 
-    `multi_agent_version` is `v1`, in which messages between agents are not encrypted.
+    The entry selects `v1` of Codex's sub-agent protocol, which does not encrypt messages between agents.
     """
     return {
         "slug": model,

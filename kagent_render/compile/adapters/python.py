@@ -176,7 +176,10 @@ def adapt(
 
 
 def is_reserved_env(name: str) -> bool:  # noqa: ARG001 - required by the Adapter protocol
-    """Return False, because this runtime reserves no additional variables."""
+    """Return False, because this adapter does not forbid a Harness to set any environment variable.
+
+    Names that are forbidden for all runtimes are checked by `check_harness_env`.
+    """
     return False
 
 
@@ -327,7 +330,7 @@ def _common_settings(spec: Mapping[str, Any]) -> Iterator[tuple[str, Any]]:
 
 
 def tls_settings(disable_verify: bool, disable_system_cas: bool) -> Iterator[tuple[str, Any]]:
-    """Yield all three TLS settings, or nothing if the defaults apply."""
+    """Yield the `tls_*` keys and values of an AgentConfig, or nothing if both arguments are false."""
     if disable_verify or disable_system_cas:
         yield "tls_insecure_skip_verify", disable_verify
         yield "tls_ca_cert_path", ""

@@ -90,14 +90,14 @@ UNPROVEN = "unproven"
 
 
 def is_member(capability: str, text: str) -> bool:
-    """Return whether `text` is a valid item for a list capability."""
+    """Return whether a record may list `text` under `capability`, such as `sse` under `mcpTransports`."""
     if capability in _ALLOWED_MEMBERS:
         return text in _ALLOWED_MEMBERS[capability]
     return (_OPTION if capability == "modelOptions" else _MODALITY).fullmatch(text) is not None
 
 
 def describe_members(capability: str) -> str:
-    """Describe the valid items of a list capability, for use in a hint."""
+    """Describe, for a hint, the values that may be listed under a capability such as `mcpTransports`."""
     if capability in _ALLOWED_MEMBERS:
         return f"one of {', '.join(f'`{member}`' for member in _ALLOWED_MEMBERS[capability])}"
     return "`PROVIDER.option`, such as `OpenAI.seed`" if capability == "modelOptions" else "`text`"
@@ -105,9 +105,10 @@ def describe_members(capability: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Capability:
-    """A capability's value and the evidence for it.
+    """One entry of a capability record: how far a runtime supports a feature, and the evidence for that.
 
-    If `others_unproven` is set, items missing from a list value are untested rather than unsupported.
+    The value may be a list, such as the supported model providers. Anything not listed counts as unsupported
+    or, if `others_unproven` is true, as untested.
     """
 
     value: CapabilityValue
@@ -171,7 +172,7 @@ class CapabilityRecord:
 
 
 def choose_record(records: Sequence[CapabilityRecord], adapter: str, image: str) -> CapabilityRecord | None:
-    """Return the record that lists the image's digest, or else the adapter's default."""
+    """Return the capability record for a Harness image, falling back to the adapter's default record."""
     candidates = [record for record in records if record.adapter == adapter]
     digest = image.rpartition("@")[2]
     by_image = [record for record in candidates if digest in record.images]

@@ -142,9 +142,10 @@ def read_record(document: Mapping[str, Any], digest: str) -> CapabilityRecord:
 def read_custom_record(
     document: Mapping[str, Any], digest: str, built_in: Mapping[str, CapabilityRecord]
 ) -> CapabilityRecord:
-    """Parse a project's record, which may inherit from a record in `built_in` through `sameAs`.
+    """Parse a capability record that a project defines.
 
-    The digest of an inheriting record also covers the digest of its base.
+    With `sameAs`, the record inherits from one in `built_in`. Its digest then also changes whenever that
+    built-in record changes.
 
     Raises:
         RecordInvalidError: The document is invalid, or claims a capability without setting

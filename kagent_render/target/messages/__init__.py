@@ -11,5 +11,5 @@ SERVICE: Final = "ateapi.Control"
 
 
 def call_path(method: str) -> str:
-    """Return the gRPC path of a method in either API."""
+    """Return the gRPC request path of a Substrate method. It is the same in both API versions."""
     return f"/{SERVICE}/{method}"
