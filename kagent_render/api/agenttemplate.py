@@ -179,7 +179,10 @@ class ArtifactSourceWithEndpoint(ArtifactSource):
 
 
 def convert_source(source: ArtifactSource) -> hub.ArtifactSource:
-    """Convert a validated source to its version-independent type and normalize its path."""
+    """Convert an artifact's OCI, Git or S3 location to the type that all API versions share.
+
+    The path inside the artifact is normalized.
+    """
     path = "/".join(segment for segment in (source.path or "").split("/") if segment not in ("", "."))
     return hub.ArtifactSource(_convert_origin(source), path)
 
@@ -229,12 +232,12 @@ def convert_agent_tool(tool: AgentTool) -> hub.AgentBinding:
 
 
 def convert_prompt(text: str | None, key: ConfigMapKey | None) -> str | hub.ConfigMapKeyRef:
-    """Return the ConfigMap reference if there is one, or else the inline prompt."""
+    """Return a reference to the ConfigMap key that holds an agent's prompt, or else the inline `text`."""
     return text or "" if key is None else hub.ConfigMapKeyRef(key.name, key.key)
 
 
 def convert_prompt_sources(template: PromptTemplate | None) -> tuple[hub.PromptSource, ...] | None:
-    """Convert the prompt's data sources. Return None if the prompt is not a template."""
+    """Return the ConfigMaps that a prompt template can include, or None if the prompt is not a template."""
     if template is None:
         return None
     return tuple(hub.PromptSource(source.name, source.alias) for source in template.data_sources or ())

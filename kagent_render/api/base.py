@@ -41,7 +41,8 @@ class CrossFieldRule:
         is_valid: Predicate on the raw object, after defaults are applied.
         reads: The fields that the rule examines. It is skipped if one of them already has an error.
         field: Path at which to report a violation, relative to the object.
-        alternatives: Fields of which one is required. If none is set, an unknown field counts as a typo.
+        alternatives: Fields of which one is required. If the object sets none of them, any unknown
+            field in it is reported as a likely typo of one.
         cel: Equivalent CEL expression, for CRDs.
         schema: Equivalent JSON Schema keywords, for editors.
     """
@@ -125,7 +126,7 @@ class Multiline:
 
 @dataclass(frozen=True, slots=True)
 class EmptyAsAbsent:
-    """Marks a field whose empty string is reported as an error and then treated as unset."""
+    """Marks a field for which `""` is an error. The remaining checks then run as if the field were unset."""
 
     message: str
     hint: str

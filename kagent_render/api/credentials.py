@@ -61,9 +61,10 @@ _URL_FIELDS: Final = ("baseUrl", "azureEndpoint", "host", "endpoint", "authUrl")
 
 
 def looks_like_credential(name: str, value: str) -> bool:
-    """Return whether the value of a variable or header is probably a credential.
+    """Return whether the value of an environment variable or HTTP header is probably a credential.
 
-    Known token formats always match. A random-looking value matches only if `name` suggests a secret.
+    A recognizable token, such as GitHub's `ghp_...`, always counts. Any other random-looking value counts
+    only if `name` suggests a secret, as `API_KEY` does.
     """
     value = value[:_MAX_SCAN_LENGTH]
     if _KNOWN_FORMATS.search(value):
@@ -72,14 +73,15 @@ def looks_like_credential(name: str, value: str) -> bool:
 
 
 def redact_credentials(text: str, replacement: str) -> str:
-    """Replace tokens in known formats and private key blocks with `replacement`."""
+    """Replace private keys and recognizable tokens, such as GitHub's `ghp_...`, with `replacement`."""
     return _FULL_TOKEN.sub(replacement, _PRIVATE_KEY_BLOCK.sub(replacement, text))
 
 
 def may_be_credential(name: str, value: str) -> bool:
-    """Return whether a value should be hidden in output.
+    """Return whether a value might be a credential, and should therefore not be displayed.
 
-    This is broader than `looks_like_credential`: a suspicious name or a random-looking value is enough.
+    Either a name such as `API_KEY` or a random-looking value is enough. This flags more values than
+    `looks_like_credential`, which requires both unless it recognizes the token's format.
     """
     value = value[:_MAX_SCAN_LENGTH]
     query = parse_qsl(value.partition("?")[2].partition("#")[0])
@@ -140,7 +142,7 @@ def _find_query_parameters(field: FieldPath, address: object) -> Iterator[tuple[
 
 
 def _find_credential_line(field: FieldPath, text: object) -> Iterator[tuple[FieldPath, object, object]]:
-    """Yield the first line of a string that contains a token in a known format."""
+    """Yield the first line of `text` that contains a recognizable token, such as GitHub's `ghp_...`."""
     lines = text.splitlines() if isinstance(text, str) else ()
     for line in itertools.islice((line for line in lines if looks_like_credential("", line)), 1):
         yield field, "", line

@@ -65,7 +65,7 @@ class KindVersion:
 
     @property
     def model(self) -> type[StrictModel]:
-        """The model of `spec`."""
+        """The pydantic model that validates `spec` for this kind and API version."""
         model: type[StrictModel] = getattr(
             importlib.import_module(f"{__package__}.{self.module}"), self.model_name
         )
@@ -154,11 +154,13 @@ def restore_decoded(document: Document, resource: Resource | None) -> DecodedDoc
 def decode_documents(
     documents: Sequence[Document], decode_one: Callable[[Document], DecodedDocument] = decode_document
 ) -> tuple[Inventory, list[Diagnostic]]:
-    """Validate manifests, and return an index of their objects together with the diagnostics.
+    """Validate manifests, and return an `Inventory` of their objects together with the diagnostics.
 
-    Invalid and duplicate objects are listed only in `Inventory.broken`. Errors in ConfigMaps and Secrets
-    are kept in `Inventory.deferred_errors`, to be reported if another object references them. `decode_one`
-    decodes each manifest; a caller can replace it with a function that uses a cache.
+    Invalid and duplicate objects are left out, and their names are recorded in `Inventory.broken`.
+    ConfigMaps and Secrets may belong to other applications, so their errors go in
+    `Inventory.deferred_errors`, to be reported only if another object references them.
+
+    `decode_one` validates a single manifest. A caller can pass a version that uses a cache.
     """
     builder = _InventoryBuilder()
     for document in documents:
@@ -213,7 +215,7 @@ def _foreign_agent_warning(document: Document) -> Diagnostic:
 
 
 def _check_misspelled_kind(document: Document) -> list[Diagnostic]:
-    """Report a likely typo in `kind`. Other unknown kinds are ignored."""
+    """Report a `kind` that looks like a typo of a supported one, such as `Harnes` for `Harness`."""
     suggestion = suggest_kind(document.ref.group, document.ref.kind)
     if suggestion is None:
         return []
@@ -315,9 +317,10 @@ def _duplicate_error(document: Document, first: Document) -> Diagnostic:
 def _check_envelope(
     document: Document, *, any_name: bool = False, annotations: bool = False
 ) -> Iterator[Diagnostic]:
-    """Validate `metadata` and reject unknown top-level fields.
+    """Validate a manifest's `metadata` and reject unknown top-level fields.
 
-    `any_name` accepts any non-empty name. `annotations` enables validation of annotations.
+    If `any_name` is set, `metadata.name` only has to be non-empty, instead of a valid Kubernetes name.
+    `metadata.annotations` is checked only if `annotations` is set.
     """
     yield from _check_metadata(document, any_name=any_name, annotations=annotations)
     for key in document.value:
@@ -422,9 +425,11 @@ def _decode_secret(document: Document) -> Secret | list[Diagnostic]:
 def _decode_external_secret(document: Document) -> Secret | list[Diagnostic]:
     """Derive the name and keys of the Secret that an ExternalSecret creates.
 
-    Return an empty list if it uses `dataFrom` or `templateFrom`, because the keys are then unknown.
+    Return an empty list if the ExternalSecret uses `dataFrom` or `templateFrom`, because its manifest then
+    does not list the keys.
 
-    The keys in `target.template.data` replace the fetched keys unless `mergePolicy` is `Merge`.
+    The keys normally come from `spec.data`. Keys in `spec.target.template.data` replace those, or are added
+    to them if the template's `mergePolicy` is `Merge`.
     """
     spec = _get_mapping(document.value, "spec")
     target = _get_mapping(spec, "target")

@@ -217,7 +217,7 @@ class PromptSource:
 
     @property
     def identifier(self) -> str:
-        """The name to use in `include`: the alias, or else the ConfigMap name."""
+        """The name by which a prompt's `include` calls refer to this ConfigMap: its alias or its name."""
         return self.alias or self.config_map
 
 
@@ -351,7 +351,7 @@ class AgentPlugin(ManifestObject):
     target_agents: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
-        """Hide environment values and the config from diagnostics."""
+        """Stop diagnostics from quoting environment values and `spec.config`, which may hold credentials."""
         env = [
             ("spec", "env", index, "value") for index, entry in enumerate(self.env) if entry.value is not None
         ]
@@ -413,7 +413,7 @@ class PlatformAgent(ManifestObject):
     pod_annotations: Mapping[str, str] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
-        """Hide environment values from diagnostics."""
+        """Stop diagnostics from quoting environment variable values, which may hold credentials."""
         env = (self.spec.get("deployment") or {}).get("env") or ()
         env_path = ("spec", "deployment", "env")
         literals = [(*env_path, index, "value") for index, entry in enumerate(env) if "value" in entry]
@@ -427,13 +427,15 @@ Resource = (
 
 @dataclass(frozen=True, slots=True)
 class Inventory:
-    """All decoded objects of a project, keyed by `(namespace, name)`.
+    """All validated objects of a project, for resolving references between them.
 
-    The following mappings and sets use `(kind, namespace, name)` instead.
+    Most attributes are keyed by `(namespace, name)`. The three below hold several kinds, so they are keyed
+    by `(kind, namespace, name)`.
 
     Attributes:
         mcp_servers: RemoteMCPServers and MCPServers.
-        broken: Objects that exist but are invalid. Pairs that use one fail without a "not found" error.
+        broken: Objects that exist but are invalid. A pair that refers to one fails, but does not
+            misleadingly report the object as missing.
         deferred_errors: Errors in ConfigMaps and Secrets, to report if the object is referenced.
     """
 

@@ -1,7 +1,7 @@
 """Generate JSON Schemas of manifests for editors and linters.
 
-The schemas accept everything that `check` accepts, except fields with a null value. They cannot express every
-rule, such as unique names or valid references.
+The schemas accept every manifest that `kagent-render check` accepts, unless it sets a field to null. They
+miss some errors that the command finds, such as duplicate names and references to missing objects.
 """
 
 from __future__ import annotations
@@ -93,7 +93,7 @@ class KindSchema:
 
     @property
     def path(self) -> str:
-        """The relative file path, following the naming convention of kubeconform."""
+        """The schema's file path as kubeconform expects it, such as `kagent.dev/harness_v1alpha3.json`."""
         group, _, version = self.api_version.partition("/")
         return f"{group}/{self.kind.lower()}_{version}.json"
 
@@ -165,9 +165,9 @@ def _build_manifest_schema(api_version: str, kind: str, spec: Schema, metadata: 
 
 
 def _build_union_schema(schemas: Mapping[tuple[str, str], Schema], title: str) -> Schema:
-    """Combine schemas into one that dispatches on `apiVersion` and `kind`.
+    """Combine JSON Schemas into one that picks the right schema by a manifest's `apiVersion` and `kind`.
 
-    It rejects unknown versions of a known kind and accepts all unknown kinds.
+    The combined schema rejects unknown versions of a known kind, and accepts any manifest of another kind.
     """
     names = {(version, kind): _definition_name(version, kind) for version, kind in schemas}
     branches = [
@@ -203,7 +203,10 @@ def _restrict_versions(keys: Iterable[tuple[str, str]]) -> list[Schema]:
 
 
 def _escape_group(group: str) -> str:
-    """Escape an API group for a regex. `re.escape` also escapes hyphens, which ECMA-262 forbids."""
+    """Escape an API group for use in a JSON Schema `pattern`.
+
+    `re.escape` is unsuitable because it escapes hyphens, which JSON Schema's regex dialect does not allow.
+    """
     return group.replace(".", r"\.")
 
 
@@ -233,7 +236,7 @@ def _convert_for_editors(schema: Schema) -> Schema:
 
 
 def _merge_keywords(schema: Schema, keyword_sets: list[dict[str, Any]]) -> Schema:
-    """Add the keywords of each rule to a schema, using `allOf` if keywords collide."""
+    """Add validation rules to a JSON Schema, using `allOf` where one would overwrite an existing keyword."""
     conflicting = [keywords for keywords in keyword_sets if not schema.keys().isdisjoint(keywords)]
     for keywords in keyword_sets:
         if keywords in conflicting:

@@ -44,7 +44,7 @@ _SUBSCHEMA_KEYWORDS: Final = ("items", "additionalProperties", "propertyNames")
 
 
 def build_model_schema(model: type[StrictModel]) -> Schema:
-    """Build the intermediate schema of a model, including defaults and rules."""
+    """Describe a pydantic model as the OpenAPI-style schema from which its CRD and JSON Schema are built."""
     texts = _describe_fields(model)
     fields = {info.alias or name: (info, texts.get(name)) for name, info in model.model_fields.items()}
     required = sorted(alias for alias, (info, _) in fields.items() if info.is_required())

@@ -27,7 +27,11 @@ CONFIG_KIND: Final = "RenderConfig"
 
 
 def has_valid_path(pair: PairRef) -> bool:
-    """Return whether a pair's names can be used as directory names without clashing with a file."""
+    """Return whether `namespace/harness/template` is usable as a pair's output directory.
+
+    Each part must look like a Kubernetes name. The Harness must not be named `kustomization.yaml`, because
+    the namespace's directory has a file with that name.
+    """
     return (
         NAMESPACE_PATTERN.fullmatch(pair.namespace) is not None
         and all(NAME_PATTERN.fullmatch(name) for name in (pair.harness, pair.template))

@@ -1,6 +1,7 @@
 """Validate `kagent-render.yaml` and convert it to a `RenderConfig`.
 
-This module also defines the schema of InUse, which belongs to the same API group.
+This module also defines the schema of the InUse files in `.kagent/in-use/`, which list the ActorTemplates
+that running instances still need.
 """
 
 from __future__ import annotations

@@ -52,7 +52,7 @@ _DOCUMENT_FIELDS: Final = ("ref", "document")
 
 
 def serialize_resource(resource: hub.Resource) -> list[Any]:
-    """Convert a resource to JSON-compatible data, without its source document.
+    """Convert a validated object to JSON-compatible data for the cache, leaving out the raw manifest.
 
     Raises:
         TypeError: The resource is a Secret, or its `ref` differs from that of its source document.
@@ -71,7 +71,7 @@ def deserialize_resource(value: list[Any], document: Document) -> hub.Resource:
 
 
 def _serialize(value: Any) -> Any:
-    """Encode non-JSON types as lists whose first item is the type name."""
+    """Make a value JSON-compatible, recording types that JSON lacks: `(1, 2)` becomes `["tuple", 1, 2]`."""
     kind = type(value)
     if kind is dict and any(type(item) in _FIELDS for item in value.values()):
         return ["dict", *map(_serialize, value.items())]

@@ -26,7 +26,7 @@ def source_identity(source: ArtifactSource) -> SourceIdentity:
 
 
 def parse_identity(identity: object) -> ArtifactSource:
-    """Parse the result of `source_identity`.
+    """Parse an artifact's location from the mapping that `source_identity` writes to locks.
 
     Raises:
         ValueError: The identity is malformed or not in canonical form.
@@ -65,7 +65,7 @@ def parse_safe_identity(identity: SourceIdentity) -> ArtifactSource | None:
 
 
 def source_key(source: ArtifactSource) -> str:
-    """Return a string for comparing and sorting sources."""
+    """Return a string that identifies an artifact's location, for use as a dictionary or sort key."""
     return identity_key(source_identity(source))
 
 

@@ -1,4 +1,4 @@
-"""Harness and AgentTemplate models for `kagent.dev/v1alpha2`, the version in the original proposal."""
+"""The pydantic models of Harness and AgentTemplate in `kagent.dev/v1alpha2`."""
 
 from collections.abc import Mapping
 from typing import Annotated, Any, Literal

@@ -1,8 +1,8 @@
-"""Validate a spec against its model and turn the problems into diagnostics.
+"""Validate a manifest's `spec` against its pydantic model and turn the problems into diagnostics.
 
-Pydantic checks types and simple constraints. A second pass over the raw data applies the rules and markers
-from `base`, so that one run reports all problems. Messages never include the invalid value, because it may be
-a credential.
+Pydantic checks types and simple constraints. Other rules, such as mutually exclusive fields, are checked on
+the raw data even if pydantic rejects it, so the user sees all problems at once. Messages never include the
+invalid value, because it may be a credential.
 """
 
 from __future__ import annotations
@@ -70,7 +70,10 @@ class FieldProblem:
 def validate_document(
     document: Document, model: type[StrictModel]
 ) -> tuple[Mapping[str, Any], StrictModel | None, list[Diagnostic]]:
-    """Return a manifest's spec with defaults applied, its model (None if invalid) and diagnostics."""
+    """Validate a manifest's `spec`.
+
+    Return the raw spec with defaults applied, the parsed pydantic object (None if invalid) and diagnostics.
+    """
     raw_spec = document.value.get("spec")
     if not isinstance(raw_spec, dict):
         return {}, None, [_missing_spec_error(document, raw_spec)]
@@ -158,7 +161,7 @@ def _value_at(value: Any, path: FieldPath) -> Any:
 def _drop_empty_strings(
     model: type[StrictModel], spec: Mapping[str, Any]
 ) -> tuple[Mapping[str, Any], list[FieldProblem]]:
-    """Remove and report empty fields that are marked `EmptyAsAbsent`."""
+    """Return `spec` without the `EmptyAsAbsent` fields that are set to `""`, and an error for each."""
     problems = [
         FieldProblem((*SPEC, key), Reason.INVALID_SPEC, node.empty.message, node.empty.hint)
         for key, node in get_shape(model).fields.items()
@@ -181,9 +184,9 @@ class _RuleViolation:
 
 
 def validate_spec(model: type[StrictModel], spec: Any) -> tuple[StrictModel | None, list[FieldProblem]]:
-    """Validate a spec that has defaults applied, and return its model (None if invalid) and problems.
+    """Validate a spec whose defaults are filled in. Return the parsed object (None if invalid) and errors.
 
-    Cross-field rules are skipped if they read a field that already has an error.
+    A rule that involves several fields is skipped if one of those fields already has an error.
     """
     try:
         validated, details = model.model_validate(spec), []
@@ -202,8 +205,8 @@ def _merge_problems(
 ) -> list[FieldProblem]:
     """Combine pydantic's errors with those from our own checks, so that each mistake is reported once.
 
-    If an object must set one of several fields and sets none, an unknown field in it is probably a typo.
-    That field is mentioned in the hint instead of getting its own error.
+    For example, writing `gti` for `git` causes both an unknown field and a missing choice of artifact
+    source. Only the missing choice is reported, with a hint that mentions the unknown field.
     """
     reported = {item.field for item in checked if isinstance(item, FieldProblem)}
     empty = {item.path for item in checked if isinstance(item, _RuleViolation) and item.empty}
@@ -303,7 +306,7 @@ def _find_duplicates(key: str | None, items: list[Any], path: FieldPath) -> Iter
 
 
 def _find_unsafe_integers(value: Any, path: FieldPath) -> Iterator[FieldProblem]:
-    """Report integers in a free-form value that are too large for canonical JSON."""
+    """Report integers too large for JSON to represent exactly, inside a field that accepts arbitrary data."""
     pending: list[tuple[FieldPath, Any]] = [(path, value)]
     while pending:
         item_path, item = pending.pop()
@@ -364,10 +367,10 @@ def _translate_error(model: type[StrictModel], error: ErrorDetails, root: FieldP
 
 
 def _uses_custom_message(error: str, custom: CustomMessage) -> bool:
-    """Return whether a field's custom message replaces the default one for this pydantic error type.
+    """Return whether to show a field's `CustomMessage` for the pydantic error type `error`.
 
-    A missing field keeps the default message, unless `custom` has a more specific reason code than
-    `InvalidSpec`.
+    Custom messages describe invalid values. One is also used for a missing field only if it has its own
+    reason code, instead of the generic `InvalidSpec`.
     """
     return error in _CUSTOMIZABLE_ERRORS or (error == "missing" and custom.reason is not Reason.INVALID_SPEC)
 

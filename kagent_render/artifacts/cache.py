@@ -72,18 +72,21 @@ class NoCache:
         return None
 
     def put(self, source: ArtifactSource, settings: Mapping[str, str], package: Package) -> None:
-        """Discard the package."""
+        """Do nothing, because caching is disabled."""
 
 
 class DiskCache:
-    """An `ArtifactCache` on disk. It is disabled if the directory is inaccessible or writable by others."""
+    """A disk cache of downloaded artifacts.
+
+    Nothing is read or stored if the cache directory is inaccessible or other users can write to it.
+    """
 
     def __init__(self, directory: Path, limits: SizeLimits | None = None) -> None:
         self._directory = directory
         self._limits = limits or SizeLimits()
 
     def get(self, source: ArtifactSource, settings: Mapping[str, str]) -> Package | None:
-        """Return the cached package, or None. Raises ArtifactError if a cache file is corrupt."""
+        """Return an artifact's cached files, or None. Raises ArtifactError if a cache file is corrupt."""
         key = CacheKey(source, settings)
         with suppress(OSError), open_cache_directory(self._directory, SOURCES) as sources:
             entry = _read_entry(sources, key)
@@ -95,7 +98,7 @@ class DiskCache:
         return None
 
     def put(self, source: ArtifactSource, settings: Mapping[str, str], package: Package) -> None:
-        """Cache a package, ignoring write errors."""
+        """Save a downloaded artifact's files in the cache, ignoring write errors."""
         key = CacheKey(source, settings)
         try:
             content = encode_content(key, package, self._limits)
@@ -177,7 +180,7 @@ class CacheKey:
 
     @property
     def filename(self) -> str:
-        """The name of this key's file in `sources/`."""
+        """The name of the file in the cache's `sources/` directory that records this artifact."""
         return hashlib.sha256(encode_json({"format": FORMAT_VERSION, **_encode_key(self)})).hexdigest()
 
 
@@ -223,7 +226,7 @@ def decode_entry(data: bytes) -> SourceEntry:
 
 
 def _check_key(found: CacheKey, wanted: CacheKey) -> None:
-    """Raise CorruptCacheError if a file belongs to a different cache key."""
+    """Raise CorruptCacheError if a cache file records another artifact or other settings than `wanted`."""
     if found.filename == wanted.filename:
         return
     expected, got = format_source(wanted.source), format_source(found.source)
@@ -247,7 +250,10 @@ def encode_json(value: object) -> bytes:
 
 
 def encode_content(key: CacheKey, package: Package, limits: SizeLimits) -> bytes:
-    """Encode an artifact's files as one cache file. Raises ValueError if it could not be read back."""
+    """Encode an artifact's files as one cache file.
+
+    Raises ValueError for unsafe paths or oversized content, which `decode_content` would later reject.
+    """
     header = _encode_header(key, package)
     if len(header) > MAX_HEADER_BYTES:
         raise ValueError("the list of files is too long")
@@ -259,7 +265,7 @@ def encode_content(key: CacheKey, package: Package, limits: SizeLimits) -> bytes
 
 
 def decode_content(data: bytes, digest: str, limits: SizeLimits) -> tuple[CacheKey, Package]:
-    """Decode a content file into its cache key and package.
+    """Decode a file from the cache's `contents/` directory into the artifact's cache key and files.
 
     Raises:
         CorruptCacheError: The data does not match `digest`, is malformed, unsafe or too large.
@@ -287,7 +293,7 @@ def decode_content(data: bytes, digest: str, limits: SizeLimits) -> tuple[CacheK
 
 
 def max_content_bytes(limits: SizeLimits) -> int:
-    """Return the maximum size of a content file, including its header."""
+    """Return the largest valid size, in bytes, of a file in the cache's `contents/` directory."""
     return MAX_HEADER_BYTES + limits.content
 
 
@@ -302,7 +308,7 @@ def _encode_header(key: CacheKey, package: Package) -> bytes:
 
 
 def _split_files(listed: Any, content: memoryview) -> Iterator[tuple[str, PackageFile]]:
-    """Split `content` into the files that the header lists."""
+    """Split a cached artifact's concatenated bytes into files, given each (path, mode, size) in `listed`."""
     sizes = [size for _, _, size in listed]
     if min(sizes, default=0) < 0 or sum(sizes) != len(content):
         raise ValueError("the recorded file sizes do not match the content")
@@ -498,8 +504,9 @@ PRUNE_ALL: Final = PruneCutoff(math.inf, math.inf)
 class PrunedFile:
     """A cache file selected for deletion.
 
-    `entry` is the decoded content if this is a readable file in `sources/`. `is_orphan` is true if the file
-    belongs to no cached artifact, such as a temporary file from an interrupted write.
+    `entry` says which artifact the file records, and is set only for readable files in the cache's
+    `sources/` directory. `is_orphan` is true if the file belongs to no cached artifact, such as a temporary
+    file from an interrupted write.
     """
 
     directory: str
@@ -509,7 +516,7 @@ class PrunedFile:
 
     @property
     def is_entry(self) -> bool:
-        """Whether removing this file evicts an artifact."""
+        """Whether this file is an artifact's record in `sources/`, so deleting it evicts the artifact."""
         return self.directory == SOURCES and not self.is_orphan
 
 
@@ -522,7 +529,10 @@ def read_cache_stats(directory: Path) -> CacheStats:
 
 
 def prune_cache(directory: Path, cutoff: PruneCutoff, *, dry_run: bool = False) -> Sequence[PrunedFile]:
-    """Remove and return the expired files. With `dry_run`, only return them. Raises OSError on failure."""
+    """Delete the artifact cache's expired and leftover files, and return what was deleted.
+
+    With `dry_run`, return the same result without deleting anything. Raises OSError on failure.
+    """
     # List entries before contents. Otherwise an entry added in between would appear to have no content.
     entries = _list_entries(directory)
     removals = list(_select_removals(entries, _list_files(directory, CONTENTS), cutoff))
@@ -540,7 +550,7 @@ def _list_files(directory: Path, name: str) -> Sequence[CacheFile]:
 
 
 def _list_entries(directory: Path) -> Sequence[tuple[CacheFile, SourceEntry | None]]:
-    """List the files in `sources/`, each with its decoded entry, or None if it is corrupt."""
+    """List the artifact records in the cache's `sources/` directory, decoding those that are not corrupt."""
     with suppress(FileNotFoundError), open_cache_directory(directory, SOURCES) as sources:
         return [(file, _try_read_entry(sources, file.name)) for file in sources.list_files()]
     return ()
@@ -559,7 +569,7 @@ def _select_removals(
     contents: Sequence[CacheFile],
     cutoff: PruneCutoff,
 ) -> Iterator[PrunedFile]:
-    """Yield the cache files that are expired or no longer referenced, those in `sources/` first."""
+    """Yield the cache files to delete: expired artifact records first, then content that no record uses."""
     present = {file.name for file in contents}
     referenced: set[str] = set()
     freed: set[str] = set()

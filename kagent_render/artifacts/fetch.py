@@ -44,7 +44,7 @@ class Fetcher(Protocol):
         ...
 
     def fetch(self, origin: Origin, paths: Sequence[str], context: FetchContext) -> Package:
-        """Download a package that contains at least `paths` and the targets of any links under them.
+        """Download an artifact's files, including at least `paths` and the targets of links under them.
 
         Raises:
             ArtifactError: The download failed or the content is unsafe.
@@ -52,7 +52,10 @@ class Fetcher(Protocol):
         ...
 
     def settings(self, origin: Origin) -> Mapping[str, str]:
-        """Return the settings that affect the downloaded content. They become part of the cache key."""
+        """Return the settings that affect what is downloaded, such as the platform of an OCI image.
+
+        The settings are part of the cache key, so changing one causes a new download.
+        """
         ...
 
 
@@ -60,7 +63,7 @@ class ArtifactStore(Protocol):
     """A read-only collection of vendored artifacts."""
 
     def get(self, source: ArtifactSource) -> Package | None:
-        """Return the vendored package, or None. Raises ArtifactError if it fails verification."""
+        """Return an artifact's vendored files, or None. Raises ArtifactError if they were modified."""
         ...
 
 
@@ -68,11 +71,11 @@ class ArtifactCache(Protocol):
     """A thread-safe cache of downloads, keyed by source and `Fetcher.settings`."""
 
     def get(self, source: ArtifactSource, settings: Mapping[str, str]) -> Package | None:
-        """Return the cached package, or None. Raises ArtifactError if it fails verification."""
+        """Return an artifact's cached files, or None. Raises ArtifactError if they are corrupt."""
         ...
 
     def put(self, source: ArtifactSource, settings: Mapping[str, str], package: Package) -> None:
-        """Cache a package if possible. Never raises."""
+        """Save a downloaded artifact's files in the cache. A failure to save them is ignored."""
         ...
 
 
@@ -146,7 +149,7 @@ def _download_all(sources: Sequence[ArtifactSource], options: FetchOptions) -> d
 def _download_origin(
     origin: Origin, sources: Sequence[ArtifactSource], options: FetchOptions, progress: FetchProgress
 ) -> dict[ArtifactSource, Outcome]:
-    """Download one OCI image, Git commit or S3 object, and cache the files that each source selects."""
+    """Download one OCI image, Git commit or S3 object, and cache each requested directory in it."""
     context = dataclasses.replace(options.context, on_received=progress.add_bytes)
     progress.begin(origin)
     try:

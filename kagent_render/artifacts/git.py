@@ -65,7 +65,7 @@ class GitFetcher:
         self._connections = ConnectionPools()
 
     def settings(self, origin: Origin) -> dict[str, str]:  # noqa: ARG002
-        """Return no settings, because the commit ID alone determines the content."""
+        """Return no download settings for the cache key, because the commit ID alone determines the files."""
         return {}
 
     def fetch(self, origin: Origin, paths: Sequence[str], context: FetchContext) -> Package:
@@ -84,9 +84,10 @@ class GitFetcher:
 def _fetch_package(
     commit: str, server: UploadPackClient, paths: Sequence[str], limits: SizeLimits
 ) -> Package:
-    """Fetch the commit's trees, then the blobs that `paths` need.
+    """Download the files under `paths` in a Git commit, along with the targets of their symlinks.
 
-    Falls back to fetching the whole commit if following links takes too many requests.
+    If the server allows it, directory listings are fetched first and then only the necessary files. Each
+    symlink can require another request. After too many requests, the whole commit is fetched instead.
     """
     blobless = server.advertisement.supports_filter and "" not in paths
     objects = _CommitObjects(format_of_id(commit), commit)
@@ -109,7 +110,7 @@ def _missing_blobs(entries: Mapping[str, TreeEntry], objects: _CommitObjects) ->
 
 
 def _fetch_blobs(names: Sequence[str], commit: str, server: UploadPackClient) -> Pack:
-    """Fetch blobs by ID, or the whole commit if the server rejects that."""
+    """Download specific blobs, or the whole commit if the server refuses requests by blob ID."""
     try:
         return server.fetch(FetchRequest(names))[0]
     except UploadPackError:
@@ -206,7 +207,8 @@ class _CommitObjects:
     def _missing_object_error(self, object_id: str, kind: str) -> GitFetchError:
         """Build the error for a Git object that the server did not send.
 
-        If the server sent an unexpected object of the same type, the error is a digest mismatch.
+        If the server sent an unrequested object of the same type, that is probably an altered copy of the
+        missing one, so the error reports a digest mismatch.
         """
         unexpected = {found for pack in self._packs for found, object_kind in pack if object_kind == kind}
         unexpected.difference_update(self._referenced_ids(kind))
@@ -247,7 +249,11 @@ class _TreeWalker:
         self._steps = 0
 
     def collect(self, paths: Sequence[str]) -> dict[str, TreeEntry]:
-        """Return the entries by NFC path. Links whose blobs have not been fetched are not followed."""
+        """Return the Git tree entries under `paths`, keyed by Unicode-normalized path.
+
+        Git stores a symlink's target in a blob, so a link is followed only if that blob has been
+        downloaded.
+        """
         pending: list[tuple[_PathParts, Sequence[str]]] = [((), path.split("/")) for path in paths]
         while pending:
             parts = self._resolve(*pending.pop())
@@ -343,7 +349,7 @@ class _TreeWalker:
 
 
 def _unsafe_commit_error(error: ArchiveError, origin: GitSource) -> ArtifactError:
-    """Reword an archive error so that it refers to a Git commit."""
+    """Reword an ArchiveError for a Git commit, whose files go through the same checks as an archive's."""
     subject = f"`{sanitize_text(error.entry)}`" if error.entry is not None else "the commit"
     text = error.violation.text.replace("the archive", "the commit")
     large = error.reason is Reason.ARTIFACT_TOO_LARGE

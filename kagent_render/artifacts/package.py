@@ -105,7 +105,7 @@ class Package:
         return self._paths[start : bisect_left(self._paths, f"{path}0")]
 
     def _real_path(self, path: str) -> str:
-        """Return `path` with the deepest link in it replaced by that link's target."""
+        """Resolve the symlinks in `path`. If `a` links to `b`, then `a/file` becomes `b/file`."""
         prefix = path
         while prefix:
             if prefix in self.links:
@@ -145,7 +145,7 @@ class PinnedSelection:
 
 @dataclass(frozen=True, slots=True)
 class LockedContent:
-    """The digests that committed locks record for an artifact that is unavailable offline."""
+    """A stand-in for an artifact that is unavailable offline: its digests, taken from committed locks."""
 
     error: ArtifactError
     selections: tuple[PinnedSelection, ...]

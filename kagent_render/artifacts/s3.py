@@ -77,7 +77,7 @@ class S3Fetcher:
         self._lock = threading.Lock()
 
     def settings(self, origin: Origin) -> dict[str, str]:
-        """Return the endpoint and region for the S3 object `origin`, if they are configured."""
+        """Return the configured endpoint and region of an S3 object, which become part of its cache key."""
         assert isinstance(origin, S3Source)
         found = {"endpoint": self._endpoint(origin), "region": self._region(origin)}
         return {name: value for name, value in found.items() if value}
@@ -207,7 +207,7 @@ def _read_body(response: dict[str, Any], limit: int, on_received: Callable[[int]
 
 @dataclass(frozen=True, slots=True)
 class _RequestInfo:
-    """The effective endpoint, region and signing mode of a request, for error messages."""
+    """Where an S3 request was sent and whether it used AWS credentials, for writing error messages."""
 
     origin: S3Source
     region: str | None = None
@@ -255,9 +255,11 @@ def _read_profile(environment: Mapping[str, str]) -> tuple[dict[str, Any], dict[
 
 
 def create_client(endpoint: str | None, region: str | None, timeouts: Timeouts, *, trusted: bool) -> Any:
-    """Create an S3 client. Its requests are anonymous unless it is `trusted` and credentials are found.
+    """Create a boto3 client for S3.
 
-    The credential lookup can run programs and use the network, so callers must apply a timeout.
+    If `trusted` is set, requests are signed with the user's AWS credentials, if there are any. Otherwise
+    they are anonymous. Finding credentials can run programs and use the network, so callers must apply a
+    timeout.
     """
     import boto3
     from botocore import UNSIGNED
@@ -363,7 +365,10 @@ def _translate_error(error: Exception, request: _RequestInfo) -> ArtifactError |
 
 
 def _setup_error(error: Exception, origin: S3Source) -> ArtifactError:
-    """Report a client setup failure by exception type only, because its text may contain secrets."""
+    """Build the error for a failure to create the S3 client.
+
+    The original exception's text is left out, because it may contain secrets.
+    """
     from botocore.exceptions import SSOError, TokenRetrievalError
 
     login = isinstance(error, (SSOError, TokenRetrievalError))

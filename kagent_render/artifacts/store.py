@@ -45,7 +45,8 @@ class VendoredStore:
     Attributes:
         reader: Access to the project's files.
         digests: The expected digest of each artifact's files, keyed by `source_key(source)`.
-        modes_lost: Whether executable bits may have been reset. See `restore_modes`.
+        modes_lost: Whether a tool such as Argo CD may have reset the executable bits of the files. If so,
+            `get` tries to restore the bits before it reports a digest mismatch.
     """
 
     reader: Reader
@@ -232,10 +233,11 @@ def _index_error(problem: str) -> ArtifactError:
 
 
 def restore_modes(package: Package, digest: str) -> Package | None:
-    """Guess the executable bits that make `package` match `digest`. Return None if no guess matches.
+    """Return a vendored artifact's files with their lost executable bits restored, or None on failure.
 
-    By default, Argo CD resets file modes when it passes a repository to a plugin. Modes are part of the
-    digest, so a guess that matches is known to be correct.
+    By default, Argo CD resets file modes before it runs a plugin such as kagent-render. This function tries
+    a few guesses at which files were executable. `digest` covers file modes, so only a correct guess
+    matches it.
     """
     for is_executable in _MODE_GUESSES:
         files = {path: replace(file, executable=is_executable(file)) for path, file in package.files.items()}

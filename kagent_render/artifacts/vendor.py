@@ -112,8 +112,8 @@ def plan_store(
 ) -> StorePlan:
     """Compute the changes that bring the vendored store up to date, without writing anything.
 
-    `wanted` has the artifacts to store. Any other vendored artifact is kept only if its `source_key` is in
-    `used`.
+    `wanted` has the files of the artifacts to store. `used` has the `source_key` of every artifact that the
+    project still needs. Vendored artifacts that are in neither are planned for removal.
     """
     digests = {source: tree_digest(package) for source, package in wanted.items()}
     sizes = {source_key(source): _total_size(package) for source, package in wanted.items()}
@@ -163,7 +163,10 @@ def _build_entries(digests: Mapping[ArtifactSource, str]) -> dict[str, IndexEntr
 
 
 def _plan_contents(packages: Mapping[str, Package], current: StoreState) -> dict[str, Package]:
-    """Return the directories to write. Skip empty packages, because Git cannot store empty directories."""
+    """Return the artifacts that have no intact vendored copy, keyed by the directory name to write.
+
+    Artifacts without files are skipped, because Git cannot store an empty directory.
+    """
     return {
         content_name(digest): packages[digest]
         for digest in sorted(packages.keys() - current.intact)
@@ -258,7 +261,8 @@ def check_vendorable(source: ArtifactSource, package: Package) -> None:
 def find_converting_line(attributes: bytes) -> int | None:
     """Return the number of the first `.gitattributes` line that lets Git rewrite file content.
 
-    Line ending conversion is an example. The line counts even if its pattern matches no file.
+    For example, `* text=auto` converts line endings, which would change a vendored artifact's digest. The
+    line's file pattern is not checked against the artifact's files.
     """
     for number, line in enumerate(attributes.decode(errors="replace").split("\n"), 1):
         pattern, *words = line.split() or [""]
@@ -375,8 +379,8 @@ def _report_unused(plan: StorePlan, current: StoreState) -> Iterator[Diagnostic]
 def _report_stale_files(plan: StorePlan, current: StoreState) -> Iterator[Diagnostic]:
     """Report that the vendored store's `index.yaml` or `.gitattributes` is out of date.
 
-    Changes that follow from adding or removing artifacts are skipped, because those artifacts are reported
-    separately. A `.gitattributes` that needs to be written is always reported.
+    If adding or removing an artifact explains the change, the file is skipped, because that artifact has
+    its own diagnostic. A missing or modified `.gitattributes` that the store needs is never skipped.
     """
     states = {artifact.state for artifact in plan.artifacts}
     found = {ATTRIBUTES_NAME: current.attributes, INDEX_NAME: current.index}

@@ -53,12 +53,12 @@ class Finding:
 
     @property
     def message(self) -> str:
-        """The sanitized and truncated message."""
+        """The diagnostic's message, with unprintable characters replaced and its length limited."""
         return truncate(printable(self.diagnostic.message))
 
     @property
     def hint(self) -> str | None:
-        """The sanitized and truncated hint, if there is one."""
+        """The diagnostic's hint, if any, with unprintable characters replaced and its length limited."""
         hint = self.diagnostic.hint
         return truncate(printable(hint)) if hint else None
 
@@ -81,10 +81,10 @@ def sort_by_severity(findings: Iterable[Finding]) -> list[Finding]:
 
 
 def compute_fingerprints(findings: Sequence[Finding]) -> list[str]:
-    """Return a unique ID for each finding that stays the same between runs.
+    """Return a unique ID for each diagnostic, by which CI systems recognize it in later reports.
 
-    Line numbers and messages are not hashed, because unrelated edits can change them. Findings that are
-    otherwise identical are distinguished by their order.
+    The ID does not depend on the line number or message, because unrelated edits can change those.
+    Diagnostics that would get the same ID are told apart by their order.
     """
     seen: Counter[str] = Counter()
     fingerprints = []
@@ -108,7 +108,10 @@ def _position_key(finding: Finding) -> tuple[str, int, int, str, str]:
 
 
 def format_github(findings: Iterable[Finding]) -> str:
-    """Format findings as GitHub Actions annotations, with a count of any beyond GitHub's display limit."""
+    """Format diagnostics as GitHub Actions annotations.
+
+    GitHub displays a limited number of annotations, so the output also says how many did not fit.
+    """
     shown: list[str] = []
     omitted: list[Finding] = []
     written: Counter[Severity] = Counter()

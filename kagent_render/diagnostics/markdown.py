@@ -57,7 +57,10 @@ def format_markdown_report(
 
 
 def escape_prose(text: str) -> str:
-    """Escape a message by formatting backticked text and any word with special characters as code."""
+    """Make a message safe for Markdown, so that it cannot create links, mentions or HTML.
+
+    Words with special characters become inline code, as does text that is already in backticks.
+    """
     parts = printable(text).split("`")
     pieces = []
     for index, part in enumerate(parts):

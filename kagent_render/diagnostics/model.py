@@ -115,7 +115,7 @@ class Diagnostic:
         return self.severity is Severity.ERROR
 
     def with_pair(self, pair: PairRef) -> Diagnostic:
-        """Attribute the diagnostic to `pair`, unless it already has a pair."""
+        """Return the diagnostic marked as found while compiling `pair`, unless it already names a pair."""
         return self if self.pair is not None else dataclasses.replace(self, pair=pair)
 
 
@@ -133,8 +133,8 @@ def format_field(path: FieldPath) -> str:
 def deduplicate(diagnostics: Iterable[Diagnostic]) -> list[Diagnostic]:
     """Keep the first diagnostic for each reason, object and field, and sort by position.
 
-    There are two exceptions. If several Harnesses do not support the same field, each keeps its own
-    diagnostic unless the messages are identical. A warning or note about an artifact's content appears only
+    There are two exceptions. If a field is unsupported on several Harnesses, one diagnostic per Harness is
+    kept, unless the messages are identical. A warning or note about an artifact's content appears only
     once, even if several manifests refer to the artifact.
     """
     kept: dict[tuple[object, ...], Diagnostic] = {}
@@ -149,7 +149,10 @@ def deduplicate(diagnostics: Iterable[Diagnostic]) -> list[Diagnostic]:
 
 
 def _harness_key(diagnostic: Diagnostic) -> str | None:
-    """Return the name of the pair's Harness if the diagnostic is about runtime feature support, or None."""
+    """Return the Harness name if the diagnostic is about which features its runtime supports, or else None.
+
+    `deduplicate` uses the name to keep one such diagnostic per Harness.
+    """
     pair = diagnostic.pair if diagnostic.reason in _RUNTIME_REASONS else None
     return pair.harness if pair is not None else None
 

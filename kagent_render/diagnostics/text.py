@@ -92,7 +92,10 @@ def escape_log_commands(text: str) -> str:
 
 
 def format_counts(diagnostics: Iterable[Diagnostic], *, notes_hidden: bool = False) -> str:
-    """Summarize diagnostics as `2 errors, 1 warning`, and mention `-v` if notes are hidden."""
+    """Summarize diagnostics, for example as `2 errors, 1 warning`.
+
+    If `notes_hidden` is set, notes are counted as `3 notes with -v`, to tell the user how to see them.
+    """
     counts = {Severity.ERROR: 0, Severity.WARNING: 0, Severity.INFO: 0}
     for diagnostic in diagnostics:
         counts[diagnostic.severity] += 1

@@ -56,7 +56,7 @@ def suggest(
 
 
 def suggest_sorted_name(name: str, names: Sequence[str]) -> str | None:
-    """Suggest a name from a sorted list that may be very long.
+    """Return the name that `name` is probably a typo of, from a sorted list that may be very long.
 
     Only the alphabetical neighbours of `name` are compared, to keep the cost low.
     """
@@ -65,7 +65,10 @@ def suggest_sorted_name(name: str, names: Sequence[str]) -> str | None:
 
 
 def suggest_field(key: str, known: Collection[str]) -> str | None:
-    """Suggest a replacement for an unknown field: the only known field, or else the most similar one."""
+    """Return the field in `known` that the user probably meant by `key`, or None if none is similar.
+
+    If `known` has just one field, it is returned even if it is not similar.
+    """
     return next(iter(known)) if len(known) == 1 else suggest(key, known, ignore_case=True)
 
 

@@ -46,7 +46,7 @@ class Document:
 
     @cached_property
     def ref(self) -> ObjectRef:
-        """The object's identity. Missing or non-string parts are None or empty."""
+        """The object's API version, kind, namespace and name. Each is None or "" unless set to a string."""
         metadata = self.value.get("metadata")
         metadata = metadata if isinstance(metadata, dict) else {}
         return ObjectRef(
@@ -117,15 +117,16 @@ class SensitiveDocument(Document):
         severity: Severity = Severity.ERROR,
         sensitive: bool = False,
     ) -> Diagnostic:
-        """Create a diagnostic, hiding its source line if a sensitive field is on the same line."""
+        """Create a diagnostic for `field`, without quoting its line if a credential may be on that line."""
         hidden = sensitive or self.position(field).line in self._sensitive_lines
         return super().diagnostic(reason, field, message, hint=hint, severity=severity, sensitive=hidden)
 
 
 def mark_sensitive(document: Document, literals: Iterable[FieldPath]) -> SensitiveDocument:
-    """Return a copy of `document` whose diagnostics hide the source lines of the fields in `literals`.
+    """Return a copy of `document` whose diagnostics do not quote lines that may contain credentials.
 
-    If it is already a SensitiveDocument, it is returned as is and `literals` is ignored.
+    `literals` has the paths of the fields to hide. A document that is already a SensitiveDocument is
+    returned unchanged, and keeps its original list of fields.
     """
     if isinstance(document, SensitiveDocument):
         return document

@@ -35,7 +35,7 @@ _MAX_DEPTH: Final = 100
 
 
 class CanonicalFormError(RenderError, ValueError):
-    """The value at `path` cannot be written in canonical form."""
+    """A value, such as NaN, cannot be written as deterministic JSON or YAML. `path` locates its field."""
 
     def __init__(self, path: FieldPath, problem: str) -> None:
         super().__init__(f"`{format_field(path)}` {problem}" if path else f"the value {problem}")

@@ -129,7 +129,7 @@ class Composer:
             start = end
 
     def _compose(self) -> Any:
-        """Build the Python value of the next YAML node and its children, using local variables for speed."""
+        """Build the Python value of the next YAML node, including everything nested in it."""
         get_event = self._get_event
         strict = self._strict
         stack: list[tuple[Any, bool, Any]] = []
@@ -272,10 +272,10 @@ class Composer:
 
 
 def text_with_lone_tags(text: str) -> str:
-    """Return `text` if it may contain the bare tag `!`, or an empty string otherwise.
+    """Return the YAML source `text` if it may use `!` alone as a tag, as in `key: ! 123`, or else "".
 
-    Parser events do not report this tag, so `scalar_value` looks for it in the returned text. Returning an
-    empty string avoids that work for files without the tag.
+    The parser does not report that tag, so `scalar_value` must look for it in the source. Pass it this
+    function's result, so that it skips the search in files that cannot contain the tag.
     """
     return text if "!" in text and _LONE_TAG.search(text) else ""
 
@@ -283,8 +283,8 @@ def text_with_lone_tags(text: str) -> str:
 def scalar_value(event: Any, tagged_text: str) -> Scalar:
     """Convert a YAML scalar to a string, number, boolean or None. Raises `ScalarError` if it is invalid.
 
-    `tagged_text` is the YAML source, which is needed to detect the bare tag `!`. It may be empty if the
-    source has no such tag.
+    `tagged_text` is the YAML source. It is searched for a lone `!` tag, as in `key: ! 123`, which the
+    parser does not report. Pass "" if the source has no such tag.
     """
     text: str = event.value
     if event.tag is not None:
@@ -346,7 +346,7 @@ def reject_incompatible_syntax(get_event: Callable[[], Any], text: str) -> Calla
 def _may_be_incompatible(text: str) -> bool:
     """Return whether `text` might contain syntax that Kubernetes and libyaml parse differently.
 
-    This is a fast substring search that lets most files skip the exact check.
+    This quick substring search spares most files the slower check of every parser event.
     """
     if "\\/" in text:
         return True

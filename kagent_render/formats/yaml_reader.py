@@ -225,7 +225,7 @@ def contains_secret(value: Any) -> bool:
 
 
 def strip_secret_values(value: Any) -> Any:
-    """Reduce each Secret in a document to its identity and key names."""
+    """Remove the values of each Secret in a YAML document, keeping what identifies it and its key names."""
     if not contains_secret(value):
         return value
     if value.get("kind") != "Secret":
@@ -250,7 +250,7 @@ def _translate_problem(problem: str | None) -> tuple[str, str | None]:
 
 
 def _is_reported_late(problem: str | None) -> bool:
-    """Return whether libyaml detects this problem only after it has read past the cause."""
+    """Return whether libyaml reports this kind of syntax error at a position after the actual mistake."""
     return problem is not None and any(words in problem for words in _REPORTED_LATE)
 
 
@@ -387,12 +387,12 @@ class SourceText:
 
     @cached_property
     def lines(self) -> LineIndex:
-        """The line index, built on first use."""
+        """The offset at which each line of the file starts, computed on first use."""
         return LineIndex([0, *(match.end() for match in _BREAK.finditer(self.text))])
 
 
 class LazyLocator:
-    """A `Locator` that parses the document again on first use."""
+    """Finds the line and column of YAML fields by parsing the document again when first asked."""
 
     __slots__ = ("_end", "_root", "_source", "_start")
 
@@ -407,7 +407,7 @@ class LazyLocator:
         return self._resolve().locate(field)
 
     def locate_literal(self, field: FieldPath) -> tuple[int, int] | None:
-        """Return the first line number and indentation of a `|` block."""
+        """Return the first line number and indentation of a field's text, if it is a YAML `|` block."""
         return self._resolve().locate_literal(field)
 
     def _resolve(self) -> EagerLocator:
@@ -418,7 +418,7 @@ class LazyLocator:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class EagerLocator:
-    """A `Locator` that uses precomputed positions and does not keep the source text."""
+    """Finds the line and column of YAML fields without keeping the file's text, which contains a Secret."""
 
     root: PositionNode
     start: int
@@ -429,7 +429,7 @@ class EagerLocator:
         return self.lines.position(self.start + _find_offset(self.root, field))
 
     def locate_literal(self, field: FieldPath) -> tuple[int, int] | None:
-        """Return the first line number and indentation of a `|` block."""
+        """Return the first line number and indentation of a field's text, if it is a YAML `|` block."""
         literal = _literal_at(self.root, field)
         if literal is None:
             return None
@@ -467,9 +467,10 @@ def _literal_at(node: PositionNode, field: FieldPath) -> LiteralBlock | None:
 
 
 def _prune_positions(node: PositionNode, value: Any) -> PositionNode:
-    """Return the source positions in `node` without those of fields that are no longer in `value`.
+    """Return the tree of source positions `node`, reduced to the fields that exist in `value`.
 
-    Positions are keyed by field name. Without this step, names removed from a Secret would stay in memory.
+    This runs after Secrets are stripped of their content. The tree is keyed by field name, so it would
+    otherwise keep the names of the stripped fields in memory.
     """
     index, children = node
     if isinstance(children, dict) and isinstance(value, dict):

@@ -83,7 +83,10 @@ _TYPES: Final = {"bool": bool, "int": int, "float": float, "null": type(None), "
 
 
 def to_json_value(value: Scalar) -> Scalar:
-    """Convert whole floats to integers, and raise `ScalarError` for infinity and NaN."""
+    """Convert a parsed YAML scalar to the JSON value that Kubernetes would see, such as `1` for `1.0`.
+
+    Raises `ScalarError` for infinity and NaN, which JSON cannot represent.
+    """
     if type(value) is not float:
         return value
     if not math.isfinite(value):
@@ -109,7 +112,7 @@ def to_json_key(value: Scalar) -> str:
 
 
 def is_timestamp(text: str) -> bool:
-    """Return whether yaml.v2 accepts `text` as a timestamp."""
+    """Return whether Go's yaml.v2, the parser that Kubernetes uses, accepts `text` as a timestamp."""
     match = _TIMESTAMP.fullmatch(text)
     if match is None:
         return False
@@ -171,7 +174,7 @@ def _decode_binary(text: str) -> str:
 
 
 def _shortest_integer(value: float) -> int:
-    """Convert a large float to an integer through its shortest decimal representation."""
+    """Convert a float to the integer that it prints as: `1e23` becomes exactly 10**23, unlike with `int`."""
     from decimal import Decimal
 
     return int(Decimal(repr(value)))

@@ -63,9 +63,11 @@ def dump_yaml(value: Any) -> str:
 
 
 def _write(value: Any, head: str, inner: str, inline: bool, out: list[str]) -> None:
-    """Append `value` to `out`, continuing the partial line `head`.
+    """Append the YAML lines for `value` to `out`.
 
-    `inner` is the indentation of nested entries. If `inline` is set, the first entry stays on the same line.
+    `head` is the text before the value on its first line, such as `key: ` or `- `. `inner` is the
+    indentation of nested entries. With `inline`, a mapping or list starts right after `head` instead of on
+    a new line.
     """
     if isinstance(value, str):
         _write_string(value, head, inner, out)

@@ -57,7 +57,11 @@ class GitResult:
 
 @dataclass(frozen=True, slots=True)
 class GitRunner:
-    """Runs `git` in one repository, even when called from another repository's hook."""
+    """Runs `git` commands in the directory `repository`.
+
+    Inherited variables such as `GIT_DIR` are removed. Git sets them for hooks, and they could send the
+    command to a different repository.
+    """
 
     repository: Path
 

@@ -22,7 +22,7 @@ _UNSUPPORTED: Final = ("http.sslVerify", "http.sslCert", "http.extraHeader", "ht
 
 @dataclass(frozen=True, slots=True)
 class RemoteConfig:
-    """How to reach one repository.
+    """The user's Git settings for connecting to one remote repository.
 
     Attributes:
         url: The repository's URL after `insteadOf` is applied.

@@ -51,7 +51,10 @@ def find_credentials(url: str, timeout: float) -> GitCredentials | None:
 
 
 def has_catch_all_helper(url: str, timeout: float) -> bool:
-    """Return whether a Git credential helper answers for every host, by asking it about a made-up host."""
+    """Return whether the user's Git credential helper hands out credentials regardless of the host.
+
+    To find out, this asks the helper about `url` with the host replaced by one that does not exist.
+    """
     return _query_helpers(urlsplit(url)._replace(netloc=PROBE_HOST), timeout) is not None
 
 

@@ -66,7 +66,7 @@ def mismatch_error(message: str, expected: str, got: str) -> GitFetchError:
 
 
 def malformed_error(description: str) -> GitFetchError:
-    """Create an error for an invalid pack or object. `description` follows the words "the server sent"."""
+    """Create an error for an invalid Git pack or object, with the message "the server sent <description>"."""
     return fetch_error(f"the server sent {description}", FSCK_HINT)
 
 

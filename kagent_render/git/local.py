@@ -90,7 +90,7 @@ class LocalRepository:
             raise tree_too_large_error(object_id) from None
 
     def prefetch(self, blobs: Collection[str]) -> None:
-        """Do nothing, because all blobs are already local."""
+        """Do nothing, because a local repository has no blobs to download before they are read."""
 
     def blob(self, object_id: str) -> bytes:
         """Return the content of a blob."""
@@ -138,7 +138,7 @@ class LocalRepository:
 
 
 class LocalObjects:
-    """The loose and packed objects of a repository and its alternates."""
+    """Reads objects from a local Git repository and from those it borrows objects from (its alternates)."""
 
     def __init__(self, repository: Repo) -> None:
         store = repository.object_store
@@ -200,7 +200,10 @@ class LocalObjects:
         return None
 
     def _resolve_deltas(self, pack: _PackFile, offset: int, budget: InflateBudget) -> tuple[str, bytes]:
-        """Rebuild an object from its delta chain. Raise IndexError if the chain is invalid."""
+        """Rebuild a packed Git object that is stored as a chain of deltas against other objects.
+
+        Raises IndexError if the chain is invalid.
+        """
         deltas: list[bytes] = []
         for _ in range(MAX_DELTA_DEPTH):
             entry = read_entry(pack.data, offset, format_of_id("0" * 2 * pack.id_size))
@@ -263,9 +266,10 @@ def _open_pack(path: Path, object_format: DulwichFormat) -> _PackFile | None:
 
 
 def _inflate_budget(limit: int) -> InflateBudget:
-    """Return the decompression limits for reading an object of up to `limit` bytes.
+    """Return the decompression limits for reading a Git object of up to `limit` bytes.
 
-    They exceed `limit`, because the object may be stored as a chain of deltas against larger objects.
+    The limits are several times `limit`, because Git may store a small object as a delta against larger
+    objects, which must be decompressed first.
     """
     return InflateBudget(SizeLimits(content=4 * limit, archive=16 * limit))
 

@@ -102,7 +102,7 @@ class Repository(Protocol):
         ...
 
     def blob(self, object_id: str) -> bytes:
-        """Return the content of a prefetched blob.
+        """Return the content of a Git blob. The caller must first pass the blob's ID to `prefetch`.
 
         Raises:
             ObjectError: The blob is missing or corrupt.
@@ -113,10 +113,10 @@ class Repository(Protocol):
 
 
 def expand_ref(ref: str) -> Sequence[str]:
-    """Return the full ref names that `ref` can mean, in order of precedence.
+    """Return the full names that `ref` can mean, such as `refs/heads/main` for `main`, in lookup order.
 
-    Unlike in Git, a branch takes precedence over a tag. Otherwise a user who can push tags could override
-    a protected branch.
+    Unlike in Git, a branch takes precedence over a tag of the same name. Otherwise a user who can push tags
+    could override a protected branch.
 
     Raises:
         ValueError: `ref` is not a valid ref name.

@@ -41,7 +41,10 @@ class InflateBudget:
         self._remaining = _MAX_EXPANSION_FACTOR * limits.archive
 
     def count(self, size: int) -> None:
-        """Count an object of `size` bytes before it is decompressed. Raises GitFetchError over a limit."""
+        """Add an object's `size` to the total of decompressed bytes, before the object is decompressed.
+
+        Raises GitFetchError if the object or the total exceeds its size limit.
+        """
         if size > self._max_object_bytes:
             raise too_large_error(f"a Git object is larger than {self._max_object_bytes >> 20:,} MiB")
         self._remaining -= size + _OBJECT_COST_BYTES
@@ -83,7 +86,7 @@ def resolve_delta(delta: bytes, base: bytes, budget: InflateBudget) -> bytes:
 
 
 def _delta_result_size(delta: bytes) -> int:
-    """Read the result size, which is the second little-endian varint in a delta's header."""
+    """Return the size of the object that a Git delta produces, as declared in the delta's header."""
     offset = 0
     while offset < len(delta) and delta[offset] & 0x80:
         offset += 1
@@ -155,7 +158,10 @@ def read_entry(pack: memoryview, offset: int, object_format: ObjectFormat) -> Pa
 
 
 def _read_base_distance(pack: memoryview, offset: int) -> tuple[int, int]:
-    """Decode the distance from an offset delta back to its base. Return it and the next offset."""
+    """Decode how many bytes before a delta its base object starts in the pack.
+
+    Return that distance and the offset of the next unread byte.
+    """
     start, distance = offset, pack[offset] & 0x7F
     while pack[offset] & 0x80:
         offset += 1
@@ -220,7 +226,10 @@ class Pack:
         return GitObject(object_id, found.kind, self._read_content(found))
 
     def _build_index(self) -> None:
-        """Compute the IDs of full objects first, then of each delta whose base is known."""
+        """Compute the ID of every object in the pack, so that objects can be looked up by ID.
+
+        Objects stored whole come first, because a delta can be applied only after its base object is found.
+        """
         waiting: dict[int | str, list[PackEntry]] = defaultdict(list)
         ready = []
         for entry, data in self._iter_entries():

@@ -19,7 +19,10 @@ _CLIENT_CAPABILITIES: Final = ("side-band-64k", "ofs-delta", "no-progress", "mul
 
 
 class PktLineReader:
-    """Reads the pkt-lines of one response, raising UploadPackError for an `ERR` line."""
+    """Reads the length-prefixed lines (pkt-lines) of a Git server's response.
+
+    Raises UploadPackError if the server sends an `ERR` line.
+    """
 
     def __init__(self, stream: ByteStream) -> None:
         from dulwich.protocol import Protocol
@@ -45,7 +48,7 @@ class PktLineReader:
         return line
 
     def section(self) -> Iterator[bytes]:
-        """Yield the remaining lines of the current section."""
+        """Yield the response's lines up to the next flush or delimiter packet, which ends a section."""
         while (line := self.next()) is not None:
             yield line
 
@@ -56,7 +59,10 @@ def _decode_server_message(text: bytes) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Advertisement:
-    """The server's protocol version and capabilities. `refs` is only filled in for version 0."""
+    """A Git server's first response, which states its protocol version and capabilities.
+
+    `refs` maps ref names to object IDs. It is empty in version 2, where listing refs is a separate request.
+    """
 
     version: int
     capabilities: Mapping[str, str]
@@ -93,7 +99,10 @@ class Advertisement:
 
 
 def read_advertisement(packets: PktLineReader, expected: ObjectFormat | None) -> Advertisement:
-    """Parse the server's advertisement and check that it uses the `expected` object format, if given."""
+    """Parse a Git server's first response, which states its protocol version and capabilities.
+
+    Raises GitFetchError if `expected` is given and the repository uses a different hash algorithm.
+    """
     first = packets.next()
     if first is not None and first.startswith(b"# service="):
         if packets.next() is not None:
@@ -149,7 +158,8 @@ class FetchRequest:
         ids: IDs of the objects to fetch.
         depth: Number of commits of history to include, or None for all.
         blobless: Whether to omit blobs.
-        haves: Commits that the client already has. They are marked as shallow if `depth` is set.
+        haves: Commits that the client already has, so the server can omit their objects. If `depth` is
+            set, the server is also told that the client lacks their parents.
     """
 
     ids: Sequence[str]
@@ -221,7 +231,7 @@ def _encode_lines(words: Sequence[str]) -> list[bytes]:
 
 @dataclass(frozen=True, slots=True)
 class FetchResponse:
-    """A raw pack. `shallow` is true if the depth limit omitted some history."""
+    """The pack file that a fetch returned. `shallow` is true if the requested depth cut off older commits."""
 
     pack: bytes | bytearray
     shallow: bool
@@ -240,7 +250,11 @@ def read_v2_response(packets: PktLineReader) -> FetchResponse:
 
 
 def read_v0_response(packets: PktLineReader, *, deepened: bool) -> FetchResponse:
-    """Parse the response to a version 0 fetch request. Set `deepened` if the request had a depth."""
+    """Parse the response to a fetch request in Git protocol version 0.
+
+    Set `deepened` if the request limited the history depth. The response then starts with an extra section
+    that lists the commits at which history was cut off.
+    """
     shallow = _read_shallow_section(packets) if deepened else False
     # With `multi_ack_detailed`, the server acknowledges each common commit on a separate line.
     while (line := packets.next()) is not None and line.rstrip(b"\n").endswith((b" common", b" ready")):

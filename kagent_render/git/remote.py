@@ -95,7 +95,10 @@ class UploadPackClient:
         self._format = object_format or self.advertisement.object_format
 
     def list_refs(self, names: Sequence[str]) -> Mapping[str, str]:
-        """Return object IDs by full ref name. A version 0 server returns all refs, not only `names`."""
+        """Ask the server for the refs in `names`, and return their object IDs by full ref name.
+
+        A server that speaks Git protocol version 0 cannot filter refs, so the result then has all of them.
+        """
         advertisement = self.advertisement
         if advertisement.version != 2:
             return advertisement.refs
@@ -106,7 +109,7 @@ class UploadPackClient:
         return found
 
     def fetch(self, request: FetchRequest) -> tuple[Pack, bool]:
-        """Fetch objects. Return the pack and whether the depth limit omitted some history."""
+        """Download Git objects. Return their pack and whether `request.depth` cut off older commits."""
         body = encode_fetch(request, self.advertisement)
         read = self._response_reader(deepened=request.depth is not None)
         response = _retry_if_truncated(lambda: self._transport.upload_pack(body, read))
@@ -145,7 +148,10 @@ def fetch_commit(commit: str, server: UploadPackClient, *, blobless: bool) -> Pa
 
 
 def _search_history(commit: str, server: UploadPackClient) -> Pack:
-    """Fetch increasing amounts of history from the advertised refs until the commit is found."""
+    """Download a commit from a server that does not let clients request it by ID.
+
+    This fetches more and more history of the server's refs, until a pack contains the commit.
+    """
     tips = _list_tips(server.advertisement.refs)
     searched = 0
     for depth in SEARCH_DEPTHS if tips else ():
@@ -251,14 +257,17 @@ class RemoteRepository:
             self._call_server(partial(self._fetch_blobs, names))
 
     def blob(self, object_id: str) -> bytes:
-        """Return the content of a prefetched blob."""
+        """Return the content of a Git blob that an earlier call to `prefetch` downloaded."""
         data = self._objects.blob(object_id)
         if len(data) > MAX_BLOB_BYTES:
             raise blob_too_large_error(object_id)
         return data
 
     def _call_server(self, call: Callable[[UploadPackClient], T]) -> T:
-        """Pass the server's client to `call`, connecting first if needed. Raises RefError on failure."""
+        """Return `call(client)`, where `client` is a connection to the Git server that is opened on demand.
+
+        Fetch errors are re-raised as a RefError that names the ref and the repository.
+        """
         try:
             return call(self._server or self._connect())
         except (GitFetchError, ObjectError) as error:
@@ -281,7 +290,10 @@ class RemoteRepository:
         return self._tip
 
     def _resolve_ref(self, server: UploadPackClient) -> tuple[str, str]:
-        """Return the ref's target and its commit ID. They differ for an annotated tag."""
+        """Look up the ref on the server, and return (ID of the object that it points to, commit ID).
+
+        The two IDs are equal unless the ref is an annotated tag, which points to a tag object.
+        """
         refs = server.list_refs(self._names)
         for name in self._names:
             if name in refs:
@@ -298,7 +310,7 @@ class RemoteRepository:
         return server.fetch(request)[0]
 
     def _deepen(self, server: UploadPackClient) -> None:
-        """Fetch recent history. If it is too large, continue without it."""
+        """Fetch the ref's recent commits for `ancestor` to read. Skip them if they exceed the size limits."""
         try:
             self._objects.add(self._fetch_ref(server, MAX_HISTORY_DEPTH + 1))
         except GitFetchError as error:
@@ -307,7 +319,7 @@ class RemoteRepository:
             self._server = None
 
     def _fetch_blobs(self, names: Sequence[str], server: UploadPackClient) -> None:
-        """Fetch blobs by ID, or all of the ref's blobs if the server rejects that."""
+        """Download specific blobs, or all files of the ref if the server refuses requests by blob ID."""
         try:
             self._objects.add(server.fetch(FetchRequest(names))[0])
         except UploadPackError:

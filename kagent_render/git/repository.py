@@ -1,4 +1,4 @@
-"""Find and open local repositories, and resolve revisions to commits."""
+"""Find and open local Git repositories, and resolve Git revisions such as `HEAD~1` to commits."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ _REFERENCE: Final = re.compile(r"refs/[^\0\s]+")
 
 
 class RepositoryError(RenderError):
-    """A repository cannot be opened, or a revision does not exist."""
+    """A Git repository cannot be opened, or a requested branch, tag or commit does not exist."""
 
 
 def find_work_tree_root(path: Path) -> Path | None:

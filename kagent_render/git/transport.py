@@ -80,7 +80,10 @@ class _Request:
 
 
 class HttpTransport:
-    """Sends requests to one repository, reusing redirects and credentials for later requests."""
+    """Sends HTTP requests to one Git repository.
+
+    After a redirect or a login, later requests use the new URL or the same credentials.
+    """
 
     def __init__(self, url: str, connections: ConnectionPools, context: FetchContext) -> None:
         self._config = connections.config_for(url)
@@ -94,7 +97,7 @@ class HttpTransport:
         self._time_budget = TimeBudget(context.timeouts.body)
 
     def get_advertisement(self, read: Callable[[PktLineReader], T]) -> T:
-        """Request the server's advertisement and parse it with `read`."""
+        """Ask the Git server for its protocol version and capabilities, and parse them with `read`."""
         request = _Request("GET", _REFS_PATH, "application/x-git-upload-pack-advertisement")
         try:
             return self._exchange(request, _ByteBudget(_MAX_ADVERTISEMENT_BYTES), read)
@@ -140,7 +143,10 @@ class HttpTransport:
             response.close()
 
     def _send_with_auth(self, request: _Request) -> BaseHTTPResponse:
-        """Return a 200 response, retrying once per server with credentials after a 401."""
+        """Send a request and return its 200 response.
+
+        The first time that a server answers 401, look up the user's credentials and repeat the request.
+        """
         while (response := self._send_with_timeout(request)).status != 200:
             response.close()
             authorized = self._origin in self._authorizations
@@ -158,10 +164,11 @@ class HttpTransport:
         self._authorizations[self._origin] = self._find_credentials().header
 
     def _find_credentials(self) -> GitCredentials:
-        """Look up credentials for the server. Raises GitFetchError if there are none that are safe to send.
+        """Return the user's credentials for the Git server, or raise GitFetchError if none can be sent.
 
-        Unless the user trusts the server, credentials are withheld if others could read the connection or if
-        the credential helper answers for every host.
+        A manifest can name any server. Credentials are therefore withheld if the connection could be
+        eavesdropped on, or if the credential helper returns them regardless of the host. Servers that the
+        user chose to trust, for example in KAGENT_TRUSTED_ORIGINS, are exempt from both checks.
         """
         url, config, timeout = self._base, self._config, self._context.timeouts.headers
         embedded = config.credentials if parse_origin(url) == config.mirror else None
@@ -255,7 +262,10 @@ def _read_to_end(stream: ByteStream, read: Callable[[PktLineReader], T]) -> T:
 
 
 def _abort_response(response: BaseHTTPResponse) -> None:
-    """Shut down the socket. `close` would block until the reading thread finishes."""
+    """Interrupt a download from another thread by shutting down the response's socket.
+
+    `response.close()` is not used, because it would wait for the thread that is reading the response.
+    """
     # The reader may have finished and released the connection since the timeout.
     with suppress(OSError, RuntimeError, ValueError):
         response.shutdown()
@@ -352,11 +362,11 @@ def _limit_chunks(chunks: Iterator[bytes], budget: _ByteBudget) -> Iterator[byte
 
 
 class ConnectionPools:
-    """Thread-safe HTTP connection pools, shared between repositories.
+    """Thread-safe HTTP connection pools, shared between Git repositories.
 
-    The server of `trusted_url` may receive the user's Git credentials even over plain HTTP, or from a
-    credential helper that answers for every host. Pass only a URL that the user supplied, never one from a
-    manifest.
+    Git credentials are normally withheld if the connection could be eavesdropped on, or if the credential
+    helper returns them regardless of the host. Both checks are skipped for the server of `trusted_url`, so
+    that URL must come from the user and never from a manifest.
     """
 
     def __init__(self, trusted_url: str = "") -> None:

@@ -48,7 +48,7 @@ def quote_snippet(text: str | bytes, max_length: int = 80) -> str:
 
 @dataclass(frozen=True, slots=True)
 class TemplateLimits:
-    """The resource limits for one render.
+    """The resource limits for rendering one prompt template.
 
     Attributes:
         depth: The maximum depth of nested template calls.
@@ -80,10 +80,10 @@ class Budget:
             raise EvaluationError(f"the template takes more than {self.limits.steps} steps")
 
     def spend_bytes(self, size: int) -> None:
-        """Count reading or producing `size` bytes toward the template's limit on evaluation steps."""
+        """Convert `size` processed bytes to evaluation steps, and count them toward the template's limit."""
         self.spend(size // _BYTES_PER_STEP)
 
     def check_size(self, size: int) -> None:
-        """Check that `size` bytes are within the output limit."""
+        """Raise EvaluationError if `size` bytes exceed the maximum size of a template's output."""
         if size > self.limits.output:
             raise EvaluationError(f"the template produces more than {self.limits.output} bytes")

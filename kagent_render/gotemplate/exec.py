@@ -212,12 +212,15 @@ _FLOWS: Final = {"break": _Flow.BREAK, "continue": _Flow.CONTINUE}
 def execute(
     definitions: Mapping[bytes, tuple[Node, ...]], name: bytes, dot: Value, execution: Execution
 ) -> Step[object]:
-    """Return a generator for `run_steps` that executes the template `name` with `.` set to `dot`."""
+    """Return a generator that executes the template `name` with `.` set to `dot`.
+
+    Nothing is executed until the caller passes the generator to `run_steps`.
+    """
     return _Frame(definitions, execution, dot).walk(dot, definitions[name])
 
 
 class _Frame:
-    """One template call. `depth` is the number of enclosing calls."""
+    """Executes the body of one template. `depth` counts the `{{ template }}` calls that led to it."""
 
     def __init__(
         self,
@@ -353,7 +356,7 @@ class Evaluator:
         return cell
 
     def pipeline(self, dot: Value, pipeline: Pipeline) -> Step[Value]:
-        """Evaluate a pipeline, assign the result to its variables and return it."""
+        """Return the value of a pipeline such as `$x := .Name | len`, and set any variables it assigns."""
         value: _Piped = _MISSING
         for command in pipeline.commands:
             self._execution.visit(command)

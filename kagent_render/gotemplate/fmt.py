@@ -109,7 +109,10 @@ class Printer:
         self._parts.append(text)
 
     def show(self, value: Value, verb: str) -> None:
-        """Format a value with `verb`, or write Go's error marker if the verb does not apply."""
+        """Write a value using a format verb such as the `d` in `%d`.
+
+        If the verb does not suit the value's type, write an error as Go does, such as `%!d(string=hi)`.
+        """
         if value is None and verb in "Tv":
             self.write(pad(_NIL, self.flags))
         elif value is None:
@@ -167,7 +170,7 @@ class Printer:
         self.write(b"}")
 
     def _scalar(self, value: Value, verb: str) -> bytes | None:
-        """Format a scalar, or return None if the verb does not apply to its type."""
+        """Format a string, number or boolean. Return None if the verb, such as `%d`, does not suit it."""
         if isinstance(value, bool):
             return _fmt_bool(value, self.flags) if verb in "tv" else None
         if isinstance(value, bytes):
@@ -209,7 +212,11 @@ class Printer:
 
 
 class _Formatter:
-    """The state of one `sprintf` call. `pos` indexes the format and `next` indexes the operands."""
+    """The state of one `sprintf` call.
+
+    `pos` is the current offset in the format string, and `next` is the index of the next argument to
+    format.
+    """
 
     def __init__(self, text: bytes, values: Sequence[Value], budget: Budget) -> None:
         self.text = text
@@ -279,8 +286,9 @@ class _Formatter:
     def _width(self, flags: Flags, after_index: bool) -> bool:
         """Parse the width of a format directive, such as the `5` in `%5d` or the `*` in `%*d`, into `flags`.
 
-        `after_index` says whether an operand index such as `[2]` came just before. Return whether that index
-        is still pending, which is not the case after a `*` has used it.
+        `after_index` says whether an argument index such as `[2]` precedes the width. It is returned
+        unchanged, unless the width is `*`. In `%[2]*d` the index belongs to the `*`, so the result is
+        False.
         """
         if self._peek() != ord("*"):
             width = self._number(len(self.text))
@@ -316,7 +324,7 @@ class _Formatter:
         return False
 
     def _index(self) -> bool:
-        """Read an explicit operand index such as `[2]`, if there is one."""
+        """Parse the `[2]` in a directive such as `%[2]d`, if present. It selects the argument to format."""
         if self._peek() != ord("["):
             return False
         self.reordered = True
@@ -337,7 +345,7 @@ class _Formatter:
         return is_number
 
     def _number(self, end: int) -> int | None:
-        """Parse a decimal number. On overflow, skip to `end` and return None, as Go does."""
+        """Parse a number in the format string. If it is too large, skip to offset `end` and return None."""
         number: int | None = None
         while self.pos < end and ord("0") <= self.text[self.pos] <= ord("9"):
             if (number or 0) > _TOO_LARGE:
@@ -348,7 +356,10 @@ class _Formatter:
         return number
 
     def _int_operand(self) -> int | None:
-        """Consume the operand for `*`. Return None if it is missing, too large or not an integer."""
+        """Consume the argument that supplies the width or precision for a `*`, as in `%*d`.
+
+        Return None if the argument is missing, too large or not an integer.
+        """
         if self.next >= len(self.values):
             return None
         value = self.values[self.next]

@@ -81,7 +81,7 @@ def index(values: Sequence[Value]) -> Value:
 
 
 def slice_value(values: Sequence[Value]) -> Value:
-    """Implement `slice`. An optional third index sets the capacity."""
+    """Implement the template function `slice`: `slice x 1 2` is Go's `x[1:2]`, and `slice x` is `x[:]`."""
     item, *indexes = values
     if not isinstance(item, bytes | Strings):
         raise EvaluationError(f"{describe_type(item)} cannot be sliced")
@@ -129,7 +129,7 @@ def is_equal_to_any(values: Sequence[Value]) -> bool:
 
 
 def is_unequal(values: Sequence[Value]) -> bool:
-    """Implement `ne`."""
+    """Implement the template function `ne`: return whether two values differ."""
     return not _is_equal(values[0], values[1])
 
 
@@ -153,17 +153,17 @@ def is_less(values: Sequence[Value]) -> bool:
 
 
 def is_less_or_equal(values: Sequence[Value]) -> bool:
-    """Implement `le`."""
+    """Implement the template function `le`, the `<=` comparison."""
     return is_less(values) or _is_equal(values[0], values[1])
 
 
 def is_greater(values: Sequence[Value]) -> bool:
-    """Implement `gt`."""
+    """Implement the template function `gt`, the `>` comparison."""
     return not is_less_or_equal(values)
 
 
 def is_greater_or_equal(values: Sequence[Value]) -> bool:
-    """Implement `ge`."""
+    """Implement the template function `ge`, the `>=` comparison."""
     return not is_less(values)
 
 
@@ -190,19 +190,19 @@ def _incomparable_error(left: Value, right: Value) -> EvaluationError:
 
 
 def escape_html(values: Sequence[Value], budget: Budget) -> bytes:
-    """Print the values and escape the result for HTML."""
+    """Implement the template function `html`: join the values as text and escape it for HTML."""
     text = runes.decode(_print_arguments(values, budget))
     return "".join(_HTML.get(c, c) for c in text).encode("utf-8", "surrogateescape")
 
 
 def escape_js(values: Sequence[Value], budget: Budget) -> bytes:
-    """Print the values and escape the result for a JavaScript string."""
+    """Implement the template function `js`: join the values as text and escape it for a JavaScript string."""
     text = runes.decode(_print_arguments(values, budget))
     return "".join(_escape_js_character(c) for c in text).encode("utf-8", "surrogateescape")
 
 
 def escape_query(values: Sequence[Value], budget: Budget) -> bytes:
-    """Print the values and escape the result for a URL query."""
+    """Implement the template function `urlquery`: join the values as text and escape it for a URL query."""
     return "".join(_QUERY[byte] for byte in _print_arguments(values, budget)).encode()
 
 

@@ -127,7 +127,7 @@ class _ActionLexer:
         self.parens = 0
 
     def tokens(self) -> Iterator[Token]:
-        """Yield tokens up to and including `}}`, then skip any trimmed whitespace."""
+        """Yield tokens up to and including `}}`. After `-}}`, also skip any following whitespace."""
         while not self._at_close():
             if self.pos >= len(self.text):
                 raise self._error("an action is not closed")
@@ -325,7 +325,7 @@ class TokenStream:
         return token
 
     def push_back(self, *tokens: Token) -> None:
-        """Return tokens to the stream. The last argument is read first."""
+        """Put consumed tokens back so that they are read again, starting with the last argument."""
         self._ahead.extend(tokens)
 
     def expect(self, kind: TokenKind, where: str) -> Token:
@@ -336,7 +336,7 @@ class TokenStream:
         return token
 
     def unexpected(self, token: Token, where: str) -> NoReturn:
-        """Raise TemplateSyntaxError for an unexpected token. `where` describes the context."""
+        """Raise TemplateSyntaxError for an unexpected token. `where` names the construct being parsed."""
         self.fail(f"{token} is not expected {where}", token)
 
     def fail(self, message: str, token: Token) -> NoReturn:

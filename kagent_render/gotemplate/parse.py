@@ -159,7 +159,7 @@ class LoopControl:
 
 @dataclass(frozen=True, slots=True)
 class Invoke:
-    """A call to a named template. Without a pipeline, the template receives nil."""
+    """A `{{ template "name" argument }}` call. Without an argument, `.` is nil in the called template."""
 
     name: bytes
     pipeline: Pipeline | None
@@ -371,7 +371,10 @@ class PipelineParser:
         self._parens = 0
 
     def pipeline(self, context: str, end: TokenKind = TokenKind.CLOSE) -> Step[Pipeline]:
-        """Parse a pipeline up to the token `end`. `context` describes it in error messages."""
+        """Parse commands joined by `|`, up to the token `end`.
+
+        `context` names the enclosing construct, such as `range`, for error messages.
+        """
         first = self._stream.peek_word()
         variables, assigns = self._variables(context)
         commands: list[Command] = []
@@ -389,7 +392,10 @@ class PipelineParser:
         return Pipeline(variables, assigns, tuple(commands), first.offset)
 
     def _variables(self, context: str) -> tuple[tuple[str, ...], bool]:
-        """Parse the `$x :=` or `$x =` that may start a pipeline. Return the names and whether it is `=`."""
+        """Parse the `$x :=` or `$x =` that may start a pipeline.
+
+        Return the variable names, and True if they are assigned with `=` instead of declared with `:=`.
+        """
         names: list[str] = []
         while (variable := self._stream.peek_word()).kind is TokenKind.VARIABLE:
             self._stream.next()

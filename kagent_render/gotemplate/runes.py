@@ -65,18 +65,18 @@ def decode(text: bytes) -> str:
 
 
 def invalid_byte(character: str) -> int | None:
-    """Return the invalid byte that `decode` mapped to this character, or None."""
+    """Return the original byte if `decode` used this character in place of invalid UTF-8, or else None."""
     rune = ord(character)
     return rune - 0xDC00 if rune in _BYTE_ESCAPES else None
 
 
 def count(text: bytes) -> int:
-    """Count the runes in `text`. Each invalid byte counts as one rune."""
+    """Count the Unicode code points in UTF-8 `text`. As in Go, each invalid byte counts as one."""
     return len(text) if text.isascii() else len(decode(text))
 
 
 def truncate(text: bytes, runes: int) -> bytes:
-    """Return the first `runes` runes of `text`."""
+    """Shorten UTF-8 `text` to at most `runes` Unicode code points."""
     if len(text) <= runes:
         return text
     # A rune has at most four bytes, so this slice cannot split any of the requested runes.

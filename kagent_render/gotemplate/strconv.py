@@ -239,7 +239,7 @@ def _split_sign(text: str) -> tuple[str, str]:
 
 
 def _has_valid_underscores(digits: str) -> bool:
-    """Return whether every `_` is between digits. A base prefix counts as a digit."""
+    """Return whether a number literal uses `_` only where Go allows it, as in `1_000` or `0x_FF`."""
     if "_" not in digits:
         return True
     prefixed = digits[:1] == "0" and digits[1:2].lower() in _BASES

@@ -25,7 +25,7 @@ class Byte:
 
 @dataclass(frozen=True, slots=True)
 class Strings:
-    """A Go []string: a view of shared items that can be resliced up to `capacity`."""
+    """A Go `[]string` slice. As in Go, slicing it again can extend it to at most `capacity` items."""
 
     items: tuple[bytes, ...]
     start: int
@@ -122,7 +122,7 @@ class Cell(Generic[T]):
 
 
 class Scope(Generic[T]):
-    """A stack of variables that starts with `$`. Later declarations shadow earlier ones."""
+    """The template variables in scope, beginning with the built-in `$`. Later ones shadow earlier ones."""
 
     def __init__(self, value: T) -> None:
         self._stack: list[Cell[T]] = []
@@ -145,7 +145,7 @@ class Scope(Generic[T]):
         return self._stack[len(self._stack) - count :]
 
     def mark(self) -> int:
-        """Return the current stack height, to pass to `release` later."""
+        """Return the number of declared variables. Pass it to `release` to drop those declared afterwards."""
         return len(self._stack)
 
     def release(self, mark: int) -> None:

@@ -195,9 +195,10 @@ class RenderConfig:
 
 
 def find_roots(reader: Reader, directory: str = "") -> tuple[str, ...]:
-    """Return the nearest root at or above `directory`, or else all roots below it.
+    """Return the directory of the project that contains `directory`, or else of all projects below it.
 
-    Paths are relative to `reader`, which should start at the top of the Git repository or file system.
+    Paths are relative to the top directory of `reader`. The search cannot go above that directory, so it
+    should be the top of the Git repository or file system.
     """
     for candidate in _walk_up(directory):
         if reader.exists(config_path(candidate)):
@@ -213,7 +214,7 @@ def roots_among(paths: Iterable[str]) -> list[str]:
 
 
 def is_in_nested_root(reader: Reader, path: str) -> bool:
-    """Return whether a file belongs to a project nested inside the reader's root."""
+    """Return whether a file belongs to a nested project: a subdirectory with its own `kagent-render.yaml`."""
     directories = _walk_up(path.rpartition("/")[0])
     return any(reader.exists(config_path(directory)) for directory in directories if directory)
 
@@ -232,9 +233,9 @@ def rank_previous_outputs(root: str, abandoned: Iterable[tuple[str, str]]) -> tu
     """Guess where the project at `root` kept its output before a move. Return the likeliest paths first.
 
     `abandoned` lists the (project directory, output directory) combinations that are no longer in use. If
-    `root` is among those projects, only its output directories are returned. Otherwise all are ranked by how
-    many trailing path components the project shares with `root`: for `new/team-a`, `old/team-a` comes before
-    `old/team-b`.
+    `root` is among them, the project itself did not move, so only its own old output paths are returned.
+    Otherwise, projects whose paths end like `root` come first: for `new/team-a`, the output of `old/team-a`
+    comes before that of `old/team-b`.
     """
     known = sorted(abandoned)
     own = [output_path(*each) for each in known if each[0] == root]

@@ -75,7 +75,11 @@ class Sources:
 def discover_sources(
     reader: Reader, config: RenderConfig, lookup_cached: CacheLookup = lambda _: {}
 ) -> Sources:
-    """Read all manifests of a project. Files that `lookup_cached` finds are not parsed again."""
+    """Read all manifests of a project.
+
+    `lookup_cached` receives file contents by path, and returns the already parsed objects of the files that
+    it has cached. Only the other files are parsed.
+    """
     listing = list_source_files(reader, config)
     documents: list[Document] = []
     diagnostics = list(listing.diagnostics)
@@ -188,7 +192,7 @@ def _find_opaque_content(data: bytes) -> str | None:
 
 
 def _read_batches(reader: Reader, paths: Iterable[str]) -> Iterator[list[tuple[str, bytes | ReadError]]]:
-    """Read files in batches of limited size, so that cache lookups can be batched too."""
+    """Yield lists of (path, content or read error), so the caller can query the cache once per list."""
     batch: list[tuple[str, bytes | ReadError]] = []
     size = 0
     for path in paths:
@@ -209,7 +213,7 @@ def _read(reader: Reader, path: str) -> bytes | ReadError:
 
 
 def _visible_text(data: bytes) -> bytes:
-    """Remove NUL bytes, so that ASCII words can be found in UTF-16 and UTF-32 too."""
+    """Remove NUL bytes from a file, so that a search for ASCII text also works if it is UTF-16 or UTF-32."""
     return data.replace(b"\0", b"")
 
 
@@ -233,11 +237,11 @@ def _parse(path: str, data: bytes) -> tuple[list[Document], list[Diagnostic]]:
 def _describe_unreadable(
     path: str, problem: str, fix: str = "make the path readable", *, fatal: bool = False
 ) -> Diagnostic:
-    """Build the diagnostic for a source path that was not read.
+    """Build the diagnostic for a file or directory that may contain manifests but was not read.
 
-    It is an error if `fatal` is set, or if skipping the path could hide files in `.kagent/in-use/`. Otherwise
-    it is a warning, which `escalate_unread_sources` turns into an error if the manifest of a previously
-    rendered agent cannot be found.
+    It is an error if `fatal` is set, or if the path contains or is inside `.kagent/in-use/`, whose files
+    protect ActorTemplates from removal. Otherwise it is a warning. `escalate_unread_sources` later makes
+    the warning an error if a previously rendered agent's manifest is missing.
     """
     required = holds_in_use(path)
     return Diagnostic(

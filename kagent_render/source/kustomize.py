@@ -35,10 +35,10 @@ def is_kustomization(path: str) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Overlay:
-    """A field of the kustomization at `path` that changes an object in `kustomize build <directory>`.
+    """A kustomization field, such as `patches`, that modifies an object that the renderer reads or writes.
 
-    `content` is a text dump of the field's value and of the YAML files that it names, so that editing a patch
-    file makes two overlays compare as different.
+    `path` is the kustomization file, and `kustomize build <directory>` applies the change. `content` has
+    the field's value and the YAML files that it names, so that edits to a patch file can be detected.
     """
 
     directory: str
@@ -84,9 +84,10 @@ class Kustomizations:
         return patches - resources
 
     def report_changes(self, objects: Mapping[str, Sequence[Document]]) -> Iterator[Diagnostic]:
-        """Yield an error for each kustomization field that would modify one of `objects`.
+        """Yield an error for each kustomization field, such as `patches`, that would modify one of `objects`.
 
-        `objects` is keyed by the file or directory that a kustomization would list to include them.
+        `objects` maps a file or directory to the Kubernetes objects in it. A kustomization affects those
+        objects only if it includes that path.
         """
         for _, kustomization, field, changed in self._find_changes(objects):
             yield _overlay_error(kustomization, field, changed)

@@ -115,7 +115,7 @@ class CachedFile:
 
     @cached_property
     def documents(self) -> list[Document]:
-        """The parsed objects, or an empty list if the file no longer has the expected SHA-256 digest."""
+        """The file's objects, parsed on first use. Empty if the file is now unreadable or has changed."""
         try:
             data = self._reader.read(self._path)
         except ReadError:
@@ -125,7 +125,7 @@ class CachedFile:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class CachedLocator:
-    """Finds the line and column of fields in one object of a cached file. `number` is the object's index."""
+    """Finds the line and column of fields in a cached manifest, the one at index `number` in its file."""
 
     file: CachedFile
     number: int
@@ -136,6 +136,6 @@ class CachedLocator:
         return documents[self.number].locator.locate(field) if documents else (1, 1)
 
     def locate_literal(self, field: FieldPath) -> tuple[int, int] | None:
-        """Return the first line number and indentation of a `|` block."""
+        """Return the first line number and indentation of a field's text, if it is a YAML `|` block."""
         documents = self.file.documents
         return documents[self.number].locator.locate_literal(field) if documents else None

@@ -89,7 +89,7 @@ class WorkTree:
         )
 
     def absent(self) -> list[SkippedEntry]:
-        """List the submodules and sparse files that Git tracks here but has not checked out."""
+        """List the tracked paths that are not on disk due to a sparse checkout or uninitialized submodule."""
         root = Path(self._root).resolve()
         repository = find_work_tree_root(root)
         return _find_absent(repository, "/".join(root.relative_to(repository).parts)) if repository else []
@@ -405,7 +405,7 @@ class GitRevision:
 
 
 def _read_tree(top: Repo, directory: str, entry: _Entry) -> dict[str, _Entry]:
-    """Read a tree's entries, skipping unsafe names."""
+    """Read a Git tree's entries, skipping names such as `..` that are unsafe in a path."""
     from dulwich.objects import Tree
 
     _, identifier, repository = entry

@@ -83,7 +83,7 @@ class _Frame(Protocol):
 
     @property
     def unused(self) -> bytes:
-        """The input that follows the end of the frame."""
+        """The bytes that were passed to `decompress` but lie after the end of this compressed frame."""
         ...
 
     def decompress(self, data: bytes) -> Iterator[bytes]:

@@ -1,7 +1,7 @@
-"""Merge the layers of an OCI image into one package.
+"""Merge the layers of an OCI image into one in-memory tree of files.
 
-As in the OCI image specification, later entries replace earlier ones and whiteout files delete them.
-Layers that container runtimes interpret differently are rejected.
+As in the OCI image specification, a later layer can replace an earlier layer's file, or delete it with a
+`.wh.<name>` marker (a whiteout). A layer is rejected if container runtimes would disagree on the result.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ _Children = dict[str, "_Children | SymbolicLink | PackageFile"]
 
 @dataclass(frozen=True, slots=True)
 class TarLayer:
-    """A layer that is a tar archive, possibly with whiteouts."""
+    """An image layer that is a tar archive. It can add files and delete those of earlier layers."""
 
     data: bytes
     compression: Compression
@@ -122,7 +122,7 @@ class Overlay:
         return found if isinstance(found, PackageFile) else None
 
     def apply(self, layer: FileTree) -> None:
-        """Apply a layer's whiteouts, then add its other entries."""
+        """Apply one image layer: delete the paths that its `.wh.*` markers name, then add its files."""
         for path, node in layer.entries():
             self._meter.count_entry()
             if is_whiteout(path):
@@ -133,7 +133,7 @@ class Overlay:
                 _insert_entry(directories, path, node)
 
     def add_to(self, tree: FileTree) -> None:
-        """Copy all entries to `tree`, which checks them for conflicts."""
+        """Copy the merged layers' files, directories and links to `tree`, which rejects clashing paths."""
         for path, node in self._walk():
             tree.add(path, Directory() if isinstance(node, dict) else node)
 
@@ -176,7 +176,11 @@ def is_whiteout(path: str) -> bool:
 
 
 def _insert_entry(directories: dict[str, _Children], path: str, node: TreeNode) -> None:
-    """Insert an entry under its parent in `directories`. An existing directory keeps its children."""
+    """Add a layer's file, link or directory to the merged file system at `path`.
+
+    `directories` maps each directory path to its children. Adding a directory that already exists keeps the
+    files in it.
+    """
     parent, _, name = path.rpartition("/")
     directory = directories[parent]
     if not isinstance(node, Directory):

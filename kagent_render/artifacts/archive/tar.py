@@ -134,7 +134,10 @@ def _parse_number(field: bytes) -> int:
 
 
 def _read_extension(extension: ExtendedHeader, header: TarHeader, stream: ByteStream) -> ExtendedHeader:
-    """Read a pax or GNU extension header and merge it into `extension`."""
+    """Read a pax or GNU header that overrides the next tar entry's path, link target or size.
+
+    Return its values combined with `extension`, which has the overrides read so far for that entry.
+    """
     if header.size > _MAX_EXTENSION_BYTES:
         raise ArchiveError(Violation.BAD_EXTENSION)
     data = _read_content(stream, header.size)

@@ -51,19 +51,22 @@ class SizeMeter:
             raise ArchiveError(Violation.TOO_MANY_FRAMES)
 
     def count_entry(self) -> None:
-        """Count an archive entry."""
+        """Count one file, directory or link, and raise ArchiveError if the archive has too many."""
         self._entries += 1
         if self._entries > self._limits.entries:
             raise ArchiveError(Violation.TOO_MANY_ENTRIES)
 
     def count_content(self, size: int) -> None:
-        """Count `size` bytes of file content."""
+        """Add `size` bytes to the total size of the archive's files. Raises ArchiveError over the limit."""
         self._content += size
         if self._content > self._limits.content:
             raise ArchiveError(Violation.TOO_LARGE)
 
     def count_expanded(self, size: int) -> None:
-        """Count `size` decompressed bytes and check the compression ratio."""
+        """Add `size` bytes to the archive's decompressed size.
+
+        Raises ArchiveError if that size is too large, either in itself or relative to the compressed size.
+        """
         self._expanded += size
         if self._expanded > max(self._limits.ratio_threshold, self._limits.ratio * self._compressed_size):
             raise ArchiveError(Violation.RATIO)
@@ -72,7 +75,7 @@ class SizeMeter:
 
 
 def parse_entry_path(raw: bytes) -> str:
-    """Validate an entry name and return it in NFC form, without a trailing slash.
+    """Validate an archive entry's path and return it Unicode-normalized (NFC), without a trailing slash.
 
     The archive root is returned as an empty string.
 
@@ -150,7 +153,7 @@ def is_git_directory(segment: str) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Directory:
-    """A directory. `listed` is false if the archive has no explicit entry for it."""
+    """A directory in an archive. `listed` is false if it is only implied by a path, as `a` is by `a/b`."""
 
     listed: bool = False
 

@@ -81,7 +81,10 @@ def _check_features(entry: ZipEntry) -> None:
 
 
 def _read_local_header(archive: bytes, entry: ZipEntry, end: int) -> tuple[int, bool]:
-    """Verify a local header against the central directory. Return the data offset and the ZIP64 flag."""
+    """Check that the header before a file's data agrees with the zip's index (the central directory).
+
+    Return the offset of the file's data, and whether the header has a ZIP64 field.
+    """
     name = decode_name(entry.name)
     if entry.offset + _LOCAL_HEADER.size > end:
         raise ArchiveError(Violation.LAYOUT, name)
@@ -105,7 +108,10 @@ def _read_local_header(archive: bytes, entry: ZipEntry, end: int) -> tuple[int, 
 
 
 def _find_entry_end(archive: bytes, entry: ZipEntry, position: int, end: int, *, zip64: bool) -> int:
-    """Verify the entry's data descriptor, if it has one, and return the offset after the entry."""
+    """Return the offset just after a zip entry.
+
+    If a record of the checksum and sizes (a data descriptor) follows the file's data, verify and skip it.
+    """
     if not entry.flags & _DESCRIPTOR:
         return position
     if archive[position : position + 4] == _DESCRIPTOR_MAGIC:
@@ -186,7 +192,10 @@ class _EndRecord:
 
 
 def _read_central_directory(archive: bytes, meter: SizeMeter) -> CentralDirectory:
-    """Read the central directory, which must end exactly where the end records begin."""
+    """Read the central directory, which is the index of files near the end of a zip archive.
+
+    Raises ArchiveError unless the archive's closing records follow the index without a gap.
+    """
     end = _read_end_record(archive)
     if end.start + end.size != end.offset:
         raise ArchiveError(Violation.LAYOUT)
@@ -240,7 +249,10 @@ def _offset_after_comment(archive: bytes, position: int) -> int:
 
 
 def _read_zip64_end(archive: bytes, end: int) -> _EndRecord | None:
-    """Read the ZIP64 end record, if present. It must directly precede its locator and the end record."""
+    """Read the ZIP64 end record, which locates the file index in a large zip archive, if there is one.
+
+    The archive must end with this record, the ZIP64 locator and the ordinary end record, without gaps.
+    """
     locator = end - _LOCATOR64.size
     if locator < 0 or archive[locator : locator + 4] != b"PK\x06\x07":
         return None
@@ -295,11 +307,11 @@ def _read_central_entry(archive: bytes, position: int, end: int) -> tuple[ZipEnt
 
 
 def _resolve_zip64_values(extra: bytes, fields: Sequence[tuple[int, int]]) -> list[int]:
-    """Return the real values of zip header fields, reading oversized ones from the ZIP64 data in `extra`.
+    """Return the real values of zip header fields, including those too large to fit in the header.
 
-    `fields` has one (value, placeholder) tuple per header field. A value that equals its placeholder, such as
-    0xFFFFFFFF, is replaced by the next ZIP64 value. Raises ArchiveError if ZIP64 data is present but has too
-    few or too many values.
+    For such a value, zip puts a placeholder like 0xFFFFFFFF in the header and the real value in the ZIP64
+    part of `extra`. `fields` has one (value in the header, placeholder) tuple per field. Raises
+    ArchiveError if ZIP64 data is present but does not have one value per placeholder.
     """
     data = _find_extra_field(extra, _ZIP64)
     values = []
@@ -318,7 +330,7 @@ def _resolve_zip64_values(extra: bytes, fields: Sequence[tuple[int, int]]) -> li
 
 
 def _has_zip64(extra: bytes) -> bool:
-    """Return whether a header has a ZIP64 field, which makes its data descriptor use 8-byte sizes."""
+    """Return whether a zip header's extra data has a ZIP64 field, which marks an entry with 64-bit sizes."""
     return _find_extra_field(extra, _ZIP64) is not None
 
 

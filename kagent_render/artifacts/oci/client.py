@@ -100,7 +100,10 @@ class RegistryClient(OrasRegistry):  # type: ignore[misc]  # oras has no types
         json: Any = None,
         stream: bool = True,
     ) -> Response:
-        """Send a request and follow safe redirects. Credentials are sent only to the endpoint itself."""
+        """Send a request to the registry, following the redirects that `Endpoint.allows_url` permits.
+
+        If a redirect leads to another host, that host does not receive the registry credentials.
+        """
         for _ in range(MAX_REDIRECTS + 1):
             auth_header = self.auth.get_auth_header() if self.endpoint.is_same_origin(url) else {}
             response: Response = self._send(
@@ -145,7 +148,11 @@ class RegistryClient(OrasRegistry):  # type: ignore[misc]  # oras has no types
 
 
 def _check_recipients(login: Login, endpoint: Endpoint, challenge: Challenge) -> OciError | None:
-    """Return an error if the registry or its token server must not receive the credentials."""
+    """Return an error if it is unsafe to send `login` to the registry or its token server, or else None.
+
+    It is unsafe if the connection could be eavesdropped on, or if the credential helper returns credentials
+    regardless of the host. Hosts in KAGENT_TRUSTED_ORIGINS are exempt.
+    """
     denied = f"access was denied by `{endpoint.host}`, and no credentials were sent because"
     if not login.is_scoped and not is_trusted(endpoint.url):
         return fetch_error(
@@ -300,15 +307,15 @@ class _SystemTrustAdapter(HTTPAdapter):
         return super().proxy_manager_for(proxy, ssl_context=self._context, **settings)
 
     def cert_verify(self, *args: Any) -> None:
-        """Leave certificate verification to the TLS context."""
+        """Do nothing, so that `requests` adds no CAs. The TLS context still verifies the server."""
 
 
 @functools.lru_cache(maxsize=8)
 def _tls_context(**environment: str) -> ssl.SSLContext:
     """Create a TLS context that trusts the system CAs and any CA files that environment variables name.
 
-    The result is cached by the variables passed as `environment`. Callers also pass those that OpenSSL reads
-    itself, such as `SSL_CERT_FILE`, so that changing one creates a new context.
+    `environment` has those variables, and is also the key under which the context is cached. Include
+    variables that only OpenSSL reads, such as `SSL_CERT_FILE`, or changing them would have no effect.
     """
     context = create_tls_context()
     paths = ssl.get_default_verify_paths()
@@ -362,7 +369,10 @@ def _access_denied_error(host: str, *, login: bool) -> OciError:
 
 
 def check_status(response: Response, host: str, target: Descriptor | Tag, *, login: bool) -> None:
-    """Raise OciError unless the status is 200. `login` indicates whether credentials were sent."""
+    """Raise OciError unless the registry's response has status 200.
+
+    `login` says whether credentials were sent, so that an "access denied" error can suggest the right fix.
+    """
     status = response.status_code
     if status == 200:
         return

@@ -55,7 +55,11 @@ class Keychain:
         return None
 
     def _find_in_config(self, config: DockerConfig, endpoint: Endpoint) -> Login | None:
-        """Look up credentials in Docker's order: `credHelpers`, `credsStore`, then `auths`."""
+        """Return the registry credentials that one Docker or Podman configuration file provides, if any.
+
+        As in Docker, the order is the registry's own helper (`credHelpers`), the default helper
+        (`credsStore`), then the credentials stored in the file (`auths`).
+        """
         hosts = _host_aliases(endpoint)
         suffix = next((config.helpers[host] for host in hosts if host in config.helpers), config.store)
         if suffix and (login := self._query_helper(suffix, endpoint.host)):
@@ -85,7 +89,10 @@ def _host_aliases(endpoint: Endpoint) -> tuple[str, ...]:
 
 
 def _lookup_keys(host: str, repository: str) -> tuple[str, ...]:
-    """Return the `auths` keys that match a repository, most specific first, as Podman does."""
+    """Return the keys to look for in the `auths` section of a Docker or Podman configuration file.
+
+    As in Podman, the most specific comes first: `ghcr.io/team/app`, `ghcr.io/team`, then `ghcr.io`.
+    """
     segments = repository.split("/")
     return tuple("/".join((host, *segments[:count])) for count in range(len(segments), -1, -1))
 
@@ -96,7 +103,8 @@ class Login:
 
     Attributes:
         is_token: `secret` is an identity token instead of a password.
-        is_scoped: False if the credentials come from a helper that answers for every registry.
+        is_scoped: False if the credentials come from a helper that returns them for any host. They are
+            then sent only to registries in KAGENT_TRUSTED_ORIGINS.
     """
 
     username: str

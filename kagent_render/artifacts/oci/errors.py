@@ -67,7 +67,7 @@ class OciError(RenderError):
 
 
 class NoMatchingPlatformError(OciError):
-    """An index has images, but none for the requested platform."""
+    """A multi-platform image has no build for the requested platform, such as `linux/arm64`."""
 
     def with_source(self, origin: OciSource) -> ArtifactError:
         """Convert to a PlatformMissingError whose message names the image reference in `origin`."""

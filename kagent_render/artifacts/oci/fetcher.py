@@ -48,7 +48,7 @@ class OciFetcher:
         self._keychain = keychain or Keychain()
 
     def settings(self, origin: Origin) -> dict[str, str]:
-        """Return the platform, which selects an image from a multi-platform index."""
+        """Return the platform for the cache key, because it decides which build of an image is downloaded."""
         assert isinstance(origin, OciSource)
         return {"platform": self._settings.platform}
 

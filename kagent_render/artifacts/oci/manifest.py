@@ -58,7 +58,7 @@ UNPACK: Final = "io.deis.oras.content.unpack"
 
 
 class DocumentKind(Enum):
-    """The kind of a registry document. The values are used in messages."""
+    """Whether a registry's JSON document is an image manifest or an index. The values appear in messages."""
 
     MANIFEST = "an image manifest"
     INDEX = "an index"
@@ -92,7 +92,7 @@ class Platform:
 
     @property
     def normalized(self) -> Platform:
-        """The platform with its default variant filled in, for comparison."""
+        """The platform with its default CPU variant filled in, so `linux/arm64` equals `linux/arm64/v8`."""
         return Platform(
             self.os, self.architecture, self.variant or _DEFAULT_VARIANTS.get(self.architecture, "")
         )
@@ -126,7 +126,7 @@ class Descriptor:
 
     @property
     def name(self) -> str:
-        """The name to request from the registry."""
+        """The digest, which identifies this content in the URL of a registry request."""
         return self.digest
 
     @property
@@ -217,10 +217,11 @@ class ImageIndex:
 def parse_document(
     data: bytes, expected_type: str | None, content_type: str | None
 ) -> ImageManifest | ImageIndex:
-    """Parse a manifest or index.
+    """Parse an OCI image manifest, or an index that lists one manifest per platform.
 
-    The document's fields determine its type. That type must match `expected_type` from the parent index and
-    the response's `content_type`. Otherwise two clients could read one digest differently (CVE-2021-41190).
+    The JSON fields determine which of the two it is. The answer must not contradict `expected_type`, the
+    media type in the index that linked here, or the HTTP `content_type`. Otherwise two clients could get
+    different images from the same digest (CVE-2021-41190).
 
     Raises:
         OciError: The document is malformed, unsupported or ambiguous.
@@ -261,7 +262,10 @@ def _parse_json(data: bytes) -> Mapping[str, Any]:
 
 
 def _detect_kind(fields: Mapping[str, Any]) -> DocumentKind:
-    """Infer the document's kind from its fields and check it against `mediaType`."""
+    """Return whether the JSON `fields` describe an OCI image manifest or an index.
+
+    Raises OciError if they fit both or neither, or contradict the document's own `mediaType`.
+    """
     media_type = fields.get("mediaType")
     if media_type is not None and not (isinstance(media_type, str) and media_type in MANIFEST_TYPES):
         raise unsafe_error(
@@ -296,7 +300,9 @@ def _parse_descriptors(fields: Mapping[str, Any], name: str) -> tuple[Descriptor
 
 
 def select_manifest(manifests: Sequence[Descriptor], platform: Platform) -> Descriptor:
-    """Return the first manifest for `platform`, or else the only one that has no platform.
+    """Choose the image for `platform` from a multi-platform index.
+
+    The first match wins. If nothing matches and exactly one entry declares no platform, that entry is used.
 
     Raises:
         OciError: No manifest matches.
@@ -325,9 +331,9 @@ def _no_platform_error(images: Sequence[Descriptor], platform: Platform) -> OciE
 
 
 def check_layers(layers: Sequence[Descriptor]) -> None:
-    """Raise OciError if a layer is unsupported, or if two single-file layers claim the same file name.
+    """Raise OciError if a layer is unsupported, or if two layers give different content to one file name.
 
-    The file name comes from the layer's title annotation. Layers with identical content may share one.
+    The second check applies to layers that hold a single file, named by the layer's title annotation.
     """
     files: dict[str, str] = {}
     for layer in layers:

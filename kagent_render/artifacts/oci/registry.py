@@ -154,10 +154,10 @@ class Registry:
     def _send_with_retries(
         self, client: RegistryClient, target: Descriptor | Tag, send: _Send, host_count: int
     ) -> Response:
-        """Return a successful response, retrying transient failures with exponential backoff.
+        """Return a successful response from one host, retrying transient failures with exponential backoff.
 
-        The timeouts are divided by `host_count`, which counts the registry and its mirrors. Adding a mirror
-        therefore does not make the user wait longer when every host is down.
+        `host_count` is the number of hosts to try: the registry plus its mirrors. Each host gets an equal
+        share of the timeouts, so adding a mirror does not lengthen the wait when all hosts are down.
         """
         budget = self._budget.sub_budget(self._timeouts.headers / host_count)
         deadline = Deadline.after(self._timeouts.retry_window / host_count)

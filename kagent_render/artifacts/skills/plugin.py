@@ -86,7 +86,7 @@ class PluginContent:
 
 @dataclass(frozen=True, slots=True)
 class PluginResult:
-    """The result of loading a plugin. `content` is None if any finding is an error."""
+    """A loaded plugin and the problems found in it. `content` is None if any problem is an error."""
 
     content: PluginContent | None
     findings: tuple[ContentFinding, ...]
@@ -109,7 +109,7 @@ def read_plugin(package: Package, selected: Sequence[str]) -> PluginResult:
 
 
 def select_plugin_files(package: Package, selected: Iterable[str]) -> Package:
-    """Return the files that a lock pins: the manifest and the selected skill directories."""
+    """Return the plugin files that a lock's digest covers: `plugin.json` and the selected skills."""
     return package.select(MANIFEST_FILE, *(skill_directory(name) for name in selected))
 
 
@@ -207,7 +207,10 @@ def _report_missing_skill(package: Package, name: str, index: int) -> ContentFin
 
 
 def _check_unselected_skills(package: Package, selected: Sequence[str]) -> Iterator[ContentFinding]:
-    """Yield a note, never an error, for invalid skills in the plugin that the agent does not use."""
+    """Report invalid skills that the plugin contains but the AgentTemplate does not select.
+
+    The agent never loads those skills, so these are notes that do not fail the render.
+    """
     chosen = {unicodedata.normalize("NFC", name) for name in selected}
     problems = islice(_first_problem_per_skill(package, chosen), _MAX_UNSELECTED_CHECKED)
     for name, problem in problems:
@@ -220,7 +223,7 @@ def _check_unselected_skills(package: Package, selected: Sequence[str]) -> Itera
 
 
 def _first_problem_per_skill(package: Package, chosen: set[str]) -> Iterator[tuple[str, str | None]]:
-    """Yield each unselected skill with its first problem, or None if it is valid."""
+    """Yield (name, first problem or None) for each plugin skill that the AgentTemplate does not select."""
     for name in package.children(_SKILLS):
         if name not in chosen and _is_skill(package, name):
             data = package.files[f"{skill_directory(name)}/{SKILL_FILE}"].data
@@ -240,7 +243,7 @@ def _is_skill(package: Package, name: str) -> bool:
 
 
 def read_manifest(data: bytes) -> tuple[PluginManifest | None, tuple[ContentFinding, ...]]:
-    """Parse `plugin.json`. Return the manifest, or None if it is invalid, and all findings."""
+    """Parse `plugin.json`. Return its name and version (None if the file is invalid) and any problems."""
     fields = _parse_json(data)
     if isinstance(fields, ContentFinding):
         return None, (fields,)

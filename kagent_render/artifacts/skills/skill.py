@@ -72,14 +72,14 @@ class SkillContent:
 
 @dataclass(frozen=True, slots=True)
 class SkillResult:
-    """The result of loading a standalone skill. `content` is None if any finding is an error."""
+    """A loaded skill and the problems found in it. `content` is None if any problem is an error."""
 
     content: SkillContent | None
     findings: tuple[ContentFinding, ...]
 
 
 def read_skill(package: Package, name: str) -> SkillResult:
-    """Validate and load the skill at the root of `package`, which must be called `name`."""
+    """Validate and load the skill at the root of `package`. Its SKILL.md must declare the name `name`."""
     if SKILL_FILE not in package.files:
         return SkillResult(
             None,
@@ -215,9 +215,9 @@ def _extract_front_matter(text: str) -> str:
 
 
 def _yaml_error(problem: str, line: int | None = None) -> FrontMatterError:
-    """Create an error for invalid front matter, converting its line number to a line of SKILL.md.
+    """Create an error for invalid YAML in the front matter of SKILL.md.
 
-    The two differ by one, because the file starts with a `---` line.
+    The YAML parser does not see the opening `---` line, so its line number is adjusted to match the file.
     """
     location = f" on line {line + 1}" if line else ""
     return FrontMatterError(f"has front matter that {problem}{location}")
