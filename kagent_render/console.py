@@ -75,7 +75,11 @@ def silence_streams() -> None:
 
 
 def _report_bug(program: str, error: Exception) -> ExitCode:
-    """Print the type and location of an unexpected exception, but not its message."""
+    """Report an unexpected exception as a bug, printing its type and source line.
+
+    The exception's message may quote credentials, so it is printed only if the user asks for a
+    traceback, for example with `KAGENT_RENDER_TRACEBACK=1`.
+    """
     package = program.replace("-", "_")
     debug_variable = f"{package.upper()}_TRACEBACK"
     if os.environ.get(debug_variable):

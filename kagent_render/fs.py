@@ -109,7 +109,11 @@ def split_path(path: str) -> tuple[str, ...]:
 
 
 def is_listed(path: str, directory: str, *, hidden: bool, without: Collection[str]) -> bool:
-    """Return whether `Reader.files` should include `path` when called with these arguments."""
+    """Return whether the listing from `Reader.files(directory, ...)` should include `path`.
+
+    The path must be under `directory` and outside the directories in `without`. Paths in hidden
+    subdirectories are included only if `hidden` is set.
+    """
     if directory and not path.startswith(f"{directory}/"):
         return False
     directories = path[len(directory) :].lstrip("/").split("/")[:-1]
@@ -203,9 +207,10 @@ class Subdirectory:
 
 @dataclass(frozen=True, slots=True)
 class MovedDirectory:
-    """A `Reader` that presents the directories in `old` as a single directory named `new`.
+    """A `Reader` that makes the files in the `old` directories of `base` appear under `new`.
 
-    If several of them contain the same file, the first one wins.
+    Used to read earlier output after the output directory was moved. If a file exists in several `old`
+    directories, the first directory's copy is used.
     """
 
     base: Reader
@@ -238,7 +243,7 @@ class MovedDirectory:
         return self.base.mode(self._path(path))
 
     def _path(self, path: str) -> str:
-        """Map a path to its location in the base reader."""
+        """Return the real path in `base` of a file that this reader shows at `path`."""
         if not self._is_moved(path):
             return path
         candidates = [self._old_path(old, path) for old in self.old]
@@ -296,12 +301,12 @@ class OutputEntryKind(Enum):
     FILE = "file"
     EMPTY_DIRECTORY = "empty directory"
     OTHER = "other"
-    """A symbolic link, a device, or a directory nested deeper than any generated one."""
+    """A symbolic link, a device, or a directory nested more deeply than kagent-render ever writes."""
 
 
 @dataclass(frozen=True, slots=True, order=True)
 class OutputEntry:
-    """An entry in the output directory. Non-empty directories are not listed as entries."""
+    """A file, link or empty directory found when listing the output directory."""
 
     path: str
     kind: OutputEntryKind = OutputEntryKind.FILE
@@ -340,7 +345,10 @@ class OutputDirectory(OutputReader, Protocol):
         ...
 
     def replace(self, source: str, target: str) -> None:
-        """Atomically rename an entry within its directory. Only a file can overwrite `target`."""
+        """Atomically rename `source` to `target`, which must be in the same directory.
+
+        If `source` is a file, it overwrites any existing file at `target`.
+        """
         ...
 
     def remove(self, path: str) -> None:

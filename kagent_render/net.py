@@ -74,7 +74,10 @@ def _ignore_progress(size: int) -> None:
 
 @dataclass(frozen=True, slots=True)
 class FetchContext:
-    """Settings shared by all downloads of a run. `on_received` is called with the size of each chunk."""
+    """The size limits and timeouts for artifact downloads.
+
+    `on_received` is called with the size in bytes of each downloaded chunk, to report progress.
+    """
 
     limits: SizeLimits = field(default_factory=SizeLimits)
     timeouts: Timeouts = field(default_factory=Timeouts)
@@ -132,9 +135,10 @@ class Backoff:
 
 
 def run_with_timeout(seconds: float, work: Callable[[], T]) -> T:
-    """Run `work` on a daemon thread and return its result or re-raise its exception.
+    """Call `work` on a daemon thread and wait up to `seconds` for its result or exception.
 
-    Socket timeouts apply to single operations, so they do not stop a server that sends one byte at a time.
+    This limits the total time of a request. A socket timeout cannot do that, because it restarts
+    whenever the server sends another byte.
 
     Raises:
         TimeoutError: `work` did not finish in time. Its thread keeps running.
@@ -171,11 +175,11 @@ class TimeBudget:
 
     @property
     def remaining(self) -> float:
-        """The number of seconds left in this budget or its parent, whichever is smaller."""
+        """The seconds left. A budget from `sub_budget` never has more left than its parent."""
         return max(0.0, min(self._seconds, self._parent.remaining if self._parent else self._seconds))
 
     def sub_budget(self, seconds: float) -> TimeBudget:
-        """Return a budget of at most `seconds` whose time is also charged to this one."""
+        """Return a budget of at most `seconds`. Time spent from it is deducted from this budget too."""
         return TimeBudget(seconds, self)
 
     def run(self, work: Callable[[], T]) -> T:

@@ -148,10 +148,10 @@ class Project:
 
 
 def open_projects(source: RunOptions) -> list[Project]:
-    """Open the projects that a command line selects.
+    """Open the projects that contain or lie below a command's PATH argument.
 
-    Unlike `Project.discover`, this never returns an empty list. If there is no project, it returns a
-    placeholder that reports `ConfigInvalid`, so that the error appears in every output format.
+    If there are none, return one placeholder project. Checking or planning the placeholder produces a
+    `ConfigInvalid` diagnostic, which the command can print in any format, such as JSON.
     """
     return [Project(root, source) for root in open_roots(source, nested=True)]
 
@@ -192,7 +192,11 @@ class Plan:
         return [name for name in names if plan and f"{name}/{LOCK}" in plan.files]
 
     def revision(self, pair: str) -> Revision:
-        """Return the lock and ActorTemplates of one of `pairs`, or raise `InvalidRevisionError`."""
+        """Return the planned lock and ActorTemplates of a pair, given as `namespace/harness/template`.
+
+        Raises:
+            InvalidRevisionError: The plan has no valid files for that pair.
+        """
         from kagent_render.pipeline.revision import load_revision  # imported here to keep `check` fast
 
         plan = self._planned.plan

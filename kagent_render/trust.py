@@ -15,7 +15,7 @@ from urllib.parse import urlsplit
 TRUST_VARIABLE: Final = "KAGENT_TRUSTED_ORIGINS"
 
 PROBE_HOST: Final = "kagent-render.invalid"
-"""A host that cannot exist. A credential helper that answers for it would answer for an attacker's host."""
+"""A nonexistent host, used to detect credential helpers that return credentials for any host."""
 
 # Stricter than `urlsplit`, because HTTP clients disagree about the host in URLs such as `https://a\@b`.
 _ORIGIN: Final = re.compile(
@@ -25,7 +25,11 @@ _DEFAULT_PORTS: Final = {"http": "80", "https": "443"}
 
 
 def parse_origin(url: str) -> str | None:
-    """Return a URL's lowercase `scheme://host[:port]` without a default port, or None if it is ambiguous."""
+    """Return a URL's lowercase `scheme://host[:port]`, omitting the scheme's default port.
+
+    Return None unless the URL is HTTP(S) with a plain ASCII host and no user name. HTTP clients can
+    disagree about which host other URLs refer to.
+    """
     match = _ORIGIN.match(url)
     if match is None:
         return None

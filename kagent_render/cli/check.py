@@ -41,7 +41,7 @@ def command(options: CliOptions) -> None:
 
 
 def run_check(options: CliOptions) -> ExitCode:
-    """Check the selected roots, print the results and return the exit code."""
+    """Check the projects at the PATH argument, print the results and return the exit code."""
     return print_check_results([checked.report for checked in check_roots(options)], options)
 
 
@@ -52,7 +52,7 @@ def print_check_results(reports: Sequence[RootReport], options: CliOptions) -> E
 
 
 def check_roots(options: CliOptions) -> list[CheckResult]:
-    """Check the selected roots while showing progress."""
+    """Check that the output of each project at the PATH argument is up to date, showing progress."""
     from kagent_render.project import open_projects  # deferred to keep `--help` fast
 
     with show_progress(options) as progress:

@@ -45,7 +45,7 @@ NAME_HINT = "use `namespace/harness/template` for a pair, or `namespace/name` fo
 
 _COLUMNS = ("CAPABILITY", "NEEDED HERE", "VALUE", "EVIDENCE")
 _MAX_CELL_WIDTH = 26
-"""Longer cells wrap, so that the table fits in 80 columns."""
+"""The width at which cells of the capability table wrap, so that it fits in 80 columns."""
 
 
 @click.command()
@@ -65,7 +65,7 @@ def command(options: CliOptions, pair: str, field: str) -> None:
 
 
 def explain(options: CliOptions, name: str, field: str) -> ExitCode:
-    """Print the explanation for a pair or PlatformAgent, and return the exit code."""
+    """Print where a pair's or PlatformAgent's rendered values come from, and return the exit code."""
     roots = open_roots(options)
     if broken := [RootReport(root, (), root.diagnostics, ()) for root in roots if root.config is None]:
         print_errors(broken, options)
@@ -203,7 +203,7 @@ def _print_explanations(explanations: Sequence[Explanation], root: Root, options
 
 
 def explain_capabilities(compiled: CompiledPair, options: CliOptions) -> None:
-    """Print a pair's capability record, even if the pair's requirements are not met."""
+    """Print the features that a pair's runtime supports, next to those that the pair needs."""
     lines = report_capabilities(compiled)
     if options.format == "json":
         document = {**_record_json(compiled), "capabilities": [_capability_json(line) for line in lines]}
@@ -275,7 +275,7 @@ def _evidence(lines: Sequence[CapabilityLine]) -> list[str]:
 
 
 def _cells(line: CapabilityLine, notes: Mapping[str, str]) -> list[list[str]]:
-    """Return a row's cells, each wrapped into lines."""
+    """Return the cells of one row of the capability table, each wrapped into a list of lines."""
     cells = (
         line.name,
         _format_needs(line),

@@ -74,7 +74,10 @@ def _apply_argocd_parameters(options: CliOptions, *, allow_empty: bool) -> tuple
 
 
 def _print_reports(generated: GenerateResult, options: CliOptions) -> None:
-    """Print diagnostics without source lines, because Argo CD users may not have repository access."""
+    """Print each project's diagnostics and summary to stderr, without quoting manifest lines.
+
+    Argo CD shows this text to users who may not be allowed to read the repository.
+    """
     for errors in (True, False):  # Argo CD truncates the text, so the errors of all roots come first
         for report in generated.reports:
             selected = [it for it in report.diagnostics if it.is_error == errors]

@@ -117,7 +117,10 @@ def _load_graphs(options: CliOptions, paths: Sequence[Path]) -> list[_ProjectGra
 
 @dataclass(frozen=True, slots=True)
 class _ProjectGraph:
-    """A compiled project and the part of it to show. `impact` is set only for `--impact`."""
+    """A compiled project, with the agents and dependencies that `graph` will display (`overview`).
+
+    With `--impact OBJECT`, `impact` lists the agents that depend on that object.
+    """
 
     root: Root
     overview: Overview
@@ -286,7 +289,7 @@ def overview_lines(overview: Overview, style: Style, *, brief: bool) -> Iterator
 
 
 def impact_lines(impact: Impact, style: Style) -> Iterator[str]:
-    """Format each affected pair or PlatformAgent with its dependency chains."""
+    """Yield the text for `--impact`: each affected agent, and how it depends on the given object."""
     for dependent in impact.dependents:
         yield style.bold(printable(dependent.subject))
         for index, chain in enumerate(dependent.chains):
@@ -382,7 +385,7 @@ def overview_document(overviews: Sequence[Overview]) -> dict[str, Any]:
 
 
 def impact_document(impacts: Sequence[Impact]) -> dict[str, Any]:
-    """Build the JSON for `--impact`: the matched objects, the agents that use them, and how."""
+    """Build the JSON for `--impact`: the queried objects, and each agent's references to them."""
     return {
         "of": [origin for impact in impacts for origin in impact.origins],
         "reaches": [

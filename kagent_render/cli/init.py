@@ -104,7 +104,7 @@ _FILES = {
 }
 
 _ATTRIBUTES = "rendered/.gitattributes"
-"""Marks the output as generated and selects the merge driver. `render` keeps this file up to date."""
+"""The file that tells Git which output is generated and how to merge it. `render` updates it."""
 
 
 @click.command()

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 _MAX_INPUT_BYTES: Final = 32 * 1024 * 1024
-"""Matches the YAML reader's size limit."""
+"""The maximum size of the ResourceList on stdin. The YAML parser has the same limit."""
 
 
 @click.command()
@@ -41,7 +41,7 @@ def command(strict: bool, use_cache: bool) -> None:
 
 
 def _print_results(results: list[Result]) -> None:
-    """Repeat warnings and errors on stderr, because kustomize does not display results."""
+    """Print warnings and errors to stderr, because kustomize hides a ResourceList's `results`."""
     for result in results:
         if result["severity"] == "info":
             continue

@@ -67,9 +67,9 @@ def command(files: tuple[str, ...], install: bool, finish: bool, hook: bool) -> 
 def _finish_merge(*, hook: bool = False) -> ExitCode:
     """Render every project whose output is tracked by Git, and stage the changed files.
 
-    `hook` means that Git is running this as a hook, just before it creates a merge commit. Git has
-    already fixed the content of that commit, so newly staged files would be left out. If there are any,
-    return a failing exit code to stop the merge, and tell the user to run `git commit`.
+    Set `hook` when running as Git's `pre-merge-commit` hook. Git does not add files staged by that hook
+    to the merge commit. So if any are staged, return a failing exit code to stop the merge, and tell the
+    user to run `git commit`.
     """
     repository = find_work_tree()
     git = GitRunner(repository)

@@ -48,15 +48,15 @@ class ProgressLine:
         self._timer.daemon = True
 
     def start(self) -> None:
-        """Show the line after a short delay."""
+        """Show the progress line after a short delay, so that fast commands never display it."""
         self._timer.start()
 
     def update(self, text: str, fraction: float | None = None) -> None:
-        """Set the text of the next frame. If `fraction` (0 to 1) is given, also draw a bar."""
+        """Set the text of the progress line. If `fraction` (0 to 1) is given, also draw a bar."""
         self._step = (text, fraction)
 
     def stop(self) -> None:
-        """Erase the line."""
+        """Erase the progress line, or cancel it if it has not appeared yet."""
         self._timer.cancel()
         with self._lock:
             self._stopped = True

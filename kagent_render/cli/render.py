@@ -67,7 +67,7 @@ def command(options: CliOptions, keep_going: bool, exit_code: bool, allow_empty:
 def run_render(
     options: CliOptions, *, keep_going: bool = False, exit_code: bool = False, allow_empty: bool = False
 ) -> ExitCode:
-    """Render the selected roots, print the results and return the exit code."""
+    """Render the projects at the PATH argument, print the results and return the exit code."""
     reports, stopped = render_roots(options, keep_going=keep_going, allow_empty=allow_empty)
     _print_results(reports, options, stopped=stopped, exit_code=exit_code)
     return _exit_code(reports, exit_code=exit_code)
@@ -76,7 +76,10 @@ def run_render(
 def render_roots(
     options: CliOptions, *, keep_going: bool = False, allow_empty: bool = False
 ) -> tuple[list[RootReport], bool]:
-    """Render the selected roots. Return their reports, and whether a failure prevented all writes."""
+    """Render the projects at the PATH argument, and return `(reports, stopped)`.
+
+    `stopped` is true if no project was written, because one failed and `keep_going` was not set.
+    """
     from kagent_render.project import open_projects  # deferred to keep `--help` fast
 
     with show_progress(options) as progress:
@@ -120,7 +123,10 @@ def _has_failed(report: RootReport) -> bool:
 
 
 def format_render_summary(report: RootReport, *, stopped: bool) -> str:
-    """Summarize the rendering of one root. `stopped` is true if a failure prevented all writes."""
+    """Summarize the rendering of one project, for example "1 pair prepared, wrote 5 files".
+
+    `stopped` means that nothing was written, because this or another project failed.
+    """
     if _is_untouched(report, stopped=stopped):
         return "nothing was written" + ("" if _has_failed(report) else ", because another root failed")
     written = _format_changes(len(report.changed) - report.removed, report.removed)
@@ -186,7 +192,7 @@ def _print_staging_hint(report: RootReport, options: CliOptions) -> None:
 
 
 def _git_add_hint(report: RootReport, paths: Sequence[str], output: str) -> str:
-    """Suggest a `git add` command that does not stage unrelated output."""
+    """Suggest how to `git add` the rendered `paths` without adding other untracked output files."""
     if not report.has_untracked_output:
         return f"run `git add {shlex.quote(output)}`"
     if len(paths) > _MAX_LISTED_PATHS:

@@ -120,7 +120,10 @@ def _format_findings(findings: Sequence[Finding], format: str) -> str:  # noqa: 
 
 
 def _collect_findings(report: RootReport, options: CliOptions) -> Iterator[Finding]:
-    """Attach a repository path to each diagnostic. Use `kagent-render.yaml` if it has no source file."""
+    """Yield each diagnostic with its file's path in the repository, for annotations in CI.
+
+    A diagnostic that has no source file is attributed to `kagent-render.yaml`.
+    """
     from kagent_render.diagnostics.ci import Finding
 
     for diagnostic in visible_diagnostics(report, options):
@@ -163,7 +166,7 @@ def print_json(reports: Sequence[RootReport]) -> None:
 
 
 def subjects_to_json(reports: Sequence[RootReport]) -> dict[str, Any]:
-    """Serialize the pairs, plus the PlatformAgents and plugins if there are any."""
+    """Return the part of a command's JSON output that lists pairs, PlatformAgents and AgentPlugins."""
     subject: dict[str, Any] = {"pairs": [_pair_to_json(pair) for report in reports for pair in report.pairs]}
     if any(report.agents or report.orphans for report in reports):
         subject["platformAgents"] = [_agent_to_json(agent) for report in reports for agent in report.agents]
@@ -176,7 +179,7 @@ def subjects_to_json(reports: Sequence[RootReport]) -> dict[str, Any]:
 
 
 def print_document(subject: Mapping[str, Any], reports: Sequence[RootReport]) -> None:
-    """Print the result of `build_document` as JSON."""
+    """Print a JSON object with the keys in `subject`, plus all diagnostics and changed files."""
     click.echo(format_json(build_document(subject, reports)))
 
 
@@ -286,7 +289,10 @@ def visible_diagnostics(report: RootReport, options: CliOptions) -> list[Diagnos
 
 
 def print_diagnostics(report: RootReport, options: CliOptions, *, excerpts: bool = True) -> None:
-    """Print the visible diagnostics to stderr, with their source lines if `excerpts` is set."""
+    """Print errors, warnings and, with `--verbose`, notes to stderr.
+
+    If `excerpts` is set, also quote the manifest line that each one refers to.
+    """
     shown = visible_diagnostics(report, options)
     if shown:
         line = SourceExcerpts(report.root.reader).line if excerpts else lambda _path, _number: None

@@ -22,7 +22,7 @@ _STDOUT_GRACE_SECONDS: Final = 2.0
 """How long a write to stdout may continue after SIGTERM."""
 
 _STDERR_GRACE_SECONDS: Final = 1
-"""How long the final message on stderr may block."""
+"""How long to wait, after SIGTERM, for the exit message to be written to stderr."""
 
 _STDERR: Final = 2
 
@@ -35,7 +35,7 @@ class SigtermHandler:
         self._signalled = False
 
     def write_output(self, data: bytes) -> None:
-        """Write to stdout, delaying SIGTERM until the write completes or the grace period ends.
+        """Write `data` to stdout. If SIGTERM arrives, allow 2 seconds to finish before exiting.
 
         Raises:
             RenderError: stdout is closed or cannot be written.
@@ -91,7 +91,7 @@ def _on_grace_expired(_number: int, _frame: FrameType | None) -> None:
 
 
 def _terminate(line: str) -> NoReturn:
-    """Print a message and resend SIGTERM, so that the parent process sees the cause of the exit."""
+    """Print `line` to stderr and exit by SIGTERM, so that the parent process sees that signal."""
     signal.signal(signal.SIGALRM, signal.SIG_DFL)
     signal.alarm(_STDERR_GRACE_SECONDS)
     with contextlib.suppress(OSError):

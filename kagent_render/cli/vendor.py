@@ -96,7 +96,7 @@ def _to_report(root: VendoredRoot, *, checked: bool) -> RootReport:
 
 
 def _artifact_rows(root: VendoredRoot) -> Iterator[_ArtifactRow]:
-    """Yield a row for each vendored or referenced artifact, in index order."""
+    """Yield a table row for each vendored or referenced artifact, sorted by source."""
     if root.store is None:
         return
     failed = {source_key(source): source for source in root.store.verified.failures}

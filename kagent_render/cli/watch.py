@@ -135,7 +135,7 @@ class _WatchSession:
             self._print_status(f"{unchanged} roots, nothing to do", changed, failed=False)
 
     def _print_new(self, report: RootReport) -> None:
-        """Print all errors, but only the warnings and notes that are new since the last run."""
+        """Print all errors, but only the warnings and notes that are new since the last render or check."""
         reported = self._reported.get(report.root.directory, frozenset())
         shown = [
             diagnostic

@@ -24,7 +24,7 @@ _POLL_MS: Final = 100
 """How often to check whether a watched directory was deleted or replaced."""
 
 _KAGENT_DIRECTORY: Final = ".kagent"
-"""The only hidden directory that contains input."""
+"""The only hidden directory with inputs, such as vendored skills, that `watch` must react to."""
 
 _EDITOR_TEMP_FILE: Final = re.compile(
     r".*~|\.#.*|#.*#|.*\.sw[a-p]|\.?[0-9]{4,5}|.*___jb_(?:tmp|old)___|\.DS_Store"
@@ -32,10 +32,10 @@ _EDITOR_TEMP_FILE: Final = re.compile(
 """Matches the backup and swap files of common editors."""
 
 DEBOUNCE_SECONDS: Final = 0.15
-"""How long to wait for further changes before starting a run."""
+"""How long `watch` waits for further file changes before it renders or checks again."""
 
 MAX_DEBOUNCE_SECONDS: Final = 2.0
-"""The maximum delay of a run when changes keep arriving."""
+"""The longest that `watch` postpones rendering or checking while files keep changing."""
 
 
 class FileWatcher:
@@ -208,7 +208,11 @@ class EventSource(Protocol):
 
 
 def wait_for_changes(events: EventSource, relevant: Callable[[str], bool]) -> frozenset[str]:
-    """Block until a relevant change occurs, then collect changes until the debounce period ends."""
+    """Wait for a change to a path that `relevant` accepts, and return all such changed paths.
+
+    To group a burst of edits, keep collecting until none arrives for `DEBOUNCE_SECONDS`, or until
+    `MAX_DEBOUNCE_SECONDS` have passed.
+    """
     changed: set[str] = set()
     while not changed:
         changed = _wait(events, None, relevant)

@@ -34,7 +34,10 @@ _MANIFEST_KEYS: Final = tuple(re.compile(rb"\b%s\b" % word) for word in (b"apiVe
 
 @dataclass(frozen=True, slots=True)
 class PluginParameters:
-    """An application's plugin parameters. `path` is relative to the application's directory."""
+    """The parameters that an Argo CD Application passes to this plugin.
+
+    `path` is the subdirectory to deploy, relative to the Application's source directory.
+    """
 
     path: str = "."
     strict: bool = False
@@ -143,7 +146,11 @@ def _validate_path(value: str) -> str:
 
 
 def resolve_directory(path: Path, parameters: PluginParameters) -> Path:
-    """Resolve the `path` parameter, including symlinks. Raises RenderError if it leaves `path`."""
+    """Return the directory to deploy: `parameters.path` under the Application's directory, `path`.
+
+    Raises:
+        RenderError: After resolving symlinks, the result is not a directory inside `path`.
+    """
     try:
         directory = (path / parameters.path).resolve()
         inside = directory.is_relative_to(path.resolve()) and directory.is_dir()

@@ -46,7 +46,7 @@ _PROTECTED_BRANCH_HINT: Final = (
 )
 
 SOURCE_TRAILER: Final = "Kagent-Render-Source"
-"""The trailer that names the commit from which the output was rendered."""
+"""The commit message trailer that names the source commit from which output was rendered."""
 
 _MAX_MESSAGE_ENTRIES: Final = 50
 _TRAILERS: Final = re.compile(r"(?:[A-Za-z0-9-]+: .*(?:\n[ \t].*)*\n?)+")
@@ -110,7 +110,8 @@ def commit_output(request: CommitRequest, options: RunOptions, progress: Progres
 def translate_git_errors() -> Iterator[None]:
     """Convert Git, repository and branch errors into a RenderError that is safe to print.
 
-    Git's output gets a prefix, so that a remote cannot imitate our messages or inject CI commands.
+    Git's output can include text from a remote server. Each line is prefixed with `git:`, so that it
+    cannot pass for a kagent-render message or a CI workflow command.
     """
     try:
         yield
@@ -185,7 +186,10 @@ class LocalBranch:
         return result.text
 
     def check_not_checked_out(self) -> None:
-        """Raise BranchError if a working tree is on the branch, because its files would become stale."""
+        """Raise BranchError if the branch is checked out in any working tree.
+
+        `kagent-render commit` moves the branch without updating checked-out files.
+        """
         for path in self._find_checkouts():
             raise BranchError(
                 f"`{self.name}` is checked out at `{path}`",
@@ -341,7 +345,11 @@ def _configured_remote(git: GitRunner, branch: str) -> str:
 
 
 def format_commit_message(source: str, subjects: Sequence[str], custom: str | None = None) -> str:
-    """Return `custom`, or a list of the changed agents, followed by the source commit trailer."""
+    """Build the message for a commit on the output branch.
+
+    The text is `custom` if given, or else lists the changed agents in `subjects`. A final
+    `Kagent-Render-Source` trailer names `source`, the commit that was rendered.
+    """
     text = custom.strip() if custom is not None and custom.strip() else _default_message(source, subjects)
     paragraphs = text.split("\n\n")
     separator = "\n" if len(paragraphs) > 1 and _TRAILERS.fullmatch(paragraphs[-1]) else "\n\n"
@@ -451,7 +459,11 @@ class _BranchPublisher:
         return replace(result, new=new, pushed=self._publish(new, local, remote))
 
     def _choose_parent(self, local: str | None, remote: str | None) -> str | None:
-        """Return the local or the remote commit, whichever is ahead. Raise BranchError if they diverged."""
+        """Choose the parent of the new output commit: the local or remote tip, whichever is ahead.
+
+        Raises:
+            BranchError: The local and remote branches have diverged.
+        """
         if remote is None or local is None or local == remote:
             return local if remote is None else remote
         if self._is_ancestor(local, remote):
@@ -465,7 +477,10 @@ class _BranchPublisher:
         )
 
     def _is_superseded(self, parent: str) -> bool:
-        """Check whether the output commit `parent` was rendered from a descendant of our source commit."""
+        """Return whether the output branch, at commit `parent`, was rendered from newer sources.
+
+        Newer means a descendant of the source commit that is being rendered now.
+        """
         log_format = f"--format=%(trailers:key={SOURCE_TRAILER},valueonly)"
         later = self._git.run("log", "-1", "--no-show-signature", log_format, parent).text
         if later == self._source.commit or not _OBJECT_ID.fullmatch(later):

@@ -130,7 +130,10 @@ def dump_record(owner: Owner, record: SourceRecord) -> bytes:
 
 
 def read_record(text: bytes) -> SourceRecord | None:
-    """Parse a file in `.kagent/rendered-from/`. Return None if it is invalid or not marked as generated."""
+    """Parse a file in `.kagent/rendered-from/`, which names the source commit of an agent's output.
+
+    Return None if the file is invalid or lacks the "Written by kagent-render" header.
+    """
     if not text.startswith(HEADER.encode()):
         return None
     try:
@@ -240,11 +243,6 @@ class TreeOutputReader:
 
 
 def _join_path(prefix: str, name: bytes) -> str:
-    """Append the name of a Git tree entry to the directory path `prefix`.
-
-    Git stores names as bytes. Any that are not valid UTF-8 become U+FFFD, which never happens for files that
-    kagent-render wrote.
-    """
     readable = name.decode(errors="replace")
     return f"{prefix}/{readable}" if prefix else readable
 
@@ -322,7 +320,7 @@ def plan_branch_update(
     keep_going: bool,
     allow_empty: bool = False,
 ) -> BranchUpdate:
-    """Render every selected root and compare the result with the branch."""
+    """Render the projects of a source commit, and return the changes to make on the output branch."""
     directories = find_abandoned_outputs(tip, source)
     # The CLI cannot guard the whole command, because the other steps run the `git` program.
     with network_guard(enabled=options.offline):
@@ -356,7 +354,10 @@ def plan_branch_update(
 def _find_emptied(
     planned: Sequence[_RootPlan], abandoned: Sequence[AbandonedOutput], cleanups: Sequence[Cleanup]
 ) -> Iterator[str]:
-    """Yield the output directories from which every agent would be deleted, excluding moved ones."""
+    """Yield the output directories that would lose all their agents, which needs `--allow-empty`.
+
+    A directory does not count if its output is only moving to another path.
+    """
     for item in planned:
         if item.run and removes_everything(item.run.planned.plan, item.run.drift.comparison):
             yield item.path(item.run.config.output)
@@ -369,7 +370,11 @@ def _find_emptied(
 def _copy_server_inputs(
     tip: BranchTip, root: str, source: Reader | None
 ) -> Iterator[tuple[str, bytes | None]]:
-    """Yield the changes that copy a root's configuration and vendored skills, which kagent-apply needs."""
+    """Yield (path, content) to copy a project's configuration and vendored skills to the branch.
+
+    kagent-apply needs these files to run agents from the output branch. A content of None deletes an
+    obsolete copy.
+    """
     wanted = _read_server_inputs(source, CONFIG_FILE) if source else {}
     present = _read_server_inputs(Subdirectory(tip.files, root), BRANCH_CONFIG)
     for path in wanted.keys() | present.keys():
@@ -586,9 +591,10 @@ class Cleanup:
 
 @dataclass(frozen=True, slots=True)
 class AbandonedOutput:
-    """An output directory whose project was deleted, moved or given a different `spec.output`.
+    """A directory on the output branch whose project was deleted, moved or changed `spec.output`.
 
-    `records` maps the path of each `SourceRecord` for this directory to its pair or PlatformAgent.
+    `records` maps each file in `.kagent/rendered-from/` that names this directory to the pair or
+    PlatformAgent that the file describes.
     """
 
     root_path: str
@@ -632,7 +638,7 @@ def _read_records(tip: BranchTip) -> Iterator[tuple[str, RecordLocation, str]]:
 
 
 def _is_selected(root_path: str, selected_path: str) -> bool:
-    """Check whether a root is at, above or below the selected path."""
+    """Return whether a project's directory equals, contains or is inside the PATH argument."""
     return (
         not selected_path
         or not root_path
@@ -648,11 +654,11 @@ def _plan_removal(
     successors: Collection[str],
     moved: Collection[Owner],
 ) -> Cleanup:
-    """Plan to delete a directory's rendered files, except ActorTemplates that are still in use.
+    """Return the changes that clear the old output directory of a moved or deleted project.
 
-    An ActorTemplate is in use if it is listed in `.kagent/in-use/` of the old project or of one of
-    `successors`, the directories to which the project may have moved. The pairs in `moved` are now rendered
-    there, so nothing is kept for them here.
+    ActorTemplates that running instances need are kept. They are looked up in `.kagent/in-use/`, in the
+    old project directory and in its possible new directories, `successors`. The pairs in `moved` are
+    rendered at the new location, so all their old files are deleted.
     """
     prefix = abandoned.directory
     directory = tip.open_directory(prefix)
@@ -692,7 +698,10 @@ def _collect_in_use(source: SourceCommit, root_paths: Collection[str]) -> dict[s
 
 
 def _read_in_use(reader: Reader) -> dict[str, frozenset[str]]:
-    """Return the ActorTemplate names in `.kagent/in-use/`, by namespace. Also works for a removed root."""
+    """Return the ActorTemplate names listed in `.kagent/in-use/`, by namespace.
+
+    This needs no `kagent-render.yaml`, so it also works after that file was deleted.
+    """
     documents = []
     for path in reader.files(IN_USE_DIRECTORY).paths:
         if path.endswith((".yaml", ".yml")):

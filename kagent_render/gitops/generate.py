@@ -38,7 +38,7 @@ class CommittedObject:
 
     @property
     def identity(self) -> tuple[str, str, str]:
-        """Namespace, name and kind."""
+        """The object's (namespace, name, kind), used for sorting and for finding duplicates."""
         return self.applied.pair.namespace, self.applied.name, self.applied.kind
 
 
@@ -54,7 +54,11 @@ class GenerateResult:
     status: ExitCode
 
     def serialize(self, output_format: str, *, allow_empty: bool) -> bytes:
-        """Format the objects as YAML or JSON. Having none is a RenderError unless `allow_empty` is set."""
+        """Format the Kubernetes objects as YAML or JSON.
+
+        Raises:
+            RenderError: There are no objects and `allow_empty` is not set.
+        """
         if not self.objects and not allow_empty:
             raise RenderError(
                 "no objects to apply; empty output would make Argo CD prune the application",
@@ -66,7 +70,7 @@ class GenerateResult:
 
 
 def generate_objects(options: RunOptions) -> GenerateResult:
-    """Check every selected root and return its objects."""
+    """Verify the output of the projects at `options.path`, and return the objects to deploy."""
     reports: list[RootReport] = []
     objects: list[CommittedObject] = []
     for opened in open_roots(options):
@@ -85,7 +89,11 @@ def generate_objects(options: RunOptions) -> GenerateResult:
 
 
 def _as_committed(root: Root, options: RunOptions) -> Root:
-    """Treat the files on disk as committed and ignore `.git`, which Argo CD may omit or copy only in part."""
+    """Make a project on disk read its earlier revisions from its output directory instead of Git.
+
+    Argo CD may give the plugin an incomplete `.git` directory, or none. With `--rev` or `--staged`, the
+    project is returned unchanged.
+    """
     on_disk = options.revision is None and not options.staged
     return dataclasses.replace(root, repository=None) if on_disk else root
 

@@ -1,7 +1,8 @@
-"""Run as a kustomize or kpt (KRM) function, which adds rendered objects to a ResourceList of manifests.
+"""Run as a kustomize or kpt (KRM) function, which adds rendered objects to a list of manifests.
 
-If the `functionConfig` has kind KagentRender, the result is verified against the committed locks. With kind
-RenderConfig it is not. The kind decides this, so that forgetting a field cannot turn verification off.
+The function's settings, `functionConfig`, can have two kinds. A KagentRender names a project
+directory, and the rendered objects must match that project's committed locks. A RenderConfig
+supplies the configuration inline, and no locks are checked.
 """
 
 from __future__ import annotations
@@ -77,7 +78,10 @@ class FunctionConfigError(RenderError):
 
 @dataclass(frozen=True, slots=True)
 class FunctionConfig:
-    """Either an inline RenderConfig as YAML, or the path of a committed project root."""
+    """The settings that kustomize or kpt passes to `kagent-render krm` as `functionConfig`.
+
+    Either `render_config` holds a RenderConfig as YAML, or `root` names a project directory.
+    """
 
     render_config: bytes | None
     root: str = ""
@@ -122,14 +126,18 @@ def _parse_root_spec(spec: object) -> FunctionConfig:
 
 @dataclass(frozen=True, slots=True)
 class PreparedItems:
-    """The rendered objects, keyed by output path, and the results to report."""
+    """The objects to add to the ResourceList, keyed by file path, and the diagnostics (`results`)."""
 
     objects: Mapping[str, Any] = field(default_factory=dict)
     results: list[Result] = field(default_factory=list)
 
 
 def _prepare_items(resource_list: ResourceList, *, strict: bool, use_cache: bool) -> PreparedItems:
-    """Compile the objects in a ResourceList, or load the committed output if none defines an agent."""
+    """Compile the agent manifests in a ResourceList, and return the rendered objects and diagnostics.
+
+    If the list has no agent manifests and `functionConfig` names a project directory, return that
+    project's committed output instead.
+    """
     config = read_function_config(resource_list.config)
     directory = _resolve_root_directory(config)
     options = RunOptions(
@@ -171,7 +179,7 @@ def _duplicate_result(value: Mapping[str, Any]) -> Result:
 
 
 def _resolve_root_directory(config: FunctionConfig) -> Path:
-    """Return `spec.root` after checking that it resolves to a path inside the working directory."""
+    """Return the project directory named in `functionConfig`. It must be within the working directory."""
     path = Path(config.root or ".")
     inside = "\0" not in config.root and not path.is_absolute() and ".." not in path.parts
     try:
@@ -268,10 +276,10 @@ def _rendered_objects(run: RootRun, config: FunctionConfig) -> Iterable[tuple[st
 
 
 def _output_path(applied: AppliedObject, config: FunctionConfig, path: str) -> str:
-    """Return the path to which a tool such as kpt should write the object.
+    """Return the path to which a tool such as kpt should write a rendered object.
 
-    ConfigMaps get a path outside the output directory. `render` does not write them as files, so
-    `kagent-render check` would report them if they were inside it.
+    ConfigMaps go in `configmaps/`. In the output directory, `kagent-render check` would report them as
+    unexpected files, because `render` leaves it to kustomize to generate them.
     """
     if applied.kind == CONFIG_MAP:
         path = f"{CONFIG_MAP_DIRECTORY}/{applied.pair.namespace}/{applied.name}.yaml"
@@ -279,16 +287,19 @@ def _output_path(applied: AppliedObject, config: FunctionConfig, path: str) -> s
 
 
 def input_files(items: Sequence[Item]) -> dict[str, Item]:
-    """Give each input object that the compiler may need a made-up file name, like `items/000001.yaml`."""
+    """Return the ResourceList objects that the compiler may need, keyed by a generated file name.
+
+    The compiler reads only files, so each object is named after its position, as in `items/000001.yaml`.
+    """
     return {
         f"items/{number:06}.yaml": item for number, item in enumerate(items, 1) if _may_be_input(item.value)
     }
 
 
 def has_agent_manifests(items: Iterable[Item]) -> bool:
-    """Check whether any item is an agent manifest.
+    """Return whether a ResourceList contains an agent manifest, such as a Harness or AgentTemplate.
 
-    The `functionConfig` does not count, although kustomize includes it in the items of a generator.
+    The KRM function's configuration object, which kustomize may add to the list, does not count.
     """
     return any(_contains_agent_manifest(item.value) for item in items)
 
@@ -299,7 +310,10 @@ def serialize_item(item: Item) -> bytes:
 
 
 def merge_objects(items: Sequence[Item], objects: Mapping[str, Any]) -> list[Item]:
-    """Add rendered objects to the items, replacing existing copies in place and appending the rest."""
+    """Return a ResourceList's `items` with the rendered `objects` added.
+
+    An object replaces the item with the same API group, kind, namespace and name, or else is appended.
+    """
     pending = {_identity(value): (path, value) for path, value in objects.items()}
     result = []
     for item in items:

@@ -1,8 +1,9 @@
 """The Git merge driver, which renders a conflicting output file from the merged source manifests.
 
-Git passes a driver three versions of a file, but not the commits that they come from. The driver therefore
-identifies the commits (`find_operation`), merges them in memory (`merge_trees`) and renders the result
-(`render_merged`). If that fails, it merges kustomizations as sets and adds conflict markers to other files.
+Git passes a driver three versions of a file, but not the commits that they come from. The driver
+therefore identifies the commits (`find_operation`), merges them in memory (`merge_trees`) and
+renders the result (`render_merged`). If rendering fails, a kustomization is merged by applying the
+entries that each branch added and removed. Any other file gets conflict markers.
 """
 
 from __future__ import annotations
@@ -83,9 +84,10 @@ class UnmergeableError(RenderError):
 
 
 def merge_file(base: Path, ours: Path, theirs: Path, path: str, label: str) -> MergeResult:
-    """Merge three versions of the file at `path` and write the result to `ours`.
+    """Merge three versions of the output file at `path`, and write the result to `ours`.
 
-    `label` is Git's name for the other side, or "" if it is unknown.
+    `label` is Git's conflict marker label for `theirs`, or "" if unknown. It helps to identify the
+    commit that a rebase or cherry-pick is applying.
     """
     contents = _read_versions(base, ours, theirs)
     git = GitRunner(find_work_tree())
@@ -144,9 +146,11 @@ def _check_lock(side: str, text: bytes, path: str, owner: Owner) -> None:
 
 
 def _lock_status(git: GitRunner, owner: Owner | None, rendered: RenderedFile) -> MergeResult:
-    """Decide whether Git may treat a newly rendered lock as resolved.
+    """Decide whether to tell Git that a lock's merge conflict is resolved after rendering it again.
 
-    The lock's ActorTemplates must be in the merged tree, or be about to be added by the merge hook.
+    A merge driver can write only the conflicting file. The conflict therefore counts as resolved only if
+    the ActorTemplates that the lock names already exist, or if the `pre-merge-commit` hook will write
+    them.
     """
     message = f"rendered the lock of {owner} from the merged manifests"
     if rendered.complete:
@@ -172,7 +176,11 @@ def _merge_without_rendering(
 
 
 def _try_list_merge(ours: Path, location: PathInfo, contents: FileVersions) -> bool:
-    """Merge the file as a set of entries if it is a kustomization, and return whether that worked."""
+    """Merge a kustomization by applying the entries that each branch added and removed.
+
+    Write the result to `ours` and return True. Return False if the file is not a kustomization or cannot
+    be merged this way.
+    """
     if location.role is not FileRole.KUSTOMIZATION:
         return False
     merged = merge_kustomizations(contents.base, contents.ours, contents.theirs)
@@ -224,9 +232,11 @@ class MergedTree:
 def find_operation(
     git: GitRunner, path: str, contents: FileVersions, merged: Sequence[str], label: str
 ) -> MergeOperation | None:
-    """Find the commits whose versions of `path` match `contents`, or return None.
+    """Work out which commits Git is merging, rebasing or cherry-picking, or return None.
 
-    `merged` lists the heads of a running `git merge`. `label` is Git's name for the other side.
+    Git gives a merge driver only the versions of one file, `contents`, so look for commits that have
+    those versions at `path`. The commits in `merged`, from a running `git merge`, are tried first.
+    `label` is Git's conflict marker label for the incoming side, which may start with a commit ID.
     """
     if "\n" in path:
         return None
@@ -409,7 +419,11 @@ def _first_error(diagnostics: Iterable[Diagnostic]) -> str:
 
 @dataclass(frozen=True, slots=True)
 class _Kustomization:
-    """A generated kustomization's list: the files of `pair`'s ConfigMap generator, or else `resources`."""
+    """The paths that a generated kustomization lists.
+
+    If `pair` is set, `entries` are the files in that pair's `configMapGenerator`. Otherwise they are the
+    kustomization's `resources`.
+    """
 
     entries: frozenset[str]
     pair: PairRef | None = None
@@ -417,10 +431,11 @@ class _Kustomization:
 
 
 def merge_kustomizations(base: bytes, ours: bytes, theirs: bytes) -> bytes | None:
-    """Merge generated kustomizations as sets, applying the additions and removals of both sides.
+    """Merge generated kustomizations by applying the entries that each branch added and removed.
 
-    An empty `base` means that both sides added the file. Return None if a version was edited by hand, the
-    versions are for different pairs or layouts, or the merged ConfigMap would be empty.
+    An empty `base` means that both branches created the file. Return None if a version was edited by
+    hand, if one generates a ConfigMap that another does not, or if the merged ConfigMap would have no
+    files.
     """
     our_list, their_list = _parse_kustomization(ours), _parse_kustomization(theirs)
     base_list = (

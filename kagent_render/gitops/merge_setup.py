@@ -49,9 +49,9 @@ exec {_HOOK_COMMAND}
 
 
 def install_driver() -> Iterator[str]:
-    """Install the driver in the current clone, yielding a message after each step.
+    """Install the Git merge driver for rendered files in this clone, yielding progress messages.
 
-    Existing settings and hooks are never overwritten.
+    Existing Git settings and hooks are never overwritten.
     """
     git = GitRunner(find_work_tree())
     try:
@@ -153,7 +153,10 @@ def _display_path(path: Path) -> str:
 
 
 def update_attributes(text: str, outputs: Iterable[str]) -> str:
-    """Replace the kagent-render section of a Git attributes file with rules for `outputs`."""
+    """Return the Git attributes `text` with merge driver rules for the directories in `outputs`.
+
+    The rules replace any section between `# kagent-render: begin` and `# kagent-render: end`.
+    """
     kept = re.sub(rf"^{_BEGIN}\n.*?^{_END}\n", "", text, flags=re.MULTILINE | re.DOTALL)
     if kept and not kept.endswith("\n"):
         kept += "\n"
@@ -164,7 +167,7 @@ def update_attributes(text: str, outputs: Iterable[str]) -> str:
 
 
 def _format_pattern(directory: str, pattern: str) -> str:
-    """Build an attributes pattern that matches `directory` literally, quoting it if necessary."""
+    """Return `/<directory>/<pattern>` for Git attributes, escaping special characters in `directory`."""
     path = f"/{_GLOB_CHARACTERS.sub(lambda match: chr(92) + match[0], directory)}/{pattern}"
     if re.fullmatch(r"[!-~]+", path) and '"' not in path:
         return path

@@ -33,7 +33,7 @@ from kagent_render.source.readers import GitRevision
 STATEMENT_TYPE: Final = "https://in-toto.io/Statement/v1"
 PREDICATE_TYPE: Final = "https://slsa.dev/provenance/v1"
 BUILD_TYPE: Final = "https://render.kagent.dev/buildtypes/render/v1"
-"""The parameters of this build type are described in docs/guides/ci.md."""
+"""The SLSA `buildType` in provenance statements. See docs/guides/ci.md for its parameters."""
 
 DEFAULT_BUILDER: Final = "https://render.kagent.dev/kagent-render"
 
@@ -48,7 +48,10 @@ _SHA256 = "sha256:"
 
 @dataclass(frozen=True, slots=True)
 class ResourceDescriptor:
-    """An in-toto resource descriptor. `digests` holds pairs of algorithm name and hex digest."""
+    """A file, image or artifact as listed in an in-toto provenance statement.
+
+    `digests` holds (algorithm name, hex digest) tuples.
+    """
 
     name: str = ""
     uri: str = ""
@@ -172,7 +175,7 @@ def _repository_path(root: Root, path: str) -> str:
 
 
 def _root_path(root: Root) -> str:
-    """Return the root's path relative to its repository or, outside Git, to the selected directory."""
+    """Return a project's path relative to its repository or, outside Git, to the PATH argument."""
     if root.repository is not None:
         return root.repo_path
     return "" if root.prefix.startswith("..") else root.prefix
@@ -217,7 +220,7 @@ def _is_committed(run: RootRun, commit: Reader) -> bool:
 
 
 def pair_dependencies(compiled: CompiledPair) -> Iterator[ResourceDescriptor]:
-    """Yield a pair's runtime images and artifacts."""
+    """Yield a provenance entry for each runtime image and artifact that a pair uses."""
     for boundary, _ in compiled.boundaries:
         yield describe_image(boundary.bundle.image)
     for resolved in compiled.resolved.values():
@@ -226,7 +229,7 @@ def pair_dependencies(compiled: CompiledPair) -> Iterator[ResourceDescriptor]:
 
 
 def agent_dependencies(compiled: CompiledAgent) -> Iterator[ResourceDescriptor]:
-    """Yield the images of a PlatformAgent's rendered plugins."""
+    """Yield a provenance entry for the image of each AgentPlugin rendered for a PlatformAgent."""
     for plugin in compiled.rendered:
         image = compiled.image_of(plugin)
         if image is not None:
@@ -234,7 +237,7 @@ def agent_dependencies(compiled: CompiledAgent) -> Iterator[ResourceDescriptor]:
 
 
 def describe_image(reference: str, digest: str = "") -> ResourceDescriptor:
-    """Describe an image. `digest` is used if the reference does not include one."""
+    """Build the provenance entry for an image. `digest` is used if `reference` does not include one."""
     name, _, embedded_digest = reference.partition("@")
     pinned = (embedded_digest or digest).removeprefix(_SHA256)
     return ResourceDescriptor(
@@ -243,7 +246,7 @@ def describe_image(reference: str, digest: str = "") -> ResourceDescriptor:
 
 
 def describe_artifact(identity: Mapping[str, object], tree_digest: str) -> ResourceDescriptor:
-    """Describe an artifact from its source identity and content digest, as recorded in a lock."""
+    """Build the provenance entry for an artifact from the source and content digest in its lock."""
     source = parse_identity(dict(identity))
     tree = (TREE_DIGEST, tree_digest.removeprefix(_SHA256))
     notes = (("path", source.path),) if source.path else ()

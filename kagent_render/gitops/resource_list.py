@@ -39,7 +39,7 @@ _INDEX_ANNOTATIONS: Final = (f"{_INTERNAL_PREFIX}index", "config.kubernetes.io/i
 
 Result = dict[str, Any]
 _ITEM_PATH: Final = re.compile(r"(?P<path>items/(?P<number>\d{6,})\.yaml)(?::\d+)*")
-"""Matches a made-up file name such as `items/000001.yaml` and its position, to replace them in messages."""
+"""Matches the file names that `krm.input_files` gives to input objects, plus any `:line:column`."""
 
 
 class ResourceListError(RenderError):
@@ -48,7 +48,11 @@ class ResourceListError(RenderError):
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Item:
-    """One object in a ResourceList, held both as its original YAML node and as data without Secret values."""
+    """One object in a ResourceList.
+
+    `node` is the original YAML, used to write the object back unchanged. `value` is the parsed data,
+    with the values of Secrets removed.
+    """
 
     value: Any
     node: Node
@@ -56,14 +60,14 @@ class Item:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class ResourceList:
-    """The input of a KRM function."""
+    """The objects and settings that kustomize or kpt passes to a function on stdin."""
 
     version: str = VERSIONS[0]
     items: tuple[Item, ...] = ()
     config: Item | None = None
 
     def dump(self, items: Iterable[Item], results: Sequence[Mapping[str, Any]]) -> bytes:
-        """Serialize the function's output, with the original API version and `functionConfig`."""
+        """Return the output ResourceList as YAML, keeping the input's API version and `functionConfig`."""
         entries = [
             (_string_node("apiVersion"), _string_node(self.version)),
             (_string_node("kind"), _string_node(KIND)),
@@ -107,14 +111,17 @@ def read_resource_list(data: bytes) -> ResourceList:
 
 
 def _get_field(node: Node, name: str) -> Node | None:
-    """Return the value of a key. If the key is repeated, the last value wins."""
+    """Return the value of the key `name` in a YAML mapping. If the key is repeated, use the last."""
     entries = node.value if isinstance(node, MappingNode) else []
     matches = [value for key, value in entries if isinstance(key, ScalarNode) and key.value == name]
     return matches[-1] if matches else None
 
 
 def without_entries(node: Node, path: Sequence[str], is_dropped: Callable[[str], bool]) -> Node:
-    """Copy `node`, dropping matching keys from the mapping at `path`. Drop the mapping too if it is empty."""
+    """Copy a YAML node, removing the keys that `is_dropped` accepts from the mapping at `path`.
+
+    If no keys remain in that mapping, the mapping is removed too.
+    """
     if not isinstance(node, MappingNode):
         return node
     entries = []
@@ -130,19 +137,19 @@ def without_entries(node: Node, path: Sequence[str], is_dropped: Callable[[str],
 
 
 def make_node(value: Any) -> Node:
-    """Convert plain data to a node, quoting scalars that parsers could interpret differently."""
+    """Convert plain data to a YAML node, quoting strings such as `yes` that parsers could misread."""
     node = yaml.compose(yaml_writer.dump_yaml(value), yaml.CSafeLoader)
     assert node is not None
     return node
 
 
 def make_item(value: Any) -> Item:
-    """Convert plain data to an item."""
+    """Wrap a Kubernetes object, given as plain data, as an entry for a ResourceList's `items`."""
     return Item(value, make_node(value))
 
 
 def dump_node(node: Node) -> bytes:
-    """Serialize a node, preserving the text and quoting of its scalars."""
+    """Serialize a YAML node, preserving the text and quoting of its scalars."""
     _unfold_scalars(node)
     text = yaml.serialize(
         node, Dumper=yaml.CSafeDumper, allow_unicode=True, width=_UNLIMITED_WIDTH, encoding="utf-8"
@@ -152,7 +159,7 @@ def dump_node(node: Node) -> bytes:
 
 
 def _unfold_scalars(node: Node) -> None:
-    """Change folded scalars to literal style, because folding them again could move line breaks."""
+    """Change YAML `>` blocks to literal blocks, so that writing them cannot move their line breaks."""
     pending, seen = [node], set()
     while pending:
         current = pending.pop()
@@ -208,7 +215,7 @@ def with_annotations(value: Mapping[str, Any], extra: Mapping[str, str]) -> dict
 
 
 def path_annotations(path: str) -> dict[str, str]:
-    """Return the annotations that make an object the first document in the file at `path`."""
+    """Return the annotations that tell kpt to write an object as the first document in `path`."""
     return {**dict.fromkeys(_PATH_ANNOTATIONS, path), **dict.fromkeys(_INDEX_ANNOTATIONS, "0")}
 
 
@@ -225,8 +232,9 @@ def get_source_location(value: object) -> tuple[str, int | None] | None:
 def diagnostic_to_result(diagnostic: Diagnostic, items: Mapping[str, Item], root: str = "") -> Result:
     """Convert a diagnostic to an entry in a ResourceList's `results`, omitting empty fields.
 
-    `items` holds the input objects under the made-up file names that the compiler saw, such as
-    `items/000001.yaml`. Any other path in the diagnostic is a real file, relative to `root`.
+    The compiler knows input objects by generated file names, such as `items/000001.yaml`. `items` maps
+    those names back to the objects, so that the entry can name the user's original file. Any other path
+    in the diagnostic is a real file in the project directory `root`.
     """
     item = items.get(diagnostic.source.path) if diagnostic.source is not None else None
     result: Result = {
@@ -250,13 +258,17 @@ def diagnostic_to_result(diagnostic: Diagnostic, items: Mapping[str, Item], root
 
 
 def error_result(message: str, hint: str | None = None) -> Result:
-    """Return an error result that does not refer to an object."""
+    """Build an entry for a ResourceList's `results` for an error that concerns no particular object."""
     tags = {"tags": {"hint": printable(hint)}} if hint else {}
     return {"message": printable(message), "severity": "error", **tags}
 
 
 def _describe_item(match: re.Match[str], items: Mapping[str, Item]) -> str:
-    """Replace a made-up name like `items/000001.yaml` with the object's real path or list position."""
+    """Return the name to show the user for an input object that a diagnostic message mentions.
+
+    `match` is the compiler's internal name for the object, such as `items/000003.yaml`. The result is
+    the file that kustomize or kpt read the object from or, if that is unknown, "item 3".
+    """
     item = items.get(match["path"])
     if item is None:
         return match[0]
@@ -277,7 +289,11 @@ def _resource_ref(ref: ObjectRef | None) -> dict[str, str] | None:
 
 
 def _file_ref(diagnostic: Diagnostic, item: Item | None, root: str) -> dict[str, Any] | None:
-    """Return the original file of an item, or the path of a project file such as a lock."""
+    """Return the `file` field of a ResourceList result, which tells the user where a problem is.
+
+    For an input object, `item`, this is the file that kustomize or kpt read it from. Otherwise it is a
+    file in the project, such as a lock.
+    """
     if item is not None:
         location = get_source_location(item.value)
         if location is None:

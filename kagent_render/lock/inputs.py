@@ -23,7 +23,10 @@ _FIELD_DIGEST_LENGTH: Final = 12
 
 @dataclass(frozen=True, slots=True)
 class CompiledPair:
-    """A compiled pair, with one manifest per boundary. `resolved` is keyed by template name."""
+    """A compiled pair, with one ActorTemplate per boundary.
+
+    `resolved` maps each AgentTemplate's name to its resolved model, prompt, tools and skills.
+    """
 
     pair: PairRef
     target: str
@@ -35,7 +38,7 @@ class CompiledPair:
 
 
 class SpecDigests:
-    """The digest of each object's spec, with defaults applied."""
+    """The digest of each source object's `spec`, computed after filling in default values."""
 
     def __init__(self, by_ref: Mapping[ObjectRef, str]) -> None:
         self.by_ref = by_ref

@@ -1,7 +1,7 @@
 """Read and write lock files, and compute their revision digests.
 
-`read_lock_file` holds the checks that apply to both kinds of lock. The codec for pair locks is at the end of
-this module, and the one for PlatformAgent locks is in `agentplugin.lock`.
+Pairs and PlatformAgents have different lock formats. `read_lock_file` runs the checks common to
+both. The pair format is implemented here, and the PlatformAgent format in `agentplugin.lock`.
 """
 
 from __future__ import annotations
@@ -89,7 +89,7 @@ class LockSection(BaseModel):
 
     @classmethod
     def decode(cls, value: Any, path: FieldPath) -> Self:
-        """Validate the value at `path`, raising LockSchemaError for the first invalid field."""
+        """Parse `value`, the part of a lock at field `path`. Raise LockSchemaError if it is invalid."""
         try:
             return cls.model_validate(value)
         except ValidationError as error:
@@ -99,7 +99,7 @@ class LockSection(BaseModel):
 
     @classmethod
     def encode(cls, lock: object, **overrides: Any) -> dict[str, Any]:
-        """Return a JSON-compatible dict of the attributes of `lock` that are fields of this class."""
+        """Serialize this section of a lock as a dict, reading each field from `overrides` or `lock`."""
         values = {name: getattr(lock, name) for name in cls.model_fields} | overrides
         return cls.model_construct(**values).model_dump(mode="json", by_alias=True, exclude_defaults=True)
 
@@ -120,7 +120,7 @@ class _CommonSpec(LockSection):
 
 
 class LockHeader(LockSection):
-    """The fields that every kind of lock has."""
+    """The fields that pair locks and PlatformAgent locks have in common."""
 
     metadata: _Metadata
     spec: _CommonSpec
@@ -346,7 +346,7 @@ def _make_problem(
 
 
 class _PairSpec(LockSection):
-    """The `spec` of a pair lock, in file order."""
+    """The `spec` of a pair's lock. Fields are written to the file in the order declared here."""
 
     target: str
     harness: LockedHarness
@@ -385,7 +385,7 @@ def to_document(lock: Lock) -> dict[str, Any]:
 
 
 def set_retained(document: dict[str, Any], retained: Iterable[RetainedRevision]) -> None:
-    """Replace `spec.retained` in a lock document. This does not change its revision."""
+    """Replace the list of retained revisions in a lock document. Its revision digest stays valid."""
     document["spec"]["retained"] = [
         {"revision": earlier.revision, "actorTemplates": sorted(earlier.actor_templates)}
         for earlier in retained
@@ -398,7 +398,7 @@ def seal_lock(lock: Lock) -> Lock:
 
 
 def seal_with_document(lock: Lock) -> tuple[Lock, dict[str, Any]]:
-    """Set a lock's revision digest, and return the lock together with its `to_document` form."""
+    """Compute a lock's revision digest, and return the updated lock as both an object and a dict."""
     document = to_document(lock)
     spec = document["spec"]
     spec["revision"] = document_revision(spec)

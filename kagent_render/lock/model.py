@@ -49,7 +49,10 @@ class LockSchema:
 
 @dataclass(frozen=True, slots=True)
 class LockedHarness:
-    """The pair's Harness. `fields` maps each top-level spec field to a short digest."""
+    """The pair's Harness, as recorded in its lock.
+
+    `fields` holds a short digest of each top-level spec field, so that `check` can name an edited field.
+    """
 
     api_version: str
     name: str
@@ -74,7 +77,11 @@ class LockedTemplate:
 
 @dataclass(frozen=True, slots=True)
 class LockedBinding:
-    """A sub-agent binding. `boundary` is the path of the boundary that the sub-agent runs in."""
+    """A sub-agent binding, as recorded in a lock.
+
+    `boundary` identifies the sandbox that the sub-agent runs in. It is the binding path of that
+    sandbox's top agent, or empty for the root agent's sandbox.
+    """
 
     path: str
     isolation: str
@@ -84,7 +91,7 @@ class LockedBinding:
 
 @dataclass(frozen=True, slots=True)
 class LockedPrompt:
-    """An agent's final system prompt. `template` is true if it was rendered from a template."""
+    """An agent's final system prompt. `template` is true if it was expanded from a Go template."""
 
     path: str
     template: StrictBool
@@ -126,7 +133,7 @@ class LockedPluginManifest:
 
 @dataclass(frozen=True, slots=True)
 class LockedArtifact:
-    """A pinned artifact. `source` has the same structure as a source block in an AgentTemplate."""
+    """An artifact's location and digests. `source` is its OCI, Git or S3 reference."""
 
     source: JsonObject
     tree_digest: str
@@ -150,7 +157,8 @@ class LockedHeader:
 class LockedCredential:
     """An environment variable that comes from a Secret key. The Secret's value is never recorded.
 
-    On targets with an egress gateway, `bindings` lists the headers that receive the credential.
+    If the Substrate version has an egress gateway, `bindings` lists the hosts and HTTP headers for which
+    that gateway adds the credential to outgoing requests.
     """
 
     boundary: str
@@ -163,9 +171,10 @@ class LockedCredential:
 
 @dataclass(frozen=True, slots=True)
 class LockedEgress:
-    """The origins that a boundary may connect to, as `scheme://host:port`.
+    """The servers that a boundary may connect to, each as `scheme://host:port`.
 
-    `rules` is the egress policy in protojson form, or None if the target has no egress policies.
+    `rules` holds the matching rules for Substrate's egress gateway, as protobuf JSON. It is None for
+    Substrate API versions that have no such rules.
     """
 
     boundary: str

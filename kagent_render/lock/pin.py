@@ -124,7 +124,7 @@ def _setting_digest(value: str | None) -> str:
 def used_settings(bundle: Bundle, policy: Policy) -> Iterator[tuple[str, str | None]]:
     """Yield (field, value) for each RenderConfig field that affects a boundary.
 
-    Only these fields are pinned, so editing any other field does not make the lock stale.
+    The lock records a digest of each one as an input, so that `check` can name an edited setting.
     """
     harness = bundle.harness
     yield "spec.controller.name", policy.controller_name

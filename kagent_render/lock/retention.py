@@ -82,7 +82,10 @@ def _parse_names(lines: bytes) -> list[str]:
 
 
 def merge_histories(first: LockHistory, other: LockHistory) -> LockHistory:
-    """Combine the histories from both sides of a Git merge, keeping `first`'s revision as current."""
+    """Combine the revisions listed by two versions of a lock in a Git merge.
+
+    The current revision of `first` stays current. All other revisions from both locks become retained.
+    """
     earlier: dict[str, RetainedRevision] = {}
     for entry in (other.current, *first.retained, *other.retained):
         if entry.revision != first.current.revision:
@@ -91,7 +94,7 @@ def merge_histories(first: LockHistory, other: LockHistory) -> LockHistory:
 
 
 def encode_histories(histories: Mapping[str, LockHistory]) -> bytes:
-    """Serialize histories, keyed by lock path, for the cache."""
+    """Serialize each lock's current and retained revisions as JSON, keyed by lock path, for caching."""
     return json.dumps(
         {
             path: [[entry.revision, *entry.actor_templates] for entry in (history.current, *history.retained)]
@@ -152,11 +155,10 @@ def select_retained(
 
 
 def descends_from(working: LockHistory, committed: LockHistory) -> bool:
-    """Return whether the lock in the working tree continues the history of the committed lock.
+    """Return whether the working tree's lock appears to be rendered on top of the committed lock.
 
-    It does if it lists the committed lock's current revision, or still uses all ActorTemplates of that
-    revision. Otherwise it may come from another branch or an older commit, so a revision that is missing
-    from it was not necessarily pruned.
+    That is the case if `working` lists the committed lock's current revision, or still uses all of that
+    revision's ActorTemplates. A lock copied from another branch or an older commit usually does neither.
     """
     known = {working.current.revision, *(earlier.revision for earlier in working.retained)}
     same = set(committed.current.actor_templates) <= set(working.current.actor_templates)
@@ -206,7 +208,10 @@ def drop_pruned(
 def intersect_history(
     history: LockHistory, other: LockHistory | None, in_use: Collection[str] = frozenset()
 ) -> LockHistory:
-    """Drop retained revisions that `other` does not list, except for ActorTemplates that are in use."""
+    """Return `history` with only the retained revisions that also appear in the `other` lock.
+
+    ActorTemplates named in `in_use` are always kept, because running instances need them.
+    """
     known = {other.current.revision, *(earlier.revision for earlier in other.retained)} if other else set()
     kept = (
         earlier

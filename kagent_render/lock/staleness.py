@@ -28,20 +28,20 @@ class StaleCause:
 
 
 RENDERER_CHANGED: Final = StaleCause("this version of kagent-render renders the same inputs differently")
-"""The fallback cause when no input has changed."""
+"""The explanation given for a stale lock when none of its inputs has changed."""
 
 
 def find_causes(old: Lock, new: Lock) -> list[StaleCause]:
-    """List the root causes of the differences between two locks, source edits first."""
+    """List the reasons why the `old` lock differs from `new`, starting with edits to manifests."""
     causes = list(dict.fromkeys((*_source_causes(old, new), *_renderer_causes(old, new))))
     return causes or list(_bookkeeping_causes(old, new)) or [RENDERER_CHANGED]
 
 
 def only_renderer_changed(old: Lock, new: Lock, custom_records: Collection[str] = ()) -> bool:
-    """Return whether the locks differ only because different kagent-render versions wrote them.
+    """Return whether two locks differ only because different kagent-render versions wrote them.
 
-    Built-in capability records can change with an upgrade. `custom_records` names the records that the
-    user maintains, so the result is False if the pair uses one of those and it changed.
+    A change to a built-in capability record counts as a version difference. A change to one of the
+    user's own capability records, named in `custom_records`, does not.
     """
     same_record = old.capabilities == new.capabilities or new.capabilities.record not in custom_records
     return same_record and old.retained == new.retained and not list(_source_causes(old, new))
@@ -69,7 +69,7 @@ def _harness_causes(old: LockedHarness, new: LockedHarness) -> Iterator[StaleCau
 
 
 def _template_causes(old: Iterable[LockedTemplate], new: Iterable[LockedTemplate]) -> Iterator[StaleCause]:
-    """Compare templates by name, so that a template bound several times is reported once."""
+    """Yield the AgentTemplate edits between two locks, once even if a template is bound many times."""
     before = {template.name: template for template in old}
     after = {template.name: template for template in new}
     for name in sorted(before.keys() & after.keys()):
@@ -94,7 +94,11 @@ def api_version_cause(kind: str, name: str) -> StaleCause:
 def _spec_causes(
     kind: str, name: str, old: Mapping[str, str], new: Mapping[str, str], *, version_changed: bool
 ) -> Iterator[StaleCause]:
-    """Yield the edits to an object's spec. If its `apiVersion` changed, ignore added and removed fields."""
+    """Describe each edited spec field of an object, given the field digests from two locks.
+
+    If the object's `apiVersion` changed, compare only the fields in both locks, because API versions can
+    have different fields.
+    """
     if not version_changed:
         yield from field_causes(kind, name, old, new)
     elif in_both := {field for field in old.keys() & new.keys() if old[field] != new[field]}:
@@ -106,7 +110,11 @@ def _spec_causes(
 def field_causes(
     kind: str, name: str, old: Mapping[str, str], new: Mapping[str, str]
 ) -> Iterator[StaleCause]:
-    """Yield a cause for each changed top-level field. If there is none, report the whole spec as edited."""
+    """Describe each added, removed or edited spec field, given the field digests from two locks.
+
+    Call this for an object whose spec is known to have changed. If no field digest differs, it yields a
+    general "was edited" message.
+    """
     edited = [field for field in sorted({*old, *new}) if old.get(field) != new.get(field)]
     for field in edited:
         verb = (
@@ -183,7 +191,7 @@ class ContentMismatch:
 
 
 def changed_artifacts(old: Lock, new: Lock) -> Iterator[ContentMismatch]:
-    """Yield the first digest mismatch for each artifact that both locks pin."""
+    """Yield one mismatch for each artifact with the same source but different content in two locks."""
     before = {key: digest for artifact in old.artifacts for key, _, digest in _artifact_digests(artifact)}
     for artifact in new.artifacts:
         differing = (
@@ -197,9 +205,10 @@ def changed_artifacts(old: Lock, new: Lock) -> Iterator[ContentMismatch]:
 def _artifact_digests(
     artifact: LockedArtifact,
 ) -> Iterator[tuple[tuple[str, frozenset[str] | str], str | None, str]]:
-    """Yield (key, skill name, digest) for an artifact's selected skills together, then for each skill.
+    """Yield an artifact's digests as (key, skill name, digest), for comparison with another lock.
 
-    The first item has no skill name. The key is used to find the corresponding digest in another lock.
+    The first digest covers all the skills used from the artifact, so its skill name is None. One digest
+    per skill follows. Digests with the same key should be equal in both locks.
     """
     source = compact_json(dict(artifact.source))
     yield (source, frozenset(skill.name for skill in artifact.skills)), None, artifact.tree_digest

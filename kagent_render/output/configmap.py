@@ -24,7 +24,7 @@ CONTENT_LABEL: Final = "render.kagent.dev/carries"
 """The label that selects all generated ConfigMaps. Its value is always `actortemplates`."""
 
 PAIR_ANNOTATION: Final = "render.kagent.dev/pair"
-"""The annotation for `namespace/harness/template`, which does not fit in a label."""
+"""The annotation that holds a ConfigMap's pair name, which is not a valid label value."""
 
 # Client-side apply copies the object into an annotation, and annotations are limited to 256 KiB.
 _ARGOCD_ANNOTATIONS: Final = {"argocd.argoproj.io/sync-options": "ServerSideApply=true"}
@@ -35,7 +35,10 @@ _MAX_KEY_LENGTH: Final = 253
 
 @dataclass(frozen=True, slots=True)
 class PairConfigMap:
-    """A pair's ConfigMap. `files` is keyed by path relative to the pair's directory."""
+    """The ConfigMap that delivers a pair's lock and ActorTemplates to the cluster.
+
+    `files` maps paths, relative to the pair's output directory, to their contents.
+    """
 
     pair: PairRef
     files: Mapping[str, bytes]
@@ -69,15 +72,14 @@ class PairConfigMap:
 
     @property
     def _allows_substitution(self) -> bool:
-        """Whether Flux variable substitution can stay enabled, because no file contains `${`."""
+        """True if no file contains `${`, which Flux variable substitution would otherwise rewrite."""
         return not flux_annotations(content.decode() for content in self.files.values())
 
 
 def build_generator(pair: PairRef, paths: Iterable[str], *, substitution: bool) -> dict[str, Any]:
-    """Build a pair's `configMapGenerator` entry.
+    """Build the kustomize `configMapGenerator` entry that puts a pair's files in a ConfigMap.
 
-    If `substitution` is false, an annotation disables Flux variable substitution. The files come last, one
-    per line, to keep Git merges simple.
+    If `substitution` is false, an annotation stops Flux from expanding `${...}` in those files.
     """
     options = {
         "disableNameSuffixHash": True,
@@ -107,7 +109,7 @@ def _pair_hash(pair: PairRef) -> str:
 
 
 def _labels(pair: PairRef) -> dict[str, str]:
-    """Return the labels, omitting any name that is too long for a label value."""
+    """Return the labels of a pair's ConfigMap, omitting Harness or template names over 63 characters."""
     names = {"kagent.dev/agent-template": pair.template, "kagent.dev/harness": pair.harness}
     return {
         "app.kubernetes.io/managed-by": "kagent",

@@ -39,9 +39,10 @@ _FLOCK_UNSUPPORTED: Final = (errno.EBADF, errno.EINVAL, errno.ENOLCK, errno.ENOT
 
 
 class DiskOutput:
-    """The directory `output` inside `root`. Use it as a context manager.
+    """Reads and writes the directory `root/output` on disk. Use it as a context manager.
 
-    Symlinks are followed in `root` itself but never below it. Listings stop at `max_depth` path segments.
+    The path `root` may contain symlinks, but symlinks inside that directory are never followed.
+    `entries` lists at most `max_depth` levels.
     """
 
     def __init__(self, root: Path, output: str, max_depth: int = MAX_OUTPUT_DEPTH) -> None:
@@ -276,7 +277,7 @@ class TrackedOutput(DiskOutput):
         self._directories = frozenset(directory for path in planned for directory in parent_directories(path))
 
     def entries(self) -> list[OutputEntry]:
-        """List staged, planned and temporary files, and entries that are in the way of a planned file."""
+        """List the output directory, hiding untracked files that `render --staged` must leave alone."""
         return [entry for entry in super().entries() if self._is_visible(entry)]
 
     def has_untracked(self) -> bool:
@@ -321,7 +322,10 @@ def lock_output(
 
 
 def _try_acquire(output: DiskOutput) -> int | None:
-    """Return a locked descriptor, or None if another process holds the lock or replaced the directory."""
+    """Try to `flock` the output directory, and return the file descriptor that holds the lock.
+
+    Return None if another process holds the lock, or replaced the directory while it was being locked.
+    """
     descriptor = output.open_descriptor()
     if _try_flock(descriptor):
         current = output.open_descriptor()

@@ -25,7 +25,7 @@ from kagent_render.target import base as target
 ATTRIBUTES: Final = ".gitattributes"
 
 COMPONENT_FILES: Final = ("configmap.yaml", "gateway.yaml", "status.yaml")
-"""A PlatformAgent's files, apart from its lock and kustomization."""
+"""The names of a PlatformAgent's output files, apart from its lock and kustomization."""
 
 MAX_OUTPUT_DEPTH: Final = 5
 """The number of segments in the deepest output path, which is an ActorTemplate manifest."""
@@ -111,7 +111,10 @@ def temporary_path(path: str) -> str:
 
 
 def temporary_target(path: str) -> str | None:
-    """Return the destination of a temporary file, or None if `path` is not a renderer temporary file."""
+    """Return the output path that a temporary file from `temporary_path` was to be renamed to.
+
+    Return None if `path` is not such a temporary file.
+    """
     match = _TEMPORARY.fullmatch(path)
     target = match[1] + match[2] if match else ""
     return target if classify_path(target) is not None else None
@@ -160,7 +163,7 @@ def _role_in_pair(pair: PairRef, path: str) -> FileRole | None:
 
 
 def _is_named_for(pair: PairRef, name: str) -> bool:
-    """Return whether an ActorTemplate name has this pair's prefix and a hash suffix."""
+    """Return whether an ActorTemplate name starts with `<template>-<harness>` and ends in a hash."""
     prefix = f"{pair.template}-{pair.harness}"[:_MAX_PREFIX_LENGTH].rstrip("-.")
     # Some targets replace dots in names with hyphens.
     has_prefix = name.startswith((f"{prefix}-", f"{prefix}-".replace(".", "-")))

@@ -20,15 +20,19 @@ CONFIG_MAP: Final = "ConfigMap"
 ACTOR_TEMPLATE: Final = "ActorTemplate"
 
 HEADER: Final = "# Written by kagent-render: edits are replaced.\n"
-"""The first line of generated shared files. It marks them as safe to delete when they become obsolete."""
+"""The first line of generated kustomizations and `.gitattributes`.
+
+It distinguishes them from a user's files of the same name, which must not be deleted.
+"""
 
 LOCK_MERGE_DRIVER: Final = "kagent-render"
 """The name of the Git merge driver for locks. If it is not installed, Git merges locks as text."""
 
 PACKAGED_ATTRIBUTES: Final = f"*/*/*/{KUSTOMIZATION} merge\n"
-"""A Git attributes rule that turns off union merges for kustomizations that generate a ConfigMap.
+"""A `.gitattributes` rule that uses Git's normal text merge for each pair's kustomization.
 
-A union merge can list a file twice, which kustomize rejects.
+Other kustomizations use `merge=union`, which keeps the lines of both branches. In a
+`configMapGenerator`, that could list a file twice, which kustomize rejects.
 """
 
 # Reviewers read the locks, so only manifests are marked as generated. Union merges keep the kustomization
@@ -122,7 +126,7 @@ class OutputPlan:
 
     @property
     def files(self) -> dict[str, bytes]:
-        """All planned files, sorted by path."""
+        """The content of every file that the output directory should contain, sorted by path."""
         files = {**self.manifests, **self.locks, **self.kustomizations, **self.attributes}
         return dict(sorted(files.items()))
 

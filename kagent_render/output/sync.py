@@ -54,7 +54,7 @@ class Comparison:
 
     @property
     def stale(self) -> tuple[str, ...]:
-        """Every path that writing the plan would change."""
+        """The paths of the output files that need to be created, updated or deleted."""
         return tuple(sorted((*self.missing, *self.changed, *self.orphaned)))
 
 
@@ -83,9 +83,9 @@ def compare_output(plan: OutputPlan, output: OutputReader) -> Comparison:
 
 
 def keep_kustomization(plan: OutputPlan, output: OutputReader) -> OutputPlan:
-    """Add an empty top-level kustomization to a plan that would otherwise delete the generated one.
+    """Return `plan` with an empty top-level kustomization if the project's last pair was removed.
 
-    This keeps `kustomize build` working after the last pair is removed.
+    Otherwise the generated `kustomization.yaml` would be deleted, and `kustomize build` would fail.
     """
     if (
         KUSTOMIZATION in plan.kustomizations
@@ -160,7 +160,11 @@ def _classify_unplanned(plan: OutputPlan, output: OutputReader, paths: list[str]
 
 
 def _managed_owners(plan: OutputPlan, paths: Iterable[str]) -> set[Owner]:
-    """Return the pairs and PlatformAgents with a lock in the plan, or a lock or manifest in `paths`."""
+    """Return the pairs and PlatformAgents whose output directories kagent-render may clean up.
+
+    A directory qualifies if `plan` puts a lock in it, or if the existing files in `paths` include a lock
+    or rendered manifest in it.
+    """
     infos = [classify_path(path) for path in (*plan.locks, *paths)]
     owning = (FileRole.LOCK, FileRole.MANIFEST)
     return {info.owner for info in infos if info and info.owner and info.role in owning}
@@ -171,7 +175,7 @@ def _has_content(output: OutputReader, path: str, content: bytes, *, prefix_only
 
 
 def _find_blocking(plan: OutputPlan, planned: dict[str, bytes], entries: list[OutputEntry]) -> Iterator[str]:
-    """Yield entries that conflict with the plan, such as a symlink or file in place of a directory."""
+    """Yield existing paths that prevent writing the output, such as a file in place of a directory."""
     files = (*planned, *(f"{owner_directory(owner)}/*" for owner in plan.kept))
     directories = {directory for path in files for directory in parent_directories(path)}
     for entry in entries:

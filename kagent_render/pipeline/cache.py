@@ -234,7 +234,11 @@ def program_fingerprint() -> str:
 
 @dataclass(frozen=True, slots=True)
 class CachedPair:
-    """The rendered files of a pair. `manifests` is keyed by ActorTemplate name."""
+    """A pair's rendered files, as stored in the render cache.
+
+    `manifests` maps the names of the current ActorTemplates to their YAML. `retained` names the
+    ActorTemplates kept from earlier revisions.
+    """
 
     revision: str
     lock: bytes
@@ -261,7 +265,7 @@ def decode_pair(content: bytes) -> CachedPair:
 
 
 def root_cache_key(policy: Policy, config: RenderConfig) -> str:
-    """Hash the inputs that all pairs of a root have in common."""
+    """Return the part of the cache key that all pairs share: the program and the project settings."""
     retention = config.retention
     return cache_key(
         [program_fingerprint(), dataclasses.asdict(policy), retention.revisions, retention.protect]
@@ -318,10 +322,10 @@ def _history_key(history: LockHistory) -> list[object]:
 def read_sources(
     reader: Reader, config: RenderConfig, *, use_cache: bool
 ) -> Iterator[tuple[Sources, Callable[[Document], DecodedDocument]]]:
-    """Yield the source documents of a root and a function that decodes one of them.
+    """Yield a project's YAML documents and a function that validates one against its schema.
 
-    Unchanged files come from the cache. The caller must decode every document inside the block, because the
-    results are saved to the cache when the block ends.
+    For unchanged files, both steps use cached results. Call the function on every document inside the
+    `with` block, because new results are saved to the cache when the block ends.
     """
     with open_render_cache(enabled=use_cache) as cache:
         files = ParseCache(cache, program_fingerprint(), reader)
@@ -345,7 +349,7 @@ class ParseCache:
         self._decoded: defaultdict[str, list[DecodedDocument]] = defaultdict(list)
 
     def lookup(self, contents: Mapping[str, bytes]) -> dict[str, list[Document]]:
-        """Return the documents of each file that is in the cache, keyed by path."""
+        """Given file contents by path, return the parsed YAML documents of the files that are cached."""
         digests = {path: hashlib.sha256(data).hexdigest() for path, data in contents.items()}
         keys = {path: self._prefix + digest for path, digest in digests.items()}
         entries = self._cache.get_many(keys.values())
@@ -361,7 +365,7 @@ class ParseCache:
         return documents
 
     def decode(self, document: Document) -> DecodedDocument:
-        """Decode a document, using the cached result if there is one."""
+        """Validate a YAML document and convert it to a typed object, reusing any cached result."""
         cached = self._hits.get(document)
         if cached is not None:
             return cached
@@ -370,7 +374,7 @@ class ParseCache:
         return decoded
 
     def save(self, excluded: Collection[str]) -> None:
-        """Store the newly decoded files in the cache, except for the paths in `excluded`."""
+        """Cache the source files that had to be parsed this time, except for the paths in `excluded`."""
         for path, key in self._misses.items():
             entry = _encode_file_entry(self._decoded[path]) if path not in excluded else None
             if entry is not None:
@@ -378,7 +382,11 @@ class ParseCache:
 
 
 def _encode_file_entry(decoded: Iterable[DecodedDocument]) -> bytes | None:
-    """Serialize the documents of one file. Return None if the file must not be cached."""
+    """Serialize the parsed documents of one source file for the cache.
+
+    Return None to skip caching if the file has diagnostics, may contain credentials, is too large or
+    cannot be represented as JSON.
+    """
     items: list[Any] = []
     for item in decoded:
         if item.diagnostics or item.document.ref.kind in _SECRET_KINDS:

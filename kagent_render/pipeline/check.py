@@ -122,7 +122,7 @@ class RootRun:
 
     @property
     def diagnostics(self) -> list[Diagnostic]:
-        """The diagnostics from compiling and planning. Drift is not included."""
+        """The diagnostics from compiling and building the output, without those about outdated files."""
         return deduplicate([*self.preparation.all_diagnostics, *self.planned.diagnostics])
 
 
@@ -165,7 +165,7 @@ class CheckResult:
         return self.report.changed
 
     def summarize(self) -> ProjectSummary:
-        """Return the Harness statuses, spec digests and ActorTemplates in use, as a controller needs them."""
+        """Return the data that kagent-apply needs to publish status and delete unused ActorTemplates."""
         from kagent_render.pipeline.summary import summarize_root  # Imports pydantic, which is slow.
 
         return summarize_root(self.report, self.run)
@@ -296,7 +296,10 @@ def plan_and_compare(
 
 
 def compare_plan(run: RootRun, output: OutputReader, options: RunOptions) -> RootRun:
-    """Compare an existing plan with a different output directory."""
+    """Return a copy of `run` whose drift is measured against `output`, without compiling again.
+
+    `render --staged` uses this to check the working tree after it has checked the Git index.
+    """
     files, inventory = OutputDiff(run.planned.plan, output, run.config.output), run.preparation.inventory
     return dataclasses.replace(
         run,

@@ -1,4 +1,4 @@
-"""Explain why the rendered files differ from the plan.
+"""Explain why the existing output differs from what `render` would write.
 
 `OutputDiff` finds the files that differ. `DriftReport` (for pairs) and `AgentDriftReport` (for
 PlatformAgents) turn them into diagnostics that point at the input that changed.
@@ -65,7 +65,7 @@ class OutputDiff:
             self.paths_by_owner[parsed.owner if parsed is not None else None].append(path)
 
     def root_path(self, path: str) -> str:
-        """Convert an output path to a path relative to the root."""
+        """Prefix `path` with the output directory, to make it relative to the project."""
         return f"{self._directory}/{path}"
 
     def read(self, path: str) -> bytes:
@@ -173,7 +173,7 @@ class DriftReport:
             yield from self._check_manifests(pair, locked)
 
     def _explain_stale_lock(self, path: str, pair: PairRef, locked: LockedPair) -> Iterator[Diagnostic]:
-        """Explain why the existing lock differs from the planned one."""
+        """Yield diagnostics that explain why a pair's lock is not what `render` would write."""
         from kagent_render.lock.io import LockProblem, LockProblemKind, dump_lock, read_lock
         from kagent_render.lock.model import LockSchema
         from kagent_render.lock.staleness import find_causes
@@ -238,7 +238,7 @@ class DriftReport:
         return resource.document if resource is not None else None
 
     def _check_manifests(self, pair: PairRef, locked: LockedPair) -> Iterator[Diagnostic]:
-        """Report the files of a pair that differ even though its lock is up to date."""
+        """Report a pair's missing or changed output files when its lock is up to date."""
         protection_changed = list(self._find_protection_changes(pair, locked))
         if protection_changed:
             message = f"the manifests of `{pair}` were rendered with a different `spec.retention.protect`"
@@ -251,7 +251,7 @@ class DriftReport:
                 yield self._files.report_drift(path, pair)
 
     def _find_protection_changes(self, pair: PairRef, locked: LockedPair) -> Iterator[str]:
-        """Yield the manifests that differ only because `retention.protect` was toggled."""
+        """Yield the paths of ActorTemplates that are outdated only because of `retention.protect`."""
         compiled = locked.outcome.compiled
         assert compiled is not None
         target = get_target(compiled.target)
@@ -309,7 +309,8 @@ class DriftReport:
     def _target_change_reported(self) -> bool:
         """Return True if a pair has a stale lock or failed to compile.
 
-        The check already fails in that case, so a change to `spec.target` is not reported separately.
+        Either error already fails `check`, so the caller does not add another one about `.gitattributes`
+        having been rendered for a different `spec.target`.
         """
         reasons = (diagnostic.reason for group in self.by_pair.values() for diagnostic in group)
         return self._failed or Reason.LOCK_STALE in reasons
@@ -328,7 +329,11 @@ def changed_paths(comparison: Comparison, output: str) -> list[str]:
 def _find_artifact_use(
     artifact: LockedArtifact, locked: LockedPair
 ) -> tuple[FieldPath, ArtifactSource, AgentTemplate, str]:
-    """Find the first template field that references an artifact, and where the artifact was read from."""
+    """Find the first reference to an artifact in a pair, so that an error can point at it.
+
+    Return the field path, the artifact's source, the AgentTemplate, and where the artifact's files were
+    read from, such as the cache.
+    """
     compiled = locked.outcome.compiled
     assert compiled is not None
     for node in compiled.nodes:
@@ -370,11 +375,11 @@ class AgentDriftReport:
 
     @property
     def findings(self) -> list[Diagnostic]:
-        """All diagnostics."""
+        """The drift diagnostics of all current and deleted PlatformAgents."""
         return [*(diagnostic for group in self.by_agent.values() for diagnostic in group), *self.orphans]
 
     def blockers(self, ref: PlatformAgentRef) -> Iterator[Diagnostic]:
-        """Yield the errors that forbid overwriting the files of a PlatformAgent."""
+        """Yield an error if a newer release wrote a PlatformAgent's lock, to prevent overwriting it."""
         if ref in self.newer:
             yield from self.by_agent[ref]
 
@@ -390,7 +395,7 @@ class AgentDriftReport:
     def _explain_stale_lock(
         self, path: str, ref: PlatformAgentRef, locked: LockedPlatformAgent
     ) -> Iterator[Diagnostic]:
-        """Explain why the existing lock differs from the planned one."""
+        """Yield diagnostics that explain why a PlatformAgent's lock is not what `render` would write."""
         from kagent_render.agentplugin.lock import find_agent_causes, read_agent_lock
         from kagent_render.lock.io import LockProblem, LockProblemKind
 
@@ -441,5 +446,5 @@ class AgentDriftReport:
 
 
 def _entry_line(text: bytes, cause: StaleCause) -> int:
-    """Return the line of the lock that lists a deleted plugin, or 1 if there is none."""
+    """Return the number of the lock's line that lists the AgentPlugin `cause.name`, or else 1."""
     return text.count(b"\n", 0, text.find(f"\n  - name: {cause.name}\n".encode()) + 1) + 1

@@ -48,9 +48,9 @@ def fetch_packages(
 ) -> Packages:
     """Fetch the artifacts that the compiler needs, and return a result for each source.
 
-    An offline run cannot read an artifact that is neither vendored nor cached. Unless `options.refresh`
-    is set, the digests in the existing locks are used in its place. They are still correct, because a
-    source always names an immutable version.
+    With `--offline`, an artifact that is neither vendored nor cached cannot be read. Its result then
+    holds the digests recorded in the existing locks, so that compilation can continue without the files.
+    If `options.refresh` is set, as in `kagent-render verify`, its result is an error instead.
     """
     outcomes = fetch_artifacts(root, config, options, sources, progress)
     unavailable = {
@@ -93,7 +93,7 @@ def fetch_artifacts(
 def build_fetch_context(
     root: Root, config: RenderConfig, options: RunOptions, store: VendoredStore, progress: Progress
 ) -> FetchOptions:
-    """Select the vendored store, cache and fetchers that the options allow."""
+    """Decide from `options` where artifacts may come from: the vendored store, cache or network."""
     cache: ArtifactCache = NoCache()
     if options.use_cache and not options.downloads_everything and (directory := ensure_cache_directory()):
         disk = DiskCache(directory / ARTIFACT_CACHE_DIRECTORY)
@@ -124,7 +124,7 @@ def _read_root_selections(root: Root, config: RenderConfig) -> Mapping[str, tupl
 
 
 class LazyFetchers(dict[type["Origin"], "Fetcher"]):
-    """Creates the fetcher for each source type on first use, because the client libraries load slowly."""
+    """Creates the OCI, Git and S3 downloaders on first use, because their libraries import slowly."""
 
     def __init__(self, config: RenderConfig) -> None:
         super().__init__()
@@ -233,8 +233,8 @@ def verify_against_locks(source: ArtifactSource, package: Package, locked: Itera
 def _selected_digest(package: Package, selection: PinnedSelection) -> str:
     """Compute an artifact's digest for comparison with a lock.
 
-    A single skill is hashed whole. In a collection of skills, those that the agent did not select are
-    left out.
+    If the artifact is a single skill, all its files are hashed. If it is a collection of skills, the
+    skills that the agent does not use are left out.
     """
     if selection.manifest is None:
         return tree_digest(package)

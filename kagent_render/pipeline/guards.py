@@ -143,7 +143,10 @@ def index_objects(config: RenderConfig, preparation: Preparation) -> dict[str, l
 def check_store_index(
     root: Root, preparation: Preparation, severity: Severity = Severity.ERROR
 ) -> Iterator[Diagnostic]:
-    """Report a vendored store that does not list exactly the artifacts in use. Having no store is fine."""
+    """Report artifacts that are used but not vendored, or vendored but no longer used.
+
+    Nothing is reported if the project has no vendored store or failed to compile.
+    """
     if preparation.failed or not root.files.exists(INDEX_PATH):
         return
     try:

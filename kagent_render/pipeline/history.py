@@ -31,7 +31,7 @@ class History(Protocol):
     """A source of previously committed output. Paths are relative to the output directory."""
 
     def lock(self, path: str) -> LockHistory | None:
-        """Return the revision history of a committed lock, or None if there is none."""
+        """Return the current and retained revisions in the committed lock at `path`, or None."""
         ...
 
     def working_copy(self, path: str) -> bytes | None:
@@ -46,9 +46,10 @@ class History(Protocol):
 def effective_history(
     history: History, path: str, revisions: int, in_use: Collection[str]
 ) -> LockHistory | None:
-    """Return the committed history of a lock, minus the revisions pruned from its working copy.
+    """Return the revisions listed in the committed lock at `path`, except any pruned since.
 
-    Without this, rendering would undo a `prune` that has not been committed yet.
+    `kagent-render prune` removes old revisions from the lock in the working tree. If `render` read only
+    the committed lock, it would restore them until that change was committed.
     """
     committed = history.lock(path)
     if committed is None or not committed.retained:
@@ -88,17 +89,18 @@ class CommittedHistory:
         return read_history(data) if data is not None else None
 
     def working_copy(self, path: str) -> bytes | None:
-        """Return an output file with any uncommitted changes, so that an uncommitted `prune` is noticed.
+        """Return the working tree or staged version of an output file.
 
-        Return None with `--rev`, outside Git or during a merge. During a merge, the lock on disk lists the
-        revisions of only one branch, so those of the other branch would wrongly appear to have been pruned.
+        Callers compare it with the committed version to detect revisions that `prune` has removed. Return
+        None if that comparison is not meaningful: with `--rev`, outside Git, or during a merge, when the
+        lock on disk may list the revisions of only one branch.
         """
         if not self._at_head or self._merge_heads:
             return None
         return self._read(self._root.files, path)
 
     def manifest(self, path: str) -> bytes | None:
-        """Read a manifest from the commit, or else from the existing output."""
+        """Read an ActorTemplate from HEAD or a commit being merged, or else from the existing output."""
         content = self._committed.manifest(path) if self._at_head else None
         return content if content is not None else self._read(self._root.output_files, path)
 
@@ -137,7 +139,7 @@ class CommittedHistory:
 
     @property
     def _output_unmoved(self) -> bool:
-        """True if the output directory has its current path in every commit."""
+        """True if the configured output directory exists in HEAD and in every commit being merged."""
         directory = output_path(self._root.repo_path, self._output)
         return all(files.tree(directory) is not None for files in self._commits)
 
@@ -161,7 +163,11 @@ class CommittedHistory:
 
 
 class MergedHistory:
-    """The combined `History` of several commits. The first commit takes precedence."""
+    """Reads earlier output from several commits, such as both sides of a Git merge.
+
+    A lock's revisions are combined from all commits. An ActorTemplate is read from the first commit that
+    has it.
+    """
 
     def __init__(self, sides: Sequence[Reader], output: str) -> None:
         self._sides = sides
@@ -195,11 +201,11 @@ class MergedHistory:
 
 
 def follow_moved_output(files: GitRevision, repo_path: str, output: str, current_files: Reader) -> Reader:
-    """Return a reader for a project at an earlier commit, with its output shown at the current path.
+    """Return a reader for a project at the earlier commit `files`, even if its output has moved.
 
-    Earlier revisions can thus be found after `spec.output` changes or the project is moved. Another
-    project directory in the commit is considered as the former location only if its `kagent-render.yaml`
-    is missing from `current_files`.
+    For example, if `spec.output` changed from `out` to `rendered`, the commit's `out/` files appear
+    under `rendered/`, so their revisions can still be retained. To follow a move of the whole project,
+    look at the commit's projects that no longer exist in `current_files`.
     """
     directory = output_path(repo_path, output)
     if files.tree(directory) is not None:
@@ -216,7 +222,10 @@ def follow_moved_output(files: GitRevision, repo_path: str, output: str, current
 
 
 def _read_committed(side: Reader, path: str) -> bytes:
-    """Read a committed file. Failure is fatal, because continuing could drop a retained revision."""
+    """Read a committed output file, or raise `RenderError` if Git cannot provide it.
+
+    Treating the file as absent could make `render` delete ActorTemplates that instances still use.
+    """
     try:
         return side.read(path)
     except ReadError as error:

@@ -40,10 +40,11 @@ def resolve_plugin_images(
 ) -> ResolvedImages:
     """Resolve the image references of AgentPlugins to digests.
 
-    A digest recorded in a lock is reused unless `options.update_images` is set. With `options.refresh`,
-    every image is also looked up in its registry to detect tags that now point elsewhere, but the
-    recorded digest is still the one rendered. Offline, `options.refresh` reads the images from the cache
-    instead.
+    A digest recorded in a lock is reused, unless `options.update_images` is set.
+
+    `kagent-render verify` sets `options.refresh`, which also looks up each tag in its registry, so that
+    a tag that now points to another image can be reported. With `verify --offline`, the images are read
+    from the local cache and the tags are not checked.
     """
     if not references:
         return ResolvedImages()
@@ -68,7 +69,10 @@ def resolve_plugin_images(
 
 
 def _unreachable_images(outcomes: Mapping[str, ImageOutcome]) -> dict[str, ArtifactError]:
-    """Return the fetch errors of images that can be rendered anyway because they specify a digest."""
+    """Return the download errors of plugin images that are referenced as `name@sha256:...`.
+
+    These errors need not stop rendering, because the digest is known without asking the registry.
+    """
     return {
         name: failure
         for name, failure in outcomes.items()
@@ -85,7 +89,7 @@ def _uninspected_image(reference: str) -> PluginImage:
 def _recorded_failures(
     selected: Mapping[str, ImageOutcome], failures: Mapping[str, PullFailure]
 ) -> dict[str, PullFailure]:
-    """Look up the images that could not be read this time, and return any pull errors that locks record."""
+    """For each plugin image that could not be read, return the pull error saved in a lock, if any."""
     return {
         name: failures[name]
         for name, image in selected.items()
@@ -97,7 +101,7 @@ def _recorded_failures(
 def _resolve_moved_tags(
     locked: Mapping[str, PluginImage], current: Mapping[str, PluginImage | PullFailure], context: FetchOptions
 ) -> dict[str, ImageOutcome]:
-    """Fetch images by their pinned digest if their tag has moved or was deleted."""
+    """Fetch plugin images by their locked digest if their tag no longer points to that digest."""
     moved = {
         name: f"{name}@{locked[name].digest}"
         for name, image in current.items()
@@ -125,7 +129,10 @@ def _resolve_offline(
 
 
 def _with_reference(reference: str, outcome: ImageOutcome) -> ImageOutcome:
-    """Set the image reference in a lookup result to `reference`, the spelling used in the AgentPlugin."""
+    """Return an image lookup result relabeled with `reference`, as written in the AgentPlugin.
+
+    For example, an image that was looked up as `plugin:v1@sha256:...` is reported as `plugin:v1`.
+    """
     if isinstance(outcome, PluginImage):
         return PluginImage(reference, outcome.digest, outcome.manifest, outcome.note)
     return (
@@ -143,9 +150,10 @@ class _LockedImages:
 
 
 def _read_locks(root: Root, config: RenderConfig) -> _LockedImages:
-    """Collect the images in all PlatformAgent locks. If locks disagree, the first in path order wins.
+    """Collect the plugin image digests and pull errors that the PlatformAgent locks record.
 
-    During a merge, the locks of both sides are read too, so that a conflicted lock does not lose its digests.
+    If two locks record different digests for an image, the lock whose path sorts first is used. During a
+    Git merge, a lock may contain conflict markers, so the locks of both branches are read too.
     """
     locks = _LockedImages({}, {}, {})
     with open_outputs(root, config.output) as outputs:
@@ -177,7 +185,10 @@ def _add_locks(output: OutputReader, config: RenderConfig, locks: _LockedImages,
 
 
 def _damaged_lock_diagnostic(problem: LockProblem[AgentLock]) -> Diagnostic:
-    """Add a recovery hint to a lock error, unless the fix is to upgrade kagent-render."""
+    """Return the diagnostic for an invalid PlatformAgent lock, with a hint on how to restore it.
+
+    A lock written by a newer release keeps its own hint, which is to upgrade kagent-render.
+    """
     diagnostic = problem.diagnostic
     return (
         diagnostic

@@ -1,4 +1,4 @@
-"""Options for a run, the progress callback, and the network guard that enforces `--offline`."""
+"""Rendering options, the progress callback, and the network block that enforces `--offline`."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ class RunOptions(Options):
 
     @property
     def resolves_image_tags(self) -> bool:
-        """True if plugin images are looked up even when a lock pins them."""
+        """True if plugin image tags are resolved again even when a lock already records their digests."""
         return self.refresh or self.update_images
 
     @property
@@ -102,7 +102,7 @@ class NetworkForbiddenError(Exception):
 
 
 class _AuditHook:
-    """Rejects network and subprocess events while at least one guard is active."""
+    """A Python audit hook that rejects sockets and subprocesses while a `network_guard` is active."""
 
     active_guards = 0
 
@@ -113,7 +113,7 @@ class _AuditHook:
 
 @functools.cache
 def _install_audit_hook() -> _AuditHook:
-    """Install the hook on first use. Python cannot remove audit hooks, so all guards share one."""
+    """Install the network-blocking audit hook only once, because Python cannot remove audit hooks."""
     hook = _AuditHook()
     sys.addaudithook(hook.audit)
     return hook
@@ -121,12 +121,13 @@ def _install_audit_hook() -> _AuditHook:
 
 @contextmanager
 def network_guard(*, enabled: bool) -> Iterator[None]:
-    """Block sockets, name resolution and subprocesses with an audit hook (PEP 578).
+    """If `enabled`, forbid sockets, DNS lookups and subprocesses inside the `with` block.
 
-    The guard applies to every thread in the process, so only CLI commands may enable it.
+    This enforces `--offline` with an audit hook (PEP 578). The hook affects every thread in the process,
+    so enable it only from CLI commands, never in a program that uses this package as a library.
 
     Raises:
-        NetworkForbiddenError: Code inside the block attempted a blocked operation.
+        NetworkForbiddenError: Code inside the block attempted a forbidden operation.
     """
     if not enabled:
         yield

@@ -55,13 +55,13 @@ class LockedPair:
 
     @property
     def lock(self) -> Lock:
-        """The lock model. It is rebuilt on each access, because the cache stores only the lock's text."""
+        """The pair's lock as a `Lock` object, which is rebuilt on each access."""
         return self.build_lock()
 
 
 @dataclass(frozen=True, slots=True)
 class PlannedOutput:
-    """The output plan of a root, with the files of each pair and the errors found while planning."""
+    """The files that `render` would write for a project, and the errors found while building them."""
 
     pairs: Mapping[PairRef, LockedPair]
     plan: OutputPlan
@@ -100,7 +100,11 @@ def plan_pairs(
 
 @dataclass(frozen=True, slots=True)
 class _PendingPair:
-    """A pair that is about to be looked up in the render cache. `build_lock` builds its lock and YAML."""
+    """A compiled pair whose output files have not been built yet.
+
+    `key` finds the files in the render cache. On a cache miss, `build_lock` is called to produce the
+    lock and its YAML text.
+    """
 
     outcome: PairOutcome
     compiled: CompiledPair
@@ -178,7 +182,7 @@ class _PairPlanner:
         return dataclasses.replace(lock, retained=retained), dump_yaml(document).encode()
 
     def plan_orphan(self, pair: PairRef, names: Iterable[str]) -> PairOutput:
-        """Plan the files of a deleted pair: the manifests that are still in use, without a lock."""
+        """Return the output to keep for a deleted pair: only the ActorTemplates that instances use."""
         return self._build_output(pair, None, {}, names)
 
     def _build_output(
@@ -234,7 +238,10 @@ class _PairPlanner:
     def _find_unlisted_in_use(
         self, pair: PairRef, in_use: frozenset[str], listed: Collection[str]
     ) -> list[str]:
-        """Find ActorTemplates that are in use and have a manifest, but are not listed in the lock."""
+        """Return the pair's ActorTemplates that running instances need but its lock no longer lists.
+
+        Only ActorTemplates whose rendered file still exists are returned.
+        """
         return sorted(
             name
             for name in in_use.difference(listed)
@@ -285,7 +292,7 @@ def find_preserved_owners(preparation: Preparation, output: OutputReader) -> set
 
 
 def find_rendered_owners(output: OutputReader) -> Iterator[Owner]:
-    """Yield the pairs and PlatformAgents that have an output file other than an ActorTemplate."""
+    """Yield the pair or PlatformAgent that each lock and kustomization in `output` belongs to."""
     for entry in output.entries():
         parsed = classify_path(entry.path)
         if parsed is not None and parsed.owner is not None and parsed.role is not FileRole.MANIFEST:
@@ -317,9 +324,10 @@ def uses_config_maps(target: str | None) -> bool:
 
 
 def _check_config_map_size(output: PairOutput, root_template: Document) -> Iterator[Diagnostic]:
-    """Report a pair whose lock and current manifests exceed the ConfigMap size limit.
+    """Report a pair that is too large for the ConfigMap that delivers its files to the cluster.
 
-    Retained manifests do not count, because they are left out of the ConfigMap if they do not fit.
+    Only the lock and current ActorTemplates count. Those of earlier revisions are left out of the
+    ConfigMap if they do not fit.
     """
     size = packaged_size(output.lock, output.manifests)
     if output.packaged and size > MAX_CONFIG_MAP_BYTES:

@@ -63,7 +63,7 @@ def check_config(config: RenderConfig) -> Iterator[Diagnostic]:
 
 
 def _check_addresses(config: RenderConfig) -> Iterator[Diagnostic]:
-    """Report configured URLs that an egress policy cannot express."""
+    """Report controller and tool URLs in RenderConfig that Substrate's egress gateway cannot allow."""
     from kagent_render.compile.egress import config_egress_problem, config_schemes_problem
 
     policy = build_policy(config)
@@ -77,7 +77,7 @@ def _check_addresses(config: RenderConfig) -> Iterator[Diagnostic]:
 
 
 def needs_pause_image(target: str | None) -> bool:
-    """Return True if the target requires a pause image."""
+    """Return True if this Substrate API version requires `spec.substrate.pauseImage` to be set."""
     return Setting.PAUSE_IMAGE in get_target(target or "").SETTINGS
 
 

@@ -178,10 +178,11 @@ def _prepare_agents(
     strict: bool,
     incomplete: bool,
 ) -> tuple[PlatformAgents, list[Diagnostic]]:
-    """Compile the PlatformAgents, and return the result together with the remaining `diagnostics`.
+    """Compile the PlatformAgents and their AgentPlugins.
 
-    Diagnostics about an AgentPlugin that passed schema validation are moved from `diagnostics` into the
-    result. They are still reported, but do not prevent the project's output from being written.
+    Return the compiled agents and a filtered copy of `diagnostics`. Diagnostics about an AgentPlugin
+    that passed schema validation are removed from that copy and attached to the compiled agents, so that
+    they are reported without preventing the project's output from being written.
     """
     if not has_platform_agents(inventory):
         return PlatformAgents(), list(diagnostics)
@@ -213,7 +214,7 @@ def _resolve_templates(
     digested: DigestedInventory,
     packages: Packages,
 ) -> defaultdict[str, dict[str, Resolution]]:
-    """Resolve the references of each template. The result is keyed by namespace, then by name."""
+    """Look up the model, prompt, tools and skills of each AgentTemplate, by namespace, then name."""
     resolutions: defaultdict[str, dict[str, Resolution]] = defaultdict(dict)
     for (namespace, name), template in templates.items():
         resolutions[namespace][name] = resolve_template(
@@ -242,9 +243,10 @@ def _mark_blocked(
     *,
     block_all: bool,
 ) -> Iterator[PairGraph]:
-    """Yield each pair's graph, setting `blocked` if the pair depends on an object that has an error.
+    """Yield each pair's graph, marked `blocked` if the pair depends on an object with an error.
 
-    With `block_all`, set it for every pair.
+    Blocked pairs are not compiled. `block_all` blocks every pair, and is set when a capability record
+    could not be loaded.
     """
     invalid = {diagnostic.object for diagnostic in diagnostics if diagnostic.is_error}
     for graph in graphs:
@@ -283,7 +285,10 @@ class CompileContext:
 def compile_pair(
     graph: PairGraph, resolutions: Mapping[str, Resolution], context: CompileContext
 ) -> PairOutcome:
-    """Compile every boundary of a pair. `resolutions` is keyed by template name."""
+    """Compile a pair into one ActorTemplate per boundary, collecting any diagnostics.
+
+    `resolutions` maps each AgentTemplate's name to its resolved model, prompt, tools and skills.
+    """
     pair, harness = graph.candidate.pair, graph.candidate.harness
     names = {node.template.name for node in graph.tree.nodes} if graph.tree else set()
     used = [resolutions[name] for name in sorted(names)]
@@ -348,7 +353,10 @@ def _compile_boundaries(
 
 
 def _find_binding(head: AgentNode, tree: AgentTree) -> Provenance | None:
-    """Return the tool entry that references a Dedicated agent, or None for the root agent."""
+    """Locate the `spec.tools` entry that binds the sub-agent `head` to its parent, for diagnostics.
+
+    Return None if `head` is the pair's root agent.
+    """
     if head.parent is None or head.tool is None:
         return None
     parent = next(node for node in tree.nodes if node.path == head.parent)

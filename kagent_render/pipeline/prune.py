@@ -107,10 +107,14 @@ class PrunedRoot:
 
 
 def prune_roots(options: RunOptions, request: PruneRequest, progress: Progress) -> list[PrunedRoot]:
-    """Prune the selected roots. A root that has an invalid InUse document is left unchanged.
+    """Remove old, unused ActorTemplates from the projects at `options.path`.
+
+    InUse documents list the ActorTemplates that running instances need. If one of those documents is
+    invalid, nothing is removed from its project.
 
     Raises:
-        RenderError: The request is invalid for a root, or its output directory cannot be written.
+        RenderError: `--keep` or `--base` is invalid, every agent would be removed without
+            `--allow-empty`, or an output directory cannot be written.
     """
     results = []
     for root in open_roots(options, nested=True):
@@ -244,7 +248,7 @@ class _Pruner:
         self._active = set(find_rendered_owners(output)) & set(declared)
 
     def plan(self) -> OutputPlan:
-        """Return the files that should remain."""
+        """Return the files that the output directory should contain after pruning."""
         outputs, untouched = [], set()
         for owner in sorted(self._active, key=str):
             path = lock_path(owner)
@@ -271,7 +275,7 @@ class _Pruner:
         return by_pair
 
     def _prune_orphans(self) -> list[PairOutput]:
-        """Keep only the in-use manifests of pairs that were deleted or never completely written."""
+        """Prune pairs that were deleted or only partly written, keeping ActorTemplates still in use."""
         held = find_orphans_in_use(self._output, self._active, self._policy.in_use)
         for pair, names in self._manifests_by_pair.items():
             if pair in self._active:
@@ -288,7 +292,7 @@ class _Pruner:
         return PairOutput(pair, None, {}, retained, packaged=packaged, other_target=other_target)
 
     def _prune_pair(self, pair: PairRef, path: str) -> PairOutput | None:
-        """Return the remaining files of a pair, or None to leave the pair unchanged."""
+        """Return the files that a pair keeps after pruning, or None if nothing should change."""
         text = self._output.read(path, _MAX_FILE_BYTES)
         history = read_history(text)
         if history is None:
@@ -330,7 +334,11 @@ class _Pruner:
     def _existing_output(
         self, pair: PairRef, lock: bytes, current: Iterable[str], earlier: Iterable[str]
     ) -> PairOutput:
-        """Build the output of a pair from its existing files, detecting the target from their content."""
+        """Build a pair's output from `lock` and the named ActorTemplate files that are on disk.
+
+        `current` and `earlier` name the ActorTemplates of the current and retained revisions. The Substrate
+        API version is inferred from the current ones.
+        """
         manifests, retained = self._read_all(pair, current), self._read_all(pair, earlier)
         target = newest_target(manifests.values())
         packaged, other_target = uses_config_maps(target), find_other_target_manifests(retained, target)
@@ -347,7 +355,10 @@ class _Pruner:
     def _is_up_to_date(
         self, pair: PairRef, lock: bytes, current: Collection[str], earlier: Collection[str]
     ) -> bool:
-        """Return True if the pair has exactly these manifests and a matching kustomization."""
+        """Return True if a pair's ActorTemplate files and kustomization need no changes.
+
+        `current` and `earlier` name the current and retained ActorTemplates that should exist.
+        """
         path = f"{pair_directory(pair)}/{KUSTOMIZATION}"
         if path not in self._paths or set(self._manifests(pair)) != {*current, *earlier}:
             return False
@@ -358,11 +369,11 @@ class _Pruner:
         return self._manifests_by_pair.get(pair, [])
 
     def _base_history(self, history: LockHistory, pair: PairRef, path: str) -> LockHistory | None:
-        """Return a pair's revision history as `render` would see it, so that `prune` and `render` agree.
+        """Return the revisions from which `prune` chooses the ones that a pair keeps.
 
-        This is normally the history in the lock at HEAD, minus the revisions already pruned in the working
-        tree. Return None if the lock in the working tree does not continue that history, for example because
-        it was copied from another branch.
+        As in `render`, these are normally the revisions in the lock at HEAD, minus any already pruned in the
+        working tree. Return None if the working tree's lock was not rendered on top of the one at HEAD, for
+        example because it was copied from another branch.
         """
         committed = self._history.lock(path)
         if committed is None or not history.retained or self._history.working_copy(path) is None:
@@ -418,7 +429,10 @@ class _Pruner:
 
 
 def _still_listed(history: LockHistory, kept: Iterable[RetainedRevision]) -> tuple[RetainedRevision, ...]:
-    """Filter `kept` to the ActorTemplates that `history` retains, so that pruning never adds to a lock."""
+    """Return `kept` without the ActorTemplates that the existing lock (`history`) does not retain.
+
+    This ensures that pruning only removes entries from a lock and never adds any.
+    """
     listed = {(earlier.revision, name) for earlier in history.retained for name in earlier.actor_templates}
     filtered = (
         RetainedRevision(

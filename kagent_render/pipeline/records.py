@@ -51,7 +51,7 @@ def read_records(reader: Reader, config: RenderConfig, built_in: Sequence[Capabi
 
 
 class _RecordLoader:
-    """Collects records and rejects duplicate names and images."""
+    """Loads capability records, rejecting any that repeat another record's name or runtime image."""
 
     def __init__(self, built_in: Sequence[CapabilityRecord]) -> None:
         self.known = {record.name: record for record in built_in}
@@ -61,7 +61,7 @@ class _RecordLoader:
         self._images = {(record.adapter, image): record for record in built_in for image in record.images}
 
     def add_file(self, reader: Reader, path: str) -> None:
-        """Load a file, which must contain exactly one record."""
+        """Load the single capability record in a YAML file, adding any problems to `errors`."""
         try:
             documents = [document for document in read_yaml(reader.read(path)) if document.value is not None]
         except ReadError as error:
@@ -148,7 +148,10 @@ def find_record_files(reader: Reader, config: RenderConfig) -> tuple[list[str], 
 
 
 def _list_candidates(reader: Reader, pattern: str) -> Listing:
-    """List the files that a pattern could match. Include hidden files if its directory starts with a dot."""
+    """List the files under the fixed part of a glob, such as `records` in `records/*.yaml`.
+
+    Hidden subdirectories are searched only if that fixed part starts with a dot.
+    """
     directory = literal_prefix(pattern)
     return reader.files(directory, hidden=directory.startswith("."))
 

@@ -94,7 +94,7 @@ def plan_root(
 
 
 def write_root(planned: PlannedRoot, progress: Progress) -> RootReport:
-    """Lock the output directory, write the plan and report the changed files."""
+    """Write a project's rendered files while holding a file lock, and report which files changed."""
     root, plan = planned.report.root, planned.plan
     if root.config is None or plan is None or not planned.differs:
         return planned.report
@@ -114,9 +114,10 @@ def write_root(planned: PlannedRoot, progress: Progress) -> RootReport:
 
 @dataclass(frozen=True, slots=True)
 class _Comparisons:
-    """A plan compared with the Git index (`planned`) and with the working tree (`disk`).
+    """How the files that `render` would write differ from the existing output.
 
-    Without `--staged`, both fields hold the comparison with the working tree.
+    With `--staged`, `planned` holds the differences from the Git index, and `disk` those from the
+    working tree. Otherwise, both hold the differences from the working tree.
     """
 
     planned: RootRun
@@ -136,7 +137,7 @@ class _Comparisons:
 
     @property
     def unstaged(self) -> list[str] | None:
-        """The files whose staged content differs from the plan, relative to the root."""
+        """With `--staged`, the project-relative paths of output files to `git add`. Otherwise None."""
         if self.staged is None:
             return None
         return changed_paths(self.planned.drift.comparison, self.planned.config.output)
@@ -183,7 +184,11 @@ def report_plan(
     *,
     strict: bool,
 ) -> RootReport:
-    """Build the report for a planned root. It is marked as aborted if `blockers` contains an error."""
+    """Build the report for a project whose output has been computed but not yet written.
+
+    `blockers` are problems with overwriting the existing output, such as a lock from a newer release. If
+    any is an error, the report is marked `aborted`, and the caller must not write the output.
+    """
     blockers = escalate_warnings(blockers, strict=strict)
     owner_errors = [diagnostic for findings in blocked.values() for diagnostic in findings]
     diagnostics = deduplicate([*run.root.diagnostics, *run.diagnostics, *owner_errors, *blockers])

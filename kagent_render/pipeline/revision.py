@@ -1,6 +1,7 @@
 """Load a rendered revision and verify it without compiling its sources.
 
-Anyone who can commit can write a lock with matching digests, so the content is validated as well.
+Matching digests do not prove that kagent-render wrote the files, because anyone who can commit can
+compute digests. The ActorTemplates and egress rules are therefore validated too.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ MAX_BOUNDARIES: Final = 64
 """The maximum number of boundaries in a pair, which equals the maximum number of agents in its tree."""
 
 MAX_LABELS: Final = 256
-"""Maximum number of labels per AgentTemplate. kagent-apply indexes every instance by each label."""
+"""The maximum number of labels per AgentTemplate. Each adds an index entry for every instance."""
 
 _CREDENTIAL_PREFIX: Final = "ate-secret://k8s.io/default/"
 

@@ -82,7 +82,7 @@ class Root:
 
 
 def open_roots(options: RunOptions, *, nested: bool = False) -> list[Root]:
-    """Open the projects that `options.path` selects.
+    """Open the project that contains `options.path`, or else the projects below that path.
 
     If there are none, return one empty `Root` with a `ConfigInvalid` diagnostic, so that the caller
     reports the problem like any other configuration error.
@@ -103,10 +103,10 @@ def open_roots(options: RunOptions, *, nested: bool = False) -> list[Root]:
 
 
 def open_existing_roots(options: RunOptions, *, nested: bool = False) -> list[Root]:
-    """Open the roots that `options.path` selects, sorted by path. The list may be empty.
+    """Open the project that contains `options.path`, or else the projects below it, sorted by path.
 
-    With `nested`, include the roots below the path even if the path is itself in a root. `nested` is ignored
-    if manifests come from stdin, because they belong to a single root.
+    With `nested`, open both the containing project and those below the path. `nested` is ignored if the
+    manifests come from stdin, because they belong to a single project.
     """
     path = options.path.resolve()
     repository, base = _find_repository(options)
@@ -146,7 +146,7 @@ def open_repository_files(options: RunOptions) -> Reader:
 
 
 def list_root_paths(path: Path) -> list[str]:
-    """List the roots in the working tree that `path` selects, relative to `path`, without opening them."""
+    """List the project directory that contains `path`, or else those below it, relative to `path`."""
     path = path.resolve()
     base = find_work_tree_root(path) or Path(path.anchor)
     relative = path.relative_to(base).as_posix()
@@ -164,7 +164,10 @@ def require_work_tree(root: Root) -> None:
 
 
 def _find_repository(options: RunOptions) -> tuple[Path | None, Path]:
-    """Return the enclosing repository, if any, and the directory that repository paths are relative to."""
+    """Return the Git repository around `options.path`, or None, and the base directory for reads.
+
+    The base is the top of the repository or, outside Git, the root of the file system.
+    """
     path = options.path.resolve()
     repository = find_work_tree_root(path)
     if repository is None and (options.staged or options.revision):
@@ -237,7 +240,11 @@ class GitOutputReader:
         yield from (OutputEntry(entry.path[start:], OutputEntryKind.OTHER) for entry in listing.skipped)
 
     def read(self, path: str, limit: int) -> bytes:
-        """Return the first `limit` bytes of a file, or a conflict marker if the file is unmerged."""
+        """Return the first `limit` bytes of a file.
+
+        If the file has a merge conflict in the Git index, return `<<<<<<< ` instead, so that callers detect
+        the conflict as they would in the working tree.
+        """
         full = f"{self.output}/{path}"
         try:
             return self.reader.read(full)[:limit]
@@ -275,9 +282,10 @@ def translate_output_errors(root: Root) -> Iterator[None]:
 
 
 def find_merge_heads(repository: Path) -> tuple[str, ...]:
-    """Return the commits that are being merged into HEAD.
+    """Return the IDs of the commits that are being merged into HEAD.
 
-    Git passes them to merge drivers as `GITHEAD_<id>` variables, and writes `MERGE_HEAD` only afterwards.
+    They are read from the `MERGE_HEAD` file and from Git's `GITHEAD_<id>` environment variables. The
+    variables are needed inside a merge driver, which runs before Git writes that file.
     """
     from_environment = (match[1] for name in os.environ if (match := _MERGE_HEAD_VARIABLE.fullmatch(name)))
     return tuple(dict.fromkeys((*from_environment, *read_commit_ids(repository, "MERGE_HEAD"))))

@@ -134,7 +134,10 @@ def _summarize_harness(harness: Harness, run: RootRun) -> HarnessSummary:
 
 
 def _status_capabilities(record: CapabilityRecord) -> dict[str, Any]:
-    """Build a Harness's `status.capabilities`. Features that `record` marks unverified are unsupported."""
+    """Build a Harness's `status.capabilities` from the capability record of its runtime.
+
+    A feature that the record marks as unverified is reported as unsupported.
+    """
     return {"version": record.version, **{name: _status_value(record, name) for name in STATUS_CAPABILITIES}}
 
 

@@ -111,7 +111,10 @@ def _read_in_use_names(document: Document) -> list[str] | None:
 
 @dataclass(frozen=True, slots=True)
 class DeclaredOwners:
-    """The pairs and PlatformAgents of a root. The set may be incomplete if there are `source_errors`."""
+    """The pairs and PlatformAgents that a project's manifests define.
+
+    `source_errors` lists errors in the manifests. If there are any, `owners` may be incomplete.
+    """
 
     owners: frozenset[Owner]
     source_errors: tuple[Diagnostic, ...]
@@ -159,7 +162,10 @@ class ArtifactUse:
 
 @dataclass(frozen=True, slots=True)
 class ArtifactUses:
-    """The artifact references of a root. The list may be incomplete if there are `source_errors`."""
+    """The places where a project's AgentTemplates reference artifacts.
+
+    `source_errors` lists invalid or unreadable manifests, whose references may be missing from `known`.
+    """
 
     known: tuple[ArtifactUse, ...]
     source_errors: tuple[Diagnostic, ...]
@@ -202,9 +208,10 @@ def collect_templates(graphs: Iterable[PairGraph]) -> dict[tuple[str, str], Agen
 
 
 def _may_hide_artifacts(diagnostic: Diagnostic) -> bool:
-    """Return True if an error could cause some artifact references to be missed.
+    """Return True if a diagnostic is an error that could cause artifact references to be missed.
 
-    This applies to any error that may be in an AgentTemplate or Harness, even one with a misspelled kind.
+    This applies to errors in an AgentTemplate or Harness. Errors in unrecognized documents count too,
+    because they may be one of those with a misspelled `kind`.
     """
     if not diagnostic.is_error or diagnostic.object is None:
         return diagnostic.is_error
@@ -213,13 +220,19 @@ def _may_hide_artifacts(diagnostic: Diagnostic) -> bool:
 
 
 def find_invalid_templates(documents: Sequence[Document], inventory: Inventory) -> Iterator[BrokenTemplate]:
-    """Extract the labels and Harness names of invalid templates, so that their pairs can be reported."""
+    """Yield the labels and Harness names of each AgentTemplate that failed validation.
+
+    These identify the template's pairs, which can then be reported as failed instead of deleted.
+    """
     for document, namespace, name in _invalid_documents("AgentTemplate", documents, inventory):
         yield BrokenTemplate(namespace, name, _read_includes(document), _read_labels(document))
 
 
 def find_invalid_harnesses(documents: Sequence[Document], inventory: Inventory) -> Iterator[BrokenHarness]:
-    """Extract the selectors of invalid Harnesses, so that their pairs can be reported."""
+    """Yield the label selector of each Harness that failed validation.
+
+    The selector identifies the Harness's pairs, which can then be reported as failed instead of deleted.
+    """
     for document, namespace, name in _invalid_documents("Harness", documents, inventory):
         yield BrokenHarness(namespace, name, _read_selector(document))
 

@@ -111,7 +111,7 @@ def check_vendored_roots(options: RunOptions, progress: Progress) -> list[Vendor
 
 
 def _plan_vendoring(root: Root, options: RunOptions, progress: Progress, *, repair: bool) -> VendoredRoot:
-    """Fetch the artifacts of a root and plan the changes, without writing to the store."""
+    """Fetch a project's artifacts and compute the changes to its vendored store, without writing."""
     if root.config is None:
         return VendoredRoot(root, root.diagnostics)
     require_work_tree(root)
@@ -186,7 +186,7 @@ def _compare_store(
     outcomes: Mapping[ArtifactSource, Outcome],
     present: StoreState,
 ) -> StoreComparison:
-    """Verify the fetched artifacts and plan the changes to the store."""
+    """Verify the fetched artifacts, and compute what to add to or remove from the vendored store."""
     with open_output(root, config.output) as output:
         verified = _verify_artifacts(outcomes, present.entries, read_locked_selections(output))
     return StoreComparison(
@@ -249,7 +249,10 @@ def _fetch(
 
 
 def _mark_intact(root: Root, present: StoreState, digests: Iterable[str]) -> StoreState:
-    """Return a copy of `present` whose `intact` lists the `digests` that have an undamaged vendored copy."""
+    """Check which of the artifacts identified by `digests` have an undamaged vendored copy.
+
+    Return the state of the vendored store, `present`, with those digests in its `intact` field.
+    """
     return dataclasses.replace(present, intact=find_intact_digests(WorkTree(root.directory), digests))
 
 
@@ -334,7 +337,10 @@ def _verify_artifact(
 
 
 def _verify_against_index(source: ArtifactSource, package: Package, entry: IndexEntry | None) -> None:
-    """Check an artifact against the vendored store's index, so that `--repair` cannot change its content."""
+    """Raise `ArtifactError` if an artifact's digest is not the one recorded when it was vendored.
+
+    This stops `vendor --repair` from replacing a damaged copy with different content.
+    """
     actual = tree_digest(package)
     if entry is not None and entry.digest != actual:
         raise ArtifactError(
