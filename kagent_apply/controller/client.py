@@ -263,5 +263,8 @@ def _read_response(response: urllib3.BaseHTTPResponse) -> ApiResponse:
 
 
 def _transport_error(error: Exception) -> KubernetesError:
-    """Report only the exception type, because the message may contain a URL with credentials."""
+    """Build the error for a failed connection to the API server.
+
+    It names only the type of `error`, whose message may contain a URL with credentials.
+    """
     return KubernetesError(f"cannot reach the API server: `{type(error).__name__}`")

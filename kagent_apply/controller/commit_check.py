@@ -36,7 +36,7 @@ from kagent_render.net import Backoff, FetchContext
 
 
 class CommitCheck:
-    """Checks the latest commit of a local ref and caches the result."""
+    """Runs `kagent-render check` on the latest commit of a local Git ref, and caches the result."""
 
     def __init__(self, repository: Path, ref: str, root: str | None = None) -> None:
         self._root = root
@@ -45,7 +45,10 @@ class CommitCheck:
         self._cached: CommitStatus | None = None
 
     def __call__(self) -> CommitStatus:
-        """Return the status of the latest commit, or raise CommitUnreadableError."""
+        """Return the `kagent-render check` results for the latest commit.
+
+        Raise CommitUnreadableError if the commit cannot be read.
+        """
         commit = self._resolve_ref()
         if self._cached is None or self._cached.commit != commit:
             self._cached = check_commit(self._repository, commit, self._root)
@@ -141,7 +144,10 @@ class RemoteCommitCheck:
         self._failed: tuple[str, float, str] = ("", 0.0, "")
 
     def __call__(self) -> CommitStatus:
-        """Return the status of the latest commit, or raise CommitUnreadableError."""
+        """Return the `kagent-render check` results for the latest commit.
+
+        Raise CommitUnreadableError if the commit cannot be fetched or read.
+        """
         commit = self._newest()
         if not commit:
             raise CommitUnreadableError("the Git ref has not been read yet")

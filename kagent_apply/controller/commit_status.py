@@ -29,7 +29,10 @@ class StatusCondition:
 
 @dataclass(frozen=True, slots=True)
 class CommittedPair:
-    """A pair's conditions from `kagent-render check --frozen`. `revision` is empty if it has none."""
+    """A pair's status conditions, as computed by `kagent-render check --frozen`.
+
+    `revision` is the digest of the pair's revision, or empty if the check produced no revision.
+    """
 
     agent: AgentName
     revision: str
@@ -49,12 +52,12 @@ class CommittedHarness:
 
 @dataclass(frozen=True, slots=True)
 class CommitStatus:
-    """The combined check results of all projects in a commit.
+    """The combined `kagent-render check` results of all projects in a commit.
 
     Attributes:
         spec_digests: The spec digest of each Harness and AgentTemplate, or empty for an invalid object.
-        actor_templates: The ActorTemplates named by locks, manifests and InUse documents, by namespace.
-        rendered_agents: The pairs that have a lock or a manifest.
+        actor_templates: The ActorTemplates named in the rendered output or `.kagent/in-use/`, by namespace.
+        rendered_agents: The pairs that have a lock or an ActorTemplate in the rendered output.
         problem: Why these results may be incomplete, or empty if they are complete.
     """
 
@@ -68,8 +71,8 @@ class CommitStatus:
 
 
 class CommitStatusReader(Protocol):
-    """Provides the cached or newly computed status of the ref's latest commit."""
+    """Provides the `kagent-render check` results for the latest commit of the Git ref."""
 
     def __call__(self) -> CommitStatus:
-        """Return the status, or raise CommitUnreadableError."""
+        """Return the check results for the latest commit, or raise CommitUnreadableError."""
         ...

@@ -25,7 +25,7 @@ class EventKind(StrEnum):
     TEMPLATE_KEPT = "template-kept"
     """A deletion was cancelled because the ActorTemplate changed or came into use."""
     DELETION_HELD = "deletion-held"
-    """Garbage collection paused because the list of references may be incomplete."""
+    """Garbage collection paused because it cannot tell which ActorTemplates are still in use."""
     LEADING = "leading"
     FOLLOWING = "following"
     FAILED = "failed"

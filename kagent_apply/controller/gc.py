@@ -1,7 +1,8 @@
 """Garbage collection of unused ActorTemplates.
 
-An ActorTemplate is deleted only if it was rendered for one of this repository's agents and has had no
-references for the whole grace period. Collection pauses whenever the references cannot all be read.
+An ActorTemplate rendered for this repository is deleted once it has been unused for a grace period. It is
+in use if the latest commit names it, an instance runs it, or new instances would start from it. If any of
+that cannot be determined, for example because the store is down, nothing is deleted.
 """
 
 from __future__ import annotations
@@ -97,7 +98,7 @@ def find_obsolete_names(
 
 
 def _belongs_to(agent: AgentName, name: str) -> bool:
-    """Check whether `name` has the agent's name prefix and a hash suffix."""
+    """Return whether `name` looks like the name of an ActorTemplate rendered for the pair `agent`."""
     prefix = base_name(agent.agent_template, agent.harness, "")[:_NAME_PREFIX_CHARS].rstrip("-.")
     has_prefix = name.startswith((f"{prefix}-", f"{prefix}-".replace(".", "-")))
     return (
@@ -115,9 +116,10 @@ class GracePeriod:
     _since: dict[Hashable, float] = field(default_factory=dict)
 
     def expired(self, obsolete: Iterable[_Key], now: float) -> list[_Key]:
-        """Return the items that have been obsolete for at least `seconds`, oldest first.
+        """Return the ActorTemplates that have been unused for the whole grace period, oldest first.
 
-        The timer of any item that is missing from `obsolete` is reset.
+        `obsolete` identifies all that are unused now. If one comes back into use, its grace period starts
+        over the next time it is unused.
         """
         keys = list(dict.fromkeys(obsolete))
         self._since = {key: self._since.get(key, now) for key in keys}
@@ -125,12 +127,12 @@ class GracePeriod:
         return sorted(due, key=lambda key: self._since[key])
 
     def restart(self) -> None:
-        """Reset all timers."""
+        """Restart the grace period of every unused ActorTemplate, which postpones its deletion."""
         self._since = {}
 
 
 class _IncompleteViewError(Exception):
-    """The list of ActorTemplates, or of references to them, may be incomplete."""
+    """Garbage collection must pause, because it cannot tell which ActorTemplates exist or are in use."""
 
 
 class SubstrateTemplates(Protocol):
@@ -161,7 +163,11 @@ class GcOptions:
 
 
 class GarbageCollector:
-    """Deletes the unused ActorTemplates of agents that were in the repository at any time since startup."""
+    """Deletes this repository's unused ActorTemplates from Kubernetes and Substrate.
+
+    It remembers every pair that it has seen since startup, so it also cleans up after pairs that are
+    removed from Git.
+    """
 
     def __init__(
         self,
@@ -186,7 +192,10 @@ class GarbageCollector:
         self._pause_reason = ""
 
     def collect(self, committed: CommitStatus, now: float, may_write: Callable[[], bool]) -> None:
-        """Run one collection pass. Raises KubernetesError if the API server is unreachable."""
+        """Delete ActorTemplates that have been unused for the whole grace period.
+
+        Raise KubernetesError if the API server is unreachable.
+        """
         try:
             referenced = self._referenced_names(committed)
             deleted = self._collect_from_cluster(referenced, now, may_write)
@@ -211,7 +220,7 @@ class GarbageCollector:
             self._on_event(ControllerEvent(EventKind.DELETION_HELD, f"garbage collection paused: {reason}"))
 
     def _referenced_names(self, committed: CommitStatus) -> NamesByNamespace:
-        """Return the ActorTemplates that the commit, serving revisions or instances refer to."""
+        """Return the ActorTemplates to keep: those the commit names or existing or new instances need."""
         if problem := committed.problem or self._revisions.problem():
             raise _IncompleteViewError(problem)
         serving: list[PreparedRevision] = []
@@ -244,7 +253,10 @@ class GarbageCollector:
         return sum(self._delete_from_cluster(by_uid[uid]) for uid in due if may_write())
 
     def _delete_from_cluster(self, template: LiveTemplate) -> bool:
-        """Delete the object unless it was modified or replaced, and return whether it was deleted."""
+        """Delete an ActorTemplate from Kubernetes, and return whether it was deleted.
+
+        It is kept if an instance now uses it, or if it has changed since the controller cached it.
+        """
         identity = template.identity
         if self._is_needed(identity.namespace, identity.name):
             return False

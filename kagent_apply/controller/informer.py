@@ -39,7 +39,7 @@ _Live = TypeVar("_Live", bound="LiveResource")
 
 _PAGE_SIZE: Final = 200
 _MAX_OBJECTS: Final = 200_000
-"""Limits memory use. Listing a larger scope fails instead of returning a partial result."""
+"""Limits memory use. Listing more objects than this fails instead of returning a partial result."""
 
 _MIN_WATCH_SECONDS: Final = 1.0
 """If a watch ends sooner than this, the informer backs off before reconnecting."""
@@ -65,7 +65,7 @@ class SyncState(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Scope:
-    """A resource type and a namespace, which may be `ALL_NAMESPACES`."""
+    """What one informer watches: a resource type in one namespace, or in `ALL_NAMESPACES`."""
 
     resource: ApiResource
     namespace: str
@@ -123,7 +123,7 @@ class ClusterCache:
         return False if self.state(WORKER_POOLS, namespace).sync in listed else None
 
     def state(self, resource: ApiResource, namespace: str) -> ScopeState:
-        """Return the sync state of a resource in a namespace."""
+        """Return the state of the watch that caches a resource type in a namespace."""
         with self._changed:
             for scope in (Scope(resource, ALL_NAMESPACES), Scope(resource, namespace)):
                 if scope in self._states:
@@ -136,7 +136,7 @@ class ClusterCache:
             return dict(self._states)
 
     def is_complete(self, resource: ApiResource) -> bool:
-        """Check that the resource has at least one watch and that all of its watches are running."""
+        """Return whether a resource type is watched and its cache is current in all watched namespaces."""
         states = [state.sync for scope, state in self.states().items() if scope.resource == resource]
         return bool(states) and all(sync is SyncState.WATCHED for sync in states)
 
@@ -302,7 +302,10 @@ class Informer:
             self._stopping.wait(self._list_and_watch())
 
     def _list_and_watch(self) -> float:
-        """List if necessary, then watch. Return the delay in seconds before the next attempt."""
+        """Watch the resource type until the connection ends, listing its objects first if needed.
+
+        Return the number of seconds to wait before reconnecting.
+        """
         try:
             if not self._position.resource_version:
                 self._list()
@@ -369,7 +372,7 @@ class Informer:
         return self._api.request("GET", path, query)
 
     def _read_items(self, value: Mapping[str, Any]) -> Iterator[LiveResource]:
-        """Parse one page of a list. Items inherit `apiVersion` and `kind` if they omit them."""
+        """Parse the objects in one page of a Kubernetes list response, skipping malformed ones."""
         items = value.get("items")
         kind = {"apiVersion": value.get("apiVersion"), "kind": self._scope.resource.kind}
         for item in items if isinstance(items, list) else ():

@@ -24,7 +24,10 @@ class LeaderElector(Protocol):
     """Decides whether this replica may write to the cluster."""
 
     def acquire(self) -> bool:
-        """Try to become or remain the leader, and return whether that succeeded. Raises KubernetesError."""
+        """Try to become or remain the leader, and return whether that succeeded.
+
+        Raise KubernetesError if the API server is unreachable.
+        """
         ...
 
     def is_leader(self) -> bool:
@@ -32,7 +35,10 @@ class LeaderElector(Protocol):
         ...
 
     def release(self) -> None:
-        """Step down so that another replica can take over immediately. Raises KubernetesError."""
+        """Give up leadership, so that another replica can take over immediately.
+
+        Raise KubernetesError if the API server is unreachable.
+        """
         ...
 
 
@@ -40,15 +46,15 @@ class SingleReplica:
     """An elector for deployments with one replica, which is always the leader."""
 
     def acquire(self) -> bool:
-        """Return True."""
+        """Return True, because the only replica needs no election to become the leader."""
         return True
 
     def is_leader(self) -> bool:
-        """Return True."""
+        """Return True, because the only replica is always the leader."""
         return True
 
     def release(self) -> None:
-        """Do nothing."""
+        """Do nothing, because there is no other replica to take over."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,7 +105,7 @@ class LeaseElector:
         return held
 
     def is_leader(self) -> bool:
-        """Check whether the last renewal is recent enough to allow writes."""
+        """Return whether this replica renewed the Lease recently enough to write to the cluster safely."""
         return self._clock() < self._write_deadline
 
     def release(self) -> None:
@@ -138,7 +144,7 @@ class LeaseElector:
         return now - self._last_observed[1] > duration
 
     def _put(self, lease: Mapping[str, Any], holder: str) -> bool:
-        """Update the Lease. The resource version makes this fail if another replica wrote first."""
+        """Set the Lease's holder. Return False on failure, such as when another replica wrote first."""
         body = self._build_lease(_metadata(lease), _spec(lease), holder)
         return not self._api.request("PUT", self._path, {}, body).failed
 

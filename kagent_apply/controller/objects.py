@@ -22,7 +22,10 @@ from kagent_render.target.ate_v1alpha1 import BINDING_PATH
 from kagent_render.target.base import identity_hash
 
 StatusPath = tuple[str, ...]
-"""Either `(field,)` or `(list name, item key)`."""
+"""Identifies part of a status: a field, such as `("capabilities",)`, or a list item.
+
+A list item is given by the list's name and the item's key, such as `("conditions", "Ready")`.
+"""
 
 _STATUS_LISTS: Final[Mapping[str, Mapping[str, str]]] = {
     "Harness": {"conditions": "type"},
@@ -56,7 +59,10 @@ StatusFields = dict[StatusPath, Any]
 
 
 def split_status(kind: str, status: object) -> StatusFields:
-    """Split a status into separately owned fields, skipping malformed entries."""
+    """Split an object's `status` into the parts whose owners server-side apply tracks separately.
+
+    Each part is a top-level field or a list item, such as one condition. Malformed entries are skipped.
+    """
     if not isinstance(status, dict):
         return {}
     fields: StatusFields = {(name,): status[name] for name in _STATUS_FIELDS[kind] if name in status}
@@ -69,7 +75,7 @@ def split_status(kind: str, status: object) -> StatusFields:
 
 
 def join_status(fields: StatusFields) -> dict[str, Any]:
-    """Build a status from its fields, with list items sorted by key."""
+    """Reassemble an object's `status` from the fields and list items that `split_status` returns."""
     status: dict[str, Any] = {path[0]: value for path, value in fields.items() if len(path) == 1}
     for path in sorted(path for path in fields if len(path) > 1):
         status.setdefault(path[0], []).append(fields[path])
@@ -80,7 +86,8 @@ def join_status(fields: StatusFields) -> dict[str, Any]:
 class FieldOwners:
     """The server-side apply owners of an object's status fields.
 
-    `own` has the fields that this controller owns. `others` maps fields to their other field manager.
+    `own` has the fields that this controller owns. `others` maps each field that another field manager owns
+    to that manager's name.
     """
 
     own: frozenset[StatusPath] = frozenset()
@@ -161,10 +168,11 @@ class LiveTemplate:
     """An ActorTemplate in the cluster.
 
     Attributes:
-        spec_digest: The digest to compare with a lock, or "" if it cannot be computed.
-        harness: The value of the Harness label.
-        agent_template: The value of the AgentTemplate label.
-        is_managed: Whether the name hash, labels and prune protection show that the renderer created it.
+        spec_digest: The digest of the spec, for comparison with the lock. Empty if it cannot be computed.
+        harness: The value of the `kagent.dev/harness` label.
+        agent_template: The value of the `kagent.dev/agent-template` label.
+        is_managed: Whether its name, labels and annotations show that kagent-render generated it.
+            Only such ActorTemplates are garbage-collected.
     """
 
     identity: ObjectIdentity

@@ -48,14 +48,15 @@ _RESYNC_SECONDS: Final = 10.0
 
 @dataclass(frozen=True, slots=True)
 class ControllerOptions:
-    """Controller settings.
+    """Settings for the Kubernetes controller.
 
     Attributes:
-        all_namespaces: Watch the whole cluster instead of the pairs' namespaces and the exclusive ones.
+        all_namespaces: Watch the whole cluster. By default, only namespaces that contain a pair or are
+            listed in `gc.exclusive_namespaces` are watched.
         write_status: Write the status of Harnesses and AgentTemplates.
-        gc: Garbage collection settings, or None to disable it.
-        interval: Seconds between passes when nothing changes.
-        pause: Minimum number of seconds between passes.
+        gc: Settings for deleting unused ActorTemplates, or None to keep them.
+        interval: Seconds between reconciliations when nothing changes.
+        pause: Minimum number of seconds between reconciliations.
     """
 
     all_namespaces: bool = False
@@ -72,9 +73,10 @@ class ControllerOptions:
 
 
 class Controller:
-    """Runs the informers and, while it is the leader, writes status and collects garbage.
+    """Watches the cluster, updates object statuses and deletes unused ActorTemplates.
 
-    A failed pass is reported as an event and retried.
+    Only the elected leader writes to the cluster. A failed reconciliation is reported to `on_event` and
+    retried.
     """
 
     def __init__(
@@ -111,9 +113,9 @@ class Controller:
         self._thread.start()
 
     def close(self, seconds: float) -> bool:
-        """Stop all threads and release leadership.
+        """Stop the controller's threads and give up leadership.
 
-        Return False if this takes longer than `seconds`. Shutdown then continues in the background.
+        If that takes longer than `seconds`, return False and let the shutdown continue in the background.
         """
         self._stopping.set()
         self._cache.wake()
@@ -217,7 +219,7 @@ class ClusterAwareDriver:
         return self._driver.prepare(revision, timeout)
 
     def check(self, revision: PreparedRevision) -> None:
-        """Run the wrapped driver's compatibility check, if it has one."""
+        """Raise DriverRejectedError if the wrapped driver knows that it cannot run the revision."""
         check = getattr(self._driver, "check", None)
         if check is not None:
             check(revision)
@@ -300,7 +302,7 @@ class ClusterAccess:
 
 @dataclass(frozen=True, slots=True)
 class Cluster:
-    """A cluster connection and its cache, with methods that connect them to the rest of the server."""
+    """A Kubernetes API client and object cache, from which the server builds its controller."""
 
     api: KubernetesApi
     cache: ClusterCache
@@ -308,13 +310,13 @@ class Cluster:
     lease: LeaseConfig | None
 
     def wrap_drivers(self, drivers: DriverLookup) -> DriverLookup:
-        """Return drivers that also wait for ActorTemplates to be ready in the cluster."""
+        """Wrap drivers to treat a revision as ready only once its ActorTemplates in Kubernetes are."""
         return lambda target: ClusterAwareDriver(drivers(target), self.cache)
 
     def wrap_revision_handler(
         self, handler: Callable[[RevisionEvent], None]
     ) -> Callable[[RevisionEvent], None]:
-        """Wrap an event handler to also wake the controller on a new commit or newly served revision."""
+        """Wrap `handler` to also trigger reconciliation when a commit is read or a revision goes live."""
 
         def handle(event: RevisionEvent) -> None:
             if isinstance(event, CommitRead | RevisionPromoted):
@@ -324,7 +326,7 @@ class Cluster:
         return handle
 
     def create_notifier(self, index: RevisionIndex) -> TemplateNotifier:
-        """Create a notifier that retries pending revisions when an ActorTemplate changes."""
+        """Create a watcher that rechecks the readiness of revisions when an ActorTemplate changes."""
         return TemplateNotifier(self.cache, index.retry)
 
     def problem(self) -> str:
@@ -374,7 +376,11 @@ def resolve_access(
 
 
 def resolve_lease(settings: Settings, pod_namespace: str) -> LeaseConfig | None:
-    """Return the configured Lease, the default Lease inside a Pod, or None if no election is needed."""
+    """Choose the Kubernetes Lease for leader election, or return None to run without an election.
+
+    Without `--cluster-lease`, a server in a Pod uses `kagent-apply` in the Pod's namespace, and other
+    servers use no Lease. A controller that never writes to the cluster needs none either.
+    """
     reference = settings.cluster_lease or (f"{pod_namespace}/{_DEFAULT_LEASE_NAME}" if pod_namespace else "")
     if not reference or settings.cluster_writes == "nothing":
         return None

@@ -129,7 +129,10 @@ def _pair_entry(
 
 
 def _placeholder_revision(live: LiveObject, pair: CommittedPair) -> str:
-    """Return a stable `desiredRevision` for a pair that failed to compile. The CRD requires a value."""
+    """Return a stand-in digest to report as `desiredRevision` for a pair that failed to compile.
+
+    Such a pair has no revision, but the AgentTemplate CRD requires this status field.
+    """
     return json_digest(
         {
             "uid": live.identity.uid,
@@ -143,7 +146,10 @@ def _placeholder_revision(live: LiveObject, pair: CommittedPair) -> str:
 def _pair_conditions(
     live: LiveObject, pair: CommittedPair, status: PairStatus | None
 ) -> Iterable[StatusCondition]:
-    """Return a pair's status conditions. The last is named `Prepared`, or `Ready` in v1alpha3."""
+    """Return the conditions to report for a pair in its AgentTemplate's status.
+
+    For a v1alpha3 AgentTemplate, kagent-render's `Prepared` condition is replaced by a `Ready` condition.
+    """
     if not live.identity.api_version.endswith(f"/{_UPSTREAM_VERSION}"):
         return pair.conditions
     return [
@@ -155,7 +161,7 @@ def _pair_conditions(
 def _pair_ready_condition(
     pair: CommittedPair, prepared: StatusCondition, status: PairStatus | None
 ) -> StatusCondition:
-    """Build the `Ready` condition, which is true once the prepared revision is serving."""
+    """Build a pair's `Ready` condition, which is true once new instances use its committed revision."""
     if prepared.status != "True":
         return StatusCondition("Ready", prepared.status, prepared.reason, prepared.message)
     if status is not None and status.serving == pair.revision:
@@ -198,7 +204,11 @@ def _sort_conditions(value: Any) -> Any:
 
 
 class StatusWriter:
-    """Keeps live statuses in sync with the commit, without repeating writes that were rejected."""
+    """Writes a commit's check results to the status of Harnesses and AgentTemplates in the cluster.
+
+    If the API server permanently rejects an update, the same update is not sent again until the object
+    changes.
+    """
 
     def __init__(self, api: KubernetesApi, cache: ClusterCache, on_event: EventHandler) -> None:
         self._api = api
@@ -276,7 +286,10 @@ class StatusWriter:
             self._emit(EventKind.STATUS_REFUSED, resource, live, _rejection_message(response))
 
     def _refresh_after_conflict(self, resource: ApiResource, live: LiveObject, patch: StatusPatch) -> None:
-        """Fetch the object again, so that the next pass sees the current field owners."""
+        """Reload an object into the cache after a status update conflicted with another field manager.
+
+        The next update can then leave out the fields that the other manager owns.
+        """
         identity = live.identity
         version = identity.api_version.rpartition("/")[2]
         response = self._api.request(
@@ -338,7 +351,7 @@ class StatusWriter:
 
 
 def _compare_with_commit(resource: ApiResource, live: LiveObject, committed: CommitStatus) -> str:
-    """Classify a live object.
+    """Compare a Harness or AgentTemplate in the cluster with Git, to decide how to update its status.
 
     Return "same" if its spec matches the commit, "gone" if it was removed from Git but still has status
     fields that this controller wrote, and "" if it should be left alone.

@@ -66,7 +66,10 @@ class InvalidCommandsError(ApplyError):
 
 @dataclass(frozen=True, slots=True)
 class Command:
-    """A command line and the environment variables that override the template's."""
+    """The local command to run in place of a container image.
+
+    The variables in `environment` override those of the ActorTemplate.
+    """
 
     arguments: Sequence[str]
     environment: Mapping[str, str] = field(default_factory=dict)
@@ -74,22 +77,29 @@ class Command:
 
 @dataclass(frozen=True, slots=True)
 class Commands:
-    """Commands keyed by full image reference or by `sha256:` digest. `default` runs all other images."""
+    """The local commands to run in place of container images.
+
+    `entries` is keyed by full image reference or by `sha256:` digest. `default` is the command for images
+    without an entry.
+    """
 
     entries: Mapping[str, Command]
     default: Command | None = None
 
     def for_image(self, image: str) -> Command | None:
-        """Return the command for an image, preferring the full reference over the digest."""
+        """Look up an image's command by full reference, then by digest, and otherwise use the default."""
         return self.entries.get(image) or self.entries.get(image.rpartition("@")[2]) or self.default
 
     def missing(self, images: Iterable[str]) -> tuple[str, ...]:
-        """Return the distinct images that have no command of their own."""
+        """Return the images for which the user configured no command, without duplicates."""
         return tuple(dict.fromkeys(image for image in images if self.for_image(image) is self.default))
 
 
 def runtime_command(inherited: Mapping[str, str]) -> Command:
-    """Return the command that runs kagent-runtime with the server's proxy and trust settings."""
+    """Return the command that runs kagent-runtime.
+
+    The command gets the proxy and CA certificate variables from `inherited`, the server's environment.
+    """
     network = {name: value for name, value in inherited.items() if _NETWORK_VARIABLES.fullmatch(name.upper())}
     if network:
         direct = network.get("no_proxy") or network.get("NO_PROXY") or ""
@@ -122,7 +132,7 @@ def parse_commands(value: Any) -> Commands:
 
 
 def list_images(manifest: Mapping[str, Any]) -> Iterator[str]:
-    """Yield the container images in an ActorTemplate manifest of any target."""
+    """Yield the container images in an ActorTemplate manifest, in any Substrate API version."""
     body = manifest.get(_SPEC_KEY, manifest)
     for container in body.get("containers", ()) if isinstance(body, Mapping) else ():
         yield str(container.get("image", ""))
@@ -174,7 +184,8 @@ class Workspace:
 def find_unsafe_variables(template: ActorTemplate, command: Command) -> tuple[str, ...]:
     """Return the names of the ActorTemplate's environment variables that are unsafe without a sandbox.
 
-    Variables that `command` sets are omitted, because the template's values for them are never used.
+    For example, `LD_PRELOAD` would let a manifest run code on this machine. A variable that `command`
+    overrides is not reported, because the ActorTemplate's value never reaches the process.
     """
     patterns = [_UNSAFE_VARIABLES]
     if command.arguments == _RUNTIME:
@@ -194,8 +205,11 @@ def build_environment(
 ) -> dict[str, str]:
     """Build the environment of a local actor process.
 
-    In increasing order of precedence, it combines the ActorTemplate's safe variables, those of `command`,
-    PATH and LANG from `inherited`, and the actor's own directories and readiness port.
+    Later sources override earlier ones:
+        1. The ActorTemplate's variables, except those that are unsafe on the host, such as `LD_PRELOAD`.
+        2. The variables configured for `command`.
+        3. PATH and LANG from `inherited`, the server's environment.
+        4. The variables for the actor's directories and readiness port, such as HOME.
     """
     unsafe = find_unsafe_variables(template, command)
     variables = {
@@ -254,7 +268,10 @@ def _system_paths(template: ActorTemplate) -> Iterator[str]:
 
 
 def _rewrite_card(text: str, ports: Ports) -> str:
-    """Set the local port in the agent card's loopback URL. Leave a malformed card unchanged."""
+    """Replace port 80 in an A2A agent card's loopback URLs with the port of the local process.
+
+    `text` is the card as JSON. It is returned unchanged if it is malformed.
+    """
     try:
         card: Any = json.loads(text)
         for interface in card["supportedInterfaces"]:

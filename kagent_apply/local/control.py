@@ -28,9 +28,10 @@ Reply = TypeVar("Reply", bound="Message")
 
 
 class LocalControl:
-    """A thread-safe `Transport` that serves Control RPCs from a local directory.
+    """Handles Substrate's Control RPCs in this process, with its state in a directory. Thread-safe.
 
-    On startup it waits for a previous server's actors to exit and completes any interrupted calls.
+    On startup, it waits for the actor processes of the previous server to exit. It then completes any
+    suspend, pause or delete that the previous server left unfinished.
     """
 
     def __init__(
@@ -38,7 +39,7 @@ class LocalControl:
     ) -> None:
         """Open or create `directory`. Raise ControlError if it is locked or inaccessible."""
         self.variables: dict[str, Mapping[str, str | None]] = {}
-        """Overrides for template variables, by actor UID. They include secrets, so are not stored."""
+        """Environment overrides by actor UID. They include secrets, so they are kept only in memory."""
         self._closing = threading.Lock()
         self._lock = _create_and_lock(directory, lock_timeout)
         try:
@@ -72,7 +73,7 @@ class LocalControl:
         return reply
 
     def missing_commands(self, manifest: Mapping[str, Any]) -> tuple[str, ...]:
-        """Return the images in an ActorTemplate manifest that the backend cannot run."""
+        """Return the images in an ActorTemplate manifest that have no local command configured."""
         return self._runner.missing_commands(list_images(manifest))
 
     def endpoint(self, atespace: str, name: str, timeout: float) -> Route:

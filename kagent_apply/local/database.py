@@ -1,4 +1,7 @@
-"""Store the local backend's resources in SQLite, with group commit and a cache of recent writes."""
+"""Store the local backend's atespaces, ActorTemplates, actors and egress policies in SQLite.
+
+Concurrent writes share one commit, and recently written resources are cached in memory.
+"""
 
 from __future__ import annotations
 
@@ -74,7 +77,7 @@ class Key:
 
 
 class View:
-    """Read access to committed resources, as serialized protobuf messages."""
+    """Read access to the resources in the local backend's database, as serialized protobuf messages."""
 
     def __init__(self, query: Query, cache: Mapping[Key, bytes]) -> None:
         self._query = query
@@ -104,7 +107,7 @@ class View:
         return bool(self.page(kind, atespace, ("", ""), 1))
 
     def any_referring(self, kind: Kind, atespace: str, name: str) -> bool:
-        """Return whether a resource of this kind refers to `name`."""
+        """Return whether a resource of this kind depends on `name`, as an actor does on its template."""
         found = self._query(
             "SELECT 1 FROM resource WHERE kind = ? AND atespace = ? AND refers = ? AND refers <> '' LIMIT 1",
             (kind, atespace, name),
@@ -127,7 +130,8 @@ Writes = dict[Key, "Row | None"]
 class Change(View):
     """One caller's pending database writes, which are discarded if the caller raises an exception.
 
-    Several callers share a transaction. Each can read the writes of the callers before it, but not its own.
+    Several callers run one after another in a shared transaction. A caller's writes are applied only when
+    it returns, so its reads see earlier callers' writes but not its own.
     """
 
     def __init__(self, batch: Batch) -> None:
@@ -141,12 +145,15 @@ class Change(View):
         return self._batch.found[key] if key in self._batch.found else super().get(key)
 
     def page(self, kind: Kind, atespace: str, after: tuple[str, str], limit: int) -> Sequence[bytes]:
-        """Return a page of resources, including those written by earlier callers in this transaction."""
+        """Return a page of resources, including uncommitted ones from earlier in the transaction."""
         self._batch.flush()
         return super().page(kind, atespace, after, limit)
 
     def any_referring(self, kind: Kind, atespace: str, name: str) -> bool:
-        """Return whether a resource of this kind refers to `name`, counting earlier callers' writes too."""
+        """Return whether a resource of this kind depends on `name`, as an actor does on its template.
+
+        Uncommitted resources from earlier in the transaction count too.
+        """
         self._batch.flush()
         return super().any_referring(kind, atespace, name)
 
@@ -159,7 +166,7 @@ class Change(View):
         self.writes[key] = None
 
     def drop_in_atespace(self, kind: Kind, atespace: str) -> None:
-        """Delete all resources of a kind in an atespace, except those written by this change."""
+        """Delete all resources of a kind in an atespace. Those passed to this object's `put` are kept."""
         self.emptied.append((kind, atespace))
 
 
@@ -190,7 +197,7 @@ class Batch:
         return [row[0] for row in self._connection.execute(statement, values)]
 
     def apply(self, change: Change) -> None:
-        """Add a change to the batch and make it visible to later changes."""
+        """Add one caller's writes to the shared transaction, so that later callers can read them."""
         if not self._connection.in_transaction:  # SQLite rolls back automatically after some errors.
             raise sqlite3.OperationalError("the transaction has already ended")
         for kind, atespace in change.emptied:
@@ -242,7 +249,7 @@ def _values(keys: Iterable[Key]) -> list[str]:
 
 @dataclass(frozen=True, slots=True)
 class _Work:
-    """A caller's function and the keys to load before running it."""
+    """A function that modifies the database, and the keys of the resources to preload for it."""
 
     action: Callable[[Change], Any]
     prefetch: tuple[Key, ...]
@@ -263,14 +270,15 @@ class ResourceDatabase:
         self._reading = threading.Lock()
 
     def read(self, action: Callable[[View], Result]) -> Result:
-        """Run `action` on the committed state and return its result."""
+        """Call `action` with a read-only view of the database, and return its result."""
         with _as_unavailable():
             return action(View(self._query, self._cache))
 
     def change(self, action: Callable[[Change], Result], *prefetch: Key) -> Result:
-        """Run `action` atomically and return its result once it is committed.
+        """Call `action` to modify the database atomically, and return its result after the commit.
 
-        The `prefetch` keys of all changes in a batch are loaded with one query.
+        `prefetch` names resources that `action` will read. To save queries, they are loaded together with
+        those that concurrent callers need.
         """
         return cast("Result", self._batcher.run(_Work(action, prefetch)))
 
@@ -313,7 +321,10 @@ class ResourceDatabase:
 
 
 def _run_item(item: BatchItem[_Work], batch: Batch) -> None:
-    """Run one change. A SQLite error fails the whole batch; other errors fail only this change."""
+    """Run one caller's database update inside the transaction that it shares with other callers.
+
+    A SQLite error aborts the transaction for all of them. Any other error goes only to this caller.
+    """
     change = Change(batch)
     try:
         item.result = item.work.action(change)

@@ -48,7 +48,10 @@ class ActorDirectories:
         return self.live(uid) / "data"
 
     def scratch(self, uid: str) -> Path:
-        """Return the directory for temporary files, which only full snapshots include."""
+        """Return the directory for an actor's temporary files.
+
+        Suspending the actor deletes these files, unless its ActorTemplate's snapshot scope is FULL.
+        """
         return self.live(uid) / "scratch"
 
     def log(self, uid: str) -> Path:
@@ -60,14 +63,14 @@ class ActorDirectories:
         return self.root.parent / "logs" / f"{name}.log"
 
     def link_log(self, name: str, log: Path) -> None:
-        """Point an actor's `log_link` at its log file."""
+        """Create or replace the symbolic link `logs/NAME.log`, which points to an actor's log file."""
         link = self.log_link(name)
         link.parent.mkdir(mode=0o700, exist_ok=True)
         link.unlink(missing_ok=True)
         link.symlink_to(os.path.relpath(log, link.parent))
 
     def restore(self, uid: str) -> None:
-        """Rename the snapshot, if any, to the live directory."""
+        """Move a suspended actor's files, if any, from `snapshot/` back to `live/` so that it can run."""
         if self._snapshot(uid).exists() and not self.live(uid).exists():
             self._snapshot(uid).rename(self.live(uid))
 
@@ -83,7 +86,10 @@ class ActorDirectories:
             directory.mkdir(mode=0o700, exist_ok=True)
 
     def save_snapshot(self, uid: str, *, include_scratch: bool) -> None:
-        """Rename the live directory to the snapshot."""
+        """Save a stopped actor's files by renaming its `live/` directory to `snapshot/`.
+
+        Its temporary files are deleted first, unless `include_scratch` is true.
+        """
         live, snapshot = self.live(uid), self._snapshot(uid)
         if not live.exists():
             return

@@ -84,7 +84,13 @@ def _log_crash(crash: Crash) -> None:
 
 @dataclass(frozen=True, slots=True)
 class LocalOptions:
-    """The Secrets, Dedicated tools URL and environment overrides that local actors receive."""
+    """Settings that the local backend passes to actors as environment variables.
+
+    Attributes:
+        secrets: The Secrets that supply the actors' credentials.
+        tools_url: The URL at which actors call their Dedicated sub-agents.
+        overrides: A callback that returns variables to add or replace for a member.
+    """
 
     secrets: Secrets = field(default_factory=Secrets)
     tools_url: str = ""
@@ -92,7 +98,7 @@ class LocalOptions:
 
 
 class LocalDriver(V04Driver):
-    """An `ActorDriver` for the local backend. It accepts revisions of every target."""
+    """An `ActorDriver` for the local backend. It runs revisions for any Substrate API version."""
 
     def __init__(self, control: LocalControl, transport: Transport, options: LocalOptions) -> None:
         super().__init__(transport, template_of=_member_template)
@@ -118,7 +124,11 @@ class LocalDriver(V04Driver):
             self._variables(revision.agent.namespace, member)
 
     def replaced_images(self, member: PreparedMember) -> tuple[str, ...]:
-        """Return the member's images that kagent-runtime replaces because no local command is configured."""
+        """Return the member's container images that have no entry in the `--commands` file.
+
+        The local backend cannot run containers, so it runs kagent-runtime in place of these images. With
+        `--echo`, the result is always empty.
+        """
         return self._missing.get(
             member, None, lambda: self._control.missing_commands(committed_document(member))
         )
@@ -129,7 +139,7 @@ class LocalDriver(V04Driver):
         return found and self._recover(found, timeout)
 
     def suspend(self, actor: Actor, timeout: float) -> Actor:
-        """Suspend an actor, even if it crashes first."""
+        """Suspend an actor. If it has crashed, reset it to SUSPENDED so that it can be resumed."""
         return self._recover(super().suspend(actor, timeout), timeout)
 
     def restrict(self, actor: Actor, member: PreparedMember, timeout: float) -> Actor:
@@ -141,7 +151,10 @@ class LocalDriver(V04Driver):
         return super().restrict(actor, member, timeout)
 
     def wake(self, actor: Actor, member: PreparedMember, timeout: float) -> tuple[Route, bool]:
-        """Start an actor from its data directory if it is not running. A crash loses no saved state."""
+        """Start an actor if needed. Return how to connect to it, and whether it lost state in a crash.
+
+        The second value is always False, because a local actor's data directory survives a crash.
+        """
         if actor.uid not in self._control.variables:  # The server was restarted.
             self.restrict(actor, member, timeout)
         hint = f"read `{self._control.directories.log_link(actor.name.name)}` on the server"
@@ -165,7 +178,11 @@ class LocalDriver(V04Driver):
         return self._revert(actor, self._begin(timeout)) if actor.state is ActorState.CRASHED else actor
 
     def _variables(self, namespace: str, member: PreparedMember) -> dict[str, str | None]:
-        """Return the overrides for a member's variables. Raise DriverRejectedError for a missing key."""
+        """Return the environment variables, such as credentials, to override in a member's process.
+
+        A value of None removes the variable. Raise DriverRejectedError if the member runs on kagent-runtime
+        and a Secret key that it requires was not supplied.
+        """
         options = self._options
         variables = {
             credential.env: value
@@ -191,7 +208,8 @@ class LocalDriver(V04Driver):
 class LocalRevisions:
     """Wraps `Revisions` to label the instances that run a built-in runtime instead of their image.
 
-    The label is `kagent.dev/runtime`, and its value is `echo` or `local`.
+    The label `kagent.dev/runtime` is `local` for kagent-runtime, or `echo` for the test agent that repeats
+    each message.
     """
 
     revisions: Revisions
@@ -199,41 +217,45 @@ class LocalRevisions:
     echo: bool
 
     def serving(self, agent: AgentName) -> PreparedRevision | NotServed:
-        """Return the revision for new instances, with a label if a built-in runtime replaces its image."""
+        """Return the revision for new instances of a pair, or the reason there is none.
+
+        If the echo agent or kagent-runtime will run in place of the root agent's container image, the
+        revision gets a `kagent.dev/runtime` label that says so.
+        """
         found = self.revisions.serving(agent)
         if isinstance(found, NotServed) or not (self.echo or self.driver.replaced_images(found.members[0])):
             return found
         return replace(found, labels={**found.labels, RUNTIME_LABEL: "echo" if self.echo else "local"})
 
     def pairs(self, namespace: str | None = None) -> Sequence[PairStatus]:
-        """Return the pair statuses of the wrapped index."""
+        """Return the status of each pair, optionally filtered by namespace."""
         return self.revisions.pairs(namespace)
 
     def problem(self) -> str:
-        """Return the wrapped index's last error from reading the ref."""
+        """Return the error from the last attempt to read the Git ref, or an empty string."""
         return self.revisions.problem()
 
 
 @dataclass(frozen=True, slots=True)
 class Preview:
-    """A `Revisions` implementation that serves one uncommitted revision instead of a Git ref."""
+    """Supplies `kagent-apply run` with a single revision that need not be committed to Git."""
 
     revision: PreparedRevision
     overrides: Overrides
 
     def serving(self, agent: AgentName) -> PreparedRevision | NotServed:
-        """Return the revision if it belongs to `agent`."""
+        """Return the previewed revision, or `NotServed` if `agent` names a different pair."""
         if agent != self.revision.agent:
             return NotServed("this server runs a different agent", "start another `kagent-apply run`")
         return self.revision
 
     def pairs(self, namespace: str | None = None) -> Sequence[PairStatus]:
-        """Return the status of the revision."""
+        """Return a list with the previewed pair's status, or an empty list for another namespace."""
         status = PairStatus(self.revision.agent, self.revision.revision, committed="", commit="")
         return [status] if namespace in (None, status.agent.namespace) else []
 
     def problem(self) -> str:
-        """Return an empty string, because there is no ref to read."""
+        """Report no Git error, because a preview does not read a Git ref."""
         return ""
 
 
@@ -286,9 +308,10 @@ def open_processes(
 
 
 def from_custom_resource(manifest: Mapping[str, Any]) -> ateapi_pb2.ActorTemplate:
-    """Convert an `ate.dev/v1alpha1` ActorTemplate to the v0.4 message.
+    """Convert an `ate.dev/v1alpha1` ActorTemplate to the v0.4 format that the local backend uses.
 
-    Secret references become placeholders. Labels, the pause image and the `onPause` setting are dropped.
+    v0.4 has no Secret references, so environment variables that use one get a placeholder value. Labels,
+    the pause image and the `onPause` setting are dropped, because local processes do not use them.
 
     Raises:
         ControlError: The manifest is invalid.

@@ -28,7 +28,7 @@ _MAX_SOCKET_DIRECTORY_BYTES: Final = 90
 
 
 class EchoRunner:
-    """A `Runner` that serves every actor from one shared listener."""
+    """A `Runner` that starts no processes. One in-process server echoes the messages of all actors."""
 
     is_instant = True
 
@@ -36,11 +36,11 @@ class EchoRunner:
         self._listener = listener
 
     def missing_commands(self, images: Iterable[str]) -> tuple[str, ...]:  # noqa: ARG002
-        """Return no images, because the echo agent can replace any image."""
+        """Report that no image lacks a local command, because the built-in echo agent needs none."""
         return ()
 
     def rejection_reason(self, template: ActorTemplate) -> str:  # noqa: ARG002
-        """Accept every template."""
+        """Return an empty string, meaning no objection: the echo agent works with any ActorTemplate."""
         return ""
 
     def run(self, spec: RunSpec, deadline: float) -> str:  # noqa: ARG002
@@ -58,21 +58,22 @@ class EchoRunner:
         """Do nothing, because this runner keeps no per-actor state."""
 
     def target(self, uid: str) -> str:  # noqa: ARG002
-        """Return the address of the shared listener."""
+        """Return the gRPC address of the echo server, which is the same for all actors."""
         return self._listener.target()
 
     def watch(self, ended: Callable[[RunSpec, str], None]) -> None:
         """Ignore the callback, because echo actors cannot crash."""
 
     def close(self) -> None:
-        """Stop the listener."""
+        """Stop the echo server that all actors share."""
         self._listener.close()
 
 
 class EchoListener:
-    """An A2A server on a private Unix socket that routes calls to actors as Substrate's router does.
+    """An A2A server on a private Unix socket that runs the echo agent for every actor.
 
-    The socket is in the backend's directory, or in a temporary directory if that path is too long.
+    A request header selects the actor. The socket is in the local backend's directory, or in a temporary
+    directory if the path would exceed the length limit for Unix sockets.
     """
 
     def __init__(self, control: LocalControl) -> None:
@@ -85,7 +86,7 @@ class EchoListener:
         self._temporary: tempfile.TemporaryDirectory[str] | None = None
 
     def target(self) -> str:
-        """Return the gRPC target, starting the server on first use."""
+        """Return the echo server's gRPC address, starting the server on first use."""
         with self._guard:
             if self._server is None:
                 self._socket = self._socket_directory() / "a2a.sock"

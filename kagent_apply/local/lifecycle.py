@@ -1,6 +1,7 @@
 """Resume, suspend, pause and delete local actors.
 
-A transitional state is stored before each slow action, so an interrupted call can be completed later.
+A state such as SUSPENDING is stored before a process is started or stopped, so that an interrupted call can
+be completed later.
 """
 
 from __future__ import annotations
@@ -57,16 +58,16 @@ class RunSpec:
 
 
 class Runner(Protocol):
-    """Starts and stops actors. Calls for different actors may be concurrent.
+    """Starts and stops the local backend's actors. Calls for different actors may be concurrent.
 
-    Deadlines are in monotonic seconds. If `is_instant` is true, starting and stopping take no time, so
-    transitional states are not stored.
+    Deadlines are `time.monotonic()` values. `is_instant` is true if starting and stopping take no time. The
+    backend then skips intermediate actor states such as RESUMING.
     """
 
     is_instant: bool
 
     def missing_commands(self, images: Iterable[str]) -> tuple[str, ...]:
-        """Return the images that this runner cannot run."""
+        """Return the container images that lack a configured command to run in their place."""
         ...
 
     def rejection_reason(self, template: ActorTemplate) -> str:
@@ -96,7 +97,7 @@ class Runner(Protocol):
         ...
 
     def target(self, uid: str) -> str:
-        """Return the gRPC target of a running actor."""
+        """Return the gRPC address of a running actor."""
         ...
 
     def watch(self, ended: Callable[[RunSpec, str], None]) -> None:
@@ -150,7 +151,10 @@ class ActorLifecycle:
     def revert(
         self, request: ateapi_pb2.RevertActorRequest, deadline: float
     ) -> ateapi_pb2.RevertActorResponse:
-        """Make a crashed actor SUSPENDED. Unlike Substrate, this keeps the data from before the crash."""
+        """Reset a crashed actor to SUSPENDED, keeping its data directory as the crash left it.
+
+        Real Substrate would roll the actor back to its last snapshot instead.
+        """
         with self._lock_actor(request.actor, deadline) as key:
             actor = self._require_state(key, (ACTOR_STATE_CRASHED,), "reverted")
             self.runner.forget(actor.metadata.uid)
@@ -159,7 +163,10 @@ class ActorLifecycle:
             return ateapi_pb2.RevertActorResponse(actor=self._suspend(actor))
 
     def delete(self, request: ateapi_pb2.DeleteActorRequest, deadline: float) -> Actor:
-        """Delete an actor, its policy and its files. Deleting an active actor requires `any_state`."""
+        """Delete an actor, its egress policy and its files.
+
+        Unless `request.any_state` is set, the actor must be suspended, crashed or already being deleted.
+        """
         with self._lock_actor(request.actor, deadline) as key:
             actor = self._read(key)
             resources.check_delete_options(actor.metadata, request.options)
@@ -313,7 +320,7 @@ def _run_spec(view: View, actor: Actor) -> RunSpec:
 
 
 def _snapshot_scope(template: ateapi_pb2.ActorTemplate) -> ateapi_pb2.SnapshotContentScope:
-    """Return what an actor's snapshots include. As in Substrate, the default is FULL."""
+    """Return whether snapshots keep all of an actor's files (FULL, the default) or only its data."""
     return template.snapshot_config.on_commit or SNAPSHOT_CONTENT_SCOPE_FULL
 
 

@@ -1,4 +1,7 @@
-"""Run actors as local processes through the supervisor, and probe their readiness."""
+"""Run actors as local processes and probe their readiness.
+
+A helper process, the supervisor, starts the actors so that it can stop them if the server is killed.
+"""
 
 from __future__ import annotations
 
@@ -55,7 +58,10 @@ _MAX_STATUS_LINE_BYTES: Final = 64
 
 @dataclass(frozen=True, slots=True)
 class Crash:
-    """A crash report for the server log. `cause` never includes process output."""
+    """The details of an actor's crash, for the server log.
+
+    `cause` says how the process ended. It never quotes the process's output, which may contain secrets.
+    """
 
     atespace: str
     actor: str
@@ -68,10 +74,10 @@ def _ignore_crash(_crash: Crash) -> None:
 
 
 class SupervisorLink:
-    """Starts a supervisor process and communicates with it.
+    """Starts and talks to the supervisor, the helper process that starts and stops actor processes.
 
-    A reader thread calls `ended` with the run ID, cause and last output line of each process that exits. It
-    calls `lost` once when the supervisor exits.
+    When an actor process exits, a background thread calls `ended` with the ID from its start request, the
+    cause of the exit and its last line of output. The thread calls `lost` when the supervisor itself exits.
     """
 
     def __init__(
@@ -98,7 +104,7 @@ class SupervisorLink:
         return not self._exited.is_set()
 
     def send(self, request: Mapping[str, Any]) -> bool:
-        """Send a request. Return False if the supervisor has exited."""
+        """Send a start or stop request to the supervisor process. Return False if it has exited."""
         with self._sending, contextlib.suppress(OSError):
             self._link.sendall(json.dumps(request).encode() + b"\n")
             return True
@@ -147,8 +153,9 @@ class _Run:
 class ProcessRunner:
     """A `Runner` that starts each actor's configured command in a separate process group.
 
-    `lock` is the descriptor of the directory lock, which the supervisor inherits. `variables` returns the
-    overrides for the template variables of the actor with a given UID.
+    `lock` is the file descriptor that locks the backend's directory. The helper process that supervises the
+    actors inherits it, so no new server can start until they have exited. `variables` takes an actor's UID
+    and returns the environment variables to override in its process.
     """
 
     is_instant = False
@@ -188,7 +195,10 @@ class ProcessRunner:
         return ""
 
     def run(self, spec: RunSpec, deadline: float) -> str:
-        """Start the process if needed and poll its readiness probe."""
+        """Start an actor's process if needed, and wait until its readiness probe succeeds.
+
+        Return an empty string on success, or else a crash message. Raise TimeoutError at the deadline.
+        """
         run = self._runs.get(spec.uid) or self._start(spec)
         container = spec.template.containers[0]
         for attempt in range(1 << 30):
@@ -247,7 +257,7 @@ class ProcessRunner:
             link.close()
 
     def _check_open(self) -> None:
-        """Raise during shutdown, so that a stopped process is not reported as a crash."""
+        """Raise ControlError if the backend is shutting down, so stopped actors are not seen as crashed."""
         if self._is_closed:
             raise ControlError("UNAVAILABLE", "the local backend is shutting down")
 
@@ -311,7 +321,10 @@ class ProcessRunner:
         return self._report_crash(run, run.cause)
 
     def _report_crash(self, run: _Run, cause: str) -> str:
-        """Report a crash unless it was already reported. Return `cause` plus the last line of output."""
+        """Call `on_crash` for an actor process that crashed, at most once per process.
+
+        Return a crash message made of `cause` and the process's last line of output.
+        """
         spec = run.spec
         if not run.is_reported:
             run.is_reported = True
@@ -330,7 +343,7 @@ class ProcessRunner:
             self._end_run(run, cause, last_line)
 
     def _handle_supervisor_exit(self, link: SupervisorLink) -> None:
-        """Mark every actor process that an exited supervisor started as ended, since they die with it."""
+        """Handle the exit of the supervisor process by marking all actor processes it started as ended."""
         with self._guard:
             runs = [run for run in self._runs.values() if run.link is link and not run.ended.is_set()]
         for run in runs:
@@ -352,7 +365,7 @@ def _passes_probe(container: Container, run: _Run) -> bool:
 
 
 def _secrets(configured: Iterable[str | None]) -> tuple[str, ...]:
-    """Return the configured environment values to redact, longest first."""
+    """Return the environment values to redact from an actor's crash message, longest first."""
     values = {value for value in configured if value and len(value) >= _MIN_SECRET_LENGTH}
     return tuple(sorted(values, key=len, reverse=True))
 
@@ -380,7 +393,10 @@ def _status_line(connection: socket.socket, until: float) -> bytes:
 
 
 def find_free_ports(count: int, taken: Collection[int]) -> list[int]:
-    """Find free loopback ports, excluding those in `taken`, which may not be bound yet."""
+    """Find `count` free loopback ports.
+
+    The ports in `taken` are skipped: they belong to other actors, which may not be listening on them yet.
+    """
     found: list[int] = []
     with contextlib.ExitStack() as open_sockets:
         while len(found) < count:

@@ -117,7 +117,7 @@ _LOCAL_RULES: Final = Release(
         "TrustBundleDataSource.names": UNCONSTRAINED,
     },
 )
-"""Validation rules relaxed to accept templates of every target."""
+"""Substrate's ActorTemplate validation rules, relaxed to accept every supported API version."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -254,7 +254,7 @@ def read_actor(view: View, key: Key) -> ateapi_pb2.Actor:
 
 
 def put_actor(change: Change, actor: ateapi_pb2.Actor) -> None:
-    """Write an actor and its reference to its template."""
+    """Store an actor, and record which ActorTemplate it uses to protect that one from deletion."""
     change.put(actor_key(actor.metadata), actor.SerializeToString(), actor.actor_template.name)
 
 
@@ -353,7 +353,7 @@ class EgressPolicies:
 
 
 def new_policy(atespace: str, rules: ateapi_pb2.EgressPolicyTemplate) -> ateapi_pb2.EgressPolicy:
-    """Build a policy with fresh metadata."""
+    """Build an egress policy from `rules`, with a new UID, version and timestamps."""
     created = ateapi_pb2.EgressPolicy(rules=rules.rules)
     created.metadata.atespace, created.metadata.name = atespace, POLICY_NAME
     init_metadata(created.metadata)

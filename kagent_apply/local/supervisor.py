@@ -38,7 +38,10 @@ LOG_NAME: Final = "actor.log"
 _MAX_LINE_LENGTH: Final = 512
 
 RUN_VARIABLE: Final = "KAGENT_EMBEDDED_RUN"
-"""Identifies the run that a process belongs to, even after it leaves its process group."""
+"""An environment variable that marks an actor's process and its descendants with a common ID.
+
+The supervisor uses it to recognize descendants that have left the actor's process group.
+"""
 
 _READ_BYTES: Final = 1 << 16
 _PR_SET_PDEATHSIG: Final = 1
@@ -94,7 +97,10 @@ class RotatingLog:
 
 @dataclass(slots=True)
 class ChildProcess:
-    """A process group leader. `kill_at` is the monotonic time at which to send SIGKILL."""
+    """An actor's main process, which leads its own process group.
+
+    `kill_at` is the monotonic time at which to send SIGKILL, or None if the process was not asked to stop.
+    """
 
     run: str
     process: subprocess.Popen[bytes]
@@ -103,7 +109,10 @@ class ChildProcess:
     kill_at: float | None = None
 
     def stop(self, grace: float) -> None:
-        """Send SIGTERM and schedule SIGKILL after `grace` seconds. Later calls cannot postpone it."""
+        """Send SIGTERM to the process group, and schedule SIGKILL after `grace` seconds.
+
+        If SIGKILL is already scheduled, the earlier time applies.
+        """
         at = time.monotonic() + grace
         if self.kill_at is None:
             self.signal(signal.SIGTERM)
@@ -181,9 +190,9 @@ def become_subreaper() -> None:
 def kill_orphans(leaders: Collection[int], runs: Collection[str]) -> bool:
     """Kill the processes that exited actors left behind, and return whether there were any.
 
-    `leaders` and `runs` identify the actors that are still running, by PID and by the ID in their start
-    request. Their processes are spared. Call this again after the killed processes exit, because their
-    children then become children of the supervisor.
+    Running actors are spared: `leaders` has the PIDs of their main processes, and `runs` has the
+    `KAGENT_EMBEDDED_RUN` environment values that mark their descendants. Call this again after the killed
+    processes exit, because their children then become children of the supervisor.
     """
     orphans = [pid for pid in _children() if pid not in leaders and not _belongs_to_run(pid, runs)]
     for pid in orphans:
@@ -193,7 +202,7 @@ def kill_orphans(leaders: Collection[int], runs: Collection[str]) -> bool:
 
 
 def kill_all_orphans(timeout: float) -> None:
-    """Kill adopted processes until none remain or `timeout` seconds pass."""
+    """Kill the processes that actors left behind, until none remain or `timeout` seconds pass."""
     until = time.monotonic() + timeout
     while kill_orphans((), ()) and time.monotonic() < until:
         with contextlib.suppress(ChildProcessError):

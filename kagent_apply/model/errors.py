@@ -1,4 +1,4 @@
-"""Reason codes, status codes and exceptions shared by the applier's packages."""
+"""Reason codes, status codes and exceptions used throughout kagent-apply."""
 
 from __future__ import annotations
 
@@ -100,8 +100,11 @@ class DriverDeniedError(DriverError):
 
 
 class DriverRejectedError(DriverError):
-    """The request cannot succeed on retry, for example because an ActorTemplate has drifted."""
+    """A request to Substrate cannot succeed, so retrying it is pointless.
+
+    For example, an ActorTemplate in Substrate differs from its committed manifest.
+    """
 
 
 class ActorGoneError(DriverError):
-    """The actor does not exist, is being deleted or has a different UID."""
+    """The actor does not exist, is being deleted or was replaced by another with the same name."""

@@ -99,7 +99,7 @@ class LifecycleStatus:
 
 @dataclass(frozen=True, slots=True)
 class Reservation:
-    """The agent and status of the instance that an earlier request with the same `request_id` created."""
+    """The pair and status of an existing instance whose `request_id` a create request repeats."""
 
     agent: AgentName
     status: LifecycleStatus
@@ -122,12 +122,16 @@ class Credential:
 
 @dataclass(frozen=True, slots=True)
 class PreparedMember:
-    """The ActorTemplate and egress rules for one runtime boundary.
+    """Everything needed to start the actor for one boundary of a revision.
 
-    `path` is the binding path, which is empty for the root. `actor_template` is the template's name and
-    `manifest` is its committed file. `spec_digest` comes from the lock. `egress` contains protojson rules, or
-    None if the target has no egress policies. `adapter` names the format of the runtime's configuration.
-    `skills` maps the digest of each skill used in the boundary to its name.
+    Attributes:
+        path: The binding path of the boundary. Empty for the root agent.
+        actor_template: The name of the ActorTemplate.
+        spec_digest: The digest of the ActorTemplate's spec, as recorded in the lock.
+        manifest: The content of the committed ActorTemplate file.
+        egress: The egress rules as protobuf JSON, or None if the target has no egress policies.
+        adapter: The adapter that generated the runtime's configuration, such as `python`.
+        skills: The name of each skill used in the boundary, keyed by the skill's digest.
     """
 
     path: str
@@ -182,7 +186,11 @@ class Member:
 
 @dataclass(frozen=True, slots=True)
 class Lease:
-    """The replica that holds an operation. `expired` is evaluated at read time by the database clock."""
+    """The lease on an instance's current operation.
+
+    `holder` identifies the replica that took the lease. `expired` is true if, by the database's clock, the
+    lease had already run out when the instance was read.
+    """
 
     holder: str
     expired: bool = False
@@ -266,5 +274,5 @@ def share_digest(presented: str) -> bytes | None:
 
 
 def _hash_token(text: str) -> bytes:
-    """Hash the encoded text rather than the raw bytes, for compatibility with kagent."""
+    """Hash a share token's base64url text without decoding it, so that digests match kagent's."""
     return hashlib.sha256(text.encode("ascii")).digest()

@@ -1,11 +1,11 @@
-"""The instance state machine.
+"""The state machine that decides how operations change an instance's status.
 
 Each function takes the stored status and returns the next one. The caller writes the result by
 compare-and-swap, and starts again from a fresh read on conflict.
 
-An operation is first claimed, then issued just before it changes anything in Substrate, and then finished.
-Claims are numbered so that a delayed worker cannot finish a later operation. See
-docs/design/instance-lifecycle.md.
+An operation has three stages: `begin` claims the instance for it, `issue` records that it is about to
+change Substrate, and `finish` ends it. Each operation gets a sequence number, so that a delayed worker
+cannot finish a later operation by mistake. See docs/design/instance-lifecycle.md.
 """
 
 from __future__ import annotations
@@ -67,7 +67,7 @@ _NEW_REQUEST_HINT: Final = "create an instance with a new `request_id`"
 
 @dataclass(frozen=True, slots=True)
 class Claimed:
-    """The operation may begin. The caller must store `status` and then execute it."""
+    """The decision that an operation may begin. The caller stores `status`, then runs the operation."""
 
     status: LifecycleStatus
 
@@ -104,7 +104,10 @@ INSTANCE_NOT_FOUND: Final = Rejected(
     "AgentInstance not found",
     "list the instances in the namespace to check the ID",
 )
-"""Used for unknown, deleted and other users' instances alike, so that clients cannot probe for IDs."""
+"""The error for an instance that is unknown, deleted or owned by another user.
+
+All three cases look the same, so that clients cannot discover which IDs exist.
+"""
 
 
 _SUPERSEDED: Final = Rejected(
@@ -175,10 +178,11 @@ def issue(current: LifecycleStatus, claimed: LifecycleStatus) -> LifecycleStatus
 
 
 def abandon(current: LifecycleStatus, claimed: LifecycleStatus) -> LifecycleStatus:
-    """Cancel an operation that has not changed Substrate yet. Otherwise return `current` unchanged.
+    """Return the instance's status with the operation recorded in `claimed` canceled.
 
-    Only the worker that began the operation may call this. The operation of a CREATING instance is never
-    canceled, because such an instance must always have one in progress.
+    Return `current` unchanged if the operation has ended or may already have changed Substrate. Do the same
+    for a CREATING instance, which would otherwise be stuck in that state. Only the worker that began the
+    operation may call this function.
     """
     if not is_in_progress(current, claimed) or current.issued or current.state is State.CREATING:
         return current
@@ -200,10 +204,12 @@ def finish(current: LifecycleStatus, claimed: LifecycleStatus) -> LifecycleStatu
 
 
 def fail(current: LifecycleStatus, claimed: LifecycleStatus, failure: Failure) -> LifecycleStatus | Rejected:
-    """Return a FAILED status, or a rejection if the operation has already ended.
+    """Return the instance's FAILED status after the operation recorded in `claimed` fails.
+
+    Return `Rejected` instead if that operation is no longer in progress.
 
     Raises:
-        ValueError: The reason is not in `FAILURE_REASONS` for this operation.
+        ValueError: `FAILURE_REASONS` does not allow the failure's reason for this operation.
     """
     if claimed.operation is None or failure.reason not in FAILURE_REASONS[claimed.operation]:
         raise ValueError(f"{failure.reason} is not a valid failure reason for {claimed.operation}")

@@ -37,7 +37,10 @@ _WHITE_SPACE: Final = (
     "\t\n\v\f\r \x85\xa0\u1680\u2000\u2001\u2002\u2003\u2004\u2005\u2006\u2007\u2008\u2009\u200a"
     "\u2028\u2029\u202f\u205f\u3000"
 )
-"""Unicode `White_Space`, which kagent trims. Python's `str.strip` also trims four control characters."""
+"""The characters that may not start or end a `request_id`: Unicode `White_Space`, as in kagent.
+
+They are listed because Python's `str.strip` also treats four control characters as whitespace.
+"""
 
 INVALID_PAGE_TOKEN: Final = FieldViolation(
     "page.page_token",

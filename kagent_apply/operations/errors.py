@@ -30,12 +30,15 @@ class OperationError(ApplyError):
 
 
 def from_rejection(rejection: Rejected) -> OperationError:
-    """Convert a rejection by the state machine."""
+    """Build the API error for an operation that the lifecycle state machine did not allow."""
     return OperationError(rejection.code, rejection.reason, rejection.message, rejection.hint)
 
 
 def from_not_served(not_served: NotServed) -> OperationError:
-    """Report that no revision is available. The status is UNAVAILABLE while revisions are still loading."""
+    """Build the API error for a pair that has no revision from which to create an instance.
+
+    The status is UNAVAILABLE while revisions are still loading, and FAILED_PRECONDITION otherwise.
+    """
     if not_served.unknown:
         return OperationError(
             StatusCode.UNAVAILABLE, Reason.REVISION_UNKNOWN, not_served.message, not_served.hint
@@ -60,7 +63,7 @@ def from_driver_error(error: DriverError) -> OperationError:
 
 
 def from_store_error(error: StoreError) -> OperationError:
-    """Convert a store error to INTERNAL."""
+    """Convert a database failure to an API error with the gRPC status INTERNAL."""
     hint = "retry the request, or get the instance to check its state"
     return OperationError(StatusCode.INTERNAL, Reason.STORE_FAILED, str(error), hint)
 
@@ -72,7 +75,10 @@ def from_failure(failure: Failure, instance: str) -> OperationError:
 
 
 def abandoned_error() -> OperationError:
-    """Build the error for a request whose awaited operation was canceled before it changed anything."""
+    """Build the error for a request that waited for an operation which was then canceled.
+
+    An operation is canceled if a Substrate call fails before any actor has been changed.
+    """
     message = "the operation was abandoned before it changed anything"
     return OperationError(StatusCode.UNAVAILABLE, Reason.OPERATION_ABANDONED, message, _RETRY_HINT)
 

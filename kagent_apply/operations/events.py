@@ -11,7 +11,10 @@ from kagent_apply.model.instance import InstanceName, Operation
 
 
 class Phase(StrEnum):
-    """What an event reports: one Substrate call, a whole attempt at an operation, or a lease takeover."""
+    """The kind of step that an `OperationEvent` reports.
+
+    Most values stand for one Substrate call. `WHOLE` stands for an entire attempt at an operation.
+    """
 
     PREPARE = "prepare"
     READ = "read"

@@ -61,7 +61,10 @@ _INITIAL_RETRY_SECONDS: Final = 1.0
 
 @dataclass(frozen=True, slots=True)
 class OperationExecutor:
-    """Acquires leases and executes operations independently of the requests that wait for them."""
+    """Executes operations in worker threads, holding a lease on each.
+
+    An operation continues even if the request that started it times out.
+    """
 
     store: Store
     drivers: DriverLookup
@@ -79,9 +82,10 @@ class OperationExecutor:
     def claim(
         self, name: InstanceName, store_claim: StoreClaim, revision: PreparedRevision | None = None
     ) -> Run | None:
-        """Record a new operation by calling `store_claim`, and execute it in a worker thread.
+        """Start a new operation on an instance in a worker thread, and return a handle to wait on.
 
-        Return None if a concurrent write came first or this process is already operating on the instance.
+        `store_claim` must write the operation and its lease to the store. Return None if that write
+        conflicts with another one, or if this process is already executing an operation on the instance.
         """
         return self._start(self.runs.begin(name), store_claim, revision, claimed=True)
 
@@ -106,9 +110,10 @@ class OperationExecutor:
         return stored
 
     def request_preemption(self, instance: Instance) -> bool:
-        """Return True if no replica is executing the current operation, so a deletion may replace it.
+        """Ask an instance's current operation to give way to a delete request.
 
-        If the operation is running in this process, signal it to stop repeating calls that time out.
+        Return True if no replica is executing an operation on the instance, so the deletion can start now.
+        If this process is executing one, tell it to stop retrying Substrate calls that time out.
         """
         run = self.runs.find(instance_name(instance))
         if run is not None:
@@ -201,7 +206,7 @@ class OperationExecutor:
         return PhaseResult.FAILED if run.result.status.failure else PhaseResult.DONE
 
     def _supports_target(self, target: str) -> bool:
-        """Return whether this replica has a driver for `target`. If not, another replica may have one."""
+        """Return whether this replica can run revisions rendered for the Substrate API version `target`."""
         try:
             self.drivers(target)
         except DriverRejectedError:
@@ -213,9 +218,9 @@ class OperationExecutor:
     ) -> Instance:
         """Execute the operation's steps and return the updated instance.
 
-        The instance becomes FAILED if an actor is unusable or its creation is rejected. Other Substrate
-        errors are raised, after canceling the operation if this attempt began it and has changed nothing
-        yet.
+        The instance becomes FAILED if an actor is unusable or Substrate refuses to create it. Other
+        Substrate errors are raised. They also cancel the operation, if it has not changed Substrate yet and
+        was newly started (`claimed`) rather than resumed.
         """
         instance = lease.instance
         pinned = revision or self.store.revision(instance.agent, instance.revision)
@@ -256,9 +261,11 @@ def _error_message(run: Run) -> str:
 class Run:
     """One attempt to execute an operation in this process.
 
-    `claim_resolved` is set once the attempt has acquired the operation's lease or failed to. `done` is set
-    when the attempt ends. If `result` and `error` are then both None, read the outcome from the store.
-    `preempted` is set when a delete request is waiting for the attempt to end.
+    Attributes:
+        claim_resolved: Set once the attempt has acquired the operation's lease, or failed to acquire it.
+        done: Set when the attempt ends. If the attempt lost the lease or never got it, `result` and
+            `error` are both None, and the caller must read the instance from the store.
+        preempted: Set when a request to delete the instance needs the attempt to end.
     """
 
     name: InstanceName
@@ -339,7 +346,7 @@ class RetrySchedule:
         return len(self._waiting)
 
     def record_failure(self, name: InstanceName) -> None:
-        """Schedule the next attempt with exponential backoff and jitter."""
+        """Schedule a retry of an instance's failed operation, with exponential backoff and jitter."""
         with self._lock:
             if name in self._waiting:
                 backoff = self._waiting[name][0]
@@ -348,16 +355,16 @@ class RetrySchedule:
             self._waiting[name] = (backoff, self._clock.monotonic() + backoff.next_delay())
 
     def forget(self, name: InstanceName) -> None:
-        """Clear an instance's backoff."""
+        """Discard the retry delay of an instance's operation."""
         with self._lock:
             self._waiting.pop(name, None)
 
     def prune(self, pending: Collection[InstanceName], lease: float) -> None:
-        """Forget the retry delays of operations that other replicas have completed.
+        """Forget the retry delays of operations that no longer need a retry.
 
-        `pending` names the instances known to have an unfinished operation. It can miss a failed operation
-        whose lease has not expired yet, so every delay is kept until `lease` seconds after its retry was
-        due.
+        A delay is kept if its instance is in `pending`, the instances known to have an unfinished
+        operation. A recently failed operation appears there only after its lease expires. Other delays are
+        therefore kept until the retry is overdue by `lease`, the lease duration in seconds.
         """
         with self._lock:
             now = self._clock.monotonic()
@@ -382,7 +389,7 @@ class BackgroundLoops:
         self._threads: list[Thread] = []
 
     def start(self) -> None:
-        """Start the threads that renew leases and resume interrupted operations. The latter scans at once."""
+        """Start one thread that renews leases and another that resumes interrupted operations."""
         limits = self._executor.limits
         self._start_loop("leases", self.renew, limits.lease_seconds / 4)
         self._start_loop("recovery", self.recover, limits.recovery_interval)

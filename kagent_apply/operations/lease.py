@@ -26,13 +26,13 @@ class OperationLimits:
     """Timeouts, in seconds, and concurrency limits for operations.
 
     Attributes:
-        lease_seconds: How long an unresponsive replica keeps an operation.
-        rpc_timeout: Timeout of one driver call.
-        step_timeout: Total time for repeating a driver call that times out.
+        lease_seconds: How long a replica can be unresponsive before another may take over its operations.
+        rpc_timeout: Timeout of one Substrate call.
+        step_timeout: Total time for repeating a Substrate call that times out.
         workers: Number of worker threads.
         max_operations: Maximum number of running and queued operations.
-        max_recovering: Maximum number of concurrent operations started by recovery.
-        recovery_interval: Maximum time between scans for orphaned operations.
+        max_recovering: Maximum number of interrupted operations to resume in the background at once.
+        recovery_interval: Maximum time between scans for unfinished operations without a valid lease.
         max_backoff: Maximum delay before retrying a failed operation.
     """
 
@@ -53,7 +53,7 @@ class OperationLimits:
 
     @property
     def lease_margin(self) -> float:
-        """Seconds that must remain on the lease when a driver call ends."""
+        """The safety margin, in seconds, between a Substrate call's timeout and the lease's expiry."""
         return self.lease_seconds / 15
 
 
@@ -67,7 +67,7 @@ class Clock:
     jitter: Callable[[], float]
 
     def utc_not_before(self, earlier: datetime) -> datetime:
-        """Return the current time, or `earlier` if the system clock was set back before it."""
+        """Return the current UTC time or `earlier`, whichever is later, so timestamps never go back."""
         return max(self.utc(), earlier)
 
     def sleep(self, seconds: float) -> None:
@@ -90,7 +90,7 @@ class LeaseLostError(ApplyError):
 
 
 class ServerStoppingError(ApplyError):
-    """The server is shutting down. The operation remains in the store for recovery."""
+    """Shutdown interrupted an operation. The operation stays in the store and is resumed later."""
 
 
 class HeldLease:
@@ -122,17 +122,24 @@ class HeldLease:
         self._lock = Lock()
 
     def update(self, status: LifecycleStatus, members: tuple[Member, ...]) -> Instance:
-        """Store progress and extend the lease. Raise LeaseLostError on conflict."""
+        """Store the instance's status and members, and extend the lease.
+
+        Raise LeaseLostError if another replica has modified the instance.
+        """
         return self._replace(status, members, self._request)
 
     def release(self, status: LifecycleStatus, members: tuple[Member, ...]) -> Instance:
-        """Store the final status and release the lease. Raise LeaseLostError on conflict."""
+        """Store the instance's status at the end of the operation, and release the lease.
+
+        Raise LeaseLostError if another replica has modified the instance.
+        """
         return self._replace(status, members, None)
 
     def rpc_timeout(self, requested: float) -> float:
-        """Return a timeout, in seconds, that ends before the lease expires. Renew the lease if needed.
+        """Return a timeout, in seconds, for a Substrate call that must end before the lease expires.
 
-        Substrate has no fencing token, so a call must not outlive the lease.
+        The lease is renewed first if needed. Substrate knows nothing about leases, so a longer call could
+        interfere with a replica that takes over the operation.
 
         Raises:
             LeaseLostError: Another replica took over the operation.
@@ -148,9 +155,9 @@ class HeldLease:
         return min(requested, remaining)
 
     def renew_if_due(self) -> None:
-        """Renew the lease if renewal is due and no other write is already renewing it.
+        """Renew the lease if less than `_RENEW_FRACTION` of it remains and no other thread is writing it.
 
-        Errors are ignored here because `rpc_timeout` checks the lease before the next call.
+        A failed renewal is ignored, because the lease is checked again before every Substrate call.
         """
         if self._remaining() < self._limits.lease_seconds * _RENEW_FRACTION and self._lock.acquire(
             blocking=False

@@ -141,7 +141,7 @@ class Operations:
         return self._change(Operation.RESUME, creator, name, timeout)
 
     def delete(self, creator: str, name: InstanceName, timeout: float) -> Instance:
-        """Delete an instance and its actors, and return its tombstone."""
+        """Delete an instance and its actors, and return the instance's record in the state DELETED."""
         return self._change(Operation.DELETE, creator, name, timeout)
 
     def start(self) -> None:
@@ -234,10 +234,10 @@ class Operations:
     def _join_existing(
         self, creator: str, request: CreateRequest, waiter: _Waiter, error: _ReserveError | None
     ) -> Instance | None:
-        """Wait for the instance that an earlier request with the same `request_id` created.
+        """Wait for and return the instance that an earlier request with the same `request_id` created.
 
-        `error` is the reason that this request could not store a new instance, if known. If no earlier
-        instance exists, `error` is raised. If there is neither, the result is None.
+        If there is no such instance, raise `error`, the reason that this request could not store a new one.
+        If `error` is None too, return None so that the caller tries again.
         """
         waiter.check()
         instance = self._executor.store.find_by_request(creator, request.agent.namespace, request.request_id)
@@ -264,7 +264,7 @@ class Operations:
         return None
 
     def _serving_revision(self, request: CreateRequest) -> PreparedRevision:
-        """Return the revision to use, rejecting one that the driver cannot run."""
+        """Return the revision for a new instance. Raise if there is none or the backend cannot run it."""
         revision = self._revisions.serving(request.agent)
         if isinstance(revision, NotServed):
             raise from_not_served(revision)
@@ -276,8 +276,8 @@ class Operations:
     def _new_instance(self, creator: str, request: CreateRequest, revision: PreparedRevision) -> Instance:
         """Build the record to store for a new instance.
 
-        Its `issued` flag is set from the start, which prevents an error from canceling the create
-        operation.
+        The create operation is marked from the start as having possibly changed Substrate (`issued`). After
+        a transient error, it is therefore retried instead of canceled.
         """
         now = self._executor.clock.utc()
         instance_id = new_instance_id(now)
@@ -346,7 +346,10 @@ def _await_operation(
     waiter: _Waiter,
     run: Run | None = None,
 ) -> Instance:
-    """Wait for an operation on any replica, taking it over if its lease expires."""
+    """Wait for an operation to finish, whichever replica executes it, and return the instance.
+
+    If that replica's lease expires, this replica takes over the operation.
+    """
     current = instance
     backoff = Backoff(_MIN_POLL_SECONDS, _MAX_POLL_SECONDS, (0.5, 1.0), executor.clock.jitter)
     while run is not None or is_in_progress(current.status, claimed):
@@ -376,10 +379,10 @@ def _result_or_raise(current: Instance, claimed: LifecycleStatus) -> Instance:
 
 
 def _run_result(run: Run, claimed: LifecycleStatus) -> Instance | None:
-    """Return the instance that a finished attempt at an operation produced, or raise the attempt's error.
+    """Return the instance that the finished attempt `run` produced, or raise the attempt's error.
 
-    Return None if the attempt has no outcome for the operation recorded in `claimed`. The caller must then
-    read the outcome from the store.
+    `claimed` identifies the operation that the caller is waiting for. Return None if the attempt executed a
+    different operation or did not keep the lease. The caller must then read the instance from the store.
     """
     if run.lease is None or run.lease.claimed.claim != claimed.claim:
         return None
@@ -389,7 +392,10 @@ def _run_result(run: Run, claimed: LifecycleStatus) -> Instance | None:
 
 
 def new_instance_id(now: datetime) -> str:
-    """Generate a version 7 UUID. Time-ordered IDs keep index writes local and lists chronological."""
+    """Generate an instance ID: a version 7 UUID, which starts with the creation time.
+
+    Sorting by ID therefore lists instances oldest first, and inserts into database indexes stay cheap.
+    """
     milliseconds = int(now.timestamp() * 1000)
     return str(
         uuid.UUID(

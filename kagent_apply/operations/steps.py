@@ -1,7 +1,8 @@
 """The steps that create, suspend, resume and delete an instance's actors.
 
-Children start before their parents and stop after them, so a running actor can always reach its children.
-Every step is idempotent, and an interrupted operation restarts from the beginning.
+The actors of Dedicated sub-agents start before their parent's actor and stop after it, so a running agent
+can always reach its sub-agents. Every step is idempotent, and an interrupted operation restarts from the
+beginning.
 """
 
 from __future__ import annotations
@@ -65,7 +66,7 @@ ERROR_RESULTS: Final[dict[type[DriverError], PhaseResult]] = {
     DriverRejectedError: PhaseResult.REFUSED,
     ActorGoneError: PhaseResult.GONE,
 }
-"""The result reported to observers for each driver error."""
+"""The outcome to report in logs and metrics for each type of failed Substrate call."""
 
 Actors = dict[str, "Actor"]
 """Actors by member path."""
@@ -175,7 +176,7 @@ class StepContext:
 
     @property
     def driver(self) -> ActorDriver:
-        """The driver for the revision's target."""
+        """The client for the Substrate API version that the instance's revision was rendered for."""
         return self.drivers(self.revision.target)
 
     def prepared_member(self, member: Member) -> PreparedMember:
@@ -207,7 +208,7 @@ class StepContext:
                 return reply
 
     def wait_for_earlier_calls(self) -> None:
-        """Wait until any driver call made under the previous lease must have finished or timed out."""
+        """Wait until Substrate calls from the previous lease holder have had time to finish or time out."""
         until = self.lease.acquired_at + self.limits.rpc_timeout
         while (left := until - self.clock.monotonic()) > 0:
             self.lease.rpc_timeout(self.limits.rpc_timeout)  # Renews the lease and checks for shutdown.
@@ -226,22 +227,25 @@ class StepContext:
             self.clock.sleep(_DRAIN_POLL_SECONDS)
 
     def record(self, members: tuple[Member, ...]) -> None:
-        """Store the members' progress if it changed."""
+        """Write the members' actor UIDs and last completed steps to the store, if they changed."""
         if members != self.instance.members:
             self.lease.update(self.instance.status, members)
 
     def issue(self, members: tuple[Member, ...]) -> None:
-        """Record that the operation is about to change Substrate, along with the members' progress.
+        """Record in the store that the operation is about to change Substrate and cannot be canceled.
 
-        The write is skipped only if the whole status is unchanged. A deletion that replaces another
-        operation may find the `issued` flag already set, but must still store the state DELETING.
+        For a deletion, this also sets the state to DELETING. `members` is saved in the same write. Nothing
+        is written if the stored status is already up to date.
         """
         issued = _require_status(lifecycle.issue(self.instance.status, self.lease.claimed))
         if issued != self.instance.status:
             self.lease.update(issued, members)
 
     def finish(self, progress: MemberProgress) -> Instance:
-        """Store the final state, set every member to `progress` and release the lease."""
+        """Record that the operation succeeded, and release its lease.
+
+        `progress`, such as RUNNING or SUSPENDED, is stored as every member's last completed step.
+        """
         members = tuple(replace(member, progress=progress) for member in self.instance.members)
         ended = lifecycle.finish(self.instance.status, self.lease.claimed)
         return self.lease.release(_require_status(ended), members)
@@ -252,7 +256,10 @@ class StepContext:
         return self.lease.release(_require_status(failed), self.instance.members)
 
     def abandon(self) -> None:
-        """Cancel the operation if this attempt began it and has not changed anything in Substrate yet."""
+        """Cancel the operation after an error, if it has not changed anything in Substrate yet.
+
+        An operation that was resumed after an interruption is never canceled.
+        """
         current = self.instance.status
         abandoned = lifecycle.abandon(current, self.lease.claimed)
         if self.claimed and abandoned != current:
@@ -292,7 +299,10 @@ def _require_alive(member: Member, actor: Actor | None) -> Actor:
 def _with_progress(
     context: StepContext, progress: MemberProgress, actors: Mapping[str, Actor]
 ) -> tuple[Member, ...]:
-    """Return the members with their progress updated and any missing UIDs filled in."""
+    """Return copies of the instance's members with `progress` as their last completed step.
+
+    A member that has no actor UID yet gets it from `actors`.
+    """
     return tuple(
         replace(
             member,
@@ -304,9 +314,10 @@ def _with_progress(
 
 
 def _require_actors(context: StepContext) -> Actors:
-    """Read the actors to suspend or resume, and fail the instance if one is unusable.
+    """Read the actors to suspend or resume. Fail the instance if one is gone, replaced or crashed.
 
-    A crashed actor is skipped instead if the driver can restart it when the next message arrives.
+    If the driver can restart crashed actors when the next message arrives, a crashed actor is only left out
+    of the result.
     """
     actors: Actors = {}
     for member in context.instance.members:
@@ -317,7 +328,7 @@ def _require_actors(context: StepContext) -> Actors:
 
 
 def _call_existing(context: StepContext, member: Member, phase: Phase, call: Callable[[float], T]) -> T:
-    """Call the driver and fail the instance if the member's actor is gone."""
+    """Make a Substrate call for a member's actor. Raise MemberFailedError if the actor is gone."""
     try:
         return context.call_driver(phase, call)
     except ActorGoneError:
@@ -364,12 +375,15 @@ def _has_unconfirmed_actors(context: StepContext) -> bool:
 
 
 def _leaves_first(context: StepContext) -> list[Member]:
-    """Order children before parents. Members are stored sorted by path, which puts parents first."""
+    """Return the instance's members with each sub-agent before its parent."""
     return list(reversed(context.instance.members))
 
 
 def _ensure_actor(context: StepContext, member: Member) -> Actor | None:
-    """Create the actor, or only read it if it was created earlier. A lost actor is never recreated."""
+    """Create a member's actor, or read it if the store says that it was already created.
+
+    If that actor has since disappeared, return None instead of creating another.
+    """
     if member.progress is not MemberProgress.PLANNED:
         return _get_actor(context, member)
     call = partial(context.driver.create, _actor_name(context, member), context.prepared_member(member))

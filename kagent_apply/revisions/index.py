@@ -55,7 +55,7 @@ MAX_RETRY_SECONDS: Final = 60.0
 """Upper limit for the exponential backoff between attempts."""
 
 OUTAGE_THRESHOLD: Final = 3
-"""After this many consecutive failures to reach Substrate, all pairs back off."""
+"""After this many consecutive failures to reach Substrate, attempts for all pairs are delayed."""
 
 _HTTP_SCHEMES: Final = ("http", "https")
 _SSH_OR_HELPER_URL: Final = re.compile(r"[^/:]+:(?!//)")
@@ -65,11 +65,14 @@ _LOCATION_HINT: Final = "use an `https://` URL or a local clone"
 
 
 class RevisionIndex:
-    """A `Revisions` implementation that serves each pair's latest valid and ready revision.
+    """Tracks which revision of each pair new instances should use.
 
-    Cached revisions are served from startup. Queries are thread-safe, but only one thread may call `refresh`
-    or `run` at a time. `on_event` runs on that thread and must not raise. With `load_skills`, a revision is
-    served only after its skills have been read. `root` limits the index to the project in that directory.
+    That is the latest valid revision at the Git ref whose ActorTemplates are ready in Substrate. Until the
+    ref has been read, revisions from the on-disk cache are used. With `load_skills`, a revision's skills
+    must load successfully too. `root` limits the index to the project in that directory.
+
+    Queries are thread-safe, but only one thread may call `refresh` or `run` at a time. `on_event` runs on
+    that thread and must not raise.
     """
 
     def __init__(
@@ -154,7 +157,7 @@ class RevisionIndex:
             self._reporter.report_initial_sync(self._view.pairs, self._view.commit)
 
     def run(self, poll_seconds: float) -> None:
-        """Refresh every `poll_seconds` until `stop` is called."""
+        """Poll the Git ref for new revisions every `poll_seconds` until `stop` is called."""
         next_poll = self._clock()
         while not self._stopped:
             self._wake.clear()
@@ -170,17 +173,20 @@ class RevisionIndex:
             self._wake.wait(max(0.0, until - self._clock()))
 
     def request_refresh(self) -> None:
-        """Make `run` read the ref immediately."""
+        """Make the polling loop read the Git ref now instead of at its next interval."""
         self._refresh_requested = True
         self._wake.set()
 
     def retry(self) -> None:
-        """Make `run` immediately retry every revision that is not ready, including rejected ones."""
+        """Make the polling loop recheck now each revision whose ActorTemplates are not ready.
+
+        This includes revisions that Substrate rejected, which otherwise wait for a new commit.
+        """
         self._retry_requested = True
         self._wake.set()
 
     def stop(self) -> None:
-        """Make `run` return after its current step."""
+        """Make the polling loop in `run` exit after its current Git or Substrate calls."""
         self._stopped = True
         self._wake.set()
 
@@ -240,7 +246,8 @@ class RevisionIndex:
     def _promote(self, found: PairEntry) -> None:
         """Use a pair's latest valid revision for new instances, if its ActorTemplates are ready.
 
-        This also picks up edited labels, which do not change the revision's digest.
+        The revision in use is replaced even if the digest is the same, because the AgentTemplate's labels
+        can change without affecting the digest.
         """
         if found.candidate is None or not self._is_ready(found.agent, found.candidate):
             return
@@ -296,7 +303,7 @@ def _sort_key(agent: AgentName) -> tuple[str, str, str]:
 
 
 class RevisionPreparer(Protocol):
-    """The subset of `ActorDriver` that the index needs."""
+    """The part of `ActorDriver` that makes a revision's ActorTemplates ready in Substrate."""
 
     def prepare(self, revision: PreparedRevision, timeout: float) -> bool:
         """Ensure that the revision's ActorTemplates exist, and return whether they are ready."""
@@ -335,7 +342,7 @@ class ReadinessTracker:
         self._outage_backoff = _new_backoff()
 
     def attempt(self, agent: AgentName, revision: str) -> Attempt | None:
-        """Return the last attempt for this revision of the pair, if any."""
+        """Return the result of the last attempt to make this revision ready in Substrate, if any."""
         attempt = self._attempts.get(agent)
         return attempt if attempt is not None and attempt.revision == revision else None
 
@@ -399,7 +406,10 @@ class ReadinessTracker:
         self._outage_backoff.reset()
 
     def _try_prepare(self, revision: PreparedRevision) -> tuple[bool | DriverError, bool]:
-        """Return the driver's result or error, and whether Substrate was unavailable."""
+        """Try once to make a revision's ActorTemplates ready in Substrate.
+
+        Return two values: whether they are ready (or the error), and whether Substrate was unavailable.
+        """
         try:
             return self._driver.prepare(revision, self._timeout), False
         except DriverUnavailableError as error:

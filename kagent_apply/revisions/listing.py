@@ -63,7 +63,7 @@ class GenerationalCache(Generic[Key, Value]):
         return self._current[key]
 
     def evict_unused(self) -> None:
-        """Drop the entries that were not used since the previous call."""
+        """Drop the cache entries that have not been used since `evict_unused` was last called."""
         self._previous, self._current = self._current, {}
 
 
@@ -151,9 +151,13 @@ class Scope:
 
 @dataclass(slots=True)
 class Listing:
-    """The directories of a commit's pairs, and an error for each project or namespace that is unreadable.
+    """The result of searching a commit for rendered pairs.
 
-    `tree` is the commit's tree. `transient` is true if a Git object was unreadable, so a retry may succeed.
+    Attributes:
+        tree: The ID of the commit's root Git tree.
+        locations: Each pair's directories. There are several if more than one project renders the pair.
+        broken: The error for each project or namespace whose list of pairs could not be read.
+        transient: Whether an error came from an unreadable Git object, so that a retry may succeed.
     """
 
     tree: str
@@ -243,7 +247,7 @@ class PairLister:
                     yield below, entry.id
 
     def _read_output_setting(self, path: str, tree: str) -> str | None:
-        """Return `spec.output`, or None if the directory has no RenderConfig."""
+        """Return the output directory of the project at `path`, or None if there is no project there."""
         name = self._trees.config_path(tree)
         blob = self._trees.file(tree, name)
         if blob is None:
@@ -284,7 +288,10 @@ class PairLister:
         return self._lists.get(blob, lambda: _parse_resources(location, self._trees.blob(blob)))
 
     def _has_lock(self, tree: str) -> bool:
-        """Return whether the output contains a pair's lock, ignoring PlatformAgent locks."""
+        """Return whether an output directory contains the lock of any pair.
+
+        Locks that were rendered for AgentPlugins do not count.
+        """
         level = [tree]
         for depth in range(3):
             below = [self._trees.entries(name) for name in level]
@@ -297,7 +304,10 @@ class PairLister:
         return any(self._trees.file(name, LOCK) for name in level)
 
     def _prefetch(self, files: Iterable[tuple[str, str]]) -> None:
-        """Fetch the uncached files in one request, skipping unreadable trees."""
+        """Download the uncached `files`, given as (Git tree ID, path), in one request.
+
+        A file is skipped if its Git tree cannot be read.
+        """
         wanted = set()
         for tree, name in files:
             try:
@@ -324,9 +334,9 @@ def _not_a_directory(path: str) -> str:
 
 
 def _parse_output_directory(path: str, data: bytes) -> str:
-    """Return a RenderConfig's output directory. Raise ValueError if it is invalid.
+    """Return `spec.output` from a `kagent-render.yaml`. Raise ValueError if the file is invalid.
 
-    Other fields are ignored, so that configurations for a newer kagent-render still load.
+    Other settings are ignored, so that configurations for a newer kagent-render still load.
     """
     value = _parse_mapping(path, data)
     if (value.get("apiVersion"), value.get("kind")) != (CONFIG_API_VERSION, CONFIG_KIND):

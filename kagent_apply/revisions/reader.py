@@ -40,14 +40,15 @@ class InvalidPair:
 
 @dataclass(frozen=True, slots=True)
 class PairEntry:
-    """The result of reading one pair.
+    """The result of reading one pair from a commit.
 
     Attributes:
-        root: Directory that contains the pair's RenderConfig.
-        committed: Revision digest in this commit, or empty if the pair is invalid.
-        candidate: Latest valid revision, possibly from an earlier commit.
-        problem: Why the pair is invalid in this commit.
-        withdrawn: The pair was removed after its last valid revision, which must no longer be served.
+        root: The root directory of the pair's project.
+        committed: The revision digest in this commit, or empty if the pair's files are invalid.
+        candidate: The latest valid revision, possibly from an earlier commit.
+        problem: Why the pair's files are invalid in this commit.
+        withdrawn: Whether the pair was deleted from Git and later added back with invalid files.
+            New instances must not fall back to a revision from before the deletion.
     """
 
     agent: AgentName
@@ -85,7 +86,8 @@ class CommitReader:
     def read(self, tip: Commit, before: CommitSnapshot | None) -> CommitSnapshot:
         """Read and verify the pairs in the commit `tip`. Raise RefError if fetching fails.
 
-        The result of the previous call supplies the last valid revision of pairs that have become invalid.
+        A pair with invalid files falls back to its last valid revision. That comes from the Git history or
+        from `before`, the result of the previous call.
         """
         self._previous = before.pairs if before is not None else {}
         self._total_bytes = 0
@@ -111,13 +113,16 @@ class CommitReader:
         return self._lister.list_pairs(commit)
 
     def ancestor(self, commit: str) -> Commit:
-        """Read an earlier commit. Raise ObjectError if the history is shallow."""
+        """Read an earlier commit. Raise ObjectError if it is missing, as in a shallow clone."""
         return self._repository.ancestor(commit)
 
     def states(
         self, listing: Listing, agents: Iterable[AgentName]
     ) -> Mapping[AgentName, VerifiedRevision | InvalidPair | None]:
-        """Verify the given pairs. Pairs that the commit does not list map to None."""
+        """Verify the committed files of each pair in `agents`, and return its revision or its error.
+
+        A pair that is not in the commit maps to None.
+        """
         listed = dict(self._states(listing, [agent for agent in agents if agent in listing.locations]))
         return {agent: listed[agent][1] if agent in listed else None for agent in agents}
 
@@ -187,7 +192,7 @@ class CommitReader:
             return InvalidPair(f"`{sanitize_text(location.directory)}` has a file that is nested too deeply")
 
     def _reuse_verified(self, agent: AgentName, lock: bytes, tree: str) -> VerifiedRevision | None:
-        """Return the previously verified revision if its files are byte-identical."""
+        """Return the revision verified by the last poll, or None if the pair's files have changed."""
         known = self._previous[agent].candidate if agent in self._previous else None
         if known is None or known.lock != lock:
             return None
@@ -309,9 +314,10 @@ class _HistorySearch:
         self._found[found.agent] = found
 
     def _inherit(self) -> None:
-        """Give each remaining invalid pair the revision that it had when the Git ref was last read.
+        """Give invalid pairs that still lack a fallback revision the one from the previous poll.
 
-        If the search through history did not get back to that commit, the pair gets no revision.
+        This applies only if the history search reached the commit that the previous poll read. If it did
+        not, for example after a force push, these pairs get no fallback revision.
         """
         before = self._before.pairs if self._before and self._reached_previous else {}
         for agent, (root, problem) in list(self._unresolved.items()):

@@ -1,4 +1,4 @@
-"""Attach the content of its pinned skills to a committed revision."""
+"""Load the files of the skills that a committed revision's lock refers to."""
 
 from __future__ import annotations
 
@@ -44,7 +44,10 @@ def _pack(files: MemoryFiles) -> bytes:
 
 
 class SkillLoader:
-    """Loads skills from a commit or their source. Revisions that use the same skill share one copy."""
+    """Loads skills from a commit's vendored store, or downloads them from OCI, Git or S3.
+
+    Revisions that use the same skill share one copy in memory.
+    """
 
     def __init__(self, trees: TreeCache) -> None:
         self._trees = trees
@@ -52,7 +55,10 @@ class SkillLoader:
         self._failures: dict[object, RenderError] = {}
 
     def attach(self, verified: VerifiedRevision, project_tree: str) -> VerifiedRevision:
-        """Return the revision with its skills. Raise RenderError if one is unavailable or was modified."""
+        """Return a copy of the revision that includes a ZIP archive of each of its skills.
+
+        Raise RenderError if a skill is unavailable or does not match its digest in the lock.
+        """
         digests = frozenset(digest for member in verified.revision.members for digest in member.skills)
         if not digests:
             return verified
@@ -63,7 +69,7 @@ class SkillLoader:
         return replace(verified, revision=replace(verified.revision, skills=skills))
 
     def evict_unused(self) -> None:
-        """Drop the skills that were not used since the previous call, and allow failed ones to be retried."""
+        """Drop cached skills not used since the last call, and forget load errors to allow a retry."""
         self._archives.evict_unused()
         self._failures.clear()
 
@@ -83,7 +89,7 @@ class SkillLoader:
 
 @dataclass(frozen=True, slots=True)
 class _TreeFiles:
-    """A `Reader` for a Git tree."""
+    """Gives kagent-render read access to the files in a Git tree, without a checkout."""
 
     trees: TreeCache
     tree: str

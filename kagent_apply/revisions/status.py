@@ -9,14 +9,18 @@ from typing import Final, Protocol
 from kagent_apply.model.instance import AgentName, PreparedRevision
 
 NOT_PREPARED_YET: Final = "the ActorTemplates have not been prepared yet"
-"""A pair's status between being read and the first prepare attempt. It is not reported as an event."""
+"""The status of a pair that was read from Git but has not been checked in Substrate yet.
+
+This is normal and brief, so no `PairProblem` event is emitted for it.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class NotServed:
-    """The reason an agent has no revision to serve.
+    """The reason that a pair has no revision from which to create instances.
 
-    `unknown` is true if the server has not yet read the ref or tried to prepare the revision.
+    `unknown` is true if it is too early to tell, because the server has not yet read the Git ref or checked
+    the revision's ActorTemplates in Substrate.
     """
 
     message: str
@@ -26,10 +30,10 @@ class NotServed:
 
 @dataclass(frozen=True, slots=True)
 class PairStatus:
-    """A pair's served and committed revisions.
+    """The revision that new instances of a pair use (`serving`), and the one in Git (`committed`).
 
-    `serving` and `committed` are revision digests, or empty if there is no valid revision. `commit` is the
-    last commit read. `problem` explains why the committed revision is not served, and is empty otherwise.
+    Each is a digest, or empty if there is no valid revision. `commit` is the last commit read. If new
+    instances cannot use the committed revision, `problem` says why.
     """
 
     agent: AgentName
@@ -57,9 +61,10 @@ class Revisions(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class PairView:
-    """A pair's status and the revision that is served for it.
+    """A pair's status and the revision that its new instances use.
 
-    `pending` is true if the pair's problem, if it has one, can go away without a new commit.
+    `pending` is false if only a new commit can fix the pair, because its files are invalid or Substrate
+    rejected them.
     """
 
     status: PairStatus
@@ -87,7 +92,10 @@ class RevisionPromoted:
 
 @dataclass(frozen=True, slots=True)
 class PairProblem:
-    """A pair's committed revision cannot be served. An empty `problem` means it has recovered."""
+    """An event: new instances cannot use a pair's committed revision, for the reason in `problem`.
+
+    The event is sent again with an empty `problem` when the revision becomes usable.
+    """
 
     agent: AgentName
     problem: str
@@ -104,7 +112,7 @@ class PairWithdrawn:
 
 @dataclass(frozen=True, slots=True)
 class RefProblem:
-    """The ref cannot be read. An empty `problem` means it has recovered."""
+    """An event: reading the Git ref failed or, if `problem` is empty, works again."""
 
     problem: str
 
@@ -141,10 +149,10 @@ class CacheWriteFailed:
 
 @dataclass(frozen=True, slots=True)
 class InitialSyncDone:
-    """The server has finished its first pass over the pairs after startup.
+    """An event: the server has finished its first attempt to load all pairs after startup.
 
-    `current` counts the pairs that serve their committed revision, and `behind` the rest. `example` describes
-    the first pair that is behind.
+    `current` counts the pairs whose committed revision is ready for new instances, and `behind` counts the
+    others. `example` gives the problem of one pair that is not ready.
     """
 
     commit: str
@@ -217,7 +225,7 @@ class EventReporter:
             self._on_event(PairWithdrawn(agent, commit))
 
     def report_initial_sync(self, pairs: Mapping[AgentName, PairView], commit: str) -> None:
-        """Report a summary of the first commit. Later calls do nothing."""
+        """Report how many pairs are ready after the first commit has been loaded. Do so only once."""
         if self._initial_sync_reported or not commit:
             return
         self._initial_sync_reported = True

@@ -1,4 +1,7 @@
-"""Verify committed revisions, and cache the served ones on disk for restarts without the repository."""
+"""Verify committed revisions, and cache the ones that new instances use on disk.
+
+The cache lets a restarted server create instances while the Git repository is unreachable.
+"""
 
 from __future__ import annotations
 
@@ -54,7 +57,7 @@ def verify_pair(agent: AgentName, lock: bytes, manifest: Callable[[str], bytes |
 
 
 def prepare_revision(agent: AgentName, loaded: Revision) -> PreparedRevision:
-    """Convert the renderer's revision to the service's model, without the content of its skills."""
+    """Convert a lock and its ActorTemplates to a `PreparedRevision`. Skill files are not loaded."""
     egress = {entry.boundary: entry.rules for entry in loaded.lock.egress}
     boundary_of = {binding.path: binding.boundary for binding in loaded.lock.bindings}
     skills = [skill for artifact in loaded.lock.artifacts for skill in artifact.skills]
@@ -85,7 +88,7 @@ def prepare_revision(agent: AgentName, loaded: Revision) -> PreparedRevision:
 
 @dataclass(frozen=True, slots=True)
 class ServedRevision:
-    """A served revision and the root directory of its project."""
+    """The revision that new instances of a pair use, and the root directory of its project."""
 
     root: str
     committed: VerifiedRevision

@@ -54,7 +54,10 @@ def convert_database_errors(*, writing: bool) -> Iterator[None]:
 
 
 def to_store_error(error: Exception, *, writing: bool) -> StoreError:
-    """Convert a database exception, dropping its text because that may quote stored data."""
+    """Convert a database exception to a StoreError with a generic message.
+
+    The original message is left out, because it may quote stored data.
+    """
     cause = error.orig if isinstance(error, DBAPIError) else error.__cause__
     if isinstance(cause, StoreError):
         return cause
@@ -69,7 +72,10 @@ WorkT = TypeVar("WorkT")
 
 
 def _held_lock() -> threading.Lock:
-    """Return an acquired lock for use as a one-shot signal. It is cheaper than `threading.Event`."""
+    """Return an already acquired lock, on which one thread can wait until another releases it.
+
+    This is cheaper than `threading.Event`.
+    """
     lock = threading.Lock()
     lock.acquire()
     return lock
@@ -77,7 +83,7 @@ def _held_lock() -> threading.Lock:
 
 @dataclass(slots=True, eq=False)
 class BatchItem(Generic[WorkT]):
-    """One caller's work and, once it is processed, the result or error."""
+    """One thread's queued database write and, after its batch has run, the result or error."""
 
     work: WorkT
     result: Any = None
@@ -93,11 +99,11 @@ class BatchItem(Generic[WorkT]):
 
 
 class Batcher(Generic[WorkT]):
-    """Processes work in FIFO batches of up to `max_size` items.
+    """Groups work from concurrent threads into batches, so that database writes can share a commit.
 
-    A thread that finds no batch running becomes the leader. It passes the queued items to `process`, wakes
-    their threads and hands leadership to the next waiting thread. `process` must set `result` or `error` on
-    each item instead of raising.
+    If no batch is running, the submitting thread passes up to `max_size` queued items to `process`, oldest
+    first. It then wakes the threads that submitted them, and the next waiting thread runs the next batch.
+    `process` must set `result` or `error` on each item instead of raising.
     """
 
     def __init__(self, process: Callable[[Sequence[BatchItem[WorkT]]], None], max_size: int) -> None:

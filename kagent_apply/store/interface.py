@@ -26,7 +26,7 @@ class StoreOpenError(StoreError):
 
 @dataclass(frozen=True, slots=True)
 class LeaseRequest:
-    """A request to lease an instance's operation to `holder` for `seconds`."""
+    """A request by the replica `holder` for a lease that lasts `seconds`."""
 
     holder: str
     seconds: float
@@ -59,9 +59,9 @@ class Store(Protocol):
         ...
 
     def renew(self, instance: Instance, lease_request: LeaseRequest) -> Instance | None:
-        """Extend the lease and return the instance with an incremented version.
+        """Extend the lease on an instance's operation, and return the instance with its new `version`.
 
-        Returns None if the version has changed or another replica holds a valid lease.
+        Return None if the instance was modified since it was read, or another replica holds a valid lease.
         """
         ...
 
@@ -87,7 +87,7 @@ class Store(Protocol):
         ...
 
     def release(self, holder: str) -> int:
-        """Release all leases of a holder and return their number."""
+        """Release all operation leases of the replica `holder`, and return how many it had."""
         ...
 
     def revision(self, agent: AgentName, revision: str) -> PreparedRevision | None:

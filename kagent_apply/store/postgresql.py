@@ -132,7 +132,10 @@ def _migrate_under_lock(connection: Connection) -> None:
 
 
 def _describe_error(error: SQLAlchemyError) -> str:
-    """Describe an error by its SQLSTATE only, because the driver's text may quote the URL."""
+    """Describe a PostgreSQL error by its SQLSTATE code.
+
+    psycopg's message is left out, because it may quote the database URL and its password.
+    """
     code = getattr(error.orig, "sqlstate", None) if isinstance(error, DBAPIError) else None
     return f"returned SQLSTATE `{code}`" if code else "is unreachable or rejected the login"
 

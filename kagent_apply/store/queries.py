@@ -69,9 +69,10 @@ from kagent_apply.store.schema import (
 
 
 class InsertIfAbsent:
-    """An `INSERT ... ON CONFLICT DO NOTHING` statement for both databases.
+    """An `INSERT ... ON CONFLICT DO NOTHING` statement that works on SQLite and PostgreSQL.
 
-    `computed` maps column names to SQL expressions.
+    `computed` gives SQL expressions for the columns that the database calculates, such as a lease's expiry
+    time.
     """
 
     def __init__(self, table: Table, *unique: Column[Any], computed: Mapping[str, Any] | None = None) -> None:
@@ -180,9 +181,10 @@ def replace_instance(
 
 
 def renew_lease(connection: Connection, instance: Instance, lease_request: LeaseRequest) -> Instance | None:
-    """Extend a lease. Return None if the version changed or another replica holds a valid lease.
+    """Extend the lease on an instance's operation and return the updated instance.
 
-    Renewal increments the version, so a replica that saw the lease expire can no longer take it over.
+    Return None if the instance was modified since it was read, or another replica holds a valid lease.
+    Renewal increments the instance's `version`, which makes a concurrent takeover by another replica fail.
     """
     values = {**_version_values(instance), **_lease_values(lease_request)}
     return (
@@ -193,12 +195,12 @@ def renew_lease(connection: Connection, instance: Instance, lease_request: Lease
 
 
 def release_leases(connection: Connection, holder: str) -> int:
-    """Release the leases of one holder and return their number."""
+    """Release all operation leases of the replica `holder`, and return how many it had."""
     return connection.execute(_RELEASE, {"owner": holder}).rowcount
 
 
 def release_all_leases(connection: Connection) -> None:
-    """Release the leases of all holders."""
+    """Release every replica's leases on operations and tasks."""
     connection.execute(_RELEASE_ALL)
     connection.execute(update(TASK).where(TASK.c.ended_at.is_(None)).values(holder=None, held_until=0))
 
@@ -248,7 +250,7 @@ def _lease_values(lease_request: LeaseRequest | None) -> dict[str, Any]:
 
 
 _SHORT_LIST_SIZE: Final = 1000
-"""A listing key that matches at most this many more instances is cheap to scan in full."""
+"""A list filter is considered cheap to scan if at most this many matching instances remain."""
 
 _DELETE_LISTING: Final = delete(LISTING).where(
     LISTING.c.instance == bindparam("owner"), LISTING.c.key.in_(bindparam("keys", expanding=True))
@@ -276,7 +278,7 @@ def unindex_instance(connection: Connection, instance: Instance) -> None:
 
 @cache
 def _insert_statement(lists: int) -> TextClause:
-    """Build a multi-row INSERT, which is much faster than one statement per row."""
+    """Build one INSERT that adds `lists` rows to the `listing` table. Separate INSERTs are slower."""
     rows = ", ".join(f"(:key{index}, :instance)" for index in range(lists))
     return text(f"INSERT INTO {LISTING.name} (key, instance) VALUES {rows}")  # noqa: S608
 
@@ -331,9 +333,10 @@ def _is_long(connection: Connection, key: bytes, after: str) -> bool:
 
 
 def _is_in(key: str, instance: ColumnElement[str]) -> ColumnElement[bool]:
-    """Build an SQL condition that is true if `instance` is listed under `key`.
+    """Build an SQL condition that is true if `instance` matches one filter of a list request.
 
-    This is a scalar subquery because PostgreSQL would turn EXISTS into a join over all rows of the key.
+    `key` names the bind parameter that identifies the filter. The condition avoids EXISTS, which would make
+    PostgreSQL read every instance that matches the filter.
     """
     other = LISTING.alias(f"of_{key}")
     row = select(other.c.key).where(other.c.key == bindparam(key), other.c.instance == instance)
@@ -401,10 +404,10 @@ def find_skill(connection: Connection, agent: AgentName, revision: str, digest: 
 
 
 def delete_revision_if_unused(connection: Connection, agent: AgentName, revision: str) -> None:
-    """Delete a revision if no instance refers to it.
+    """Delete a stored revision if no instance uses it.
 
-    The lock is taken in a separate statement so that the DELETE sees instances inserted by transactions that
-    held the lock earlier.
+    The revision's row is locked first, which waits for any transaction that is creating an instance of it.
+    The DELETE is a separate statement, so that it sees such a new instance and keeps the revision.
     """
     parameters = {"target_key": revision_key(agent, revision)}
     connection.execute(_LOCK_REVISION, parameters)

@@ -93,7 +93,7 @@ MUTABLE_COLUMNS: Final = ("state", "operation", "claim", "issued", "failure", "m
 
 
 class PlainText(TypeDecorator[str]):
-    """A text column that sorts by code point and accepts the same values in both databases."""
+    """A text column that sorts by code point and accepts the same values in SQLite and PostgreSQL."""
 
     impl = Text
     cache_ok = True
@@ -299,7 +299,11 @@ TASK_EVENT: Final = Table(
 
 
 def message_key(instance: str, path: str, parent: str, message_id: str) -> bytes:
-    """Return the key that makes a `message_id` unique per conversation and calling task."""
+    """Return the database key that detects a message being sent twice.
+
+    Messages are duplicates if they have the same `message_id`, go to the same member of an instance, and
+    come from the same `parent` task. Only calls to sub-agents have a parent task.
+    """
     return _digest("message", instance, path, parent, message_id)
 
 
@@ -324,14 +328,17 @@ def listing_key(namespace: str, creator: str | None, label: Label | None) -> byt
 
 
 def listing_keys(instance: Instance) -> Iterator[bytes]:
-    """Yield every key under which an instance is indexed."""
+    """Yield a `listing` table key for each namespace, creator and label filter the instance matches."""
     for creator in (None, instance.creator):
         for label in (None, *instance.labels.items()):
             yield listing_key(instance.agent.namespace, creator, label)
 
 
 def matching_keys(namespace: str, creator: str | None, match_labels: Mapping[str, str]) -> list[bytes]:
-    """Convert a list filter to index keys. An instance matches if it has all of them."""
+    """Convert a list request's filters to keys of the `listing` table.
+
+    An instance matches the request if the table lists it under every one of these keys.
+    """
     labels = match_labels.items() or [None]
     return [listing_key(namespace, creator, label) for label in labels]
 
@@ -379,7 +386,7 @@ def pinned_revision_key(instance: Instance) -> bytes | None:
 
 
 def read_instance(row: RowMapping) -> Instance:
-    """Build an instance from a row that includes the computed `expired` column."""
+    """Build an instance from a row of `SELECT_INSTANCE`, which also says if the lease has expired."""
     return Instance(
         id=row["id"],
         agent=_read_agent(row),

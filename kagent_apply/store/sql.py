@@ -64,7 +64,11 @@ class SqlStore:
     def replace(
         self, before: Instance, after: Instance, lease_request: LeaseRequest | None
     ) -> Instance | None:
-        """Update an instance by compare-and-swap. Deletion removes its shares, tasks and unused revision."""
+        """Update an instance, or return None if it was modified since `before` was read.
+
+        If the new state is DELETED, also remove the instance's shares and tasks, and its revision unless
+        another instance uses that revision.
+        """
         _check_replacement(before, after)
         if after.status.state is State.DELETED:
             return self.database.write(
@@ -102,7 +106,7 @@ class SqlStore:
         return self.database.read(partial(queries.list_orphaned, limit=limit))
 
     def release(self, holder: str) -> int:
-        """Release all leases of a holder."""
+        """Release all operation leases of the replica `holder`, and return how many it had."""
         return self.database.write_one(partial(queries.release_leases, holder=holder))
 
     def revision(self, agent: AgentName, revision: str) -> PreparedRevision | None:

@@ -93,7 +93,10 @@ class GroupCommit:
 
 @dataclass(frozen=True, slots=True)
 class SQLiteDatabase:
-    """A `Database` backed by a SQLite file. `lock` is the descriptor that excludes other processes."""
+    """A `Database` backed by a SQLite file.
+
+    `lock` is the descriptor of the lock file that stops a second server from opening the database.
+    """
 
     lock: int
     writer: Engine
@@ -107,11 +110,11 @@ class SQLiteDatabase:
             return work(connection)
 
     def write(self, work: Work[T]) -> T:
-        """Run statements as part of the next group commit."""
+        """Run statements atomically, sharing one commit with other threads' concurrent writes."""
         return self.commits.run(work)
 
     def write_one(self, work: Work[T]) -> T:
-        """Run one statement as part of the next group commit."""
+        """Run one statement, sharing one commit with other threads' concurrent writes."""
         return self.commits.run(work)
 
     def close(self) -> None:
@@ -126,8 +129,8 @@ class SQLiteDatabase:
 def open_sqlite(path: Path) -> SQLiteDatabase:
     """Open or create a database file and run pending migrations.
 
-    New files are accessible only to their owner. All leases are released, because the file lock proves that
-    their holders have exited.
+    New files are accessible only to their owner. Only one server can have the file open, so any leases in
+    it were left by a server that has exited, and are released.
 
     Raises:
         StoreOpenError: The file is locked, corrupt or not writable.
@@ -171,7 +174,11 @@ def _open_locked(path: Path, lock: int) -> SQLiteDatabase:
 
 
 def create_sqlite_engine(path: Path, *pragmas: str, **options: Any) -> Engine:
-    """Create an engine without implicit transactions, which sqlite3 would begin only at the first write."""
+    """Create an SQLAlchemy engine for a SQLite file. Callers must issue BEGIN themselves.
+
+    sqlite3's automatic transactions are turned off, because they start only at the first write and would
+    not cover earlier reads.
+    """
     url = URL.create("sqlite+pysqlite", database=str(path))
     arguments = {"check_same_thread": False, "isolation_level": None}
     engine = create_engine(url, connect_args=arguments, hide_parameters=True, **options)

@@ -57,7 +57,7 @@ class Status(NamedTuple):
 
 
 class Event(NamedTuple):
-    """A serialized event, identified by its task's key and its position."""
+    """A serialized A2A event. `task` is its task's database key, and `number` counts from 1 per task."""
 
     task: int
     number: int
@@ -65,13 +65,13 @@ class Event(NamedTuple):
 
 
 class StoredTask(NamedTuple):
-    """A task's row.
+    """A task as read from the database.
 
     Attributes:
-        key: Increases with each admitted task.
-        dispatched: Whether the message may have reached the actor.
-        lost: Whether a crash removed this turn from the actor's memory.
-        result: The serialized final Task, or None while the task is open.
+        key: The primary key. Newer tasks have larger keys.
+        dispatched: Whether the message that started the task may have reached the actor.
+        lost: Whether a crash made the actor forget this turn of the conversation.
+        result: The final A2A Task in serialized form, or None while the task is open.
     """
 
     key: int
@@ -177,9 +177,10 @@ class TaskStore:
     database: Database
 
     def admit(self, new: NewTask, lease: LeaseRequest) -> StoredTask | Conflict | LifecycleStatus:
-        """Insert a task and its first event, or return the existing task for the same message.
+        """Store a new task for a message, or return the existing task if the message was sent before.
 
-        Returns the instance's status if it does not accept messages.
+        If the instance is not accepting messages, return its status. If the message is rejected for another
+        reason, for example because the member is busy with another task, return a `Conflict`.
         """
         return self.database.write(lambda connection: _admit(connection, new, lease))
 
@@ -221,19 +222,23 @@ class TaskStore:
         return [data for (data,) in self._read(_EVENTS, task_key=key, after=after, limit=limit)]
 
     def last_numbers(self, keys: Sequence[int]) -> dict[int, int]:
-        """Return the number of each task's last event. Deleted tasks are omitted."""
+        """Return the sequence number of each task's latest event, by task key. Omit deleted tasks."""
         return {row[0]: row[1] for row in self._read(_LAST_NUMBERS, keys=keys)}
 
     def dispatch(self, key: int, lease: LeaseRequest, token_digest: bytes) -> bool:
-        """Record that a task's message may reach the actor, and store the digest of its new member token.
+        """Record that a task's message is about to be sent to the actor.
 
-        Return False if this replica no longer holds the task's lease.
+        `token_digest` is stored to authenticate the actor's member token during the task. Return False if
+        this replica no longer holds the task's lease.
         """
         values = {"owner": lease.holder, "seconds": lease.seconds, "token_digest": token_digest}
         return self._write(_DISPATCH, task_key=key, **values)
 
     def append(self, holder: str, events: Sequence[Event], statuses: Mapping[int, Status]) -> set[int]:
-        """Store the events of the tasks whose lease `holder` still has, and return those tasks' keys."""
+        """Store new events and statuses, and return the keys of the tasks whose events were stored.
+
+        A task is skipped if the replica `holder` no longer has its lease.
+        """
 
         def write(connection: Connection) -> set[int]:
             keys = list({event.task for event in events})
@@ -266,7 +271,7 @@ class TaskStore:
         return self.database.write(write)
 
     def mark_lost(self, key: int) -> None:
-        """Record that the actor no longer remembers a task."""
+        """Record that a crash made the actor forget this turn of the conversation."""
         self._write(update(TASK).where(_BY_KEY), task_key=key, lost=True)
 
     def cancel(self, key: int) -> None:
@@ -274,7 +279,7 @@ class TaskStore:
         self.database.write_one(lambda connection: _request_stop(connection, [key], Stop.CANCELED))
 
     def drain(self, instance_id: str) -> bool:
-        """Ask all open tasks of an instance to stop. Return True if there are none."""
+        """Ask all open tasks of an instance to stop. Return True if it has no open tasks left."""
 
         def write(connection: Connection) -> None:
             running = connection.scalars(_LOCK_RUNNING, {"instance_id": instance_id}).all()
@@ -332,14 +337,15 @@ class TaskStore:
         return self.database.write(write) if self._read(due) else None
 
     def renew_idle(self, instance_id: str, lease_seconds: float) -> None:
-        """Extend the lease taken by `claim_idle`."""
+        """Extend the lease that lets this replica suspend an instance's idle actors."""
         statement = update(INSTANCE).where(_THE_INSTANCE).values(suspending_until=Now() + lease_seconds)
         self._write(statement, instance_id=instance_id)
 
     def release_idle(self, instance_id: str, idle_seconds: float, suspended: Collection[str] | None) -> None:
-        """Release the lease taken by `claim_idle`, and schedule the next check for idle members.
+        """Release the lease for suspending an instance's idle actors, and schedule the next idle check.
 
-        `suspended` has the paths of the members that were suspended, or is None if suspending failed.
+        `suspended` has the binding paths of the members that were suspended, or is None if suspending
+        failed.
         """
 
         def write(connection: Connection) -> None:
@@ -407,7 +413,7 @@ def _admit(
 
 
 def _insert_events(connection: Connection, events: list[Event]) -> None:
-    """Insert through the driver, which skips SQLAlchemy's processing of each row."""
+    """Insert task events with raw SQL, which avoids SQLAlchemy's overhead for each row."""
     marks = "?, ?, ?" if connection.dialect.name == "sqlite" else "%s, %s, %s"
     connection.exec_driver_sql(f"INSERT INTO task_event (task, number, data) VALUES ({marks})", events)  # noqa: S608
 

@@ -33,7 +33,10 @@ STATES: Final[Mapping[int, ActorState]] = dict(enumerate(ActorState, 1))
 """Actor states by enum number. Both API versions use the same numbers; v1alpha1 stops at 7."""
 
 _POOL_IS_FULL: Final = "no free workers"
-"""The error text for a full worker pool. Its status, FAILED_PRECONDITION, also has other causes."""
+"""The error text with which Substrate reports a full worker pool.
+
+The text must be matched because the gRPC status, FAILED_PRECONDITION, is used for other errors too.
+"""
 
 _PROBE_ATESPACE: Final = "kagent-apply"
 _IMPLEMENTED_CODES: Final = frozenset(
@@ -106,7 +109,11 @@ class ActorMessages(Protocol):
         ...
 
     def delete_actor(self, name: ActorName, uid: str, *, any_state: bool) -> Call[Any]:
-        """Build a DeleteActor call, including `uid` and `any_state` if the API supports them."""
+        """Build a DeleteActor call.
+
+        `uid` prevents deleting another actor with the same name, and `any_state` allows deleting a running
+        actor. API versions without these options ignore them.
+        """
         ...
 
     def read_actor(self, reply: Any, name: ActorName) -> Actor:
@@ -120,7 +127,10 @@ def describe_actor(name: ActorName) -> str:
 
 
 def validate_actor(actor: Actor, requested: ActorName, api_name: str, *, has_uid: bool) -> Actor:
-    """Check that a response describes the requested actor. A mismatch suggests the wrong API version."""
+    """Return the actor from a Substrate response, if it is well formed and is the one requested.
+
+    Otherwise raise DriverDeniedError, because the server probably uses a different API version.
+    """
     names = (actor.template_namespace, actor.actor_template, *((actor.uid,) if has_uid else ()))
     if actor.name != requested or not all(map(is_safe_name, names)):
         raise invalid_response_error(describe_actor(requested), api_name)
@@ -146,9 +156,10 @@ def invalid_response_error(subject: str, api_name: str) -> DriverDeniedError:
 
 
 class ControlDriver:
-    """Base class that implements the actor methods of `ActorDriver`.
+    """Base class for drivers that manage actors through Substrate's Control API.
 
-    The first call verifies that the server's API version matches `messages`.
+    `messages` builds the requests for one API version. Before its first request, the driver checks that the
+    server implements that version.
     """
 
     def __init__(
@@ -190,7 +201,7 @@ class ControlDriver:
         return self._transition(Goal.SUSPENDED, actor, timeout)
 
     def delete(self, actor: Actor, timeout: float, *, any_state: bool = False) -> None:
-        """Delete an actor, unless it is missing or has a different UID.
+        """Delete an actor, unless it is already gone or was replaced by another with the same name.
 
         Raises:
             DriverUnavailableError: The actor must be suspended first.
@@ -233,7 +244,11 @@ class ControlDriver:
         return found
 
     def _transition(self, goal: Goal, actor: Actor, timeout: float) -> Actor:
-        """Move an actor to `goal`. If `actor` is already in that state, re-read it in case it is stale."""
+        """Resume or suspend an actor, and wait until it reaches the state `goal` or crashes.
+
+        If `actor` says that this has already happened, confirm it with Substrate, because `actor` may be
+        out of date.
+        """
         deadline = self._begin(timeout)
         found = self._require_actor(actor, deadline) if actor.state in FINAL_STATES[goal] else actor
         read_back = partial(self._require_actor, found, deadline)
@@ -279,7 +294,10 @@ class Transition:
     _rejected_in: ActorState | None = field(default=None, init=False)
 
     def run(self, actor: Actor) -> Actor:
-        """Call and poll until the actor reaches a final state. Raise DriverError on failure or timeout."""
+        """Resume or suspend the actor, and return it once it has reached the desired state or crashed.
+
+        Raise DriverError on failure or timeout.
+        """
         while actor.state not in FINAL_STATES[self.goal]:
             actor = self._advance(actor)
         return actor
@@ -299,7 +317,10 @@ class Transition:
         return self._poll(self._not_reached_error(after))
 
     def _handle_error(self, error: StatusError, method: Goal, actor: Actor) -> Actor:
-        """Return the actor's current state if another attempt may help; otherwise raise."""
+        """Handle a failed ResumeActor or SuspendActor call.
+
+        If another attempt may succeed, read the actor again and return it. Otherwise raise DriverError.
+        """
         driver_error = to_driver_error(method.value, describe_actor(actor.name), error)
         if error.code in AMBIGUOUS_CODES:
             return self._poll(driver_error)
@@ -333,9 +354,10 @@ class Transition:
 
 
 class ApiVersionCheck:
-    """Detects the server's API version by calling GetActorTemplate, which only v0.4 implements.
+    """Detects Substrate's API version by calling GetActorTemplate, which only v0.4 implements.
 
-    Both versions use the same gRPC paths, so a server could silently misread the other version's requests.
+    v1alpha1 and v0.4 use the same gRPC method names with different messages. Without this check, a server
+    could silently misread requests that were built for the other version.
     """
 
     def __init__(self, transport: Transport, messages: ActorMessages, *, has_templates: bool) -> None:
@@ -345,7 +367,7 @@ class ApiVersionCheck:
         self._passed = False  # No lock is needed: a race only repeats the probe.
 
     def ensure(self, deadline: RetryBudget) -> None:
-        """Probe the server unless an earlier probe succeeded."""
+        """Check Substrate's API version, unless the last check already succeeded."""
         if not self._passed:
             self.probe(deadline)
 

@@ -1,7 +1,7 @@
 """Call Substrate within a deadline, classify its errors and sanitize their text.
 
-Reads are retried directly, but mutations are sent only once. See
-docs/design/decisions/read-back-before-retry.md.
+Failed reads are simply retried. A failed write may still have taken effect, so the caller must read the
+resource before repeating the write. See docs/design/decisions/read-back-before-retry.md.
 """
 
 from __future__ import annotations
@@ -113,7 +113,10 @@ class RetryBudget:
         return self._deadline.is_expired()
 
     def pause(self) -> bool:
-        """Back off for at most half of the remaining time. Return False if too little time remains."""
+        """Sleep before a retry, for at most half of the time left until the deadline.
+
+        Return False without sleeping if there is no time for another attempt.
+        """
         rest = self._deadline.remaining()
         if rest < _MIN_REMAINING_SECONDS:
             return False
@@ -132,9 +135,9 @@ class Call(Generic[ReplyT]):
 
 
 def call_once(transport: Transport, call: Call[ReplyT], deadline: RetryBudget) -> ReplyT | StatusError:
-    """Send a mutation once and return its response or error status.
+    """Send a write request to Substrate without retrying, and return its response or error status.
 
-    Nothing is sent after the deadline, because the caller's lease may have expired.
+    Nothing is sent after the deadline, because another replica may have taken over the operation by then.
     """
     if deadline.is_expired():
         return StatusError(_DEADLINE_EXCEEDED, "the deadline passed before the request was sent")
@@ -173,7 +176,11 @@ def _invoke(transport: Transport, call: Call[ReplyT], timeout: float) -> ReplyT 
 def to_driver_error(
     method: str, subject: str, error: StatusError, secrets: Iterable[str] = ()
 ) -> DriverError:
-    """Classify a gRPC error as unavailable, denied or rejected, and redact `secrets` from its text."""
+    """Convert a gRPC error from Substrate to a DriverError, redacting `secrets` from its text.
+
+    The result is DriverUnavailableError if a retry may help, DriverDeniedError if the credentials,
+    permissions or API version are wrong, and DriverRejectedError otherwise.
+    """
     code = error.code if error.code.isascii() and error.code.isidentifier() else "UNKNOWN"
     message = f"`{method}` for {subject} failed with `{code}`"
     if text := sanitize_text(error.text, secrets):
@@ -188,7 +195,7 @@ def to_driver_error(
 def unconfirmed_error(
     method: str, subject: str, error: StatusError, secrets: Iterable[str] = ()
 ) -> DriverError:
-    """Build a retryable error for a mutation whose result could not be read back in time."""
+    """Build a retryable error for a failed write when no time is left to check if it took effect."""
     return DriverUnavailableError(to_driver_error(method, subject, error, secrets).message, _hint(error.code))
 
 
@@ -217,7 +224,6 @@ def is_safe_name(text: str) -> bool:
 
 
 def _printable(character: str) -> str:
-    """Replace unprintable characters, and backticks because error messages use them for quoting."""
     if character == "`":
         return "'"
     return character if character.isprintable() else " "

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 
 class ActorState(StrEnum):
-    """The state of an actor. Members are declared in the order of Substrate's enum numbers."""
+    """The state of an actor. The values must stay in the same order as Substrate's protobuf enum."""
 
     RESUMING = "resuming"
     RUNNING = "running"
@@ -46,10 +46,11 @@ class Actor:
 
 
 class ActorDriver(Protocol):
-    """Manages actors and their templates.
+    """Manages actors and ActorTemplates in Substrate or the local backend.
 
     Methods are idempotent and thread-safe, wait at most `timeout` seconds, and raise subclasses of
-    DriverError. An `Actor` argument must come from a recent read.
+    DriverError. Pass only recently read `Actor` objects, because methods rely on the state recorded in
+    them.
     """
 
     def prepare(self, revision: PreparedRevision, timeout: float) -> bool:
@@ -65,7 +66,10 @@ class ActorDriver(Protocol):
         ...
 
     def create(self, name: ActorName, member: PreparedMember, timeout: float) -> Actor:
-        """Create a suspended actor. If the name is taken, return that actor without checking its template."""
+        """Create an actor in the SUSPENDED state, or return the existing actor with that name.
+
+        The caller must check that an existing actor uses the expected ActorTemplate.
+        """
         ...
 
     def restrict(self, actor: Actor, member: PreparedMember, timeout: float) -> Actor:
@@ -81,9 +85,10 @@ class ActorDriver(Protocol):
         ...
 
     def delete(self, actor: Actor, timeout: float, *, any_state: bool = False) -> None:
-        """Delete a suspended or crashed actor. Do nothing if it is missing or has a different UID.
+        """Delete a suspended or crashed actor.
 
-        `any_state` forces deletion in other states, if the API version supports that.
+        Do nothing if the actor is already gone or was replaced by another with the same name. `any_state`
+        forces deletion in other states, such as RUNNING, if the API version supports that.
         """
         ...
 
@@ -102,7 +107,7 @@ class ActorDriver(Protocol):
 
 @runtime_checkable
 class RevisionCheck(Protocol):
-    """An optional driver capability for rejecting a revision before an instance is stored."""
+    """A driver that can tell, before an instance is created, that it cannot run the revision."""
 
     def check(self, revision: PreparedRevision) -> None:
         """Raise DriverRejectedError if the driver cannot run the revision. Must not block."""
@@ -111,7 +116,10 @@ class RevisionCheck(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Route:
-    """How to reach an actor: a gRPC target, its TLS settings, and an `:authority` if routing needs one."""
+    """How to connect to an actor: a gRPC address and its TLS settings.
+
+    `authority` is the `:authority` header to send if Substrate's router needs it to select the actor.
+    """
 
     target: str
     tls: ClientTLS | None = None

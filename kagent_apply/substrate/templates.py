@@ -119,7 +119,7 @@ def committed_document(member: PreparedMember) -> Mapping[str, Any]:
 
 
 def template_variables(member: PreparedMember) -> dict[str, str]:
-    """Return the environment variables of a member's container on any target, except for credentials."""
+    """Return the environment variables in a member's ActorTemplate, except those for credentials."""
     document = committed_document(member)
     entries = document.get("spec", document)["containers"][0].get("env", ())
     credentials = {credential.env for credential in member.credentials}
@@ -135,10 +135,11 @@ def _reject_template(member: PreparedMember, reason: str) -> NoReturn:
 def ensure_template(
     transport: Transport, matcher: TemplateMatcher, deadline: RetryBudget, before_create: Callable[[], None]
 ) -> bool:
-    """Create an ActorTemplate if it is missing, and return whether it is ready.
+    """Create an ActorTemplate if it is missing, and return whether its golden snapshot is ready.
 
     Raises:
-        DriverRejectedError: The existing template has drifted or its golden snapshot failed.
+        DriverRejectedError: The ActorTemplate in Substrate differs from the committed one, or Substrate
+            failed to take its golden snapshot.
     """
     template = matcher.committed
     name = ActorName(template.metadata.atespace, template.metadata.name)
@@ -157,7 +158,10 @@ def ensure_template(
 
 
 def delete_template(transport: Transport, name: ActorName, deadline: RetryBudget) -> None:
-    """Delete an ActorTemplate if it exists. Retries never delete a replacement with another UID."""
+    """Delete an ActorTemplate if it exists.
+
+    If someone recreates the ActorTemplate while this function is retrying, the new one is kept.
+    """
     uid = ""
     while (live := _get_template(transport, name, deadline)) is not None and uid in {"", live.metadata.uid}:
         uid = live.metadata.uid
@@ -236,13 +240,16 @@ def _describe_template(name: ActorName) -> str:
 
 
 def _env_values(template: ateapi_pb2.ActorTemplate) -> list[str]:
-    """Return the environment values, which must be redacted if the server quotes them."""
+    """Return an ActorTemplate's environment values, so they can be redacted from Substrate's errors."""
     return [variable.value for container in template.containers for variable in container.env]
 
 
 @dataclass(slots=True)
 class TemplateMatcher:
-    """Compares live ActorTemplates with a committed one and caches the last match."""
+    """Checks whether the ActorTemplate in Substrate matches the committed one.
+
+    The last spec that matched is remembered, so that it need not be compared field by field again.
+    """
 
     committed: ateapi_pb2.ActorTemplate
     _last_match: bytes = dataclasses.field(
@@ -261,7 +268,7 @@ class TemplateMatcher:
 
 
 def _serialize_spec(live: ateapi_pb2.ActorTemplate) -> bytes:
-    """Serialize everything except metadata and status, including unknown fields."""
+    """Serialize an ActorTemplate without its metadata and status, for comparison as bytes."""
     spec = ateapi_pb2.ActorTemplate()
     spec.CopyFrom(live)
     spec.ClearField("metadata")
@@ -270,9 +277,11 @@ def _serialize_spec(live: ateapi_pb2.ActorTemplate) -> bytes:
 
 
 def first_difference(committed: Message, live: Message) -> str | None:
-    """Return the path of the first differing field, such as `containers[0].image`, or None.
+    """Compare a committed ActorTemplate with Substrate's copy, and return None if they match.
 
-    Server defaults are ignored. Unknown fields count as differences because their effect is unknown.
+    Otherwise return the path of the first differing field, such as `containers[0].image`. Defaults that
+    Substrate filled in are ignored. A field that this client does not know counts as a difference, because
+    it could change how the actor behaves.
     """
     found = next(_differences(committed, live, ()), None)
     return None if found is None else format_field(found)

@@ -72,7 +72,7 @@ class StatusError(ApplyError):
 
 
 class Transport(Protocol):
-    """A thread-safe connection to a Control service."""
+    """A thread-safe connection to Substrate's Control API, which manages actors."""
 
     def call(self, method: str, request: Message, reply_type: type[ReplyT], timeout: float) -> ReplyT:
         """Call a method such as `GetActor` with a timeout in seconds. Raise StatusError on failure."""
@@ -91,7 +91,7 @@ class Address:
     port: int
 
     def __str__(self) -> str:
-        """Format a gRPC target. The explicit scheme stops gRPC from treating the host as a scheme."""
+        """Return `dns:///HOST:PORT`. Without the prefix, gRPC could mistake the host for a URI scheme."""
         return f"dns:///{f'[{self.host}]' if ':' in self.host else self.host}:{self.port}"
 
     @property
@@ -150,7 +150,10 @@ def read_credentials(tls: ClientTLS) -> Any:
 
 
 def _read_pem(path: Path) -> bytes:
-    """Read a PEM file and check its format, because gRPC would only log the problem."""
+    """Read a certificate or key file. Raise DriverRejectedError if it is unreadable or not PEM.
+
+    The format is checked here because gRPC only logs an invalid file and raises no error.
+    """
     try:
         with path.open("rb") as file:
             content = file.read(_MAX_PEM_BYTES + 1)
@@ -224,9 +227,10 @@ class GrpcTransport:
                 connection.channel.close()
 
     def _reconnect(self, stamp: FileStamp) -> None:
-        """Open a channel with the new certificates. The old one closes after its last call.
+        """Switch to a new gRPC channel after the TLS files have changed.
 
-        Invalid files may be partially written, so the old channel stays in use until the next attempt.
+        The old channel closes when its calls have finished. If the files are invalid, for example because
+        they are still being written, the old channel stays in use and the next call tries again.
         """
         try:
             channel = _open_channel(self._address, self._tls)
@@ -255,7 +259,10 @@ def _open_channel(address: Address, tls: ClientTLS | None) -> Any:
 
 
 def open_async_channel(target: str, tls: ClientTLS | None, authority: str) -> grpc.aio.Channel:
-    """Open a channel to an actor or the router. Raise DriverRejectedError for invalid TLS files."""
+    """Open an asyncio gRPC channel to an actor, directly or through Substrate's router.
+
+    Raise DriverRejectedError if the TLS files are invalid.
+    """
     options: dict[str, int | str] = dict(_CHANNEL_OPTIONS)
     # A task can be silent for a long time, and gRPC servers drop clients that ping more often than this.
     options["grpc.keepalive_time_ms"] = 360_000

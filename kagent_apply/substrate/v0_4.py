@@ -44,7 +44,7 @@ _ACTOR_GONE_CODES: Final = frozenset({"NOT_FOUND", "FAILED_PRECONDITION"})
 """Statuses that may mean the actor no longer exists."""
 
 _READ_BACK_CODES: Final = AMBIGUOUS_CODES | {"ALREADY_EXISTS", "NOT_FOUND"}
-"""Statuses after which the driver reads the policy to choose the next call."""
+"""If writing an egress policy fails with one of these statuses, read the policy before retrying."""
 
 Value = TypeVar("Value")
 
@@ -55,7 +55,8 @@ _MAX_CACHE_ENTRIES: Final = 256
 class V04Driver(ControlDriver):
     """An `ActorDriver` for Substrate v0.4.
 
-    The local backend overrides `template_of` to run revisions of other targets.
+    `template_of` returns a member's ActorTemplate. The default accepts only revisions rendered for v0.4;
+    the local backend passes a function that also converts those rendered for `ate.dev/v1alpha1`.
     """
 
     def __init__(
@@ -98,9 +99,10 @@ class V04Driver(ControlDriver):
         return read_back()
 
     def wake(self, actor: Actor, member: PreparedMember, timeout: float) -> tuple[Route, bool]:
-        """Start an actor and return the route through Substrate's router.
+        """Start an actor if needed. Return how to connect to it, and whether it lost state in a crash.
 
-        A crashed actor is reverted to its last snapshot, which loses everything since it was last suspended.
+        A crashed actor is restored from its last snapshot, so it forgets everything since it was last
+        suspended.
         """
         if self._router is None:
             raise DriverRejectedError(
@@ -119,7 +121,7 @@ class V04Driver(ControlDriver):
         }
 
     def _start(self, actor: Actor, member: PreparedMember, timeout: float) -> bool:
-        """Revert and resume an actor as needed, and return whether it is running."""
+        """Start an actor, restoring its last snapshot first if it crashed. Return whether it is running."""
         if actor.state is ActorState.CRASHED:
             actor = self._revert(actor, self._begin(timeout))
         if actor.state is not ActorState.RUNNING:
@@ -129,7 +131,8 @@ class V04Driver(ControlDriver):
     def _revert(self, actor: Actor, deadline: RetryBudget) -> Actor:
         """Restore a crashed actor to its last snapshot.
 
-        RevertActor is never retried. It also works on running actors, so a retry could discard new state.
+        The RevertActor call is never retried. If the actor had been restarted in the meantime, a second
+        call would roll it back again and discard its new state.
         """
         request = ateapi_pb2.RevertActorRequest(actor=object_ref(actor.name))
         call = Call("RevertActor", describe_actor(actor.name), request, ateapi_pb2.RevertActorResponse)
@@ -152,7 +155,10 @@ class V04Driver(ControlDriver):
         return self._templates.get(member, key, lambda: TemplateMatcher(self._template_of(revision, member)))
 
     def _ensure_template(self, template: TemplateMatcher, atespace: str, deadline: RetryBudget) -> bool:
-        """Ensure that a template exists. If it is missing, its atespace may need to be recreated too."""
+        """Create an ActorTemplate if it is missing, and return whether it is ready.
+
+        If someone has deleted the whole atespace, the atespace is recreated first.
+        """
 
         def recreate_atespace() -> None:
             if atespace in self._atespaces:
@@ -201,7 +207,10 @@ class V04Messages:
         return Call(goal.value, subject, suspend, ateapi_pb2.SuspendActorResponse)
 
     def delete_actor(self, name: ActorName, uid: str, *, any_state: bool) -> Call[ateapi_pb2.Actor]:
-        """Build a DeleteActor call with a UID precondition, which early releases ignore."""
+        """Build a DeleteActor call that applies only if the actor still has the UID `uid`.
+
+        Early Substrate releases ignore the UID and delete by name.
+        """
         options = ateapi_pb2.DeleteOptions(uid=uid)
         request = ateapi_pb2.DeleteActorRequest(actor=object_ref(name), any_state=any_state, options=options)
         return Call("DeleteActor", describe_actor(name), request, ateapi_pb2.Actor)
@@ -307,12 +316,16 @@ def _get_policy_call(name: ActorName) -> Call[ateapi_pb2.EgressPolicy]:
 
 
 def rule_set(rules: Iterable[ateapi_pb2.EgressRule]) -> frozenset[bytes]:
-    """Normalize egress rules for comparison, ignoring order and default ports but not unknown fields."""
+    """Convert egress rules to a set, so that equivalent lists of rules compare equal.
+
+    The order of the rules does not matter, nor whether default ports are written out. Protobuf fields that
+    this client does not know are kept, and so count as differences.
+    """
     return frozenset(_normalize_rule(rule).SerializeToString(deterministic=True) for rule in rules)
 
 
 def _normalize_rule(rule: ateapi_pb2.EgressRule) -> ateapi_pb2.EgressRule:
-    """Return a copy with default ports filled in and all lists sorted."""
+    """Return a copy of an egress rule with default ports filled in and all lists sorted."""
     normalized = ateapi_pb2.EgressRule()
     normalized.CopyFrom(rule)
     if normalized.HasField("http"):

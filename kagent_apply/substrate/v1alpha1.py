@@ -19,13 +19,17 @@ API_NAME: Final = "Substrate `ate.dev/v1alpha1`"
 
 
 class V1Alpha1Driver(ControlDriver):
-    """An `ActorDriver` for the API version that has no template or egress policy RPCs."""
+    """An `ActorDriver` for `ate.dev/v1alpha1`, which has no RPCs for ActorTemplates or egress policies."""
 
     def __init__(self, transport: Transport, clock: DriverClock | None = None) -> None:
         super().__init__(transport, V1Alpha1Messages(), has_templates=False, clock=clock)
 
     def prepare(self, revision: PreparedRevision, timeout: float) -> bool:
-        """Ensure that the atespace exists. Template readiness is checked separately by the controller."""
+        """Create the revision's atespace if it is missing, and return True.
+
+        In this API version, ActorTemplates are Kubernetes objects. kagent-apply's optional Kubernetes
+        controller checks whether they are ready.
+        """
         if revision.target != TARGET:
             raise DriverRejectedError(
                 f"a revision for `{revision.target}` cannot run on {API_NAME}",
@@ -88,7 +92,7 @@ class V1Alpha1Messages:
         *,
         any_state: bool,  # noqa: ARG002
     ) -> Call[ateapi_june_pb2.DeleteActorResponse]:
-        """Build a DeleteActor call. This API version supports neither `uid` nor `any_state`."""
+        """Build a DeleteActor call. `uid` and `any_state` are ignored, as v1alpha1 has no such options."""
         request = ateapi_june_pb2.DeleteActorRequest(actor_ref=_ref(name))
         return Call("DeleteActor", describe_actor(name), request, ateapi_june_pb2.DeleteActorResponse)
 

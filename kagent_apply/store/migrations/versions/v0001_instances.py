@@ -19,7 +19,7 @@ _TIME: Final = sa.DateTime(timezone=True)
 
 
 def upgrade() -> None:
-    """Create the tables."""
+    """Create the tables for revisions, instances, the instance listing index and shares."""
     _prepared_revisions()
     _instances()
     _listing()

@@ -14,7 +14,7 @@ depends_on: Final = None
 
 
 def upgrade() -> None:
-    """Add the column and the table."""
+    """Add the `prepared_member.runtime` column and the `prepared_skill` table."""
     op.add_column("prepared_member", sa.Column("runtime", sa.JSON(none_as_null=True)))
     op.create_table(
         "prepared_skill",
