@@ -29,7 +29,7 @@ _MAX_TOKEN_BYTES: Final = 64 << 10
 _MAX_RESPONSE_BYTES: Final = 64 << 20
 _PAGE_SIZE: Final = 100
 _TRUNCATED: Final = "truncated"
-"""A placeholder `next_page_token` that marks a list from several namespaces as truncated."""
+"""A dummy `next_page_token` that shows that `limit` cut off a list merged from several namespaces."""
 
 _SERVICES: Final = {
     "kagent.api.v1alpha1": "AgentInstanceService",
@@ -38,7 +38,7 @@ _SERVICES: Final = {
 }
 
 _RETRYABLE_CODES: Final = frozenset({"UNAVAILABLE", "CANCELLED"})
-"""Includes CANCELLED because a gRPC server cancels requests that arrive during its shutdown."""
+"""The gRPC statuses worth retrying. A server that is shutting down answers new requests with CANCELLED."""
 
 _CONNECTION_ERRORS: Final = {
     "Connection refused": ("connection refused", "start `kagent-apply serve`, or check `--server`", True),
@@ -193,9 +193,10 @@ class Client:
         all_creators: bool = False,
         limit: int = 0,
     ) -> api.ListAgentInstancesResponse:
-        """List the caller's instances that have all `labels`, by default in all permitted namespaces.
+        """List the caller's instances, or everyone's if `all_creators` is set.
 
-        `all_creators` includes other callers' instances.
+        If `labels` is given, an instance must have all of them. Without `namespace`, the list covers every
+        namespace that the caller may list.
         """
         merged = api.ListAgentInstancesResponse()
         for name in [namespace] if namespace else self.list_namespaces():
@@ -305,7 +306,11 @@ class Client:
     def create_share(
         self, namespace: str, instance_id: str, *, writable: bool = False
     ) -> api.CreateAgentInstanceShareResponse:
-        """Share an instance's conversation. The token in the response cannot be retrieved again."""
+        """Create a token that lets another user read an instance's conversation.
+
+        With `writable`, that user can also send messages and cancel tasks. Save the token from the response,
+        because it cannot be retrieved later.
+        """
         permission = f"AGENT_INSTANCE_SHARE_PERMISSION_{'READ_WRITE' if writable else 'READ_ONLY'}"
         request = api.CreateAgentInstanceShareRequest(
             namespace=namespace, agent_instance_id=instance_id, permission=permission
@@ -325,12 +330,15 @@ class Client:
         return self._call(request, api.RevokeAgentInstanceShareResponse)
 
     def list_revisions(self, namespace: str = "", *, limit: int = 0) -> revisions_pb2.ListRevisionsResponse:
-        """List the committed and serving revision of each pair, by default in all permitted namespaces."""
+        """List each pair with the revision that is committed to Git and the one that new instances get.
+
+        Without `namespace`, the list covers every namespace that the caller may list.
+        """
         request = revisions_pb2.ListRevisionsRequest(namespace=namespace)
         return self._list(request, revisions_pb2.ListRevisionsResponse, "pairs", limit)
 
     def list_templates_in_use(self, namespace: str) -> list[str]:
-        """Return the names of the ActorTemplates that any caller's instances use."""
+        """Return the names of the ActorTemplates that a namespace's instances use, whoever created them."""
         request = revisions_pb2.ListActorTemplatesInUseRequest(namespace=namespace)
         return list(self._call(request, revisions_pb2.ListActorTemplatesInUseResponse).actor_templates)
 
@@ -370,7 +378,7 @@ class Client:
         return response
 
     def _stream(self, request: Message, response_type: type[ResponseT]) -> Generator[ResponseT, None, None]:
-        """Call SendStreamingMessage. The timeout applies only to the first event."""
+        """Call SendStreamingMessage and yield its events. Only the wait for the first event can time out."""
         method = self._channel.unary_stream(
             "/lf.a2a.v1.A2AService/SendStreamingMessage",
             request_serializer=type(request).SerializeToString,
@@ -405,7 +413,7 @@ def _read_token(path: str | Path) -> str:
 
 
 def _convert_error(error: Any, address: str) -> RequestError:
-    """Convert a gRPC error, replacing control characters so that its text is safe to print."""
+    """Convert a gRPC error to a `RequestError` whose text has no control characters and is safe to print."""
     code, text = error.code().name, error.details() or "no details"
     info = _read_error_info(error.trailing_metadata() or ())
     # kagent-apply always sends ErrorInfo, so an error without it comes from gRPC or a proxy.

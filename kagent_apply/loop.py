@@ -1,4 +1,4 @@
-"""The event loop thread on which the listeners and the gateway run.
+"""The background thread whose asyncio event loop runs the gRPC and HTTP servers and the gateway.
 
 All servers in a process share one loop, because `grpc.aio` has a single completion queue per process and
 logs errors when several loops poll it.
@@ -16,13 +16,16 @@ from typing import Any, Final, TypeVar
 T = TypeVar("T")
 
 _MAX_THREADS: Final = 32
-"""The number of `asyncio.to_thread` calls that run at once. They wait for I/O, so CPUs do not limit it."""
+"""The thread pool size for `asyncio.to_thread`. The threads mostly wait for I/O, so few CPUs are needed."""
 
 _START_LOCK: Final = threading.Lock()
 
 
 def run_on_loop(coroutine: Coroutine[Any, Any, T]) -> T:
-    """Run a coroutine on the shared loop and wait for its result. Must not be called from that loop."""
+    """Run a coroutine on the server's background event loop, and block until its result is available.
+
+    Calling this from that loop's own thread would deadlock.
+    """
     with _START_LOCK:
         loop = _start_loop()
     return asyncio.run_coroutine_threadsafe(coroutine, loop).result()

@@ -54,7 +54,7 @@ class _Reloadable(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class AccessControl:
-    """The components that check and record each request."""
+    """The authentication, access policy, request limits and audit log that apply to each request."""
 
     authenticator: Authenticator
     authorizer: Authorizer
@@ -74,7 +74,7 @@ class AccessControl:
             self._log.reopen()
 
     def problems(self) -> list[str]:
-        """Return the error of each file or key set whose last reload failed."""
+        """Return an error message for each token file, policy file or OIDC key set that failed to reload."""
         return [source.problem for source in self._sources if source.problem]
 
     def close(self) -> None:
@@ -84,7 +84,7 @@ class AccessControl:
 
 
 def open_access_control(settings: AccessSettings, warn: Warn, clock: Clock = time.monotonic) -> AccessControl:
-    """Load the configured files and start fetching OIDC keys in the background.
+    """Load the token and policy files, open the audit log, and start fetching OIDC keys in the background.
 
     Raises:
         AccessConfigError: A file or an issuer setting is invalid. An unreachable issuer is not an error.

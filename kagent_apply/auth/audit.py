@@ -18,20 +18,21 @@ from typing import Final, Protocol
 from kagent_apply.auth.model import AccessConfigError, Caller, Verb, Warn
 
 _MAX_VALUE_CHARS: Final = 300
-"""Longer values are truncated. Every valid request field is shorter than this."""
+"""The length at which fields of an audit record are truncated. Only invalid requests have longer values."""
 
 _UNSAFE_MODE_BITS: Final = stat.S_IWGRP | stat.S_IRWXO
 
 
 @dataclass(frozen=True, slots=True)
 class AuditRecord:
-    """A completed request.
+    """The audit log entry for one completed request.
 
     Attributes:
         time: When the request started.
         caller: The authenticated caller, or None if the request failed before or during authentication.
         call: The RPC method.
-        verb: The policy verb, or None if the request failed before authorization.
+        verb: The permission that was checked, such as `create`, or None if the request failed before
+            authorization.
         target: The instance, share or agent that the request refers to.
         status: The name of the gRPC status code.
         duration: The time taken, in seconds.
@@ -182,7 +183,11 @@ class AuditLog:
             os.close(self._descriptor)
 
     def _recovery_prefix(self) -> bytes:
-        """Return the bytes that finish a partially written line and report lost records."""
+        """Return what to write before the next audit record if earlier writes failed.
+
+        That is a newline to end any half-written line, followed by a JSON line with the number of lost
+        records.
+        """
         end = b"\n" if self._partial_line else b""
         if not self._unreported_losses:
             return end

@@ -31,12 +31,12 @@ from kagent_apply.auth.model import Caller, Credentials, PeerCertificate, Unauth
 from kagent_apply.settings.loopback import is_loopback_host
 
 _BEARER: Final = re.compile(r"bearer +(?P<token>[!-~]+) *", re.IGNORECASE)
-"""RFC 6750, section 2.1, extended to all visible ASCII characters because static tokens may use them."""
+"""Matches a `Bearer TOKEN` header. Unlike RFC 6750, it allows any visible ASCII character in the token."""
 
 _HEADER_HINT: Final = "send a single `authorization: Bearer TOKEN` header"
 
 MIN_TOKEN_CHARS: Final = 32
-"""The length of a 128-bit token in hexadecimal."""
+"""The minimum length of a token in the `--tokens` file. 32 hexadecimal digits hold 128 bits."""
 
 _SHA256: Final = re.compile(r"[0-9a-f]{64}")
 _TOKEN: Final = re.compile(rf"[!-~]{{{MIN_TOKEN_CHARS},}}")
@@ -54,7 +54,8 @@ def read_credentials(
 ) -> Credentials:
     """Extract credentials from a request's gRPC metadata and TLS context.
 
-    A certificate in the context is trusted, because grpcio verifies every certificate that it requests.
+    The client certificate in `auth_context` is not checked here, because the TLS handshake already verified
+    it.
 
     Raises:
         UnauthenticatedError: The `authorization` header is repeated or is not a bearer token.
@@ -87,7 +88,10 @@ def _decode_property(auth_context: Mapping[str, Iterable[bytes]], key: str) -> l
 
 @dataclass(frozen=True, slots=True)
 class Rejected:
-    """The result for credentials that a method recognizes but rejects. No other method is tried."""
+    """An authentication method's verdict that credentials are invalid, for example an expired token.
+
+    The request then fails without trying the remaining authentication methods.
+    """
 
     message: str
     hint: str
@@ -168,7 +172,7 @@ class StaticToken:
 
 @dataclass(frozen=True, slots=True)
 class StaticTokenAuth:
-    """Authenticates bearer tokens against the last valid version of a TokenList file."""
+    """Authenticates bearer tokens against the last valid version of the `--tokens` file."""
 
     file: WatchedFile[tuple[StaticToken, ...]]
     name: str = _TOKENS_METHOD
@@ -215,7 +219,7 @@ class _TokenList(ConfigDocument):
 
 
 def parse_tokens(path: str, data: bytes) -> tuple[StaticToken, ...]:
-    """Parse a TokenList document.
+    """Parse the `--tokens` file, a YAML document of kind TokenList that maps bearer tokens to callers.
 
     Raises:
         InvalidFileError: The document is invalid. The error never contains a token.
@@ -274,7 +278,10 @@ class CertificateAuth:
 
 
 def _read_identity(certificate: PeerCertificate, source: CertificateField) -> str | None:
-    """Return the field's value, None if it is absent, or an empty string if it is unusable."""
+    """Return the caller's name from the certificate field `source`, or None if that field is absent.
+
+    Return an empty string if the field must be rejected, for example because it has several URIs.
+    """
     return (
         _read_uri(certificate.uris)
         if source is CertificateField.URI
@@ -311,7 +318,7 @@ class LoopbackAuth:
     uses_token: bool = False
 
     def identify(self, credentials: Credentials) -> Caller | None:
-        """Return the caller `local`, or None if the peer is remote."""
+        """Identify a client on this machine as the user `local`. Return None for a remote client."""
         return LOCAL_CALLER if is_local_peer(credentials.peer) else None
 
 

@@ -23,7 +23,7 @@ from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
 
 MAX_FILE_BYTES: Final = 1024 * 1024
 MAX_ITEMS: Final = 10_000
-"""The maximum length of any list in a file."""
+"""The maximum number of items in any list in the token file or policy file."""
 
 _MAX_PROBLEMS: Final = 20
 _POLL_SECONDS: Final = 1.0
@@ -210,7 +210,7 @@ class WatchedFile(Generic[T]):
 
 
 class ConfigModel(BaseModel):
-    """A mapping in a configuration file. Unknown fields and type coercion are not allowed."""
+    """A section of the token file or policy file. Unknown fields and wrong types are rejected."""
 
     model_config = ConfigDict(strict=True, extra="forbid", hide_input_in_errors=True, defer_build=True)
 
@@ -279,7 +279,7 @@ def _describe_error(error: ErrorDetails, root: type[ConfigDocument]) -> tuple[st
 
 
 def _field_names(model: Any, location: tuple[int | str, ...]) -> list[str]:
-    """Return the field names of the nested model at `location`."""
+    """Return the field names that are allowed at a path in the document, such as `("spec", "rules", 0)`."""
     for part in location:
         model = get_args(model)[0] if isinstance(part, int) else model.model_fields[part].annotation
     return [field.alias or name for name, field in model.model_fields.items()]

@@ -32,7 +32,7 @@ _OK = 200
 
 
 class KeySetError(ApplyError):
-    """A document is not a usable key set."""
+    """A JWKS document is malformed, or has no key that can verify token signatures."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -122,7 +122,11 @@ class KeySource(Protocol):
     """A source of one issuer's signing keys."""
 
     def find_keys(self, key_id: str) -> Sequence[VerificationKey]:
-        """Return the keys with this ID, or raise `AuthenticationUnavailableError` during an outage."""
+        """Return the issuer's signing keys whose `kid` is `key_id`.
+
+        Raises `AuthenticationUnavailableError` if the keys have to be downloaded and the issuer is
+        unavailable.
+        """
         ...
 
 
@@ -133,12 +137,15 @@ class FileKeys:
     file: WatchedFile[tuple[VerificationKey, ...]]
 
     def find_keys(self, key_id: str) -> Sequence[VerificationKey]:
-        """Return the keys with this ID."""
+        """Return the signing keys in the file whose `kid` is `key_id`."""
         return select_keys(self.file.current(), key_id)
 
 
 def select_keys(keys: Sequence[VerificationKey], key_id: str) -> Sequence[VerificationKey]:
-    """Return the keys with this ID. An empty ID matches only if the set has a single key."""
+    """Return the signing keys that match `key_id`, the `kid` header of a token.
+
+    For a token without a `kid`, return the only key, or nothing if there are several.
+    """
     if not key_id:
         return keys if len(keys) == 1 else ()
     return [key for key in keys if key.id == key_id]
@@ -200,7 +207,7 @@ class KeyCache:
             self._start_fetch()
 
     def find_keys(self, key_id: str) -> Sequence[VerificationKey]:
-        """Return the keys with this ID, waiting for a refresh if the ID is unknown.
+        """Return the signing keys whose `kid` is `key_id`. If none is cached, wait for a new download.
 
         Raises:
             AuthenticationUnavailableError: The ID is unknown, and the refresh failed or is still running.
@@ -217,7 +224,11 @@ class KeyCache:
             return found
 
     def _refresh_if_old(self) -> None:
-        """Refresh old keys. If they are very old, wait for the result, because some may be revoked."""
+        """Start downloading the signing keys if the cached ones are older than `refresh_after`.
+
+        At twice that age, also wait for the download, because the issuer may have revoked a cached key. Do
+        not wait if the previous download failed.
+        """
         age = self._age()
         if age >= self._options.refresh_after:
             self._start_fetch()
@@ -293,7 +304,7 @@ def fetch_document(url: str, trust: ssl.SSLContext, limits: HttpLimits) -> bytes
 
 @contextlib.contextmanager
 def _connect(parts: SplitResult, trust: ssl.SSLContext, limits: HttpLimits) -> Iterator[HTTPConnection]:
-    """Open a connection that is shut down after the total timeout, even during a read."""
+    """Open an HTTP connection that is closed after `limits.total` seconds, even in the middle of a read."""
     host, secure = parts.hostname or "", parts.scheme == "https"
     port = parts.port or (443 if secure else 80)
     timed_out = threading.Event()

@@ -21,7 +21,7 @@ MAX_TRACKED_CALLERS: Final = 10_000
 
 
 class LimitExceededError(ApplyError):
-    """A request exceeded a limit. The caller should retry after `retry_after` seconds."""
+    """A request exceeded a rate or concurrency limit. The client may retry after `retry_after` seconds."""
 
     def __init__(self, message: str, hint: str, retry_after: float) -> None:
         super().__init__(message, hint)
@@ -46,7 +46,7 @@ class RequestLimiter:
 
     @contextmanager
     def admit(self, subject: str) -> Iterator[None]:
-        """Count a request against the limits while the `with` block runs.
+        """Count a request from the user `subject` against the limits while the `with` block runs.
 
         Raises `LimitExceededError` if the request would exceed the rate limit or a concurrency limit.
         """
@@ -75,7 +75,7 @@ def _concurrency_error(scope: LimitScope) -> LimitExceededError:
 
 @dataclass(frozen=True, slots=True)
 class Rate:
-    """The refill rate and capacity of a token bucket."""
+    """A rate limit of `per_second` requests on average, with bursts of up to `burst` requests."""
 
     per_second: float
     burst: int
@@ -87,20 +87,20 @@ class Rate:
 
 @dataclass(frozen=True, slots=True)
 class TokenBucket:
-    """The number of tokens available at a monotonic time."""
+    """A caller's rate limit state: `tokens` requests were available at the monotonic time `updated_at`."""
 
     tokens: float
     updated_at: float
 
 
 def refill_bucket(bucket: TokenBucket, rate: Rate, now: float) -> TokenBucket:
-    """Return the bucket with the tokens that it has gained by `now`."""
+    """Return a rate limit bucket with the tokens earned since its last update, up to `rate.burst`."""
     gained = (now - bucket.updated_at) * rate.per_second
     return TokenBucket(min(float(rate.burst), bucket.tokens + gained), now)
 
 
 def seconds_until_token(bucket: TokenBucket, rate: Rate) -> float:
-    """Return the time until a token is available, or 0 if one already is."""
+    """Return the seconds until the rate limit allows another request, or 0 if it allows one now."""
     return max(0.0, (1 - bucket.tokens) / rate.per_second)
 
 
@@ -119,7 +119,7 @@ class RateLimiter:
 
     @property
     def callers(self) -> int:
-        """The number of callers that are currently rate limited separately."""
+        """The number of callers that currently have their own token bucket."""
         return len(self._buckets)
 
     def take(self, caller: str) -> float:
@@ -160,7 +160,7 @@ class LimitScope(Enum):
 
 
 class ConcurrencyLimiter:
-    """Limits requests in progress, per caller and overall. None means unlimited."""
+    """Limits the number of requests in progress, per caller and overall. A limit of None is not enforced."""
 
     def __init__(self, per_caller: int | None, overall: int | None) -> None:
         if any(limit is not None and limit < 1 for limit in (per_caller, overall)):
@@ -177,7 +177,10 @@ class ConcurrencyLimiter:
         return len(self._in_flight)
 
     def enter(self, caller: str) -> LimitScope | None:
-        """Reserve a slot and return None, or return the limit that was reached."""
+        """Count a new request from `caller` as in progress, and return None.
+
+        If the per-caller or server-wide limit is already reached, count nothing and return which limit it is.
+        """
         with self._lock:
             if self._overall is not None and self._total >= self._overall:
                 return LimitScope.SERVER
@@ -188,7 +191,7 @@ class ConcurrencyLimiter:
             return None
 
     def leave(self, caller: str) -> None:
-        """Release a slot that `enter()` reserved."""
+        """Stop counting a request from `caller` as in progress. Call it after each successful `enter()`."""
         with self._lock:
             self._total -= 1
             self._in_flight[caller] -= 1

@@ -10,7 +10,7 @@ from typing import Final, Protocol
 from kagent_apply.errors import ApplyError
 
 MAX_NAME_CHARS: Final = 256
-"""The maximum length of a subject or group name."""
+"""The maximum length of a caller's name (its subject) or of a group name."""
 
 Clock = Callable[[], float]
 """A monotonic clock that returns seconds."""
@@ -89,15 +89,19 @@ class Authorizer(Protocol):
     """Decides what callers may do. Implementations must be thread-safe and must not block."""
 
     def allows(self, caller: Caller, verb: Verb, namespace: str, name: str = "") -> bool:
-        """Return whether the caller may perform `verb`, optionally on the object called `name`.
+        """Return whether the caller may perform `verb` in `namespace`.
 
-        Ownership of the instance is checked separately.
+        `name` optionally identifies the instance, share or agent concerned. This method does not check who
+        created an instance; the RPC handlers do.
         """
         ...
 
 
 def is_valid_name(text: object) -> bool:
-    """Return whether `text` is a valid subject or group: printable, short and without outer spaces."""
+    """Return whether `text` is a valid user or group name.
+
+    A name has 1 to 256 printable characters, and no leading or trailing spaces.
+    """
     return (
         isinstance(text, str)
         and 0 < len(text) <= MAX_NAME_CHARS

@@ -35,7 +35,7 @@ from kagent_apply.model.errors import FieldViolation
 from kagent_render.net import create_tls_context
 
 ALGORITHMS: Final = ("RS256", "RS384", "RS512", "ES256", "ES384", "ES512", "EdDSA")
-"""The supported signature algorithms. Symmetric ones are excluded, because the keys are public."""
+"""The accepted JWT signature algorithms. HMAC is excluded, since anyone could sign with a published key."""
 
 MAX_CLOCK_SKEW_SECONDS: Final = 300.0
 
@@ -56,7 +56,7 @@ _DISCOVERY_PATH: Final = "/.well-known/openid-configuration"
 
 @dataclass(frozen=True, slots=True)
 class Issuer:
-    """Configuration of a trusted issuer.
+    """The configuration of an OpenID Connect provider whose tokens the server accepts.
 
     Keys come from `jwks_url` or `jwks_file`, or from OIDC discovery if neither is set.
 
@@ -64,7 +64,7 @@ class Issuer:
         url: The required `iss` claim.
         audiences: The accepted `aud` values.
         ca_file: A CA bundle that replaces the system trust store.
-        prefix: Text added before every subject and group.
+        prefix: Added before user and group names, such as `corp:`, to tell them from other issuers' names.
         clock_skew: The tolerance for time claims, in seconds.
     """
 
@@ -290,7 +290,11 @@ class KeyFetcher:
         return self._validate_jwks_url(document.get("jwks_uri"))
 
     def _validate_jwks_url(self, url: object) -> str:
-        """Reject unsafe URLs. An HTTPS issuer must not direct requests to a local HTTP service."""
+        """Return the `jwks_uri` from a discovery document, or raise `KeyFetchError` if it is unsafe.
+
+        The URL must use HTTPS. HTTP is allowed only for a loopback host, and only if the issuer itself uses
+        HTTP.
+        """
         plain = isinstance(url, str) and not url.startswith("https:")
         if not isinstance(url, str) or check_key_url(url) or (plain and self.issuer.url.startswith("https:")):
             raise KeyFetchError("the discovery document has a missing or unsafe `jwks_uri`")
@@ -300,9 +304,9 @@ class KeyFetcher:
 def open_issuer(
     issuer: Issuer, warn: Warn, clock: Clock
 ) -> tuple[OidcAuth, KeyCache | WatchedFile[tuple[VerificationKey, ...]]]:
-    """Return an issuer's authentication method and its reloadable key source.
+    """Return the authenticator for an OIDC issuer's tokens, and the object that reloads its signing keys.
 
-    Remote keys are fetched in the background.
+    Unless the keys come from a file, this starts downloading them in the background.
 
     Raises:
         InvalidFileError: The JWKS file or CA bundle is invalid.

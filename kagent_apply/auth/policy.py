@@ -25,7 +25,7 @@ ANY: Final = "*"
 """The wildcard that matches any subject, group or namespace."""
 
 WILDCARD_VERBS: Final = frozenset(Verb) - {Verb.ALL_CREATORS}
-"""The verbs that `*` grants. Seeing other callers' instances must be granted explicitly."""
+"""The verbs that `*` grants: all except `all-creators`, which lists other callers' instances."""
 
 _VERBS: Final = ", ".join(f"`{verb}`" for verb in Verb)
 
@@ -56,9 +56,9 @@ class Policy:
     rules: tuple[PolicyRule, ...]
 
     def allows(self, caller: Caller, verb: Verb, namespace: str, name: str = "") -> bool:  # noqa: ARG002
-        """Return whether any rule allows the request.
+        """Return whether any rule lets the caller perform `verb` in `namespace`.
 
-        The object's `name` is ignored, because rules apply to whole namespaces.
+        The instance, share or agent in `name` is ignored, because rules apply to whole namespaces.
         """
         return any(rule.allows(caller, verb, namespace) for rule in self.rules)
 
@@ -143,5 +143,5 @@ _PERMITTED: Final = {
 
 
 def share_permits(permission: Permission, action: SharedAction) -> bool:
-    """Return whether a share allows an action on tasks. Shares never allow managing the instance."""
+    """Return whether a read-only or read-write share allows `action`, such as sending a message."""
     return action in _PERMITTED[permission]

@@ -51,7 +51,7 @@ def read_message(_context: click.Context, _parameter: click.Parameter, value: st
 
 
 def converse(terminal: Terminal, text: str | None, message_id: str | None = None) -> None:
-    """Send one message, or chat if there is none. Exit with a nonzero code unless it succeeds."""
+    """Send `text` to the instance, or start a chat if `text` is None. Exit with a nonzero code on failure."""
     try:
         succeeded = terminal.chat() if text is None else terminal.send(text, message_id)
     except KeyboardInterrupt:

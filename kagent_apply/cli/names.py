@@ -18,7 +18,10 @@ _UUID_GROUPS: Final = [8, 4, 4, 4, 12]
 
 
 def choose_agent(name: str, pairs: Sequence[str]) -> str:
-    """Return the only `namespace/harness/template` that matches `name`. An empty name matches any pair."""
+    """Return the one `namespace/harness/template` in `pairs` that a full or short agent name matches.
+
+    An empty `name` matches every pair. Raises `ConfigError` unless there is exactly one match.
+    """
     matches = [pair for pair in pairs if not name or _matches_agent(name, pair)]
     if len(matches) == 1:
         return matches[0]
@@ -30,7 +33,10 @@ def choose_agent(name: str, pairs: Sequence[str]) -> str:
 
 
 def resolve_agent(client: Client, namespace: str, name: str) -> list[str]:
-    """Return the namespace, Harness and AgentTemplate of an agent. A full name needs no request."""
+    """Return the namespace, Harness and AgentTemplate that an agent name refers to.
+
+    A short name such as `assistant` is looked up on the server. `namespace/harness/template` is only split.
+    """
     if name.count("/") != 2:
         pairs = client.list_revisions(namespace).pairs
         name = choose_agent(name, [f"{it.namespace}/{it.harness}/{it.agent_template}" for it in pairs])
@@ -65,7 +71,10 @@ def resolve_instance(client: Client, namespace: str, name: str) -> tuple[str, st
 
 
 def resolve_namespace(client: Client, namespace: str) -> str:
-    """Return `namespace`, or the only one in which the caller may list instances."""
+    """Return `namespace` if it is set, or else the only namespace with instances that the caller may list.
+
+    Raises `ConfigError` if there is no such namespace, or more than one.
+    """
     names = [namespace] if namespace else client.list_namespaces()
     if len(names) != 1:
         raise ConfigError("`--namespace` is required", _format_choices(names) if names else None)
@@ -73,7 +82,7 @@ def resolve_namespace(client: Client, namespace: str) -> str:
 
 
 def matches_id(short: str, full: str) -> bool:
-    """Return whether `short` is a long enough prefix or suffix of the ID `full`.
+    """Return whether `short` has at least four characters and is a prefix or suffix of the ID `full`.
 
     Suffixes are accepted because IDs start with a timestamp, so many IDs share a prefix.
     """

@@ -146,7 +146,10 @@ def detect_screen(color: str) -> Screen:
 
 
 def client_options(function: Callable[..., None]) -> Callable[..., None]:
-    """Add the shared options to a command, which receives them as its first argument."""
+    """Add the connection and output flags, such as `--server` and `--output`, to a click command.
+
+    The command receives their values as a `ClientOptions` in its first argument.
+    """
 
     @functools.wraps(function)
     def wrapper(server: str, output: str, color: str, **arguments: Any) -> None:

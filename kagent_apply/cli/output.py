@@ -90,7 +90,7 @@ def format_instance(instance: api.AgentInstance, now: datetime, screen: Screen) 
 
 
 def format_tasks(tasks: Sequence[Task], now: datetime, screen: Screen) -> str:
-    """Format a table with the start of each task's message, and of its reply or error."""
+    """Format a table of tasks. Each row shows the first words of the message and of the reply or error."""
     width = max(12, ((screen.width or 160) - 29) // 2)  # The other columns and the gaps take 29.
     rows = []
     for task in tasks:
@@ -149,7 +149,11 @@ def format_share(share: api.AgentInstanceShare, token: str, now: datetime, scree
 
 
 def format_pairs(pairs: Sequence[revisions_pb2.Pair], screen: Screen) -> str:
-    """Format a table of pairs. On a terminal, problems go below the table because they can be long."""
+    """Format a table of pairs and their revisions.
+
+    On a terminal, each pair's error message goes below the table instead of in a column, because it can be
+    long.
+    """
     headers = ["NAMESPACE", "HARNESS", "TEMPLATE", "SERVING", "COMMITTED", "COMMIT", "PROBLEM"]
     rows = [_pair_row(pair) for pair in pairs]
     if screen.width is None:
@@ -180,7 +184,7 @@ def _pair_row(pair: revisions_pb2.Pair) -> list[Cell]:
 
 
 def _shorten_revision(revision: str) -> str:
-    """Return the 12 digits that also appear at the end of ActorTemplate names."""
+    """Shorten a revision digest to its first 12 hexadecimal digits, as in ActorTemplate names."""
     return revision.removeprefix("sha256:")[:12]
 
 
@@ -212,7 +216,7 @@ def _to_datetime(stamp: Timestamp) -> datetime:
 
 @dataclass(frozen=True, slots=True)
 class Cell:
-    """Text with an optional rich style, such as `green`."""
+    """The text of a table cell, with an optional style for the `rich` library, such as `green`."""
 
     text: str
     style: str = ""
@@ -220,7 +224,7 @@ class Cell:
 
 @dataclass(frozen=True, slots=True)
 class Screen:
-    """The output device. `width` is in columns, or None if output is not a terminal."""
+    """The width and color support of stdout. `width` is in columns, or None if stdout is not a terminal."""
 
     width: int | None
     color: bool

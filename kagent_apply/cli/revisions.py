@@ -76,7 +76,10 @@ def in_use(options: ClientOptions, namespaces: tuple[str, ...], root: Path, dry_
 
 
 def format_in_use(namespace: str, names: Sequence[str]) -> str:
-    """Return a namespace's InUse document as YAML. Raise `RequestError` if a name is invalid."""
+    """Return the YAML for `.kagent/in-use/NAMESPACE.yaml`, listing the ActorTemplates that instances need.
+
+    Raises `RequestError` if one of `names`, which come from the server, is not a valid Kubernetes name.
+    """
     if not all(is_dns_subdomain(name) for name in names):
         raise RequestError("the server returned an invalid ActorTemplate name", "please report this bug")
     return dump_yaml(
@@ -90,7 +93,10 @@ def format_in_use(namespace: str, names: Sequence[str]) -> str:
 
 
 def write_in_use(root: Path, namespace: str, text: str) -> bool:
-    """Write an InUse document atomically, without following symlinks. Return whether it changed."""
+    """Write `text` to `.kagent/in-use/NAMESPACE.yaml`, and return whether the file changed.
+
+    The write is atomic and does not follow symlinks.
+    """
     directory = root
     for part in _DIRECTORY:
         directory = directory / part

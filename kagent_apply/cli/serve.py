@@ -87,7 +87,7 @@ def command(config: Path | None, **flags: Any) -> None:
 
 
 def _run(settings: Settings, signals: SignalQueue) -> bool:
-    """Serve until a stop signal arrives, and return whether all work finished."""
+    """Serve until a stop signal arrives. Return whether all requests and operations finished in time."""
     # Imported late so that signals are already handled, and --help works without the `apply` extra.
     from kagent_apply.server.app import serve
     from kagent_apply.telemetry.logs import LogFormat, is_interactive, logging_to
@@ -134,7 +134,7 @@ def _read_config_file(path: Path) -> ConfigFile:
 
 
 def print_banner(settings: Settings, directory: Path, *, interactive: bool) -> None:
-    """Summarize the configuration, as a block on a terminal and as one log line otherwise."""
+    """Print the server's main settings at startup, as a table on a terminal or else as one log line."""
     summary = summarize_settings(settings, directory)
     if not interactive:
         _LOGGER.info("serving", extra=dict(summary))

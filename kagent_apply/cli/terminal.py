@@ -39,7 +39,10 @@ class Terminal:
     output: str = "table"
 
     def send(self, text: str, message_id: str | None = None) -> bool:
-        """Run one turn and return whether it completed. Ctrl-C cancels the task and is then re-raised."""
+        """Send a message, print the reply, and return whether the task completed successfully.
+
+        On Ctrl-C, cancel the task on the server and re-raise `KeyboardInterrupt`.
+        """
         message_id = message_id or str(uuid.uuid4())
         task, shown = a2a_pb2.Task(), ""
         events = self.client.stream(self.namespace, self.instance_id, text, message_id=message_id)
@@ -93,7 +96,7 @@ class Terminal:
     def _find_task(self, message_id: str) -> str:
         """Return the ID of the newest task if `message_id` started it, or else an empty string.
 
-        The server may have started a task even though the client has not yet received its ID.
+        This finds the task to cancel if the user presses Ctrl-C before the server has sent the task's ID.
         """
         tasks = self.client.list_tasks(self.namespace, self.instance_id, limit=1).tasks
         return next((task.id for task in tasks for it in task.history if it.message_id == message_id), "")
@@ -122,7 +125,7 @@ class Terminal:
 
 
 def _prompt(screen: Screen) -> Iterator[str]:
-    """Read messages with line editing. The input history stays in memory."""
+    """Yield each message that the user types at the prompt. The input history is not saved to disk."""
     # Imported late because `send` does not need it.
     from prompt_toolkit import PromptSession
     from prompt_toolkit.key_binding import KeyBindings
@@ -150,7 +153,7 @@ def _prompt(screen: Screen) -> Iterator[str]:
 
 
 def _sanitize(text: str) -> str:
-    """Replace the characters with which a model could control the terminal."""
+    """Replace control characters, so that a model's reply cannot send escape sequences to the terminal."""
     return _CONTROL_CHARACTERS.sub("\N{REPLACEMENT CHARACTER}", text.replace("\r", ""))
 
 

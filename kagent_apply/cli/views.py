@@ -17,11 +17,11 @@ from rich.text import Text
 _PARSER: Final = (
     MarkdownIt("commonmark", {"html": False}).enable(["strikethrough", "table"]).disable("reference")
 )
-"""Keeps text that rich's own parser would hide, such as `<pod>` and `[1]: https://example.com`."""
+"""A Markdown parser that keeps text that the `rich` library would hide, such as `<pod>` and `[1]: URL`."""
 
 
 class _WrappingTable(TableElement):
-    """Wraps long words, such as digests and pod names, which rich would truncate."""
+    """A Markdown table that wraps long words, such as digests, which the `rich` library would truncate."""
 
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> RenderResult:
         for table in super().__rich_console__(console, options):
@@ -46,7 +46,7 @@ class _Reply(Markdown):
 
 
 class PlainView:
-    """Writes the reply to stdout and notes to stderr."""
+    """Writes the agent's reply to stdout as plain text, and progress lines such as tool calls to stderr."""
 
     def __init__(self) -> None:
         self._in_line = False
@@ -58,17 +58,21 @@ class PlainView:
             self._in_line = not text.endswith("\n")
 
     def note(self, line: str, _style: str) -> None:
-        """Print a line that is not part of the reply."""
+        """Print a progress line, such as a tool call, to stderr."""
         click.echo(line, err=True)
 
     def close(self) -> None:
-        """End the last line."""
+        """Print a newline if the reply did not end with one."""
         if self._in_line:
             click.echo()
 
 
 class MarkdownView:
-    """Prints each finished Markdown block once, and redraws only the block that is still growing."""
+    """Shows an agent's reply as Markdown on a terminal while it streams.
+
+    Finished paragraphs, lists and other blocks are printed once. Only the last one is redrawn as text
+    arrives.
+    """
 
     def __init__(self, color: bool) -> None:
         self._console = Console(color_system="auto" if color else None)
@@ -90,12 +94,12 @@ class MarkdownView:
                 self._print("\n".join(lines[: starts[-1]]))
 
     def note(self, line: str, style: str) -> None:
-        """Print a line that is not part of the reply, shortened to the terminal's width."""
+        """Print a progress line, such as a tool call, shortened to the terminal's width."""
         self._flush()
         self._console.print(Text(line, style), no_wrap=True, overflow="ellipsis")
 
     def close(self) -> None:
-        """Print the last block and restore the cursor."""
+        """Stop the spinner, restore the cursor and print the rest of the reply."""
         self._live.stop()
         self._flush()
 

@@ -1,4 +1,4 @@
-"""Connect to the actor of an instance's member: wake it, dial it and deliver its skills."""
+"""Connect to an instance's actors, resuming them and uploading their skills if needed."""
 
 from __future__ import annotations
 
@@ -47,8 +47,9 @@ class ActorConnection:
 class Actors:
     """Connects to actors and suspends them. Must be used from a single event loop.
 
-    A member is identified by its instance and its binding path, which is empty for the root. Methods raise
-    StoreError or DriverError. Only DriverUnavailableError is transient.
+    Methods select an actor by `instance` and the binding path `path`, which is empty for the root agent. They
+    raise StoreError if the database fails, and DriverError if the actor cannot be used. Of the DriverErrors,
+    only DriverUnavailableError is worth retrying.
     """
 
     def __init__(self, store: Store, drivers: DriverLookup) -> None:
@@ -83,7 +84,7 @@ class Actors:
             await self._run(partial(self._suspend, instance, path))
 
     async def close(self) -> None:
-        """Stop accepting calls. Actors keep running."""
+        """Shut down the threads that resume and suspend actors. The actors themselves keep running."""
         self._executor.shutdown(wait=False, cancel_futures=True)
 
     def _lock(self, instance: Instance, path: str) -> asyncio.Lock:
@@ -116,7 +117,10 @@ class Actors:
 
     @asynccontextmanager
     async def _channel(self, route: Route) -> AsyncIterator[grpc.aio.Channel]:
-        """Yield a gRPC channel that concurrent callers with the same route and certificates share."""
+        """Yield a gRPC channel to the address in `route`.
+
+        Concurrent callers share one channel, unless the TLS files have changed since it was opened.
+        """
         key = route, tls_stamp(route.tls)
         if key not in self._channels:
             self._channels[key] = open_async_channel(route.target, route.tls, route.authority)

@@ -37,14 +37,15 @@ _TASK_ID: Final = re.compile("[-0-9a-f]{36}")
 _DEFAULT_PAGE_SIZE: Final = 50
 _MAX_PAGE_SIZE: Final = 100
 _MAX_PAGE_BYTES: Final = 3 << 20
-"""By default, gRPC clients reject responses over 4 MiB."""
+"""The size limit for a page of tasks. By default, gRPC clients reject responses over 4 MiB."""
 
 
 class Conversations:
-    """The conversations of all instances, for use on one event loop. The caller authorizes each request.
+    """Sends messages to instances, and reads and cancels their tasks. Use it from one event loop.
 
-    `path` is the binding path of a member, which is empty for the root. Methods raise ConversationError or
-    StoreError.
+    This class does not check permissions, so the calling code must. In each method, `path` is the binding
+    path of the member to talk to, and is empty for the root agent. Methods raise ConversationError for a
+    rejected request and StoreError for a database failure.
     """
 
     def __init__(
@@ -60,7 +61,7 @@ class Conversations:
         self._scheduler.start()
 
     async def close(self) -> None:
-        """End all subscriptions and leave the open tasks to another replica."""
+        """End all clients' event streams, and release this replica's open tasks for another to take over."""
         await self._scheduler.close()
 
     async def send(
@@ -74,9 +75,11 @@ class Conversations:
     ) -> Task:
         """Store a new task for the message and run it in the background.
 
-        If the message was sent before, return the existing task. `parent` is the ID of the calling agent's
-        task. A task with a parent waits until the member is free, and is canceled when the parent ends. A
-        task fails if it has not finished after `timeout` seconds.
+        If the message was sent before, return the existing task. The task fails if it has not finished after
+        `timeout` seconds.
+
+        When an agent calls a Dedicated sub-agent, `parent` is the ID of the calling agent's task. The call
+        then waits if the sub-agent is busy, and the new task is canceled if the parent task ends.
         """
         _validate_message(instance, message)
         if message.task_id:
@@ -166,7 +169,7 @@ class Conversations:
         return await asyncio.to_thread(self._list, instance, path, request, matching)
 
     async def card(self, instance: Instance, *, path: str = "") -> AgentCard:
-        """Return a member's agent card as it was rendered."""
+        """Return a member's A2A agent card (its name, description and skills) from its ActorTemplate."""
 
         def read() -> AgentCard:
             revision = self._store.revision(instance.agent, instance.revision)

@@ -1,4 +1,4 @@
-"""Errors that conversations return to clients."""
+"""The errors that clients receive when they send messages or read or cancel tasks."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _STATUSES: Final = {
 
 
 class ConversationError(ApplyError):
-    """A rejected request. `status` is the name of a gRPC status code."""
+    """The gateway rejected a request about a message or task. `status` names the gRPC status to return."""
 
     hint: str
 
@@ -31,29 +31,29 @@ class ConversationError(ApplyError):
 
 
 def instance_not_found() -> ConversationError:
-    """Report a deleted instance."""
+    """Build the error for a request to an instance that has been deleted."""
     return ConversationError(Reason.INSTANCE_NOT_FOUND, INSTANCE_NOT_FOUND.message, INSTANCE_NOT_FOUND.hint)
 
 
 def task_in_progress() -> ConversationError:
-    """Report that the conversation already has an open task."""
+    """Build the error for a message that arrives while the agent is still working on an earlier one."""
     message = "the agent is still working on an earlier message"
     return ConversationError(Reason.TASK_IN_PROGRESS, message, "wait for that task to finish, or cancel it")
 
 
 def task_finished() -> ConversationError:
-    """Report an attempt to change a finished task."""
+    """Build the error for an attempt to cancel or continue a task that has already ended."""
     hint = "to continue the conversation, send a message without `task_id`"
     return ConversationError(Reason.TASK_FINISHED, "the task has already finished", hint)
 
 
 def server_stopping() -> ConversationError:
-    """Report that this replica is shutting down."""
+    """Build the error that tells a client to retry because this replica is shutting down."""
     return ConversationError(Reason.SERVER_STOPPING, "the server is shutting down", "retry the request")
 
 
 def wrong_state(status: LifecycleStatus) -> ConversationError:
-    """Explain why an instance does not accept messages."""
+    """Build the error for a message to an instance that cannot accept it, such as a suspended one."""
     if status.state is State.DELETED:
         return instance_not_found()
     if status.operation is not None:

@@ -1,7 +1,7 @@
-"""The event log: commit events in batches, then pass them to subscribers.
+"""Write task events, such as reply text and status changes, to the store and stream them to clients.
 
-Subscribers pull at their own pace. Those that keep up share a task's latest events in memory, and those that
-fall behind read from the store, so a slow subscriber delays nobody and nothing queues up for it.
+Each client that follows a task (a subscriber) reads at its own pace. Recent events come from memory and older
+ones from the store, so a slow subscriber needs no queue and does not delay the others.
 """
 
 from __future__ import annotations
@@ -21,16 +21,17 @@ from kagent_apply.store.tasks import Event, Status, StoredTask, TaskStore
 
 _PAGE_EVENTS: Final = 64
 _RECENT_EVENTS: Final = 8
-"""How many of a task's older events stay in memory, in addition to its latest batch."""
+"""How many of a task's earlier events stay in memory for clients when new events are stored."""
 _MAX_BATCH_TASKS: Final = 10_000
-"""Keeps statements below the databases' limits on parameters."""
+"""The most tasks in one SQL statement, because SQLite and PostgreSQL limit the number of parameters."""
 
 
 @dataclass(eq=False, slots=True)
 class Appender:
     """Queues one task's events until they are written to the store.
 
-    `committed` is the number of the last stored event. `abort` is called if the events cannot be stored.
+    A task's events are numbered from 1, and `committed` is the number of the last stored one. If a write
+    fails, `abort` is called to stop reading events from the actor.
     """
 
     key: int
@@ -42,11 +43,11 @@ class Appender:
 
     @property
     def last(self) -> int:
-        """The number of the last event, whether committed or queued."""
+        """The sequence number of the task's newest event, including events that are not yet stored."""
         return self.committed + len(self.queued)
 
     async def flush(self) -> None:
-        """Wait until all queued events are committed."""
+        """Wait until all of the task's queued events have been written to the store."""
         while self.queued:
             self.flushed.clear()
             await self.flushed.wait()
@@ -54,7 +55,7 @@ class Appender:
 
 @dataclass(slots=True)
 class _Feed:
-    """A task's latest stored events, kept in memory for its subscribers.
+    """A task's latest stored events, kept in memory for the clients that are streaming the task.
 
     `last` is the event number of the last item in `recent`.
     """
@@ -78,7 +79,7 @@ class _Feed:
 
 
 class EventLog:
-    """One replica's access to the events of all tasks."""
+    """Writes task events to the store, and streams them to the clients connected to this replica."""
 
     def __init__(self, tasks: TaskStore, lease: LeaseRequest) -> None:
         self.tasks = tasks
@@ -90,13 +91,13 @@ class EventLog:
         self._writing = asyncio.Lock()
 
     def append(self, appender: Appender, event: StreamResponse) -> None:
-        """Queue an event for the next batch."""
+        """Queue a task's event, for the next `commit_batch()` call to write to the store."""
         appender.queued.append(event)
         self._pending[appender] = None
         self._has_pending.set()
 
     async def commit_batch(self) -> None:
-        """Wait for queued events, commit those of all tasks in one transaction and publish them."""
+        """Wait for queued task events, store them in one transaction and pass them to streaming clients."""
         while not self._pending:
             self._has_pending.clear()
             await self._has_pending.wait()
@@ -122,7 +123,10 @@ class EventLog:
                     appender.flushed.set()
 
     async def finish(self, appender: Appender, event: StreamResponse) -> None:
-        """Commit a task's last event together with its result, unless the lease was lost."""
+        """Store a task's last event and its complete result, and pass the event to streaming clients.
+
+        Nothing is stored if this replica no longer holds the task's lease.
+        """
 
         def write() -> bool:
             last = Event(appender.key, appender.last + 1, event.SerializeToString())
@@ -136,14 +140,14 @@ class EventLog:
     async def acquire(self) -> Sequence[int]:
         """Renew this replica's task leases, take over expired ones, and return those tasks' database keys.
 
-        This first waits for any write of events to finish. Such a write locks its tasks' rows, and the
-        lease query would skip them.
+        Wait for any write of events to finish first. The write locks its tasks' rows, and the lease query
+        skips locked rows, so those leases would not be renewed.
         """
         async with self._writing:
             return await asyncio.to_thread(self.tasks.acquire, self.lease)
 
     async def follow(self, task: StoredTask, after: int) -> AsyncGenerator[StreamResponse, None]:
-        """Yield the committed events after number `after`, until the task ends."""
+        """Yield a task's stored events, skipping the first `after`, and wait for more until the task ends."""
         if self.closed:
             raise errors.server_stopping()
         # Subscribe before reading the position, so that every later commit reaches the feed.
@@ -174,7 +178,7 @@ class EventLog:
                 del self._feeds[task.key]
 
     async def poll(self, local: Container[int]) -> None:
-        """Read the events that other replicas have stored, and pass them to this replica's subscribers.
+        """Read the task events that other replicas have stored, and pass them to this replica's clients.
 
         `local` holds the database keys of the tasks that this replica runs, which need no polling.
         """
@@ -183,12 +187,12 @@ class EventLog:
             await self._refresh(dict(remote[start : start + _MAX_BATCH_TASKS]))
 
     async def catch_up(self, key: int) -> None:
-        """Send subscribers any events that another replica stored before this one took over the task."""
+        """After taking over a task, pass the events that its previous replica stored to waiting clients."""
         if feed := self._feeds.get(key):
             await self._refresh({key: feed})
 
     def close(self) -> None:
-        """End all subscriptions with SERVER_STOPPING."""
+        """End every client's stream of task events with the error SERVER_STOPPING."""
         self.closed = True
         for feed in self._feeds.values():
             feed.fail(errors.server_stopping)
@@ -223,7 +227,7 @@ class EventLog:
 
 
 def status_of(event: StreamResponse) -> Status:
-    """Extract the state and timestamp, by which tasks can be filtered, from a Task or a status update."""
+    """Return the task state and timestamp in an event. The store keeps them for filtering task lists."""
     status = event.task.status if event.HasField("task") else event.status_update.status
     return Status(status.state, status.timestamp.ToMicroseconds())
 
@@ -238,7 +242,10 @@ def build_task(events: Sequence[bytes]) -> Task:
 
 
 def _merge_text(events: Iterable[StreamResponse]) -> Iterable[StreamResponse]:
-    """Join consecutive text deltas. Appending them one by one would take quadratic time and memory."""
+    """Merge consecutive events that each append text to the same reply into one event.
+
+    Applying the pieces to a Task one by one would take quadratic time.
+    """
     for artifact, group in groupby(events, _text_delta_artifact_id):
         if artifact is None:
             yield from group

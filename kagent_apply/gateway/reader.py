@@ -1,7 +1,7 @@
-"""Deliver a task's message to its actor and copy the actor's events into the log.
+"""Deliver a task's message to its actor, and store the reply text and status events that come back.
 
-A reader may be stopped at any point. The next holder of the task's lease continues after the last committed
-event.
+This work can be interrupted at any point. The replica that next holds the task's lease continues after the
+last stored event.
 """
 
 from __future__ import annotations
@@ -76,8 +76,8 @@ class TaskLimits:
     """Timeouts, in seconds, and size limits for conversations.
 
     Attributes:
-        idle_timeout: How long an actor keeps running without a task. 0 disables idle suspension.
-        lease_seconds: How long an unresponsive replica keeps a task.
+        idle_timeout: How long an actor may have no task before it is suspended. 0 means never suspend.
+        lease_seconds: How long a replica may be unresponsive before another one takes over its tasks.
         poll_interval: How often to check the store for changes made by other replicas.
         reconnect_timeout: How long an actor may be unreachable before its task fails.
         stop_timeout: How long to wait for an actor to confirm a cancellation.
@@ -108,7 +108,10 @@ class _InvalidOutputError(Exception):
 
 
 class TaskReader:
-    """Runs one open task in the background, for as long as this replica holds its lease."""
+    """Sends a task's message to the actor and stores the events that come back.
+
+    It runs in the background until the task ends or this replica loses the task's lease.
+    """
 
     def __init__(self, task: OpenTask, log: EventLog, actors: Actors, limits: TaskLimits) -> None:
         self._instance, self._task = task.instance, task.stored
@@ -131,7 +134,7 @@ class TaskReader:
         self._appender = Appender(task.stored.key, len(task.events), self.running.cancel)
 
     def stop(self, reason: Stop) -> None:
-        """Cancel the task in the actor, and end it even if the actor does not respond."""
+        """Ask the actor to cancel the task. End the task after `stop_timeout` even without an answer."""
         if self._stop is None:
             self._stop, self._stop_by = reason, time.monotonic() + self._limits.stop_timeout
             self._stopping.set()
@@ -153,7 +156,10 @@ class TaskReader:
             self._appender.closed = True
 
     async def _read_with_retries(self) -> StreamResponse:
-        """Copy events until the task ends, and return its last event without committing it."""
+        """Store the actor's events until the task ends, reconnecting after temporary failures.
+
+        Return the event that ends the task, which the caller must store.
+        """
         while not self._dispatched and await asyncio.to_thread(
             self._log.tasks.is_suspending, self._instance.id
         ):
@@ -189,9 +195,10 @@ class TaskReader:
         return self._stopped()
 
     async def _attach(self) -> StreamResponse | None:
-        """Connect to the actor once, start or rejoin the task, and copy its events to the event log.
+        """Connect to the actor, start the task or resume its stream, and store the events that arrive.
 
-        Raises TimeoutError if the actor ignores a cancellation.
+        Return the task's final event, or None if the stream ended early. Raise TimeoutError if the actor does
+        not confirm a cancellation in time.
         """
         # A stop does not interrupt `connect`, or the actor could wake after its instance was suspended.
         async with self._actors.connect(self._instance, self._task.path) as connection:
@@ -230,7 +237,7 @@ class TaskReader:
     async def _issue_token(self) -> str:
         """Return the task's member token, creating it on first use.
 
-        The new token invalidates any token that was issued before this reader took over the task.
+        A task has only one valid token, so this revokes any earlier one, such as that of a replica that died.
         """
         if not self._token:
             token = new_share_token(secrets.token_bytes)
@@ -270,7 +277,7 @@ class TaskReader:
     def _normalize(self, event: StreamResponse) -> int | None:
         """Overwrite an event's IDs, history and timestamp, so that an actor cannot forge them.
 
-        Return the task's new state, or None for an artifact update.
+        Return the task's new state, or None if the event only carries reply content.
         """
         ids = self._task.id, self._instance.id
         if event.HasField("artifact_update"):
@@ -302,7 +309,7 @@ class TaskReader:
             await asyncio.sleep(self._limits.poll_interval)
 
     async def _record_lost_turns(self, client: ActorClient) -> None:
-        """Mark the earlier tasks that the actor forgot in a crash as lost.
+        """Flag the earlier tasks that the actor forgot in a crash, so that clients can see which they are.
 
         Tasks are checked newest first, stopping at the first one that the actor still has.
         """

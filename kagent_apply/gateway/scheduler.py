@@ -19,13 +19,13 @@ from kagent_apply.store.interface import StoreError
 _LOGGER: Final = logging.getLogger(__name__)
 
 _BATCH_SECONDS: Final = 0.02
-"""The pause between commits. Longer pauses make larger batches, which cost less per event."""
+"""The pause between writes of task events to the store. A longer pause means fewer, larger transactions."""
 _RELEASE_SECONDS: Final = 2.0
 _CHECKS_PER_TIMEOUT: Final = 15
 
 
 class Scheduler:
-    """Starts, stops and takes over task readers."""
+    """Runs this replica's open tasks, takes over those whose lease expired, and suspends idle actors."""
 
     def __init__(self, log: EventLog, actors: Actors, limits: TaskLimits) -> None:
         self._log, self._tasks, self._actors, self._limits = log, log.tasks, actors, limits
@@ -33,7 +33,7 @@ class Scheduler:
         self._loops: list[asyncio.Task[None]] = []
 
     def start(self) -> None:
-        """Start the background loops."""
+        """Start the loops that write task events, poll the store, renew leases and suspend idle actors."""
         limits = self._limits
         jobs = [
             (self._log.commit_batch, _BATCH_SECONDS),
@@ -47,7 +47,10 @@ class Scheduler:
         self._loops = [asyncio.create_task(self._repeat(*job)) for job in jobs]
 
     async def close(self) -> None:
-        """Stop all work and release the leases. Tasks keep running in their actors."""
+        """Stop the background work, and release this replica's task leases so that another can take over.
+
+        The actors keep working on those tasks.
+        """
         self._log.close()
         readers = [reader.running for reader in self._readers.values()]
         for job in (*self._loops, *readers):

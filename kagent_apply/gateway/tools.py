@@ -52,7 +52,7 @@ _INPUT_SCHEMA: Final = {
 
 
 def tools_app(conversations: Conversations) -> ASGIApp:
-    """Build the ASGI application for `--tools-listen`. It needs no lifespan events."""
+    """Build the ASGI application through which actors call their Dedicated sub-agents (`--tools-listen`)."""
 
     async def app(scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] != "http":
@@ -67,7 +67,10 @@ def tools_app(conversations: Conversations) -> ASGIApp:
 
 
 async def _route(conversations: Conversations, request: Request) -> ASGIApp:
-    """Authorize a request before its body is read, and return its handler or an error response."""
+    """Check that a request's member token allows calling the sub-agent in its URL.
+
+    Return the ASGI application that handles the call, or an error response. The request body is not read.
+    """
     scheme, _, token = request.headers.get("authorization", "").partition(" ")
     caller = await conversations.resolve_token(token) if scheme.lower() == "bearer" else None
     if caller is None:
@@ -105,7 +108,7 @@ def _unavailable() -> Response:
 
 @dataclass(slots=True)
 class _BindingServer:
-    """Handles one authorized MCP request."""
+    """Serves one authorized MCP request from an agent to one of its Dedicated sub-agents."""
 
     conversations: Conversations
     caller: MemberTask
@@ -142,7 +145,10 @@ class _BindingServer:
             await _unavailable()(scope, receive, send)
 
     async def _invoke(self, params: CallToolRequestParams) -> tuple[str, bool]:
-        """Run a task in the child's conversation. Return the text for the model and whether it failed."""
+        """Send a task to the Dedicated sub-agent, wait for it to end, and return `(text, failed)`.
+
+        `text` is the sub-agent's reply or an error message, and is shown to the calling agent's model.
+        """
         text = (params.arguments or {}).get("task")
         if params.name != _TOOL or not isinstance(text, str) or not text.strip():
             return "The tool takes one argument, `task`, which must be a non-empty string.", True

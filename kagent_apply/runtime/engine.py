@@ -1,4 +1,4 @@
-"""The interface between the runtime's server and the engines that produce replies."""
+"""The interface between the actor's gRPC server and an engine, the code that answers each message."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ Shorter values, such as the dummy key `ollama`, also occur in ordinary text.
 
 
 class TurnError(ApplyError):
-    """A turn failed for a reason that can be shown to the user."""
+    """The agent could not answer a message, for a reason that can be shown to the user."""
 
     def __init__(self, reason: str, message: str, hint: str) -> None:
         super().__init__(message, hint)
@@ -33,10 +33,11 @@ class Turn:
     """One user message, and the callbacks for answering it.
 
     Attributes:
-        directory: The data directory. It holds one conversation, and a copy of it must work at any path.
+        directory: Where the actor saves its conversation. The files must still work if copied elsewhere.
         write: Appends text to the reply.
-        report: Records the start or end of a call.
-        token: The member token for Dedicated calls. It changes when the gateway reattaches.
+        report: Tells the client that a call to a tool, skill or sub-agent has started or ended.
+        token: The member token for calling Dedicated sub-agents. It changes if another replica of
+            kagent-apply takes over the task.
     """
 
     text: str
@@ -49,13 +50,13 @@ class Turn:
 class Engine(Protocol):
     """Produces an agent's replies to user messages.
 
-    A constructor may only import modules and parse configuration. Substrate boots the runtime once, without
-    network access, and starts every actor from a copy of that process's memory.
+    An implementation's constructor may only import modules and parse configuration. It runs just once,
+    without network access, before Substrate takes the golden snapshot from which every actor starts.
     """
 
     @property
     def skills(self) -> Mapping[str, str]:
-        """The name of each required skill, by digest."""
+        """The skills that the agent needs the gateway to upload, as a mapping from digest to name."""
 
     async def run(self, turn: Turn) -> None:
         """Answer a message and save the conversation. Canceling the coroutine cancels the turn.
@@ -77,7 +78,10 @@ class EchoEngine:
 
 
 def redact(text: str) -> str:
-    """Remove the process's credentials from text, because servers sometimes quote request headers."""
+    """Replace the values of secret environment variables, such as OPENAI_API_KEY, with `[redacted]`.
+
+    Model and MCP servers sometimes repeat a request's credentials in their responses.
+    """
     values = (value.strip() for name, value in os.environ.items() if _SECRET_NAME.search(name))
     secrets = {value.removeprefix("Bearer ") for value in values}
     for secret in sorted(secrets, key=len, reverse=True):

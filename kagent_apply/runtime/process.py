@@ -77,7 +77,7 @@ async def _answer_probe(reader: asyncio.StreamReader, writer: asyncio.StreamWrit
 
 
 class _LogFormatter(logging.Formatter):
-    """Omits credentials and tracebacks, including those that libraries log."""
+    """Formats log records, including those from libraries, without credentials or tracebacks."""
 
     def format(self, record: logging.LogRecord) -> str:
         cause = f": {record.exc_info[1]!r}" if record.exc_info else ""

@@ -15,7 +15,7 @@ from a2a.types import a2a_pb2, a2a_pb2_grpc
 from google.protobuf import json_format
 
 ACTOR_HEADER: Final = "ate-target-actor"
-"""Selects the actor behind a shared listener, as `ATESPACE/NAME`."""
+"""The gRPC header that names the actor to call, as `ATESPACE/NAME`, when several share one address."""
 TOKEN_HEADER: Final = "x-kagent-member-token"  # noqa: S105
 AFTER_HEADER: Final = "x-kagent-after-event"
 DIGEST_HEADER: Final = "x-kagent-skill-digest"
@@ -23,7 +23,7 @@ DIGEST_HEADER: Final = "x-kagent-skill-digest"
 NUMBER_KEY: Final = "kagent.dev/event"
 """The event metadata key for the event's position in its task, starting at 1."""
 CALL_ID_KEY: Final = "kagent.dev/call-id"
-"""The MCP `_meta` key that identifies a Dedicated call across retries."""
+"""The MCP `_meta` key for the ID of a call to a Dedicated sub-agent. A retry reuses the same ID."""
 REPLY_ARTIFACT: Final = "reply"
 SKILL_SERVICE: Final = "kagent.runtime.v1alpha1.Skills"
 
@@ -75,7 +75,11 @@ _Record = TypeVar("_Record", Activity, Failure)
 def status_event(
     task_id: str, context_id: str, state: a2a_pb2.TaskState, detail: Activity | Failure | None = None
 ) -> a2a_pb2.StreamResponse:
-    """Build a status update. A failure also gets a text part, for clients that ignore data parts."""
+    """Build the A2A event that reports a task's state, optionally with a tool call or failure as `detail`.
+
+    `detail` is attached as structured data. A failure's message is also attached as plain text, for clients
+    that show only text.
+    """
     status = a2a_pb2.TaskStatus(state=state)
     status.timestamp.GetCurrentTime()
     if detail is not None:
@@ -91,7 +95,7 @@ def status_event(
 
 
 def text_event(task_id: str, context_id: str, text: str, *, append: bool) -> a2a_pb2.StreamResponse:
-    """Build an update that starts or extends the reply."""
+    """Build the A2A event that starts the agent's reply with `text`, or extends it if `append` is set."""
     artifact = a2a_pb2.Artifact(artifact_id=REPLY_ARTIFACT, parts=[a2a_pb2.Part(text=text)])
     update = a2a_pb2.TaskArtifactUpdateEvent(
         task_id=task_id, context_id=context_id, artifact=artifact, append=append
@@ -107,7 +111,7 @@ def event_number(event: a2a_pb2.StreamResponse) -> int:
 
 
 def set_event_number(event: a2a_pb2.StreamResponse, number: int) -> None:
-    """Record the event's position in its metadata."""
+    """Write an event's sequence number within its task, starting at 1, to the event's metadata."""
     getattr(event, event.WhichOneof("payload") or "task").metadata[NUMBER_KEY] = number
 
 
@@ -117,7 +121,10 @@ def is_final(event: a2a_pb2.StreamResponse) -> bool:
 
 
 def apply_event(task: a2a_pb2.Task, event: a2a_pb2.StreamResponse) -> None:
-    """Update a task in place. Appended text is joined to the preceding text part."""
+    """Update `task` in place with the status or reply content that `event` carries.
+
+    Streamed pieces of text are joined into a single text part.
+    """
     if event.HasField("task"):
         task.CopyFrom(event.task)
     elif event.HasField("status_update"):
@@ -138,17 +145,17 @@ def apply_event(task: a2a_pb2.Task, event: a2a_pb2.StreamResponse) -> None:
 
 
 def reply_text(task: a2a_pb2.Task) -> str:
-    """Return the text of a task's artifacts."""
+    """Return the text of the agent's reply, which A2A keeps in `task.artifacts`."""
     return "".join(part.text for artifact in task.artifacts for part in artifact.parts)
 
 
 def read_activity(status: a2a_pb2.TaskStatus) -> Activity | None:
-    """Return the call that a status describes, if any."""
+    """Return the tool, skill or sub-agent call that a task's status reports, or None if there is none."""
     return _read_record(status, _ACTIVITY_KEY, Activity)
 
 
 def read_failure(status: a2a_pb2.TaskStatus) -> Failure | None:
-    """Return the failure that a status describes, if any."""
+    """Return the reason, message and hint in a failed task's status, or None if it has none."""
     return _read_record(status, _FAILURE_KEY, Failure)
 
 
@@ -162,7 +169,7 @@ def _read_record(status: a2a_pb2.TaskStatus, key: str, record: type[_Record]) ->
 
 
 class ActorClient:
-    """Calls one actor. Methods raise `grpc.aio.AioRpcError`, and the caller closes the channel."""
+    """A gRPC client for one actor. Failed calls raise `grpc.aio.AioRpcError`. It never closes `channel`."""
 
     def __init__(self, channel: grpc.aio.Channel, metadata: Sequence[tuple[str, str]] = ()) -> None:
         self._channel = channel
@@ -170,10 +177,10 @@ class ActorClient:
         self._metadata = tuple(metadata)
 
     def send(self, message: a2a_pb2.Message, token: str = "") -> AsyncGenerator[a2a_pb2.StreamResponse, None]:
-        """Start the task `message.task_id` and stream its events. Closing the stream does not stop it.
+        """Start the task `message.task_id` on the actor and stream its events.
 
-        If the actor already has the task, its events are replayed from the first. Any other task that is
-        still running is canceled, because the gateway has abandoned it.
+        Closing the stream does not stop the task. If the actor already has this task, it replays the events
+        from the first. Otherwise it cancels any running task first, because it runs only one at a time.
         """
         request = a2a_pb2.SendMessageRequest(message=message)
         return self._stream(self._stub.SendStreamingMessage, request, {TOKEN_HEADER: token})
@@ -181,9 +188,10 @@ class ActorClient:
     def subscribe(
         self, task_id: str, after: int = 0, token: str = ""
     ) -> AsyncGenerator[a2a_pb2.StreamResponse, None]:
-        """Stream the events after number `after`, and replace the task's member token.
+        """Stream the events of a task that was already started, skipping the first `after` events.
 
-        NOT_FOUND means that the actor's data directory has no record of the task.
+        If `token` is set, the actor uses it as the task's member token from now on. The call fails with
+        NOT_FOUND if the actor has no record of the task.
         """
         request = a2a_pb2.SubscribeToTaskRequest(id=task_id)
         return self._stream(
@@ -209,9 +217,10 @@ class ActorClient:
         return reply.decode().split()
 
     async def upload_skill(self, digest: str, archive: bytes) -> None:
-        """Send a skill as a ZIP archive, with SKILL.md at the top level and Unix file modes.
+        """Upload a skill to the actor as a ZIP archive.
 
-        INVALID_ARGUMENT means that the files do not match the digest.
+        The archive must have SKILL.md at the top level and record Unix file modes. The call fails with
+        INVALID_ARGUMENT if the files do not match `digest`.
         """
         chunks = (archive[start : start + _CHUNK_BYTES] for start in range(0, len(archive), _CHUNK_BYTES))
         method = self._channel.stream_unary(f"/{SKILL_SERVICE}/Upload")

@@ -1,4 +1,4 @@
-"""Serve actors over gRPC. `protocol.ActorClient` is the other side."""
+"""The actor's gRPC server, which the gateway calls through `protocol.ActorClient`."""
 
 # ruff: noqa: N802 - gRPC method names
 
@@ -23,7 +23,10 @@ ActorResolver = Callable[[ServicerContext], Awaitable[Actor]]
 
 
 def create_server(resolve: ActorResolver) -> grpc.aio.Server:
-    """Create an unbound server. `resolve` returns the actor for a call, or aborts the call."""
+    """Create a gRPC server for A2A requests and skill uploads. The caller must add a port and start it.
+
+    `resolve` is called for each request. It returns the actor that should handle it, or aborts the request.
+    """
     server = grpc.aio.server(options=[("grpc.so_reuseport", 0)])
     service = _Service(resolve)
     a2a_pb2_grpc.add_A2AServiceServicer_to_server(service, server)  # type: ignore[no-untyped-call]
@@ -36,12 +39,12 @@ def create_server(resolve: ActorResolver) -> grpc.aio.Server:
 
 
 def read_header(context: ServicerContext, name: str) -> str:
-    """Return a request header, or an empty string."""
+    """Return the value of a gRPC request header, or an empty string if the header is absent."""
     return next((value for key, value in context.invocation_metadata() if key == name), "")
 
 
 async def abort(context: ServicerContext, code: str, message: str) -> NoReturn:
-    """End a call with the gRPC status of this name."""
+    """Fail the current RPC with the gRPC status that `code` names, such as `NOT_FOUND`."""
     await context.abort(grpc.StatusCode[code], message)
     raise AssertionError
 

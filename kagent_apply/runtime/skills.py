@@ -1,4 +1,4 @@
-"""Store uploaded skills in the data directory, and verify them on every read."""
+"""Save the skills that the gateway uploads to an actor, and check their digests on every read."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ MAX_SKILL_BYTES: Final = 256 << 20
 
 
 def save_skill(directory: Path, digest: str, archive: bytes) -> bool:
-    """Store a ZIP archive if its files match the digest, and return whether they do."""
+    """Save a skill's ZIP archive and return True, or return False if its files do not match `digest`."""
     if _unpack(archive, digest) is None:
         return False
     write_durably(_path(directory, digest), archive)
@@ -23,7 +23,7 @@ def save_skill(directory: Path, digest: str, archive: bytes) -> bool:
 
 
 def read_skill(directory: Path, digest: str) -> dict[str, bytes] | None:
-    """Return a skill's files by path, or None if it is missing or was modified."""
+    """Return a skill's file contents by path, or None if the skill is missing or does not match `digest`."""
     try:
         return _unpack(_path(directory, digest).read_bytes(), digest)
     except FileNotFoundError:

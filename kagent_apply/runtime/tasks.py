@@ -20,7 +20,7 @@ from kagent_apply.runtime.protocol import Activity, Failure
 
 MAX_INPUT_BYTES: Final = 1 << 20
 MAX_REPLY_BYTES: Final = 2 << 20
-"""Together with the input, a task stays below gRPC's default limit of 4 MiB per message."""
+"""The size limit for a reply. A Task holds both message and reply, and must fit gRPC's 4 MiB limit."""
 
 _MERGE_SECONDS: Final = 0.05
 _MAX_DETAIL_LENGTH: Final = 500
@@ -47,7 +47,7 @@ class EventLog:
 
     @property
     def ids(self) -> tuple[str, str]:
-        """The task id and the context id."""
+        """The task's ID and its A2A context ID, which identifies the conversation."""
         return self.events[0].task.id, self.events[0].task.context_id
 
     @property
@@ -63,7 +63,7 @@ class EventLog:
         return task
 
     def append(self, event: a2a_pb2.StreamResponse) -> None:
-        """Assign the next number to an event, store it and wake the readers."""
+        """Give an event the task's next sequence number, write it to disk and notify waiting clients."""
         protocol.set_event_number(event, len(self.events) + 1)
         line = base64.b64encode(event.SerializeToString()) + b"\n"
         if self.events:
@@ -80,7 +80,8 @@ class EventLog:
     def finish(self, state: a2a_pb2.TaskState, failure: Failure | None = None) -> None:
         """End the task in `state`, or as FAILED if the final event cannot be written to disk.
 
-        A restarted actor would also report FAILED, because it would find the task unfinished.
+        Reporting FAILED keeps the result the same after a restart, when the actor fails any task that has no
+        final event on disk.
         """
         try:
             self.append(protocol.status_event(*self.ids, state, failure))
@@ -90,7 +91,7 @@ class EventLog:
             self._publish(event)
 
     async def follow(self, after: int = 0) -> AsyncIterator[a2a_pb2.StreamResponse]:
-        """Yield the events after number `after` until the task ends."""
+        """Yield the task's events, skipping the first `after`, and wait for more until the task ends."""
         while after < len(self.events) or not self.finished:
             if after < len(self.events):
                 yield self.events[after]
@@ -111,7 +112,7 @@ class EventLog:
 
 
 class _Run:
-    """Runs one turn in the background and converts its output to events."""
+    """Answers one message in the background, and records the reply text and tool calls as task events."""
 
     def __init__(self, actor: Actor, log: EventLog, message: a2a_pb2.Message, token: str) -> None:
         self.log = log
@@ -174,7 +175,11 @@ class _Run:
 
 
 class Actor:
-    """An engine with its data directory and JSON agent card. The directory is not read until it is needed."""
+    """Runs an actor's tasks one at a time, using `engine` to produce the replies.
+
+    `directory` holds the saved tasks, and the constructor does not read it. `card` is the A2A agent card as
+    JSON.
+    """
 
     def __init__(self, engine: Engine, directory: Path, card: str = "{}") -> None:
         self.engine = engine
@@ -206,7 +211,7 @@ class Actor:
             return log
 
     def attach(self, task_id: str, token: str = "") -> EventLog | None:
-        """Return a task's log, or None if the task is unknown.
+        """Return the event log of a current or past task, or None if this actor has no record of the task.
 
         If the task is running, a non-empty `token` becomes its member token. If a restart interrupted the
         task, it is marked as failed.

@@ -60,7 +60,10 @@ _FINISHED: Final = RpcFailure(
 
 
 def a2a_reason(path: str | None, failure: RpcFailure) -> str:
-    """Return the A2A specification's name for a failure of the method at `path`, or "" if it has none."""
+    """Return the A2A specification's name for an error, such as `TASK_NOT_FOUND`, or "" if there is none.
+
+    `path` identifies the RPC that failed, in the form `/package.Service/Method`.
+    """
     if path == f"/{A2A.full_name}/CancelTask" and failure.reason is Reason.TASK_FINISHED:
         return "TASK_NOT_CANCELABLE"
     return _A2A_REASONS.get(failure.reason, "")
@@ -75,7 +78,7 @@ class A2AHandlers:
     endpoint: PublicEndpoint
 
     def methods(self) -> tuple[RpcMethod, ...]:
-        """Return the service's methods."""
+        """Return each A2A RPC with its handler, for registration with the gRPC and HTTP listeners."""
         return (
             RpcMethod("SendMessage", a2a.SendMessageRequest, self.send, waits=True),
             RpcMethod("SendStreamingMessage", a2a.SendMessageRequest, self.stream, waits=True),
@@ -110,7 +113,11 @@ class A2AHandlers:
                 await call.incoming.write(event)
 
     async def subscribe(self, request: a2a.SubscribeToTaskRequest, call: RpcContext) -> None:
-        """Stream an open task and its later events, or replay any task from an event number."""
+        """Stream an open task's current state, followed by its new events.
+
+        If the request has the header `x-kagent-after-event: N`, stream the events after the Nth instead. That
+        also works for a finished task.
+        """
         after = _replay_position(call)
         instance = await self._authorize(call, request.tenant, SharedAction.SUBSCRIBE)
         async with aclosing(self.conversations.follow(instance, request.id, after=after)) as events:
@@ -120,7 +127,7 @@ class A2AHandlers:
                 await call.incoming.write(event)
 
     async def get(self, request: a2a.GetTaskRequest, call: RpcContext) -> a2a.Task:
-        """Return a task."""
+        """Return the current state of the requested task."""
         _check_history_length(request.history_length)
         instance = await self._authorize(call, request.tenant, SharedAction.GET)
         return apply_history_length(await self.conversations.get(instance, request.id), request)
@@ -136,7 +143,7 @@ class A2AHandlers:
         return await self.conversations.cancel(instance, request.id)
 
     async def card(self, request: a2a.GetExtendedAgentCardRequest, call: RpcContext) -> a2a.AgentCard:
-        """Return the instance's agent card."""
+        """Return the instance's A2A agent card, which describes the agent and how to reach it."""
         instance = await self._authorize(call, request.tenant, SharedAction.GET)
         return self.endpoint.card(await self.conversations.card(instance), instance)
 

@@ -22,7 +22,7 @@ ID_HEADER: Final = "x-kagent-agent-instance-id"
 SHARE_HEADER: Final = "x-share-token"
 
 _SHARE_POLL_SECONDS: Final = 1.0
-"""How soon a request notices that its share was revoked through another replica."""
+"""How often to check the store, during a request, for whether another replica revoked the share it uses."""
 
 _INVALID_SHARE: Final = RpcFailure(
     "PERMISSION_DENIED",
@@ -39,7 +39,10 @@ _READ_ONLY_SHARE: Final = RpcFailure(
 
 
 class ConversationAccess:
-    """Authorizes A2A requests, and ends them if their share is revoked. Create it on the event loop."""
+    """Authorizes A2A requests, and ends a running request if the share that it uses is revoked.
+
+    The constructor must be called on the server's event loop.
+    """
 
     def __init__(self, store: Store) -> None:
         self._store = store
@@ -47,7 +50,11 @@ class ConversationAccess:
         self._shared: dict[str, tuple[asyncio.Task[None], set[RpcContext]]] = {}
 
     async def authorize(self, call: RpcContext, tenant: str, action: SharedAction) -> Instance:
-        """Return the addressed instance, or raise `RpcError` if the caller may not perform `action`."""
+        """Return the instance that an A2A request is for, if the caller may perform `action` on it.
+
+        Otherwise raise `RpcError`. `tenant` is the A2A request field that can name the instance, as
+        `NAMESPACE/ID`.
+        """
         name = _route(call.incoming, tenant)
         await call.authenticate_async()
         verb = Verb.GET if share_permits(Permission.READ_ONLY, action) else Verb.UPDATE
@@ -62,7 +69,7 @@ class ConversationAccess:
         return instance
 
     def on_revoked(self, share_id: str) -> None:
-        """End the requests that use a share. May be called from any thread."""
+        """Fail the running requests that use a share that was just revoked. Safe to call from any thread."""
         self._loop.call_soon_threadsafe(self._interrupt, share_id, RpcError(_INVALID_SHARE))
 
     async def _check_share(
@@ -103,9 +110,10 @@ class ConversationAccess:
 
 
 def _route(incoming: Incoming, tenant: str) -> InstanceName:
-    """Return the instance that the request's routing headers or its `tenant` field name.
+    """Return the namespace and ID of the instance that an A2A request is for.
 
-    If both are present, they must name the same instance.
+    They come from the `x-kagent-agent-instance-*` headers or the request's `tenant` field (`NAMESPACE/ID`).
+    If both are present, they must agree.
     """
     namespaces, ids = set(incoming.header_values(NAMESPACE_HEADER)), set(incoming.header_values(ID_HEADER))
     if tenant:

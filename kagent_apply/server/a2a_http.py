@@ -1,4 +1,4 @@
-"""The JSON-RPC and REST bindings of A2A v1, and agent cards, as an ASGI application.
+"""An ASGI application that serves A2A v1 over JSON-RPC and REST, including agent cards.
 
 a2a-sdk's routes are not used: they cannot answer 401, 403 or 429, they log the content of invalid requests,
 and they keep a handler running after its client disconnects.
@@ -36,7 +36,7 @@ from kagent_apply.settings.loopback import is_loopback_address
 
 _CARD_PATH: Final = "/.well-known/agent-card.json"
 _INSTANCE_PREFIX: Final = re.compile(r"(?:/agents/|/(?!tasks/))(?P<namespace>[^/]+)/(?P<id>[0-9A-Fa-f-]{36})")
-"""Matches the URL on an instance's card, or a REST tenant prefix."""
+"""Matches the start of a URL path that names an instance: `/agents/NAMESPACE/ID` or `/NAMESPACE/ID`."""
 
 _REST_ROUTES: Final = {
     "POST /message:send": "SendMessage",
@@ -173,7 +173,7 @@ class A2AHttpApp:
                 await responder.finish(reply, cacheable=route == _CARD_PATH)
 
     def _check_origin(self, request: Request) -> None:
-        """Reject requests made by web pages and, with `loopback_only`, requests for other hosts.
+        """Reject requests made by web pages and, with `loopback_only`, those with a non-loopback Host.
 
         A malicious page could otherwise use the browser's client certificate or its access to localhost.
         """
@@ -185,7 +185,10 @@ class A2AHttpApp:
 
 
 def _split_path(path: str) -> tuple[list[tuple[str, str]], str]:
-    """Convert a URL path's `/agents/NAMESPACE/ID` prefix to headers. Return them and the remaining path."""
+    """Split a URL path into its `/agents/NAMESPACE/ID` prefix and the rest.
+
+    The namespace and ID are returned as the headers that gRPC clients use to name an instance.
+    """
     found = _INSTANCE_PREFIX.match(path)
     if found is None:
         return [], path.rstrip("/")

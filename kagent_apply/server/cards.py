@@ -1,4 +1,4 @@
-"""Turn a revision's agent card into the public card of one instance."""
+"""Build an instance's A2A agent card, which tells clients what the agent does and how to reach it."""
 
 from __future__ import annotations
 
@@ -22,14 +22,20 @@ _WILDCARD_HOST: Final = re.compile(r"(?<![^/])(?:0\.0\.0\.0|\[::\])(?=:)")
 
 @dataclass(frozen=True, slots=True)
 class PublicEndpoint:
-    """Describes how clients reach this server. `grpc_port` and `http_url` are the bound addresses."""
+    """The addresses and authentication methods that this server advertises in A2A agent cards.
+
+    `grpc_port` and `http_url` are where it listens. The `--advertise-*` settings take precedence over them.
+    """
 
     settings: Settings
     grpc_port: int
     http_url: str
 
     def card(self, rendered: AgentCard, instance: Instance) -> AgentCard:
-        """Return a copy of a card with the gateway's addresses, capabilities and authentication."""
+        """Return a copy of a rendered A2A agent card that directs clients to `instance` on this server.
+
+        The card's addresses, capabilities and authentication schemes are replaced with the server's.
+        """
         card = AgentCard()
         card.CopyFrom(rendered)
         for name in ("supported_interfaces", "security_schemes", "security_requirements", "signatures"):

@@ -100,7 +100,9 @@ class Components:
 def open_components(
     settings: Settings, directory: Path, preview: Preview | None = None
 ) -> Iterator[Components]:
-    """Open all components with their state in `directory`, and close them in reverse order on exit.
+    """Open the store, Substrate driver, gateway and other server components, and close them on exit.
+
+    `directory` holds the server's local files, such as the default SQLite database.
 
     Raises:
         ConfigError: A component could not be opened.
@@ -205,7 +207,10 @@ def _build_components(
 
 
 def _bind_tools_listener(settings: Settings) -> HttpListener:
-    """Bind the port for Dedicated tools. Actors present member tokens, never client certificates."""
+    """Bind the port on which actors call their Dedicated sub-agents (`--tools-listen`).
+
+    This listener never requires client certificates, because actors authenticate with member tokens.
+    """
     tls = None if settings.embedded or settings.tools_plaintext else ServerTls.from_settings(settings)
     return HttpListener(settings.tools_listen, "--tools-listen", tls and ServerTls(tls.certificate, tls.key))
 
@@ -243,7 +248,10 @@ def _convert_startup_errors() -> Iterator[None]:
 
 
 def open_access(settings: Settings, warn: Callable[[str], None]) -> AccessControl:
-    """Set up access control from the server's settings, or raise `AccessConfigError`."""
+    """Set up authentication, the access policy, rate limits and the audit log from the server's settings.
+
+    Raises `AccessConfigError` if a setting, or a file that it names, is invalid.
+    """
     issuer = Issuer(
         settings.oidc_issuer,
         settings.oidc_audiences,
@@ -292,7 +300,10 @@ def open_actor_driver(
     tools_url: str = "",
     overrides: Overrides | None = None,
 ) -> ActorDriver:
-    """Open the driver for the local backend or an external Substrate. `instrument` wraps its transport."""
+    """Create the driver that starts and stops actors, on the local backend or on a Substrate cluster.
+
+    `instrument` wraps the driver's connection to that backend, to record metrics and traces for each call.
+    """
     if settings.embedded:
         secrets = read_secrets(settings.secrets) if settings.secrets else Secrets()
         control = open_control(settings, directory)
@@ -308,7 +319,10 @@ def open_actor_driver(
 
 
 def open_driver(target: str, transport: Transport, router: Route | None = None) -> ActorDriver:
-    """Create the Substrate driver for `target`. Closing the driver also closes `transport`."""
+    """Create the driver that manages actors through the Substrate API version `target`.
+
+    The driver sends its calls over `transport`, and closes that connection when it is closed itself.
+    """
     return (
         v1alpha1.V1Alpha1Driver(transport)
         if target == v1alpha1.TARGET
@@ -317,7 +331,10 @@ def open_driver(target: str, transport: Transport, router: Route | None = None) 
 
 
 def _driver_for_target(settings: Settings, driver: ActorDriver, target: str) -> ActorDriver:
-    """Return the driver if it supports `target`. The local backend supports every target."""
+    """Return `driver` if it can run a revision that was rendered for the Substrate API `target`.
+
+    Otherwise raise `DriverRejectedError`. The local backend can run revisions for any target.
+    """
     if not settings.embedded and target.partition("/")[0] != settings.target.partition("/")[0]:
         message = f"the revision targets `{target}`, but the server uses `{settings.target}`"
         raise DriverRejectedError(message, "render it for the server's target, or change `--target`")
@@ -336,7 +353,7 @@ def _open_cluster(settings: Settings, reporter: EventReporter, stack: ExitStack)
 
 @dataclass(frozen=True, slots=True)
 class _TemplatePreparer:
-    """Prepares a revision's ActorTemplates with the driver for its target."""
+    """Asks Substrate or the local backend to get a revision's ActorTemplates ready to start actors."""
 
     drivers: DriverLookup
 

@@ -1,4 +1,4 @@
-"""Run the requests of every transport under the same limits, deadlines, error handling and audit log."""
+"""Run gRPC and HTTP requests with the same limits, deadlines, error handling and audit logging."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from kagent_apply.server.rpc import Dependencies, Incoming, RpcContext, RpcMetho
 from kagent_apply.settings.model import Settings
 
 _QUICK_THREADS: Final = 16
-"""The number of blocking handlers that run at once, not counting those that wait for actors."""
+"""The size of the thread pool for quick RPCs. Create, suspend, resume and delete use another pool."""
 
 _STOPPING: Final = RpcFailure(
     "UNAVAILABLE",
@@ -58,14 +58,17 @@ class ServerLimits:
 
 @dataclass(slots=True)
 class Capacity:
-    """A concurrency limit that rejects new work and never evicts running work."""
+    """A limit on concurrent requests or streams. Once it is reached, new ones are rejected."""
 
     free: int
     description: str
 
     @contextmanager
     def reserve(self) -> Iterator[None]:
-        """Hold a slot during the block, or raise `RpcError`."""
+        """Count one request or stream against the concurrency limit while the `with` block runs.
+
+        Raises `RpcError` with status RESOURCE_EXHAUSTED if the limit has already been reached.
+        """
         if self.free <= 0:
             message = f"the server has too many {self.description}"
             raise RpcError(
@@ -98,7 +101,10 @@ class Dispatcher:
         return not self._active
 
     async def run(self, service: str, method: RpcMethod, incoming: Incoming) -> Message | None:
-        """Handle a request and return its response, or None if it was streamed. Raise only `RpcError`."""
+        """Run a request's handler and return the response, or None if the handler streamed its response.
+
+        Any error from the handler is converted to `RpcError`.
+        """
         follows_task = method.is_async and method.waits
         timeout = math.inf if follows_task else self.limits.max_rpc_timeout
         if incoming.timeout is not None:
@@ -117,7 +123,11 @@ class Dispatcher:
         return result
 
     async def drain(self, deadline: float) -> bool:
-        """Wait until the monotonic `deadline`, then interrupt requests. Return whether all finished."""
+        """Wait for running requests to end, and return whether they all did before `deadline`.
+
+        `deadline` is a `time.monotonic()` value. Async handlers that are still running then fail with
+        UNAVAILABLE.
+        """
         with suppress(TimeoutError):
             async with asyncio.timeout_at(deadline):
                 while self._active:

@@ -25,11 +25,11 @@ from kagent_apply.telemetry.logs import project_frames
 _INCIDENT_HINT: Final = "ask the server's operator to search the log for this ID"
 
 ERROR_DOMAIN: Final = "kagent.dev"
-"""The ErrorInfo domain, which is the same as kagent's."""
+"""The `domain` field of the `google.rpc.ErrorInfo` in error responses. kagent uses the same value."""
 
 _DETAILS_HEADER: Final = "grpc-status-details-bin"
 _MAX_MESSAGE_CHARS: Final = 2_000
-"""Messages travel percent-encoded in headers, which clients limit to 8 KiB."""
+"""Error messages are cut to this length, because gRPC sends them in headers, which clients limit to 8 KiB."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,13 +90,13 @@ def permission_denied(verb: str, namespace: str) -> RpcError:
 
 
 def instance_not_found() -> RpcError:
-    """Build the error for a missing instance. Another caller's instance gets the same error."""
+    """Build the NOT_FOUND error for an instance that does not exist or belongs to another caller."""
     rejection = INSTANCE_NOT_FOUND
     return RpcError(RpcFailure(rejection.code, rejection.reason, rejection.message, rejection.hint))
 
 
 def share_not_found() -> RpcError:
-    """Build the error for a missing share. Another caller's share gets the same error."""
+    """Build the NOT_FOUND error for a share that does not exist or belongs to another caller."""
     message, hint = "AgentInstanceShare not found", "list the instance's shares to check the ID"
     return RpcError(RpcFailure("NOT_FOUND", Reason.SHARE_NOT_FOUND, message, hint))
 
@@ -108,7 +108,11 @@ def deadline_exceeded() -> RpcError:
 
 
 def classify_error(error: Exception, incident: str) -> RpcFailure:
-    """Map an exception to a failure. An unexpected one becomes `INTERNAL`, identified by `incident`."""
+    """Choose the gRPC status and message that a client receives when a handler raises `error`.
+
+    An unexpected exception becomes `INTERNAL`. The message then contains the ID `incident`, which an operator
+    can search for in the server log.
+    """
     match error:
         case RpcError():
             return error.failure

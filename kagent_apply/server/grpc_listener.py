@@ -29,7 +29,7 @@ _MAX_QUEUED_RPCS: Final = 10_000
 _STOP_MARGIN_SECONDS: Final = 60.0
 
 _FLUSH_SECONDS: Final = 0.5
-"""How long an accepted RPC may take to reach the dispatcher, and its response to leave the server."""
+"""At shutdown, how long to wait for newly accepted RPCs to start and for the last responses to be sent."""
 
 _DEADLINE_SLACK_SECONDS: Final = 0.1
 """An RPC that is canceled this close to its deadline counts as timed out.
@@ -51,10 +51,10 @@ _UNIMPLEMENTED: Final = {
         "use a client for kagent's API of August 2026",
     ),
 }
-"""The errors that replace gRPC's "Method not found", by service."""
+"""For each kagent service, the error that explains an unsupported method better than "Method not found"."""
 
 _Behavior = Callable[[Any], Awaitable[Message | None]]
-"""Takes a servicer context, and returns the response or writes a stream of responses to the context."""
+"""An RPC implementation. It takes gRPC's `ServicerContext`, and returns a response or streams several."""
 
 
 class GrpcListener:
@@ -89,7 +89,7 @@ class GrpcListener:
             raise ListenError(listen, "--listen") from None
 
     def add_service(self, service: ServiceDescriptor, methods: Sequence[RpcMethod]) -> None:
-        """Serve `methods`, which must match the methods in the service's descriptor."""
+        """Register a gRPC service. `methods` must have a handler for each RPC in its protobuf definition."""
         if missing := set(service.methods_by_name) ^ {method.name for method in methods}:
             raise ValueError(f"handlers do not match {service.full_name}: {', '.join(sorted(missing))}")
         self._names.append(service.full_name)
@@ -158,9 +158,10 @@ class GrpcListener:
         return make(handle, response_serializer=lambda message: message.SerializeToString())
 
     async def _read_request(self, context: Any) -> bytes:
-        """Wait for the RPC's request message.
+        """Wait for the client to send the RPC's request message, and return its bytes.
 
-        If too many RPCs are already waiting for a message, the oldest one fails with DEADLINE_EXCEEDED.
+        A client can open RPCs and never send anything. To limit those, the longest-waiting RPC fails with
+        DEADLINE_EXCEEDED when too many are waiting.
         """
         if len(self._unread) >= self._limits.max_concurrent_rpcs + self._limits.max_streams:
             oldest = next(iter(self._unread))

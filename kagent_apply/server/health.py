@@ -24,9 +24,10 @@ _V1: Final = "grpc.reflection.v1"
 
 
 class HealthService:
-    """Reports SERVING while the blocking `probe` does not raise. The probe runs every `interval` seconds.
+    """The gRPC health service. It calls `probe` every `interval` seconds, and reports NOT_SERVING on error.
 
-    grpcio's asyncio servicer writes while it holds a lock, so one stalled watcher would block shutdown.
+    grpcio's own implementation is not used, because it holds a lock while it sends updates. A client that
+    stopped reading its Watch stream would block the server's shutdown.
     """
 
     def __init__(self, probe: Callable[[], None], interval: float) -> None:
@@ -38,13 +39,13 @@ class HealthService:
         self._polling: asyncio.Task[None] | None = None
 
     async def start(self, services: Sequence[str]) -> None:
-        """Set the initial status of `services` and start polling in the background."""
+        """Check health now and then periodically. `services` are the names that clients may ask about."""
         self._services = ("", *services)
         await self._update()
         self._polling = asyncio.create_task(self._poll())
 
     def drain(self) -> None:
-        """Report NOT_SERVING permanently."""
+        """Stop the health checks and report NOT_SERVING from now on, because the server is shutting down."""
         if self._polling:
             self._polling.cancel()
         self._set("NOT_SERVING")
@@ -57,7 +58,7 @@ class HealthService:
         return HealthCheckResponse(status=self._status)
 
     async def watch(self, service: str, write: Callable[[Any], Awaitable[None]]) -> None:
-        """Write a service's status, and again whenever it changes."""
+        """Send a service's health status to the client through `write`, now and whenever it changes."""
         while True:
             changed = self._changed
             await write(
@@ -89,7 +90,10 @@ REFLECTION_SERVICES: Final = (f"{_V1}.{_REFLECTION}", f"{_V1ALPHA}.{_REFLECTION}
 
 
 class _Descriptors:
-    """The default descriptor pool plus reflection v1, which grpcio-reflection does not ship."""
+    """Looks up protobuf definitions for gRPC reflection.
+
+    It also provides the definition of the reflection v1 service, which grpcio-reflection does not ship.
+    """
 
     def __init__(self) -> None:
         self._default = descriptor_pool.Default()

@@ -21,7 +21,7 @@ _MAX_OPEN_FILES: Final = 1 << 20
 
 
 class ListenError(ConfigError):
-    """The server cannot bind to the address that `flag` sets."""
+    """The server cannot listen on an address. `flag` is the option that sets it, such as `--listen`."""
 
     def __init__(self, listen: str, flag: str) -> None:
         super().__init__(
@@ -32,14 +32,18 @@ class ListenError(ConfigError):
 def max_connections() -> int:
     """Return the connection limit for one listener: a quarter of the open file limit.
 
-    There are three listeners, which leaves the last quarter for the store and Git.
+    The server has three listeners: gRPC, HTTP and sub-agent calls. That leaves a quarter of the file
+    descriptors for the store and Git.
     """
     files = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
     return (files if 0 < files < _MAX_OPEN_FILES else _MAX_OPEN_FILES) // 4
 
 
 def describe_peer(scope: Scope) -> tuple[str, dict[str, list[bytes]]]:
-    """Return a client's address and verified certificate in gRPC's notation, which authentication expects."""
+    """Return an HTTP client's address and verified certificate in the format that gRPC uses.
+
+    This lets HTTP and gRPC requests share the same authentication code.
+    """
     host, port = scope["client"] or ("", 0)
     address = f"ipv6:[{host}]:{port}" if ":" in host else f"ipv4:{host}:{port}"
     certificate = scope["state"]["peercert"]
@@ -54,7 +58,9 @@ def describe_peer(scope: Scope) -> tuple[str, dict[str, list[bytes]]]:
 
 
 class HttpListener:
-    """Binds an address immediately, so that `url` is known before the application exists.
+    """An HTTP server for one ASGI application.
+
+    The constructor binds the port, so `url` is available before the application is passed to `start()`.
 
     Raises:
         ListenError: The address is unavailable.
@@ -116,12 +122,12 @@ class HttpListener:
             connection.transport.abort()
 
     def close(self) -> None:
-        """Release the address."""
+        """Close the listening socket, which frees the port."""
         self._socket.close()
 
 
 class _Protocol(H11Protocol):
-    """Adds what uvicorn lacks: a connection limit, a timeout for slow requests, and client certificates."""
+    """Extends uvicorn with a connection limit, a timeout for slow requests and client certificates."""
 
     def connection_made(self, transport: Any) -> None:
         super().connection_made(transport)

@@ -1,6 +1,7 @@
 """The handlers of AgentInstanceService.
 
-As in kagent, each handler validates the request, then authorizes the caller, then checks ownership.
+As in kagent, each handler first validates the request, then checks the access policy, and then checks that
+the caller created the instance.
 """
 
 from __future__ import annotations
@@ -44,20 +45,23 @@ _FILTER_HINT: Final = "omit the filter, and filter the results in your client"
 Item = TypeVar("Item", Instance, Share)
 
 _ADDRESSABLE_STATES: Final = frozenset({State.READY, State.SUSPENDED})
-"""The states in which responses include the agent's address."""
+"""The instance states in which API responses include the agent's A2A address (`a2a_authority`)."""
 
 _NO_OPERATION: Final = "UNSPECIFIED"
 
 
 @dataclass(frozen=True, slots=True)
 class InstanceHandlers:
-    """Implements the instance and share RPCs. `on_revoked` receives the ID of each revoked share."""
+    """Implements the RPCs that manage instances and shares.
+
+    `on_revoked` is called with the ID of each revoked share, so that requests that use it can be ended.
+    """
 
     dependencies: Dependencies
     on_revoked: Callable[[str], None]
 
     def methods(self) -> tuple[RpcMethod, ...]:
-        """Return the service's methods."""
+        """Return each AgentInstanceService RPC with its handler, for registration with the gRPC listener."""
         return (
             unary_method(api.CreateAgentInstanceRequest, self.create, waits=True),
             unary_method(api.GetAgentInstanceRequest, self.get),
@@ -144,7 +148,10 @@ class InstanceHandlers:
     def create_share(
         self, request: api.CreateAgentInstanceShareRequest, call: RpcContext
     ) -> api.CreateAgentInstanceShareResponse:
-        """Share one of the caller's instances. Only the token's digest is stored."""
+        """Share one of the caller's instances, and return the token that grants access to it.
+
+        The store keeps only a hash of the token, so the token cannot be retrieved later.
+        """
         parsed = require_valid(
             parse_create_share(request.namespace, request.agent_instance_id, request.permission)
         )
@@ -202,7 +209,11 @@ class InstanceHandlers:
 
 
 def check_filters(request: ListAgentInstancesRequest) -> ListAgentInstancesRequest | list[FieldViolation]:
-    """Reject unsupported filters, because ignoring them would return instances that do not match."""
+    """Return the list request unchanged, or an error for each filter that this server does not support.
+
+    Newer kagent clients can filter by `agent_template` or `harness`. Ignoring those filters would return
+    instances that do not match.
+    """
     unknown = UnknownFieldSet(request)
     sent = {unknown[index].field_number for index in range(len(unknown))}
     violations = [
@@ -214,7 +225,10 @@ def check_filters(request: ListAgentInstancesRequest) -> ListAgentInstancesReque
 
 
 def instance_message(instance: Instance) -> AgentInstance:
-    """Convert an instance to its API message. As in kagent, a deleted instance has no revision."""
+    """Convert an instance to its protobuf message.
+
+    As in kagent, `prepared_revision` is left empty if the instance was deleted.
+    """
     agent, status = instance.agent, instance.status
     message = AgentInstance(
         id=instance.id,

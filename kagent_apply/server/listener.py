@@ -1,4 +1,4 @@
-"""Put the services on the gRPC and HTTP listeners, and start and drain both from synchronous code."""
+"""Register the API's handlers with the gRPC and HTTP listeners, and start and stop both together."""
 
 from __future__ import annotations
 
@@ -27,12 +27,12 @@ INSTANCES: Final = agent_instances_pb2.DESCRIPTOR.services_by_name["AgentInstanc
 REVISIONS: Final = revisions_pb2.DESCRIPTOR.services_by_name["RevisionService"]
 
 _HTTP_FLUSH_SECONDS: Final = 0.5
-"""The time for interrupted HTTP streams to send their error."""
+"""The extra time at shutdown for interrupted HTTP streams to send an error to their clients."""
 
 
 @dataclass(frozen=True, slots=True)
 class Server:
-    """The two client-facing listeners. `port` is the gRPC port."""
+    """The gRPC and HTTP listeners that clients connect to. `port` is the gRPC port."""
 
     port: int
     http_url: str
@@ -62,7 +62,9 @@ class Server:
 def build_server(
     dependencies: Dependencies, settings: Settings, limits: ServerLimits | None = None
 ) -> Server:
-    """Bind the listeners without starting them. By default, the limits come from the settings.
+    """Bind the gRPC and HTTP ports, without handling requests yet.
+
+    If `limits` is omitted, the limits on request size and concurrency come from `settings`.
 
     Raises:
         ListenError: An address is unavailable.

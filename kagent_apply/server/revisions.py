@@ -35,7 +35,7 @@ class RevisionHandlers:
     dependencies: Dependencies
 
     def methods(self) -> tuple[RpcMethod, ...]:
-        """Return the service's methods."""
+        """Return each RevisionService RPC with its handler, for registration with the gRPC listener."""
         return (
             unary_method(api.ListRevisionsRequest, self.list),
             unary_method(api.ListActorTemplatesInUseRequest, self.in_use),
@@ -43,7 +43,10 @@ class RevisionHandlers:
         )
 
     def list(self, request: api.ListRevisionsRequest, call: RpcContext) -> api.ListRevisionsResponse:
-        """Return a page of pairs from one namespace, or from all that the caller may list."""
+        """Return a page of pairs with their revisions.
+
+        If the request names no namespace, include every namespace that the caller may list.
+        """
         violations = [
             *(validate_namespace(request.namespace) if request.namespace else ()),
             *_validate_pair_page(request.page),
@@ -64,14 +67,17 @@ class RevisionHandlers:
     def in_use(
         self, request: api.ListActorTemplatesInUseRequest, call: RpcContext
     ) -> api.ListActorTemplatesInUseResponse:
-        """Return the ActorTemplates that any caller's instances use in a namespace."""
+        """Return the names of the ActorTemplates that a namespace's instances use, whoever created them."""
         namespace = require_valid([*validate_namespace(request.namespace)] or request).namespace
         call.authorize(Verb.LIST, namespace)  # No `all-creators` needed: owners are not revealed.
         names = self.dependencies.store.actor_templates().get(namespace, ())
         return api.ListActorTemplatesInUseResponse(actor_templates=sorted(names))
 
     def namespaces(self, _request: api.ListNamespacesRequest, call: RpcContext) -> api.ListNamespacesResponse:
-        """Return the permitted namespaces that have instances, even if their agents were removed from Git."""
+        """Return the namespaces that have instances and that the caller may list.
+
+        A namespace is included even if its agents have since been removed from Git.
+        """
         call.authenticate_for(Verb.LIST)
         names = sorted(self.dependencies.store.actor_templates())
         return api.ListNamespacesResponse(namespaces=[it for it in names if call.is_allowed(Verb.LIST, it)])
@@ -79,8 +85,9 @@ class RevisionHandlers:
     def _may_see_ref_problem(self, namespace: str, call: RpcContext) -> bool:
         """Return whether to show Git errors to a caller whose request matched no pairs.
 
-        The errors reveal the repository's location. The caller needs permission to list the requested
-        namespace, which was already checked, or all namespaces if none was requested.
+        Git errors reveal the repository's location, so they require the `list` permission. If the request
+        names a namespace, that permission was already checked. Otherwise the caller must have it for all
+        namespaces.
         """
         return bool(namespace) or call.is_allowed(Verb.LIST, "")  # Only a `*` rule matches "".
 

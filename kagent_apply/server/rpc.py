@@ -1,7 +1,7 @@
-"""What request handlers work with: their dependencies, the request's context and method declarations.
+"""The types that RPC handlers use: server components, per-request context and method declarations.
 
-Authentication is not an interceptor, because kagent validates a request before it authenticates the caller.
-Every handler must therefore call `RpcContext.authorize()` or `authenticate_for()` after validation.
+Every handler must validate its request and then call `RpcContext.authorize()` or `authenticate_for()`. This
+order matches kagent's. A gRPC interceptor is not used, because it would authenticate before validation.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ Request = TypeVar("Request", bound=Message)
 
 
 class LifecycleOperations(Protocol):
-    """Thread-safe operations on a creator's instances.
+    """Creates, suspends, resumes and deletes instances on behalf of the user `creator`. Thread-safe.
 
     Each method waits up to `timeout` seconds, and can raise `OperationError` or `StoreError`.
     """
@@ -112,7 +112,7 @@ def _new_id() -> str:
 
 @dataclass(frozen=True, slots=True)
 class Dependencies:
-    """The components that handlers use. Tests can replace the clock and the random sources."""
+    """The server components that RPC handlers use. Tests can replace `now`, `new_id` and `random_bytes`."""
 
     store: Store
     revisions: Revisions
@@ -134,11 +134,11 @@ async def _no_stream(_message: Message) -> None:
 
 @dataclass(slots=True)
 class Incoming:
-    """A request, as any transport delivers it.
+    """A request in a form that is the same for gRPC and HTTP.
 
     Attributes:
         decode: Returns the request message, or raises `RpcError`.
-        headers: Pairs with lowercase names.
+        headers: The `(name, value)` of each header, with names in lowercase.
         peer: The client's address in gRPC's notation, such as `ipv4:127.0.0.1:4711`.
         auth_context: The verified client certificate, as gRPC describes it.
         timeout: The seconds until the client's deadline, if it has one.
@@ -162,9 +162,9 @@ class RpcContext:
     """The deadline and caller of one RPC. It also collects the request's details for the audit log.
 
     Attributes:
-        deadline: A monotonic time.
-        resources: Closed when the RPC ends.
-        scope: Cancels an async handler while it runs.
+        deadline: The `time.monotonic()` value at which the RPC times out.
+        resources: Cleanup actions that run when the RPC ends.
+        scope: The timeout around a running async handler. `interrupt()` expires it to cancel the handler.
     """
 
     dependencies: Dependencies
@@ -195,7 +195,11 @@ class RpcContext:
         return caller
 
     def authenticate_for(self, verb: Verb) -> Caller:
-        """Authenticate a request that spans namespaces. Filter its results with `is_allowed()`."""
+        """Authenticate the caller of a request that spans namespaces, without checking the access policy.
+
+        `verb` is recorded for the audit log. The handler must call `is_allowed()` for each namespace that it
+        returns results from.
+        """
         caller = self.authenticate()
         self.verb = verb
         return caller
@@ -205,11 +209,11 @@ class RpcContext:
         return self.dependencies.authorizer.allows(self.authenticate(), verb, namespace)
 
     def authenticate(self) -> Caller:
-        """Return the caller, authenticating on first use."""
+        """Return the identity of the RPC's client. Its credentials are checked only on the first call."""
         return self.caller or self._admit(self._identify())
 
     async def authenticate_async(self) -> Caller:
-        """Authenticate without blocking the event loop, since an issuer's keys may have to be fetched."""
+        """Authenticate the client in a worker thread, because waiting for OIDC signing keys can block."""
         return self.caller or self._admit(await asyncio.to_thread(self._identify))
 
     def interrupt(self, error: Exception) -> None:
@@ -223,14 +227,14 @@ class RpcContext:
         return self.dependencies.authenticator.authenticate(credentials)
 
     def _admit(self, caller: Caller) -> Caller:
-        """Count the RPC against the caller's limits until it ends."""
+        """Count the RPC against the caller's rate and concurrency limits, and record who the caller is."""
         self.resources.enter_context(self.dependencies.admit(caller.subject))
         self.caller = caller
         return caller
 
 
 def require_valid(result: Valid | list[FieldViolation]) -> Valid:
-    """Return a parsed request, or raise `RpcError` if parsing produced violations."""
+    """Return `result` if it is a parsed request, or raise `RpcError` if it is a list of invalid fields."""
     if isinstance(result, list):
         raise invalid_argument(result)
     return result
@@ -240,8 +244,8 @@ def require_valid(result: Valid | list[FieldViolation]) -> Valid:
 class RpcMethod:
     """An RPC method and its handler.
 
-    `waits` is true if the handler waits for actors. Blocking handlers of that kind get a separate thread
-    pool, so that they cannot delay quick requests.
+    `waits` marks a slow handler that waits for an actor, such as the one that creates an instance.
+    Synchronous handlers with `waits` run in a separate thread pool, so that they cannot delay quick requests.
     """
 
     name: str

@@ -56,10 +56,11 @@ class SignalQueue:
             os.kill(os.getpid(), number)
 
     def receive(self, number: int) -> None:
-        """Queue a signal for the main thread. Exit on a stop signal that is repeated or arrives at startup.
+        """Queue a signal for the main thread, or exit if the signal calls for an immediate stop.
 
-        This runs in a helper thread, so it works while the main thread is blocked. A Python signal handler
-        would not run if the signal arrived just as the main thread began to wait on the queue.
+        SIGTERM and SIGINT exit the process during startup, or if an earlier signal already began the
+        shutdown. This method runs in a helper thread, because Python may not run an ordinary signal handler
+        while the main thread is blocked.
         """
         if number != signal.SIGHUP:
             if not self._serving.is_set():
@@ -80,7 +81,8 @@ class SignalQueue:
 def capture_signals() -> Iterator[SignalQueue]:
     """Capture SIGTERM, SIGINT and SIGHUP during the block. Must be called from the main thread.
 
-    This uses a wakeup pipe instead of a signal mask, which local actor processes would inherit.
+    Signals are read through `signal.set_wakeup_fd`. Blocking them with a signal mask would also block them in
+    the local backend's actors, because child processes inherit the mask.
     """
     signals = SignalQueue()
     reader, writer = os.pipe()

@@ -1,7 +1,7 @@
 """TLS for the gRPC and HTTP listeners.
 
-The files are read again for each connection. If they are invalid, as they can be in the middle of a rotation,
-the previous ones stay in use.
+The certificate, key and CA files are read again for each connection. If they are invalid, as they can be in
+the middle of a rotation, the last valid versions stay in use.
 """
 
 from __future__ import annotations
@@ -32,13 +32,13 @@ class ServerTls:
 
     @classmethod
     def from_settings(cls, settings: Settings) -> ServerTls | None:
-        """Return the configured files, or None if TLS is off."""
+        """Return the certificate, key and client CA paths from the settings, or None if TLS is off."""
         if settings.tls_cert and settings.tls_key:
             return cls(settings.tls_cert, settings.tls_key, settings.tls_client_ca)
         return None
 
     def grpc_credentials(self) -> grpc.ServerCredentials:
-        """Return credentials for a gRPC server, or raise `CertificateError`."""
+        """Return TLS credentials for a gRPC server. Raise `CertificateError` if the files are invalid."""
 
         def reload() -> grpc.ServerCertificateConfiguration | None:
             with suppress(CertificateError):
@@ -50,7 +50,7 @@ class ServerTls:
         )
 
     def ssl_context(self) -> ssl.SSLContext:
-        """Return a context for an HTTP server, or raise `CertificateError`."""
+        """Return a TLS context for an HTTP server. Raise `CertificateError` if the files are invalid."""
         contents, current = self._read(), self._load()
 
         def reload(connection: Any, _name: str | None, _context: Any) -> None:

@@ -1,4 +1,4 @@
-"""Turn events from operations, the revision index and the controller into log lines and metrics."""
+"""Write logs and metrics for RPCs, instance operations, Git polls and the Kubernetes controller."""
 
 from __future__ import annotations
 
@@ -42,7 +42,10 @@ _CLUSTER_LOG: Final = logging.getLogger("kagent_apply.cluster")
 
 
 class EventReporter:
-    """Thread-safe event handlers. A warning that repeats is lowered to debug level."""
+    """Thread-safe callbacks that turn the server's events into logs and metrics.
+
+    A repeated warning about an operation or a Kubernetes object is logged at debug level instead.
+    """
 
     def __init__(self, metrics: Metrics) -> None:
         self._metrics = metrics
@@ -91,7 +94,7 @@ class EventReporter:
         _OPERATION_LOG.log(level, _NORMAL_OUTCOMES.get(event.outcome, "operation failed"), extra=fields)
 
     def on_revision(self, event: revisions.RevisionEvent) -> None:
-        """Record a change in the Git ref or in the revisions being served."""
+        """Log or record a result of polling Git, such as a new commit, a new revision or a read error."""
         log = _REVISION_LOG
         match event:
             case revisions.RevisionPromoted() | revisions.PairProblem():
@@ -144,7 +147,7 @@ class EventReporter:
             )
 
     def on_controller(self, event: ControllerEvent) -> None:
-        """Count and log a controller event."""
+        """Count and log an event from the Kubernetes controller, such as a failed watch."""
         self._metrics.record_cluster_event(event.kind)
         level, message = CONTROLLER_MESSAGES[event.kind]
         problem = event.message if level >= logging.WARNING else ""

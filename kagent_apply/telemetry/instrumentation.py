@@ -42,9 +42,10 @@ class RpcOutcome:
 def measure_rpc(
     metrics: Metrics, tracer: Tracer, path: str | None, system: str, headers: Headers
 ) -> Iterator[RpcOutcome]:
-    """Count, time and trace an RPC that arrived over `system`, such as `grpc`.
+    """Record metrics and a tracing span for the RPC that the `with` block serves.
 
-    `path` is `/package.Service/Method`, or None for an unknown method to keep metric cardinality bounded.
+    `system` is the protocol: `grpc`, `jsonrpc` or `http`. `path` is `/package.Service/Method`. Pass None for
+    an unknown method, which is recorded as `other` so that clients cannot create new time series.
     """
     path = path or f"/{OTHER}/{OTHER}"
     name, outcome, started = path.lstrip("/"), RpcOutcome(), time.monotonic()
@@ -65,7 +66,7 @@ def measure_rpc(
 
 
 class InstrumentedTransport:
-    """A Substrate transport that counts, times and traces each call."""
+    """Wraps a connection to Substrate, and records metrics and a tracing span for each call."""
 
     def __init__(self, transport: Transport, metrics: Metrics, tracer: Tracer) -> None:
         self._transport = transport
@@ -73,7 +74,7 @@ class InstrumentedTransport:
         self._tracer = tracer
 
     def call(self, method: str, request: Message, reply_type: type[ReplyT], timeout: float) -> ReplyT:
-        """Forward a call to the wrapped transport."""
+        """Call a Substrate API method, and record its status and duration."""
         name = f"ateapi.Control/{method}"
         started, code = time.monotonic(), "OK"
         try:
@@ -92,7 +93,7 @@ class InstrumentedTransport:
             self._metrics.record_substrate_call(method, code, time.monotonic() - started)
 
     def close(self) -> None:
-        """Close the wrapped transport."""
+        """Close the connection to Substrate."""
         self._transport.close()
 
 
@@ -125,7 +126,7 @@ def trace_methods(component: T, name: str, tracer: Tracer) -> T:
 
 
 def _wrap_methods(component: T, around: Callable[[str], AbstractContextManager[object]]) -> T:
-    """Return a proxy that calls each public method inside `around(method_name)`."""
+    """Return a proxy for `component` that runs each public method in a `with around(method_name)` block."""
     names = [
         name
         for name in dir(type(component))

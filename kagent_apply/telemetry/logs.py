@@ -124,7 +124,7 @@ class JsonFormatter(logging.Formatter):
     """Formats a record as one line of ASCII JSON."""
 
     def format(self, record: logging.LogRecord) -> str:
-        """Return the line without a trailing newline."""
+        """Return the log record as redacted JSON, without a trailing newline."""
         line = sanitize_record(record)
         document: dict[str, object] = {
             "time": line.time,
@@ -143,7 +143,7 @@ class TextFormatter(logging.Formatter):
     """Formats a record as time, level, message and `name=value` fields."""
 
     def format(self, record: logging.LogRecord) -> str:
-        """Return the line with control characters replaced."""
+        """Return the log record as one redacted line of text, with control characters replaced."""
         line = sanitize_record(record)
         fields = [f"{printable(name)}={_quote_value(value)}" for name, value in line.fields.items()]
         trace = [f"trace_id={line.trace_id}"] if line.trace_id else []
@@ -202,14 +202,17 @@ def _wrap_words(words: list[str], width: int) -> str:
 
 
 def _quote_value(value: FieldValue) -> str:
-    """Quote a value if it could be mistaken for several fields."""
+    """Format a log field's value, quoting it if it is empty or contains a space, quote or `=`."""
     plain = isinstance(value, str) and value and not set(value) & set(' "=')
     return printable(str(value) if plain else json.dumps(value, ensure_ascii=False))
 
 
 @dataclass(frozen=True, slots=True)
 class LogLine:
-    """A sanitized record. `fields` has the `extra` values and any exception's type and location."""
+    """A log record with credentials removed and long values truncated.
+
+    `fields` holds the values passed to the logger as `extra`, and the type and location of any exception.
+    """
 
     time: str
     level: str
@@ -253,7 +256,10 @@ def _format_message(record: logging.LogRecord) -> str:
 
 
 def _hide_exception_text(value: object) -> object:
-    """Replace an exception with its type name. Libraries often pass exceptions as log arguments."""
+    """Return the class name if a log argument is an exception, or else the argument unchanged.
+
+    An exception's message must not be logged, because it may contain request data.
+    """
     return type(value).__qualname__ if isinstance(value, BaseException) else value
 
 
@@ -291,7 +297,10 @@ def _safe_str(value: object) -> str:
 
 
 def _redact_and_truncate(text: str, max_chars: int, mask: Callable[[str], str]) -> str:
-    """Redact and truncate text. Only a prefix is scanned, so that huge values stay cheap."""
+    """Remove credentials from `text` with the function `mask`, and cut the result to `max_chars`.
+
+    For speed, text beyond twice that length is discarded before searching for credentials.
+    """
     window = text[: 2 * max_chars]
     if len(window) < len(text):
         # Drop the last word: a truncated credential might no longer match its pattern.
@@ -310,13 +319,13 @@ def redact_text(text: str) -> str:
 
 
 def redact_field(name: str, value: str) -> str:
-    """Redact a field's value. Hide all of it if the field's name suggests a credential."""
+    """Remove credentials from a log field's value. Hide the whole value if `name` is, say, `password`."""
     sensitive = _SECRET_NAME.search(name) is not None
     return REDACTED if sensitive or looks_like_credential(name, value) else redact_text(value)
 
 
 def project_frames(trace: TracebackType | None) -> list[str]:
-    """Return `module:line` for up to eight of this project's frames, innermost first."""
+    """Return `module:line` for up to eight traceback frames in kagent-gitops code, innermost first."""
     frames = ((frame.f_globals.get("__name__"), line) for frame, line in traceback.walk_tb(trace))
     found = [f"{name}:{line}" for name, line in frames if str(name).startswith(_PROJECT_PACKAGES)]
     return found[::-1][:_MAX_FRAMES]
@@ -365,7 +374,7 @@ class Deduplicator:
 
 
 class LibraryRepeatFilter(logging.Filter):
-    """Allows each message from a third-party library once an hour."""
+    """Drops a third-party library's log message if the same one was logged within the last hour."""
 
     def __init__(self, app_logger: str, clock: Callable[[], float] = time.monotonic) -> None:
         super().__init__()

@@ -28,11 +28,11 @@ PREFIX: Final = "kagent_apply"
 
 _SHORT_BUCKETS: Final = (0.001, 0.005, 0.02, 0.1, 0.5, 2, 10)
 _LONG_BUCKETS: Final = (0.01, 0.05, 0.2, 1, 5, 20, 60)
-"""Histogram buckets in seconds: short for store calls, long for work that waits for Substrate."""
+"""Histogram buckets, in seconds, for RPCs, operations and other work that may wait for Substrate."""
 
 _MAX_METHOD_LABELS: Final = 64
 _MAX_ENUM_LABELS: Final = 24
-"""The maximum number of distinct values per label."""
+"""The maximum number of distinct values for a metric label such as `code` or `outcome`."""
 
 OTHER: Final = "other"
 
@@ -42,12 +42,12 @@ COUNT_CACHE_SECONDS: Final = 15.0
 """How long instance counts are reused between scrapes."""
 
 _COUNT_TIMEOUT_SECONDS: Final = 1.0
-"""How long a scrape waits for the store. The other metrics must stay available during a store outage."""
+"""How long a scrape waits for instance counts from the store before it returns only the other metrics."""
 
 _INSTANCE_STATES: Final = tuple(state for state in State if state is not State.DELETED)
 
 MAX_PAIR_SERIES: Final = 100
-"""The maximum number of `pair_problem` series."""
+"""The maximum number of pairs that get their own time series in the `kagent_apply_pair_problem` metric."""
 
 _PAIR_STATES: Final = ("serving", "behind", "not_serving")
 
@@ -141,13 +141,13 @@ class Metrics:
             self._get_series(self._store_errors, label).inc()
 
     def record_operation(self, kind: str, outcome: str, seconds: float) -> None:
-        """Record the outcome and duration of an operation attempt."""
+        """Record the outcome and duration of one attempt to create, suspend, resume or delete an instance."""
         label = self._kinds.label(kind)
         self._get_series(self._operations, label, self._outcomes.label(outcome)).inc()
         self._get_series(self._operation_seconds, label).observe(seconds)
 
     def record_step(self, kind: str, step: str, outcome: str, seconds: float) -> None:
-        """Record the outcome and duration of an operation step."""
+        """Record the outcome and duration of one step of a create, suspend, resume or delete operation."""
         labels = self._kinds.label(kind), self._steps.label(step)
         self._get_series(self._steps_ended, *labels, self._outcomes.label(outcome)).inc()
         self._get_series(self._step_seconds, *labels).observe(seconds)
@@ -161,11 +161,11 @@ class Metrics:
         self._ref_read_at.set(at)
 
     def record_cluster_event(self, kind: str) -> None:
-        """Count a controller event."""
+        """Count an event from the Kubernetes controller, such as a status update or a failed watch."""
         self._cluster.labels(self._events.label(kind)).inc()
 
     def _get_series(self, metric: Any, *labels: str) -> Any:
-        """Return a labeled series from a cache, because `labels()` is slow."""
+        """Return `metric.labels(*labels)`, caching the result because that call is slow."""
         key = metric, labels
         if key not in self._series:
             self._series[key] = metric.labels(*labels)
@@ -190,7 +190,11 @@ class LabelLimiter:
         self._lock = threading.Lock()
 
     def label(self, name: str) -> str:
-        """Return `name`, or `other` if it is over the limit, too long or unprintable."""
+        """Return the label value to record for `name`, which is normally `name` itself.
+
+        Return `other` if `name` is too long or unprintable, or if `max_values` different values are already
+        in use.
+        """
         if name in self._known:
             return name
         with self._lock:
@@ -213,7 +217,7 @@ class InstanceMetrics(Collector):
         self._queried_at = 0.0
 
     def collect(self) -> Iterator[Metric]:
-        """Yield one series per state, or nothing if the store does not respond."""
+        """Yield the number of instances in each state, or nothing if the store does not respond."""
         try:
             counts = self._start_query().result(_COUNT_TIMEOUT_SECONDS)
         except Exception:  # Store failures are already reported by `store_errors` and `/readyz`.
@@ -245,12 +249,15 @@ class InstanceMetrics(Collector):
 
 @dataclass(frozen=True, slots=True, eq=False)  # The registry hashes collectors by identity.
 class PairMetrics(Collector):
-    """Collects pair status at scrape time, so that removed or recovered pairs leave no stale series."""
+    """Reports whether each pair's committed revision is available for new instances.
+
+    The metrics are rebuilt on every scrape, so a pair that was removed or fixed leaves no stale time series.
+    """
 
     revisions: Revisions
 
     def collect(self) -> Iterator[Metric]:
-        """Yield the pair counts, the pairs with problems, and the status of the Git ref."""
+        """Yield gauges for the number of pairs per state, each pair with an error, and a failed Git poll."""
         pairs = self.revisions.pairs()
         yield _collect_pair_states(pairs)
         yield from _collect_pair_problems([pair for pair in pairs if pair.problem])
@@ -294,12 +301,12 @@ def _collect_pair_problems(pairs: Sequence[PairStatus]) -> Iterator[Metric]:
 
 @dataclass(frozen=True, slots=True, eq=False)  # The registry hashes collectors by identity.
 class AuditMetrics(Collector):
-    """Collects the number of lost audit records."""
+    """Reports the number of records that could not be written to the audit log."""
 
     lost: Callable[[], int]
 
     def collect(self) -> Iterator[Metric]:
-        """Yield the counter."""
+        """Yield the `kagent_apply_audit_write_failures` counter."""
         yield CounterMetricFamily(
             f"{PREFIX}_audit_write_failures", "Audit records that could not be written.", value=self.lost()
         )

@@ -36,7 +36,7 @@ _POLL_SECONDS: Final = 0.25
 
 @dataclass(frozen=True, slots=True)
 class ReadinessCheck:
-    """A check of one dependency.
+    """A check that `/readyz` runs on one thing that the server depends on, such as the store.
 
     Attributes:
         run: Returns a description of the problem, or an empty string. It may block or raise.
@@ -50,7 +50,10 @@ class ReadinessCheck:
 
 @dataclass(frozen=True, slots=True)
 class ReadinessReport:
-    """Failures by check name: `missing` for required checks and `problems` for optional ones."""
+    """The error messages of failed readiness checks, by check name.
+
+    Failures in `missing` make the replica unready. Those in `problems` are only reported.
+    """
 
     missing: Mapping[str, str]
     problems: Mapping[str, str]
@@ -122,7 +125,7 @@ def _run_check(future: Future[str], check: ReadinessCheck) -> None:
 
 
 def probe_pages(registry: CollectorRegistry, checks: ReadinessChecker, revisions: Revisions | None) -> Routes:
-    """Return the handler for each probe path."""
+    """Return the HTTP handlers for `/metrics`, `/livez` and `/readyz`, by path."""
     return {
         "/metrics": lambda accept: _metrics_page(registry, accept),
         "/livez": lambda _: ProbeResponse(b"ok\n", "text/plain; charset=utf-8"),
@@ -171,7 +174,10 @@ Routes = Mapping[str, Callable[[str], ProbeResponse]]
 
 
 class ProbeServer:
-    """An HTTP server on background threads. The constructor starts it, or raises `OSError`."""
+    """Serves health probes and metrics over HTTP in background threads.
+
+    The constructor starts the server, and raises `OSError` if it cannot bind the port.
+    """
 
     def __init__(self, host: str, port: int, pages: Routes) -> None:
         family = socket.AF_INET6 if ":" in host else socket.AF_INET

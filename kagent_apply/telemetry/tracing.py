@@ -83,7 +83,11 @@ def _open_otlp_tracer(version: str, flush_timeout: float) -> Iterator[Tracer]:
 def start_span(
     tracer: Tracer, name: str, kind: SpanKind = SpanKind.INTERNAL, attributes: Mapping[str, str] | None = None
 ) -> Iterator[Span]:
-    """Run a block in a new span. Record only the type of an exception, since its text may quote a request."""
+    """Run a `with` block in a new tracing span.
+
+    If the block raises, the span records the exception's type but not its message, which may contain request
+    data.
+    """
     if isinstance(tracer, NoOpTracer):  # Fast path: this runs for every store call.
         yield trace.INVALID_SPAN
         return
@@ -106,7 +110,10 @@ def mark_failed(span: Span, error_type: str) -> None:
 
 @contextmanager
 def continue_trace(metadata: Iterable[tuple[str, str | bytes]]) -> Iterator[None]:
-    """Run a block in the trace context of a request's gRPC metadata. Invalid headers are ignored."""
+    """Make spans in the `with` block part of the client's trace, given by the request's `traceparent` header.
+
+    Invalid trace headers are ignored.
+    """
     headers: dict[str, str] = {}
     for name, value in metadata:
         if name in _PROPAGATOR.fields and isinstance(value, str):

@@ -1,1 +1,1 @@
-"""The engine for the `python` variant, built on pydantic-ai."""
+"""Runs the agents of the `python` Harness variant, using pydantic-ai to call models and tools."""

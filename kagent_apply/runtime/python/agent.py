@@ -1,4 +1,4 @@
-"""Run an agent and its Shared agents on pydantic-ai, and keep their conversations in the data directory."""
+"""Run an agent and its Shared sub-agents with pydantic-ai, and save their conversations to disk."""
 
 from __future__ import annotations
 
@@ -21,13 +21,13 @@ from kagent_apply.runtime.python.models import create_model, explain_error, impo
 from kagent_apply.runtime.python.tools import TASK_SCHEMA, AgentTool, skill_tool, task_argument
 
 MAX_MODEL_REQUESTS: Final = 50
-"""The limit for one turn, including the requests of Shared agents."""
+"""The most model requests allowed for answering one message, including those of Shared sub-agents."""
 
 _REJECTED_INPUT: Final = ("MODEL_CONTEXT_EXCEEDED", "MODEL_REQUEST_REJECTED")
 
 
 class PythonEngine:
-    """The `Engine` for the `python` variant."""
+    """Answers messages for a `python` Harness by calling the agent's model and tools through pydantic-ai."""
 
     def __init__(self, config: AgentConfig) -> None:
         pydantic_ai.BANNER_ENABLED = False
@@ -43,7 +43,7 @@ class PythonEngine:
 
 @dataclass(slots=True)
 class _Progress:
-    """The state that all agents share during a turn."""
+    """The state that an agent and its Shared sub-agents have in common while they answer one message."""
 
     turn: Turn
     requests: int = 0
@@ -60,7 +60,10 @@ class _Progress:
 
 
 class _Agent:
-    """One agent with its own conversation. `binding` is empty for the main agent."""
+    """An agent with its own message history.
+
+    `binding` is a Shared sub-agent's name, and is empty for the actor's top-level agent.
+    """
 
     def __init__(self, config: AgentConfig, binding: str) -> None:
         self._config = config
@@ -97,7 +100,8 @@ class _Agent:
     ) -> str:
         """Run the model and its tools, saving the conversation before and after each round of tool calls.
 
-        Nothing is saved until the model responds. Otherwise a rejected message would be resent in every turn.
+        `prompt` is saved only after the model has responded. If a prompt that the provider rejects were
+        saved, it would be sent again as history and make every later turn fail.
         """
         responded = False
         async with agent.iter(
@@ -124,7 +128,10 @@ class _Agent:
         return run.result.output
 
     async def _forward_text(self, events: AsyncIterable[object], progress: _Progress) -> None:
-        """Stream the main agent's text, with a blank line between responses."""
+        """Append the model's streamed text to the reply that the user sees.
+
+        A blank line separates successive model responses. Text from Shared sub-agents is not shown.
+        """
         separator = "\n\n" if progress.has_text else ""
         async for event in events:
             match event:
@@ -159,14 +166,21 @@ class _History:
     path: Path
 
     def load(self) -> list[messages.ModelMessage]:
-        """Read the messages. A tool call without a result is marked as interrupted, and is not run again."""
+        """Read the saved conversation from disk.
+
+        A tool call that has no result, for example after a crash, is marked as interrupted and is not run
+        again.
+        """
         return messages.repair_messages(self._read())
 
     def save(self, history: Sequence[messages.ModelMessage]) -> None:
         write_durably(self.path, messages.ModelMessagesTypeAdapter.dump_json(list(history)))
 
     def drop_unanswered(self) -> None:
-        """Remove tool results that the model rejected, because they would also fail every later turn."""
+        """Remove tool results from the end of the saved conversation after the provider rejected them.
+
+        For example, a result that exceeds the context window would otherwise make every later turn fail too.
+        """
         history = self._read()
         if history and isinstance(history[-1], messages.ModelRequest):
             self.save(history[:-1])

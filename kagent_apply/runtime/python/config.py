@@ -37,7 +37,7 @@ class OllamaOptions(_Strict):
 
 
 class ModelConfig(_Connection):
-    """A model and its options. The adapter writes only the fields that apply to `type`."""
+    """A model and its options. `type` names the provider, and each provider uses only some of the fields."""
 
     type: Literal[
         "openai",
@@ -93,7 +93,10 @@ class ServerConfig(_Strict):
 
 
 class SkillConfig(_Strict):
-    """A pinned skill. `source` is not used, because the gateway uploads the files."""
+    """A skill's name and the digest of its files.
+
+    The runtime ignores the download location in `source`, because the gateway uploads the files to the actor.
+    """
 
     name: str
     sha256: str = Field(pattern="^[0-9a-f]{64}$")
@@ -112,7 +115,8 @@ class _Plugins(_Strict):
 class AgentConfig(_Strict):
     """The configuration of an agent and its Shared agents.
 
-    `stream` and `session_db_url` are rendered for runtimes based on Google's Agent Development Kit (ADK).
+    This runtime accepts but ignores `stream` and `session_db_url`. kagent-render writes them for other
+    runtimes, which are based on Google's Agent Development Kit (ADK).
     """
 
     name: str = Field(pattern=r"^\w+$")
@@ -134,7 +138,10 @@ class AgentConfig(_Strict):
 
 
 def parse_config(variables: Mapping[str, str]) -> AgentConfig:
-    """Read the configuration from the environment. Raises ConfigError without quoting any value."""
+    """Parse the agent's configuration from the environment variable KAGENT_CONFIG_JSON.
+
+    Raises ConfigError if it is missing or invalid. The error names the field but never shows its value.
+    """
     hint = (
         "use an ActorTemplate that was rendered for the `python` variant and this version of kagent-runtime"
     )

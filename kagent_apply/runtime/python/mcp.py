@@ -26,18 +26,24 @@ from kagent_apply.runtime.python.config import AgentConfig, ServerParams
 from kagent_apply.runtime.python.tools import TASK_SCHEMA, AgentTool, task_argument
 
 _DEDICATED_PREFIX: Final = "http://127.0.0.1:8082/mcp/"
-"""Marks a Dedicated agent in the configuration. The rest of the URL is its binding path."""
+"""A configured MCP URL with this prefix stands for a Dedicated sub-agent, whose binding path follows."""
 _PLACEHOLDER: Final = re.compile(r"__KAGENT_ENV\[(KAGENT_CREDENTIAL_\w+)\]__")
 _CONNECT_SECONDS: Final = 30.0
 _CALL_SECONDS: Final = 300.0
 _GATEWAY_OUTAGE_SECONDS: Final = 90.0
-"""Long enough for another replica to take over the task and send a new member token."""
+"""How long to retry a call to a Dedicated sub-agent while the gateway is unavailable.
+
+This leaves time for another replica to take over the task and send the actor a new member token.
+"""
 
 _Result = TypeVar("_Result")
 
 
 async def open_tools(agent: AgentConfig, turn: Turn, stack: contextlib.AsyncExitStack) -> list[AgentTool]:
-    """Connect to an agent's servers and return the selected tools. Sessions last until `stack` closes."""
+    """Connect to an agent's MCP servers, and return the tools that its configuration allows it to call.
+
+    The connections stay open until `stack` is closed.
+    """
     tools = []
     for servers, sse in ((agent.http_tools, False), (agent.sse_tools, True)):
         for server in servers:
@@ -61,7 +67,10 @@ async def open_tools(agent: AgentConfig, turn: Turn, stack: contextlib.AsyncExit
 
 
 def _expand(header: str) -> str:
-    """Return an MCP header's value, reading it from the environment if it is a placeholder for a Secret."""
+    """Resolve a header value such as `__KAGENT_ENV[KAGENT_CREDENTIAL_X]__` from that environment variable.
+
+    Such placeholders stand for values from Secrets. Any other value is returned unchanged.
+    """
     match = _PLACEHOLDER.fullmatch(header)
     if match is None:
         return header
@@ -160,7 +169,7 @@ class _Session:
         )
 
     async def _record_status(self, response: httpx2.Response) -> None:
-        """Remember the HTTP status, which the SDK leaves out of its errors."""
+        """Save a response's HTTP status for error messages, because the MCP SDK's exceptions omit it."""
         if self._sse or response.request.method == "POST":
             self._status = response.status_code
 
@@ -186,7 +195,10 @@ def _content_text(content: types.ContentBlock) -> str:
 
 
 class _DedicatedAgent:
-    """A Dedicated agent behind the gateway. Each call has an ID that makes retries idempotent."""
+    """Calls a Dedicated sub-agent through the gateway.
+
+    Each call has an ID, so that a retry waits for the original task instead of starting a second one.
+    """
 
     def __init__(self, params: ServerParams, turn: Turn) -> None:
         path = params.url.removeprefix(_DEDICATED_PREFIX)

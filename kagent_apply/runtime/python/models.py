@@ -25,16 +25,16 @@ from kagent_apply.runtime.python.config import ModelConfig
 _SAMPLING: Final = {"temperature", "top_p", "top_k", "seed", "frequency_penalty", "presence_penalty"}
 _DEFAULT_TIMEOUT: Final = 600.0
 _NO_KEY: Final = "none"
-"""Sent to custom endpoints that need no key, because the SDKs require one."""
+"""A dummy API key for model endpoints that need none. The provider SDKs refuse to work without a key."""
 
 
 def import_provider(config: ModelConfig) -> None:
-    """Import a provider's SDK, so that the first task does not have to."""
+    """Import the model provider's SDK at startup, so that the slow import does not delay the first reply."""
     import_module(f"pydantic_ai.models.{_PROVIDERS[config.type][0]}")
 
 
 def create_model(config: ModelConfig) -> Model:
-    """Create a model client. Raises TurnError if its key is missing."""
+    """Create a client for the configured model. Raise TurnError if a required API key is not set."""
     return _PROVIDERS[config.type][1](config)
 
 
@@ -271,7 +271,7 @@ def _classify(error: BaseException, status: int) -> str:
 
 
 def _detail(error: BaseException) -> str:
-    """Return the first line of the provider's explanation."""
+    """Return a one-line explanation of a failed model request, using the provider's own text if possible."""
     if isinstance(error, exceptions.ToolRetriesExceeded):
         return error.message.partition(". ")[0]  # the rest is advice for pydantic-ai's users
     if isinstance(error, exceptions.OutputRetriesExceeded):

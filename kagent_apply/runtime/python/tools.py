@@ -33,7 +33,10 @@ _SKILL_FILE: Final = "SKILL.md"
 
 @dataclass(frozen=True, slots=True)
 class AgentTool:
-    """A tool. `call` raises ToolFailed to tell the model about a problem, or TurnError to end the turn."""
+    """Something that the model can call: an MCP tool, a sub-agent or the skill loader.
+
+    `call` raises ToolFailed to show an error to the model and continue, or TurnError to fail the whole task.
+    """
 
     kind: Literal["tool", "skill", "shared", "dedicated"]
     name: str
@@ -42,7 +45,7 @@ class AgentTool:
     call: Callable[[dict[str, Any]], Awaitable[str]]
 
     def bind(self, turn: Turn, agent: str) -> Tool[None]:
-        """Return a pydantic-ai tool that reports the start and end of each call."""
+        """Wrap this tool for pydantic-ai, recording the start and end of each call as task events."""
 
         async def call(**arguments: Any) -> str:
             name, detail = self._describe_call(arguments)
@@ -68,7 +71,7 @@ class AgentTool:
 
 
 def task_argument(arguments: Mapping[str, Any]) -> str:
-    """Return the task that the model gave to a sub-agent."""
+    """Return the `task` text from a model's call to a sub-agent. Raise ToolFailed if there is none."""
     task = arguments.get("task")
     if not isinstance(task, str) or not task.strip():
         raise ToolFailed("`task` must be a non-empty string.")
@@ -76,7 +79,11 @@ def task_argument(arguments: Mapping[str, Any]) -> str:
 
 
 def skill_tool(configs: Sequence[SkillConfig], directory: Path) -> AgentTool:
-    """Build `load_skill`, which serves verified files from memory and cannot reach the file system."""
+    """Build the `load_skill` tool, with which the model reads the files of the agent's skills.
+
+    The files are checked against their digests and loaded into memory first, so a path that the model
+    supplies cannot reach other files.
+    """
     skills = {config.name: _read_verified(config, directory) for config in configs}
 
     async def load(arguments: dict[str, Any]) -> str:
@@ -118,6 +125,6 @@ def _read_verified(config: SkillConfig, directory: Path) -> dict[str, bytes]:
 
 
 def _skill_description(files: Mapping[str, bytes]) -> str:
-    """Read the front matter, which the renderer validated before it pinned the skill."""
+    """Return the `description` in the front matter of SKILL.md, which kagent-render has already validated."""
     front_matter = re.split(rb"(?m)^---[ \t]*$", b"\n".join(files[_SKILL_FILE].splitlines()), maxsplit=2)[1]
     return " ".join(yaml.load(front_matter, yaml.BaseLoader)["description"].split())  # noqa: S506 - only strings
