@@ -32,7 +32,7 @@ class Secrets:
         text = value.decode(errors="replace")
         if "\0" in text or text.encode() != value:
             raise DriverRejectedError(
-                f"the key `{credential.key}` of the Secret `{credential.secret}` is not text",
+                f"the value of `{credential.key}` in the Secret `{credential.secret}` is not text",
                 "encode values under `data` as base64, or use `stringData`",
             )
         return text

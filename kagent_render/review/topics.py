@@ -223,7 +223,7 @@ TARGET: Final = Topic("target", "target", "the render target", GRANT)
 RECORD: Final = Topic("record", "record", "the capability record of the runtime", GRANT)
 OUTPUT: Final = Topic("output", "output", "the output directory", ALWAYS_WIDENS)
 EARLIER: Final = Topic(
-    "earlier", "earlier ActorTemplate", "a retained ActorTemplate that the base does not deploy", GRANT
+    "earlier", "earlier ActorTemplate", "an ActorTemplate listed as retained but not deployed before", GRANT
 )
 UNEXPLAINED: Final = Topic(
     "unexplained", "unexplained output", "output that the manifests do not produce", GRANT

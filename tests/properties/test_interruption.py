@@ -14,6 +14,7 @@ import pytest
 from kagent_render.lock.io import read_lock
 from kagent_render.lock.model import Lock
 from kagent_render.output import disk
+from kagent_render.output.sync import Comparison, compare_output
 from tests.output.outputs import find_inconsistencies
 from tests.properties import manifests as make
 from tests.properties.repositories import CONFIG, check, one_file_each, render, write
@@ -198,3 +199,17 @@ def test_interleaved_renders_leave_consistent_output(tmp_path: Path, monkeypatch
     render(tmp_path)
     assert check(tmp_path).status == 0
     assert_locks_consistent(tmp_path)
+
+
+def test_render_tolerates_a_write_right_after_its_comparison(
+    tmp_path: Path, expected: dict[str, bytes], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def compare_then_render(*args: Any) -> Comparison:
+        comparison = compare_output(*args)
+        monkeypatch.setattr("kagent_render.pipeline.drift.compare_output", compare_output)
+        render(tmp_path)
+        return comparison
+
+    edited_project(tmp_path)
+    monkeypatch.setattr("kagent_render.pipeline.drift.compare_output", compare_then_render)
+    assert render(tmp_path) == expected
