@@ -224,7 +224,7 @@ class Settings(BaseModel):
         64, "NUMBER", "Maximum create, suspend, resume and delete requests handled at once. Others queue."
     )
     max_rpc_timeout: Seconds = _setting(
-        300.0, "SECONDS", "Maximum and default request timeout. Requests that follow a task have none."
+        300.0, "SECONDS", "Maximum and default request timeout. Waiting for an agent's reply is exempt."
     )
     max_request_bytes: Annotated[int, Field(ge=1_024, le=64 << 20)] = _setting(
         1 << 20, "BYTES", "Maximum size of a request message."

@@ -35,7 +35,7 @@ _MAX_CHAINS: Final = 64
 class DependencyChain:
     """A chain of references from the queried object to a pair or PlatformAgent.
 
-    `agent` is the binding path or plugin name at the end of the chain. It is None if the whole pair or
+    `agent` names the affected sub-agent (by binding path) or plugin. It is None if the whole pair or
     PlatformAgent is affected.
     """
 

@@ -191,7 +191,7 @@ def _has_dedicated_child(node: PictureNode) -> bool:
 
 @dataclass
 class _LayoutBuilder:
-    """Computes the positions of boxes, agents and edges. A `scale` below 1 reduces their indentation."""
+    """Positions the agents, boundary boxes and edges of a diagram. A `scale` below 1 indents children less."""
 
     width: float
     scale: float
