@@ -191,7 +191,7 @@ def _has_dedicated_child(node: PictureNode) -> bool:
 
 @dataclass
 class _LayoutBuilder:
-    """Positions the agents, boundary boxes and edges of a diagram. A `scale` below 1 indents children less."""
+    """Positions the agents, boundary boxes and edges. A `scale` below 1 indents children less."""
 
     width: float
     scale: float

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
-from typing import Final
+from typing import Final, Protocol, runtime_checkable
 
 from kagent_render.api.paths import KUSTOMIZATION
 from kagent_render.diagnostics.model import Diagnostic, Severity, SourcePosition
@@ -58,13 +58,25 @@ class Comparison:
         return tuple(sorted((*self.missing, *self.changed, *self.orphaned)))
 
 
+@runtime_checkable
+class _HashedOutput(Protocol):
+    """An output directory, such as one in a Git commit, that can compare files without reading them."""
+
+    def is_known_equal(self, path: str, content: bytes) -> bool: ...
+
+
 def compare_output(plan: OutputPlan, output: OutputReader) -> Comparison:
     """Compare an output directory with the files that `plan` says it should contain."""
     entries = sorted(output.entries(), key=lambda entry: entry.path)
     planned = plan.files
     existing = {entry.path for entry in entries if entry.kind is OutputEntryKind.FILE}
     present = [path for path in planned if path in existing]
-    unchanged = {path for path in present if _has_content(output, path, planned[path])}
+    unchanged: set[str] = set()
+    if isinstance(output, _HashedOutput):
+        unchanged = {path for path in present if output.is_known_equal(path, planned[path])}
+    unchanged |= {
+        path for path in present if path not in unchanged and _has_content(output, path, planned[path])
+    }
     blocking = set(_find_blocking(plan, planned, entries))
     unplanned = _classify_unplanned(plan, output, sorted(existing - planned.keys() - blocking))
     others = {entry.path for entry in entries if entry.kind is OutputEntryKind.OTHER} - blocking

@@ -265,7 +265,7 @@ def decode_pair(content: bytes) -> CachedPair:
 
 
 def root_cache_key(policy: Policy, config: RenderConfig) -> str:
-    """Return the part of the cache key that all pairs share: the program and the project settings."""
+    """Return the part of the cache key that all pairs share: the installed code and the RenderConfig."""
     retention = config.retention
     return cache_key(
         [program_fingerprint(), dataclasses.asdict(policy), retention.revisions, retention.protect]

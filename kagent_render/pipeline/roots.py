@@ -8,6 +8,7 @@ nested projects are not skipped.
 from __future__ import annotations
 
 import os
+import posixpath
 import re
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
@@ -238,6 +239,13 @@ class GitOutputReader:
         listing = self.reader.files(self.output, hidden=True)
         yield from (OutputEntry(path[start:]) for path in listing.paths)
         yield from (OutputEntry(entry.path[start:], OutputEntryKind.OTHER) for entry in listing.skipped)
+
+    def is_known_equal(self, path: str, content: bytes) -> bool:
+        """Return True if a committed file's object ID shows that it contains exactly `content`."""
+        reader, path = self.reader, f"{self.output}/{path}"
+        if isinstance(reader, Subdirectory):
+            reader, path = reader.base, posixpath.join(reader.directory, path)
+        return isinstance(reader, GitRevision) and reader.has_content(path, content)
 
     def read(self, path: str, limit: int) -> bytes:
         """Return the first `limit` bytes of a file.

@@ -381,6 +381,12 @@ class GitRevision:
             return None
         return 0o755 if entry[0] & stat.S_IXUSR else 0o644
 
+    def has_content(self, path: str, content: bytes) -> bool:
+        """Return whether a file contains exactly `content`, by comparing Git object IDs."""
+        entry = self._entry(path)
+        digest = self._repository.object_format.hash_object_hex(b"blob %d\0%b" % (len(content), content))
+        return entry is not None and entry[1] == digest
+
     def tree(self, directory: str) -> str | None:
         """Return the Git tree ID of a directory, or None if it does not exist."""
         if not directory:

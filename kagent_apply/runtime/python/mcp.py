@@ -249,6 +249,6 @@ class _DedicatedAgent:
                     raise TurnError(
                         "SUBAGENT_UNAVAILABLE",
                         f"cannot call Dedicated agent `{self._name}`: {error.message}",
-                        "check that the actor can reach RenderConfig's `tools.url` and trusts its certificate",
+                        "check that actors can reach RenderConfig's `tools.url` and trust its certificate",
                     ) from None
             await asyncio.sleep(0.5)
