@@ -244,7 +244,8 @@ class GitOutputReader:
         """Return True if a committed file's object ID shows that it contains exactly `content`."""
         reader, path = self.reader, f"{self.output}/{path}"
         if isinstance(reader, Subdirectory):
-            reader, path = reader.base, posixpath.join(reader.directory, path)
+            path = posixpath.join(reader.directory, path)
+            reader = reader.base
         return isinstance(reader, GitRevision) and reader.has_content(path, content)
 
     def read(self, path: str, limit: int) -> bytes:
