@@ -128,7 +128,7 @@ def format_render_summary(report: RootReport, *, stopped: bool) -> str:
     `stopped` means that nothing was written, because this or another project failed.
     """
     if _is_untouched(report, stopped=stopped):
-        return "nothing was written" + ("" if _has_failed(report) else ", because another root failed")
+        return "nothing was written" + ("" if _has_failed(report) else ", because another project failed")
     written = _format_changes(len(report.changed) - report.removed, report.removed)
     pairs = sum(pair.revision is not None for pair in report.pairs)
     agents = sum(agent.revision is not None for agent in report.agents)

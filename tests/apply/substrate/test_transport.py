@@ -61,7 +61,7 @@ def test_invalid_address_is_rejected_without_being_quoted(text: str) -> None:
 def test_remote_plaintext_requires_insecure() -> None:
     with pytest.raises(DriverRejectedError, match="without TLS") as caught:
         GrpcTransport("api.ate-system.svc:443")
-    assert "insecure" in caught.value.hint
+    assert "--substrate-plaintext" in caught.value.hint
     GrpcTransport("api.ate-system.svc:443", insecure=True).close()
     GrpcTransport("localhost:443").close()
 
