@@ -184,7 +184,7 @@ def _documented_permissions() -> set[tuple[str, str, str]]:
 
 def test_docs_list_every_event_kind() -> None:
     page = (REPOSITORY / "docs/design/controller.md").read_text()
-    listed = page.partition("The kinds are")[2].partition(".")[0]
+    listed = " ".join(page.split()).partition("The kinds are")[2].partition(".")[0]
     assert set(re.findall(r"`([^`]+)`", listed)) == set(EventKind)
 
 
