@@ -68,6 +68,8 @@ lock: ## Pin the dependencies for development and for each image
 	$(COMPILE) --constraint requirements.lock --output-file action/requirements.lock
 	$(COMPILE) --constraint requirements.lock --extra apply --output-file kustomize/apply/requirements.lock
 	$(COMPILE) --constraint requirements.lock --extra runtime --output-file images/runtime/requirements.lock
+	$(COMPILE) --constraint requirements.lock --extra claude --output-file images/runtime/claude.lock
+	$(COMPILE) --constraint requirements.lock --extra codex --output-file images/runtime/codex.lock
 
 proto: .venv/.ready ## Regenerate the Python code for proto/
 	$(BIN)/python -m tests.target.generation
