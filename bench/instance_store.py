@@ -50,7 +50,7 @@ _AGENT = AgentName("payments", "python", "triage")
 REVISION = PreparedRevision(
     _AGENT,
     "sha256:" + "0" * 64,
-    "ateapi/v0.4",
+    "ateapi/v1",
     {"team": "payments", "tier": "gold"},
     (PreparedMember("", "triage-python-0", "sha256:1", b"x" * 2000),),
 )

@@ -37,7 +37,7 @@ from kagent_apply.revisions.status import CommitRead, RevisionEvent, RevisionPro
 from kagent_apply.settings.model import Settings
 from kagent_apply.store.interface import Store
 from kagent_apply.substrate.driver import Actor, ActorDriver, ActorName
-from kagent_apply.substrate.v0_4 import V04Driver
+from kagent_apply.substrate.v1 import V1Driver
 from kagent_render.target.ate_v1alpha1 import TARGET
 
 _SERVICE_ACCOUNT: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount")
@@ -342,7 +342,7 @@ class Cluster:
         self, settings: Settings, directory: Path, index: RevisionIndex, store: Store, driver: ActorDriver
     ) -> Controller:
         """Create the controller without starting it."""
-        templates = driver if isinstance(driver, V04Driver) and not settings.embedded else None
+        templates = driver if isinstance(driver, V1Driver) and not settings.embedded else None
         return Controller(
             self.api,
             self.cache,

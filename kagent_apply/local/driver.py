@@ -28,8 +28,8 @@ from kagent_apply.settings.model import Settings
 from kagent_apply.substrate.driver import Actor, ActorName, ActorState, Route
 from kagent_apply.substrate.templates import committed_document, committed_template, template_variables
 from kagent_apply.substrate.transport import Transport
-from kagent_apply.substrate.v0_4 import IdentityCache, V04Driver
-from kagent_render.target.ateapi_v0_4 import PLACEHOLDER
+from kagent_apply.substrate.v1 import IdentityCache, V1Driver
+from kagent_render.target.ateapi_v1 import PLACEHOLDER
 from kagent_render.target.messages import ateapi_pb2
 
 _LOGGER: Final = logging.getLogger(__name__)
@@ -97,7 +97,7 @@ class LocalOptions:
     overrides: Overrides | None = None
 
 
-class LocalDriver(V04Driver):
+class LocalDriver(V1Driver):
     """An `ActorDriver` for the local backend. It runs revisions for any Substrate API version."""
 
     def __init__(self, control: LocalControl, transport: Transport, options: LocalOptions) -> None:

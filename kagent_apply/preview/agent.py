@@ -16,7 +16,7 @@ from kagent_apply.model.errors import DriverRejectedError
 from kagent_apply.model.instance import AgentName, PreparedMember, PreparedRevision
 from kagent_apply.revisions.skills import pack_skills
 from kagent_apply.revisions.verified import prepare_revision
-from kagent_render.target.ateapi_v0_4 import PLACEHOLDER
+from kagent_render.target.ateapi_v1 import PLACEHOLDER
 
 _CONFIG: Final = "KAGENT_CONFIG_JSON"
 

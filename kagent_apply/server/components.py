@@ -50,7 +50,7 @@ from kagent_apply.settings.model import Settings, store_url
 from kagent_apply.store.interface import Store, StoreError
 from kagent_apply.store.sql import open_store
 from kagent_apply.store.tasks import TaskStore
-from kagent_apply.substrate import v0_4, v1alpha1
+from kagent_apply.substrate import v1, v1alpha1
 from kagent_apply.substrate.driver import ActorDriver, Route
 from kagent_apply.substrate.transport import ClientTLS, GrpcTransport, Transport
 from kagent_apply.telemetry.events import EventReporter
@@ -326,7 +326,7 @@ def open_driver(target: str, transport: Transport, router: Route | None = None) 
     return (
         v1alpha1.V1Alpha1Driver(transport)
         if target == v1alpha1.TARGET
-        else v0_4.V04Driver(transport, router=router)
+        else v1.V1Driver(transport, router=router)
     )
 
 

@@ -142,8 +142,8 @@ class Settings(BaseModel):
     substrate: Annotated[str, AfterValidator(_validate_substrate)] = _setting(
         EMBEDDED, "embedded|dns:///HOST:PORT", "Address of Substrate, or `embedded` for the local backend."
     )
-    target: Literal["ate.dev/v1alpha1", "ateapi/v0.4"] = _setting(
-        "ateapi/v0.4", "TARGET", "API version of the external Substrate: ate.dev/v1alpha1 or ateapi/v0.4."
+    target: Literal["ate.dev/v1alpha1", "ateapi/v1"] = _setting(
+        "ateapi/v1", "TARGET", "API version of the external Substrate: ate.dev/v1alpha1 or ateapi/v1."
     )
     substrate_ca: Path | None = _setting(
         None, "FILE", "CA bundle for verifying Substrate. Defaults to the system trust store."

@@ -1,4 +1,4 @@
-"""Create, compare, list and delete ActorTemplates through the `ateapi/v0.4` API."""
+"""Create, compare, list and delete ActorTemplates through the `ateapi/v1` API."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.target.ateapi_validation import read_rules, read_template
 from kagent_render.target.messages import ateapi_pb2
 
-TARGET: Final = "ateapi/v0.4"
+TARGET: Final = "ateapi/v1"
 
 _RENDER_HINT: Final = "render the agent again and commit the output"
 
@@ -77,7 +77,7 @@ def committed_template(revision: PreparedRevision, member: PreparedMember) -> at
     if revision.target != TARGET:
         raise DriverRejectedError(
             f"a revision for `{revision.target}` cannot run on Substrate v0.4.0",
-            "render it for `ateapi/v0.4`, or connect to a Substrate server that matches its target",
+            "render it for `ateapi/v1`, or connect to a Substrate server that matches its target",
         )
     template = read_template(committed_document(member))
     if isinstance(template, list):

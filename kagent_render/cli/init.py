@@ -18,7 +18,7 @@ from kagent_render.pipeline.policy import needs_pause_image
 
 TARGETS = {
     "ate.dev/v1alpha1": "ActorTemplate custom resources, for Substrate before v0.0.22",
-    "ateapi/v0.4": "ActorTemplates in the Substrate gRPC API, for Substrate v0.4.0",
+    "ateapi/v1": "ActorTemplates in the Substrate gRPC API, for Substrate v0.4.0",
 }
 """The description of each target. The first one is the default."""
 

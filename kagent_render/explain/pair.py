@@ -37,7 +37,7 @@ from kagent_render.lock.inputs import CompiledPair
 from kagent_render.pipeline.policy import effective_snapshot_location, effective_worker_pool
 from kagent_render.source.config import RenderConfig
 from kagent_render.target.ate_v1alpha1 import BINDING_PATH
-from kagent_render.target.ateapi_v0_4 import PLACEHOLDER
+from kagent_render.target.ateapi_v1 import PLACEHOLDER
 from kagent_render.target.base import NO_SUBSTITUTION, Manifest, Setting
 from kagent_render.target.boundary import CompiledBoundary
 from kagent_render.target.registry import get_target

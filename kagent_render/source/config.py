@@ -25,7 +25,7 @@ _NOTHING = re.compile(r"(?!)")
 DEFAULT_OUTPUT: Final = "rendered"
 DEFAULT_TOOLS_URL: Final = "https://kagent-apply.kagent:8085"
 
-TARGETS: Final = ("ate.dev/v1alpha1", "ateapi/v0.4")
+TARGETS: Final = ("ate.dev/v1alpha1", "ateapi/v1")
 """Valid values of `spec.target`."""
 
 

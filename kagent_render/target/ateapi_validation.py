@@ -1,4 +1,4 @@
-"""Parse and validate committed `ateapi/v0.4` resources. Importing this module loads protobuf.
+"""Parse and validate committed `ateapi/v1` resources. Importing this module loads protobuf.
 
 Validation is stricter than protojson, which also accepts snake_case names, numeric enums and nulls.
 Allowing only one form keeps diffs and digests meaningful.
@@ -87,7 +87,7 @@ def _kubernetes_object_error(value: Mapping[str, Any]) -> SchemaViolation:
     return SchemaViolation(
         ("spec",),
         f"this is {kind}, not an `ateapi` resource",
-        "render the project with target `ateapi/v0.4`",
+        "render the project with target `ateapi/v1`",
     )
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from kagent_render.target import ate_v1alpha1, ateapi_v0_4
+from kagent_render.target import ate_v1alpha1, ateapi_v1
 from kagent_render.target.base import Target
 
 
@@ -15,8 +15,8 @@ def get_target(target: str) -> Target:
     An unknown name falls back to `ate.dev/v1alpha1`, so that other checks can run after RenderConfig
     validation has reported it.
     """
-    if target == ateapi_v0_4.TARGET:
-        return ateapi_v0_4
+    if target == ateapi_v1.TARGET:
+        return ateapi_v1
     return ate_v1alpha1
 
 
@@ -27,14 +27,14 @@ def is_kubernetes_object(content: bytes) -> bool:
 
 def detect_target(manifest: bytes) -> str:
     """Return the name of the target that a manifest was rendered for."""
-    return ate_v1alpha1.TARGET if is_kubernetes_object(manifest) else ateapi_v0_4.TARGET
+    return ate_v1alpha1.TARGET if is_kubernetes_object(manifest) else ateapi_v1.TARGET
 
 
 def newest_target(manifests: Iterable[bytes]) -> str:
     """Return the newest target that any manifest uses, or `ate.dev/v1alpha1` if there are no manifests."""
-    return ate_v1alpha1.TARGET if all(map(is_kubernetes_object, manifests)) else ateapi_v0_4.TARGET
+    return ate_v1alpha1.TARGET if all(map(is_kubernetes_object, manifests)) else ateapi_v1.TARGET
 
 
 def target_for_manifest(value: Mapping[str, Any]) -> Target:
     """Return the target module for a parsed manifest."""
-    return get_target(ate_v1alpha1.TARGET if "apiVersion" in value else ateapi_v0_4.TARGET)
+    return get_target(ate_v1alpha1.TARGET if "apiVersion" in value else ateapi_v1.TARGET)

@@ -59,7 +59,7 @@ def test_defaults(text: str) -> None:
 def test_reads_every_field() -> None:
     config = read_valid(
         spec(f"""
-            target: ateapi/v0.4
+            target: ateapi/v1
             sources: [agents/**, "!agents/old"]
             output: ./out/manifests/
             controller: {{name: c, namespace: ns}}
@@ -77,7 +77,7 @@ def test_reads_every_field() -> None:
             capabilities: [.kagent/capabilities/*.yaml]
             """)
     )
-    assert config.target == "ateapi/v0.4"
+    assert config.target == "ateapi/v1"
     assert config.sources == ("agents/**", "!agents/old")
     assert config.output == "out/manifests"
     assert config.controller == ControllerConfig("c", "ns")

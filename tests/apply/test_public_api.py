@@ -18,7 +18,7 @@ from kagent_apply.model.errors import Reason
 from kagent_apply.server.app import serve
 from kagent_apply.server.errors import RpcFailure, to_status
 from kagent_apply.settings.model import Settings
-from tests.apply.cli.real_server import V04_EXAMPLE, commit
+from tests.apply.cli.real_server import V1_EXAMPLE, commit
 
 
 def test_exports_resolve() -> None:
@@ -26,7 +26,7 @@ def test_exports_resolve() -> None:
 
 
 def test_instance_survives_restart(tmp_path: Path) -> None:
-    repository = commit(tmp_path / "repository", V04_EXAMPLE)
+    repository = commit(tmp_path / "repository", V1_EXAMPLE)
     settings = Settings(repo=str(repository), echo=True, listen="127.0.0.1:0", state=tmp_path / "state")
     handler = signal.getsignal(signal.SIGTERM)
     with serve(settings) as server, Client(server.address) as client:

@@ -145,8 +145,8 @@ def write_team(directory: Path) -> Path:
 
 
 def switch_to_ateapi(directory: Path) -> Path:
-    """Switch the team to the `ateapi/v0.4` target, which needs a Bedrock bearer token."""
-    edit(directory / "kagent-render.yaml", "ate.dev/v1alpha1", "ateapi/v0.4")
+    """Switch the team to the `ateapi/v1` target, which needs a Bedrock bearer token."""
+    edit(directory / "kagent-render.yaml", "ate.dev/v1alpha1", "ateapi/v1")
     edit(directory / "inputs.yaml", "AWS_ACCESS_KEY_ID", "AWS_BEARER_TOKEN_BEDROCK")
     return directory
 

@@ -1,4 +1,4 @@
-"""Smoke tests for every command in an `ateapi/v0.4` project."""
+"""Smoke tests for every command in an `ateapi/v1` project."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def initialized(tmp_path_factory: pytest.TempPathFactory) -> Path:
     root = tmp_path_factory.mktemp("begun") / "root"
     root.mkdir()
     git(root, "init", "--quiet", "--initial-branch=main", ".")
-    for command in (("init", "--target", "ateapi/v0.4"), ("render", "--offline")):
+    for command in (("init", "--target", "ateapi/v1"), ("render", "--offline")):
         done = run(*command, cwd=root)
         assert done.status == 0, done.err
     git(root, "add", "--all", "--force", ".")

@@ -1,4 +1,4 @@
-"""Tests for `render` and `check` with the target `ateapi/v0.4`."""
+"""Tests for `render` and `check` with the target `ateapi/v1`."""
 
 from __future__ import annotations
 
@@ -23,11 +23,11 @@ from tests.cli.team import (
 from tests.running import run, tree
 
 BEARER = INPUTS.replace("AWS_ACCESS_KEY_ID", "AWS_BEARER_TOKEN_BEDROCK")
-NEW = CONFIG.replace("ate.dev/v1alpha1", "ateapi/v0.4")
+NEW = CONFIG.replace("ate.dev/v1alpha1", "ateapi/v1")
 
 
 def write_root(directory: Path, **texts: str) -> Path:
-    """Write the test project for `ateapi/v0.4`. `texts` replaces files, keyed by name without `.yaml`."""
+    """Write the test project for `ateapi/v1`. `texts` replaces files, keyed by name without `.yaml`."""
     write_team(directory)
     for name, text in {"kagent-render": NEW, "inputs": BEARER, **texts}.items():
         (directory / f"{name}.yaml").write_text(text)
@@ -263,14 +263,14 @@ def test_rejects_unsupported_configuration(
 
 
 @pytest.mark.parametrize("name", ["SSL_CERT_FILE", "SSL_CERT_DIR", "KAGENT_API_URL"])
-def test_v1alpha1_allows_variables_reserved_by_v0_4(name: str, tmp_path: Path) -> None:
+def test_v1alpha1_allows_variables_reserved_by_v1(name: str, tmp_path: Path) -> None:
     texts = {"kagent-render": CONFIG, "harness": HARNESS.replace("LEVEL", name)}
     done = run("render", "--offline", cwd=write_root(tmp_path / "root", **texts))
     assert done.status == 0, done.err
 
 
 def test_rejects_alpha_target(root: Path) -> None:
-    edit(root / "kagent-render.yaml", "ateapi/v0.4", "ateapi/v0.4.0-alpha1")
+    edit(root / "kagent-render.yaml", "ateapi/v1", "ateapi/v0.4.0-alpha1")
     done = run("check", "-o", "json", cwd=root)
     assert done.status == 2
     assert [(error["reason"], error["field"]) for error in done.errors] == [("ConfigInvalid", "spec.target")]

@@ -26,7 +26,7 @@ KUSTOMIZATION = f"{PAIR_DIRECTORY}/kustomization.yaml"
 
 @pytest.fixture(scope="module")
 def rendered(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Render and commit the team for `ateapi/v0.4`. Tests must copy it before changing it."""
+    """Render and commit the team for `ateapi/v1`. Tests must copy it before changing it."""
     directory = switch_to_ateapi(write_team(tmp_path_factory.mktemp("packaged") / "team"))
     assert run("render", cwd=directory).status == 0
     git(directory, "init", "--quiet", "--initial-branch=main", "--template=", ".")
@@ -285,26 +285,26 @@ def test_generate_rejects_same_pair_in_two_roots(team: Path, tmp_path: Path) -> 
 
 def test_switching_target_and_back_restores_output(team: Path) -> None:
     before, config = tree(team), team / "kagent-render.yaml"
-    edit(config, "ateapi/v0.4", "ate.dev/v1alpha1")
+    edit(config, "ateapi/v1", "ate.dev/v1alpha1")
     stale = run("check", "-o", "json", cwd=team)
     assert {error["reason"] for error in stale.errors} == {"LockStale"}
     assert run("render", cwd=team).status == 0
     assert {value["kind"] for value in run_kustomize(team).values()} == {"ActorTemplate"}
-    edit(config, "ate.dev/v1alpha1", "ateapi/v0.4")
+    edit(config, "ate.dev/v1alpha1", "ateapi/v1")
     assert run("render", cwd=team).status == 0
     assert tree(team) == before
 
 
 def test_manifests_of_previous_target_are_retained_but_not_applied(team: Path) -> None:
     earlier = {name for item in run_kustomize(team).values() for name in item["data"]}
-    edit(team / "kagent-render.yaml", "ateapi/v0.4", "ate.dev/v1alpha1")
+    edit(team / "kagent-render.yaml", "ateapi/v1", "ate.dev/v1alpha1")
     assert run("render", cwd=team).status == 0
     commit(team)
     written = {path.name for path in (team / "rendered").rglob("*.yaml")}
     assert earlier <= written
     assert {value["kind"] for value in run_kustomize(team).values()} == {"ActorTemplate"}
     assert run("check", cwd=team).status == 0
-    edit(team / "kagent-render.yaml", "ate.dev/v1alpha1", "ateapi/v0.4")
+    edit(team / "kagent-render.yaml", "ate.dev/v1alpha1", "ateapi/v1")
     assert run("render", cwd=team).status == 0
     assert earlier == {name for item in run_kustomize(team).values() for name in item["data"]}
     assert b"\nkind: ActorTemplate\n" in b"".join(tree(team / PAIR_DIRECTORY / "actortemplates").values())
@@ -335,7 +335,7 @@ def is_pair_config_map(value: Any) -> bool:
 
 
 def test_generate_rejects_edited_lock(team: Path) -> None:
-    edit(team / LOCK, "  target: ateapi/v0.4\n", "  target: other\n")
+    edit(team / LOCK, "  target: ateapi/v1\n", "  target: other\n")
     result = run("generate", cwd=team)
     assert (result.status, result.out) == (1, "")
 

@@ -46,9 +46,9 @@ def test_lists_created_files_and_next_step(tmp_path: Path, snapshot: SnapshotAss
 
 
 def test_explicit_target_omits_hint_about_other_targets(tmp_path: Path) -> None:
-    result = run("init", "--target", "ateapi/v0.4", cwd=tmp_path)
+    result = run("init", "--target", "ateapi/v1", cwd=tmp_path)
     assert result.err.splitlines()[-3:-1] == [
-        f"target: ateapi/v0.4 ({TARGETS['ateapi/v0.4']})",
+        f"target: ateapi/v1 ({TARGETS['ateapi/v1']})",
         "next: kagent-render render .",
     ]
 
@@ -114,8 +114,8 @@ def test_fails_if_directory_cannot_be_created(tmp_path: Path) -> None:
     ("answer", "target"),
     [
         pytest.param(b"\n", "ate.dev/v1alpha1", id="the default"),
-        pytest.param(b"ateapi/v0.4\n", "ateapi/v0.4", id="another"),
-        pytest.param(b"nonsense\nateapi/v0.4\n", "ateapi/v0.4", id="after a mistake"),
+        pytest.param(b"ateapi/v1\n", "ateapi/v1", id="another"),
+        pytest.param(b"nonsense\nateapi/v1\n", "ateapi/v1", id="after a mistake"),
     ],
 )
 def test_prompts_for_target_on_terminal(tmp_path: Path, answer: bytes, target: str) -> None:

@@ -322,7 +322,7 @@ SOURCES: dict[str, tuple[ArtifactSource, str, str]] = {
 @pytest.mark.parametrize(("source", "text", "field"), SOURCES.values(), ids=SOURCES)
 def test_reports_skill_source_field(source: ArtifactSource, text: str, field: str) -> None:
     lead = template("lead", f"skills:\n- name: find\n  source: {{{text}}}")
-    policy = Policy("ateapi/v0.4", s3_endpoint=IP)
+    policy = Policy("ateapi/v1", s3_endpoint=IP)
     found = check(lead, policy=policy, packages={source: skill("find")})
     assert found == [("error", "AgentTemplate/lead", f"spec.skills[0].source.{field}")]
 
@@ -351,7 +351,7 @@ def test_rejects_https_on_controller_port() -> None:
 
 
 def test_dedicated_agent_adds_tools_url() -> None:
-    policy = Policy("ateapi/v0.4", tools_url="https://kagent-controller.kagent:8083")
+    policy = Policy("ateapi/v1", tools_url="https://kagent-controller.kagent:8083")
     lead = template("lead", f"tools: [{agent('far', 'Dedicated')}]")
     assert check(lead, template("far"), policy=policy) == [
         ("error", "AgentTemplate/lead", "spec.tools[0].agent")
@@ -360,7 +360,7 @@ def test_dedicated_agent_adds_tools_url() -> None:
 
 
 def test_config_urls_are_checked_separately() -> None:
-    policy = Policy("ateapi/v0.4", tools_url="https://10.0.0.1:8085", controller_name="a_b")
+    policy = Policy("ateapi/v1", tools_url="https://10.0.0.1:8085", controller_name="a_b")
     lead = template("lead", f"tools: [{agent('far', 'Dedicated')}]")
     assert check(lead, template("far"), policy=policy) == []
     assert config_egress_problem(policy.tools_url)

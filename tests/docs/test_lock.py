@@ -22,10 +22,10 @@ from tests.lock.locks import full_lock
 from tests.running import EXAMPLE
 from tests.support import REPOSITORY, skip_or_fail
 
-_V0_4_EXAMPLE = REPOSITORY / "examples" / "substrate-v0.4"
+_V1_EXAMPLE = REPOSITORY / "examples" / "substrate-v1"
 _LOCKS = [
     path
-    for root in (EXAMPLE, _V0_4_EXAMPLE)
+    for root in (EXAMPLE, _V1_EXAMPLE)
     for path in sorted((root / "rendered").rglob("revision.lock.yaml"))
 ]
 _PLUGINS = REPOSITORY / "examples" / "plugins"

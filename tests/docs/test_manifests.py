@@ -23,7 +23,7 @@ from kagent_render.graph.tree import MAX_NODES
 from kagent_render.net import SizeLimits
 from kagent_render.pipeline.usage import check_in_use
 from kagent_render.source.config import RenderConfig
-from kagent_render.target import ateapi_v0_4
+from kagent_render.target import ateapi_v1
 from kagent_render.target.ate_v1alpha1 import MAX_ENV_BYTES, MAX_LABEL
 from kagent_render.target.base import MAX_ENV
 from tests.docs.markdown import code_blocks, read_page, sections
@@ -132,7 +132,7 @@ def test_limits_are_current() -> None:
     assert set(re.findall(r"\| ([^|]+) \|$", _SECTIONS["Limits"], re.MULTILINE)) >= {
         f"{MAX_ENV} variables",
         f"{MAX_ENV_BYTES:,} bytes",
-        f"{ateapi_v0_4.MAX_VALUE:,} characters",
+        f"{ateapi_v1.MAX_VALUE:,} characters",
         f"{MAX_LABEL} characters",
         f"{MAX_NODES} nodes",
         f"{TemplateLimits().output >> 20} MiB",
@@ -141,9 +141,9 @@ def test_limits_are_current() -> None:
 
 
 def test_reserved_variables_are_current() -> None:
-    common, _, v0_4 = _SECTIONS["Reserved environment variables"].partition("`ateapi/v0.4`")
+    common, _, v1 = _SECTIONS["Reserved environment variables"].partition("`ateapi/v1`")
     assert sorted(re.findall(r"`([A-Z_0-9]+)`", common)) == sorted(RESERVED_NAMES)
-    assert sorted(re.findall(r"`([A-Z_0-9]+)`", v0_4)) == sorted(ateapi_v0_4.RESERVED)
+    assert sorted(re.findall(r"`([A-Z_0-9]+)`", v1)) == sorted(ateapi_v1.RESERVED)
 
 
 def test_config_example_shows_the_defaults() -> None:

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from kagent_render.compile.policy import Policy
-from kagent_render.target import ateapi_v0_4
+from kagent_render.target import ateapi_v1
 from tests.golden.both_targets import SOURCES, directory, pairs, read_lock, read_manifests
 from tests.golden.differences import MANIFEST, environment, is_below, leaves, strip_target_fields, value_at
 from tests.golden.test_golden import NEW, OLD, REPOSITORIES, set_target
@@ -78,14 +78,14 @@ def check_fields(outputs: Outputs, pair: str) -> None:
 
 def check_environment(outputs: Outputs, pair: str) -> None:
     """Check that variables are identical, except credentials and those that the target adds."""
-    given = {variable.name: variable.value for variable in ateapi_v0_4.variables(Policy(NEW))}
+    given = {variable.name: variable.value for variable in ateapi_v1.variables(Policy(NEW))}
     for old, new in boundaries(outputs, pair):
         before = environment(old["spec"]["containers"][0])
         after = environment(new["containers"][0])
         assert [found for found in after if found in before] == list(before)
         assert {found: after[found] for found in after if found not in before} == given
         for variable, value in before.items():
-            expected = value if isinstance(value, str) else ateapi_v0_4.PLACEHOLDER
+            expected = value if isinstance(value, str) else ateapi_v1.PLACEHOLDER
             assert after[variable] == expected, variable
 
 

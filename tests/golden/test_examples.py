@@ -21,7 +21,7 @@ from tests.support import REPOSITORY, find_program
 
 EXAMPLES = REPOSITORY / "examples"
 VARIANTS = EXAMPLES / "variants"
-NEWER = EXAMPLES / "substrate-v0.4"
+NEWER = EXAMPLES / "substrate-v1"
 PLUGINS = EXAMPLES / "plugins"
 ROOTS = sorted(path.parent for path in EXAMPLES.rglob("kagent-render.yaml"))
 SHARED = {"summarizer", "assessor"}
@@ -39,15 +39,15 @@ def test_the_same_templates_are_attached_to_all_three_runtimes() -> None:
     assert len(set(found.values())) == 1
 
 
-def test_v0_4_example_has_the_same_agents_and_skills() -> None:
+def test_v1_example_has_the_same_agents_and_skills() -> None:
     for name in ("agents", ".kagent"):
         assert tree(NEWER / name) == tree(EXAMPLES / "incident" / name)
 
 
-def test_v0_4_example_config_differs_only_in_target_and_pause_image() -> None:
+def test_v1_example_config_differs_only_in_target_and_pause_image() -> None:
     old, new = ((root / "kagent-render.yaml").read_text() for root in (EXAMPLES / "incident", NEWER))
     kept = "".join(line for line in old.splitlines(keepends=True) if "pauseImage" not in line)
-    assert new == kept.replace("target: ate.dev/v1alpha1", "target: ateapi/v0.4") != kept
+    assert new == kept.replace("target: ate.dev/v1alpha1", "target: ateapi/v1") != kept
 
 
 def test_unused_pause_image_does_not_change_the_output() -> None:

@@ -11,7 +11,7 @@ from syrupy.assertion import SnapshotAssertion
 from tests.running import run, tree
 
 REPOSITORIES = Path(__file__).parent / "repositories"
-OLD, NEW = "ate.dev/v1alpha1", "ateapi/v0.4"
+OLD, NEW = "ate.dev/v1alpha1", "ateapi/v1"
 
 BY_TARGET = {"ten-trees-python"}
 """Repositories that `test_targets.py` covers instead."""

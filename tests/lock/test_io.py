@@ -147,7 +147,7 @@ SAME_REVISION = {
     "requirements": {"boundaries": with_first(LOCK.boundaries, requirements=())},
 }
 OTHER_REVISION = {
-    "target": {"target": "ateapi/v0.4"},
+    "target": {"target": "ateapi/v1"},
     "harness image": {"harness": dataclasses.replace(LOCK.harness, image="other")},
     "template spec": {"templates": with_first(LOCK.templates, spec_digest=json_digest(1))},
     "binding description": {"bindings": with_first(LOCK.bindings, description="other")},

@@ -165,7 +165,7 @@ CAUSES: dict[str, tuple[Change, list[tuple[str, str, tuple[str, ...]]]]] = {
         entry("RenderConfig", "kagent-render", "spec.tools.url"),
         [("RenderConfig", "kagent-render", ("spec", "tools", "url"))],
     ),
-    "the target": (replace(target="ateapi/v0.4"), [("RenderConfig", "kagent-render", ("spec", "target"))]),
+    "the target": (replace(target="ateapi/v1"), [("RenderConfig", "kagent-render", ("spec", "target"))]),
     "input added by an edit": (
         lambda lock: add_inputs(LockedInput("v1", "ConfigMap", "new", json_digest("n"), ("",), key="k"))(
             template("coder", {**TEMPLATE_SPEC, "systemPrompt": "Other."})(lock)

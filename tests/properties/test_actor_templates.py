@@ -146,7 +146,7 @@ def test_custom_resources_rendered_by_unit_tests_are_valid(oracle: CrdOracle) ->
 
 @after_unit_tests
 def test_ateapi_templates_rendered_by_unit_tests_are_valid() -> None:
-    templates = saved_templates("ateapi/v0.4")
+    templates = saved_templates("ateapi/v1")
     assert len(templates) > 20
     for manifest in templates:
         assert not isinstance(diagnostics := read_template(manifest), list), diagnostics

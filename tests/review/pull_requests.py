@@ -204,7 +204,7 @@ STEPS: dict[str, Callable[[PullRequest], None]] = {
     "delete config": partial(PullRequest.delete, pattern="kagent-render.yaml"),
     "break config": _replace("kagent-render.yaml", "spec:", "spec: ["),
     "move output": _replace("kagent-render.yaml", "spec:\n  target", "spec:\n  output: out\n  target"),
-    "switch target": _replace("kagent-render.yaml", "ate.dev/v1alpha1", "ateapi/v0.4"),
+    "switch target": _replace("kagent-render.yaml", "ate.dev/v1alpha1", "ateapi/v1"),
     "link output": partial(PullRequest.link, path=f"{ROOT}/rendered"),
     "link root": partial(PullRequest.link, path=ROOT),
     "link parent": partial(PullRequest.link, path="apps"),

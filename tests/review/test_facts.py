@@ -314,7 +314,7 @@ CONFIG_EDITS: dict[str, tuple[Edit, list[str]]] = {
         ["widens changed output output"],
     ),
     "change target": (
-        (_CONFIG, "target: ate.dev/v1alpha1", "target: ateapi/v0.4"),
+        (_CONFIG, "target: ate.dev/v1alpha1", "target: ateapi/v1"),
         ["neutral changed configuration target"],
     ),
     "change Kubernetes version": (

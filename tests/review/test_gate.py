@@ -74,7 +74,7 @@ def test_output_that_poses_as_output_branch_widens(pull: PullRequest, root: str)
 def test_applying_dormant_template_widens(pull: PullRequest) -> None:
     pull.apply("mark in use", "delete agent", "switch target", "render")
     pull.merge()
-    pull.replace("kagent-render.yaml", "ateapi/v0.4", "ate.dev/v1alpha1")
+    pull.replace("kagent-render.yaml", "ateapi/v1", "ate.dev/v1alpha1")
     pull.apply("render")
     assert "earlier" in widening_topics(diff(pull, "HEAD"))
 

@@ -17,12 +17,12 @@ from tests.docs.markdown import read_page
 from tests.support import REPOSITORY
 from tests.target.generation import ALL, generate
 from tests.target.replies import REPLIES
-from tests.target.v0_4_requests import V0_4
+from tests.target.v1_requests import V1
 from tests.target.v1alpha1_requests import V1ALPHA1
 from tests.target.wire import inner, number, text
 from tests.target.wire_fragments import REF
 
-V0_4_FIELDS = {
+V1_FIELDS = {
     "ActorTemplate": "metadata=1 worker_selector=2 containers=3 volumes=4 snapshot_config=5 sandbox_config=6"
     " resources=7 status=8 default_egress_policy=9",
     "Selector": "match_labels=1",
@@ -101,7 +101,7 @@ ENUMS = {
     "WorkerState": "UNSPECIFIED ACTIVE DRAINING",
 }
 
-APIS = {"v0.4": (ateapi_pb2.DESCRIPTOR, V0_4), "v1alpha1": (ateapi_june_pb2.DESCRIPTOR, V1ALPHA1)}
+APIS = {"v0.4": (ateapi_pb2.DESCRIPTOR, V1), "v1alpha1": (ateapi_june_pb2.DESCRIPTOR, V1ALPHA1)}
 
 
 UNKNOWN_FIELDS = {
@@ -115,7 +115,7 @@ UNKNOWN_FIELDS = {
 
 FIELDS = [
     pytest.param(file, message, fields, id=f"{file.package}.{message}")
-    for file, table in ((ateapi_pb2.DESCRIPTOR, V0_4_FIELDS), (ateapi_june_pb2.DESCRIPTOR, V1ALPHA1_FIELDS))
+    for file, table in ((ateapi_pb2.DESCRIPTOR, V1_FIELDS), (ateapi_june_pb2.DESCRIPTOR, V1ALPHA1_FIELDS))
     for message, fields in table.items()
 ]
 

@@ -1,6 +1,6 @@
 """Substrate's protobuf messages, generated from `proto/`.
 
-`ateapi_pb2` is for the target `ateapi/v0.4`, and `ateapi_june_pb2` is for `ate.dev/v1alpha1`. Importing
+`ateapi_pb2` is for the target `ateapi/v1`, and `ateapi_june_pb2` is for `ate.dev/v1alpha1`. Importing
 either loads protobuf, which slows startup.
 """
 

@@ -75,7 +75,7 @@ def place(tmp_path_factory: pytest.TempPathFactory, mcp_port: int) -> Iterator[P
             manifest(
                 "RemoteMCPServer", "tickets", description="Tickets.", url=f"http://localhost:{mcp_port}/mcp"
             ),
-            target="ateapi/v0.4",
+            target="ateapi/v1",
         )
         yield place
 

@@ -12,14 +12,14 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.apply.cli.real_server import AGENT, V04_EXAMPLE, V1ALPHA1_EXAMPLE, ServerProcess, running, wait_for
+from tests.apply.cli.real_server import AGENT, V1_EXAMPLE, V1ALPHA1_EXAMPLE, ServerProcess, running, wait_for
 from tests.apply.cli.test_substrates import certificates, is_serving, run_lifecycle
 from tests.apply.controller.api_server import RestartableApiServer
 from tests.apply.controller.objects import NAMESPACE
 from tests.apply.e2e.agents import without
 from tests.apply.revisions.harness import Upstream, directory
 from tests.apply.substrate.fake_control import FakeControl
-from tests.apply.substrate.fake_v0_4 import V04Control
+from tests.apply.substrate.fake_v1 import V1Control
 from tests.apply.substrate.fake_v1alpha1 import V1Alpha1Control
 from tests.apply.substrate.serving import serve
 from tests.artifacts.git.backend import git_backend
@@ -133,10 +133,10 @@ def test_templates_as_kubernetes_objects(tmp_path: Path) -> None:
 
 
 def test_templates_stored_in_substrate(tmp_path: Path) -> None:
-    files = tree(V04_EXAMPLE)
+    files = tree(V1_EXAMPLE)
     _login(tmp_path / "run")
-    control = V04Control()
-    with _start_remotes(tmp_path, control, "ateapi/v0.4") as remotes:
+    control = V1Control()
+    with _start_remotes(tmp_path, control, "ateapi/v1") as remotes:
         remotes.repository.commit(files)
         with running(tmp_path / "run", *remotes.settings) as server:
             _run_scenario(server, remotes, files)

@@ -13,7 +13,7 @@ import pytest
 
 from tests.apply.cli.real_server import (
     AGENT,
-    V04_EXAMPLE,
+    V1_EXAMPLE,
     ServerProcess,
     commit,
     get_probe,
@@ -99,7 +99,7 @@ def spans_of(collector: Collector) -> bytes:
 
 
 def test_callers_are_isolated_and_tokens_never_leak(tmp_path: Path) -> None:
-    files, repository, probes = Files(tmp_path), commit(tmp_path / "repository", V04_EXAMPLE), free_address()
+    files, repository, probes = Files(tmp_path), commit(tmp_path / "repository", V1_EXAMPLE), free_address()
     run = tmp_path / "run"
     args = (
         *("--repo", str(repository), "--echo", "--log-level", "debug", "--audit", str(run / "audit.log")),
@@ -154,7 +154,7 @@ def _denied(server: ServerProcess, files: Files, named: tuple[str, ...], share: 
 
 
 def test_sighup_reloads_valid_files_and_ignores_broken_ones(tmp_path: Path) -> None:
-    files, repository = Files(tmp_path), commit(tmp_path / "repository", V04_EXAMPLE)
+    files, repository = Files(tmp_path), commit(tmp_path / "repository", V1_EXAMPLE)
     args = (
         "--repo",
         str(repository),

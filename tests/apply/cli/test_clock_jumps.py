@@ -15,11 +15,11 @@ from typing import Any
 import pytest
 
 from tests.apply.cli.calling import call
-from tests.apply.cli.real_server import AGENT, TIMEOUT, V04_EXAMPLE, ServerProcess, commit, running, wait_for
+from tests.apply.cli.real_server import AGENT, TIMEOUT, V1_EXAMPLE, ServerProcess, commit, running, wait_for
 from tests.apply.cli.test_substrates import is_serving
 from tests.apply.e2e.client import Client
 from tests.apply.substrate.fake_control import HANG
-from tests.apply.substrate.fake_v0_4 import V04Control
+from tests.apply.substrate.fake_v1 import V1Control
 from tests.apply.substrate.serving import Served, serve
 from tests.support import skip_or_fail
 
@@ -34,7 +34,7 @@ class Scene:
     """A server with an adjustable wall clock, and its fake Substrate."""
 
     server: ServerProcess
-    control: V04Control
+    control: V1Control
     served: Served
     clock: Path
 
@@ -64,7 +64,7 @@ def scene(tmp_path_factory: pytest.TempPathFactory, clock_library: Path) -> Iter
     place = tmp_path_factory.mktemp("jumps")
     clock = place / "clock"
     clock.write_bytes(bytes(8))
-    repository, control = commit(place / "repository", V04_EXAMPLE), V04Control()
+    repository, control = commit(place / "repository", V1_EXAMPLE), V1Control()
     env = {"LD_PRELOAD": str(clock_library), "SHIFTED_CLOCK": str(clock)}
     with serve(control) as (served, port):
         flags = ("--substrate", f"dns:///127.0.0.1:{port}", "--substrate-plaintext")

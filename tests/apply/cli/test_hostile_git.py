@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.apply.cli.real_server import AGENT, TIMEOUT, V04_EXAMPLE, ServerProcess, running, wait_for
+from tests.apply.cli.real_server import AGENT, TIMEOUT, V1_EXAMPLE, ServerProcess, running, wait_for
 from tests.apply.revisions.harness import Upstream, lock_of
 from tests.artifacts.git.backend import git_backend
 from tests.artifacts.git.packs import (
@@ -90,7 +90,7 @@ def scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
     place = tmp_path_factory.mktemp("hostile")
     upstream = Upstream.make(place / "served" / "r")
     upstream.git("config", "uploadpack.allowFilter", "true")
-    upstream.commit(tree(V04_EXAMPLE))
+    upstream.commit(tree(V1_EXAMPLE))
     honest = git_backend(place / "served")
     with serving(honest) as remote:
         args = ("--repo", f"{remote.url}/r", "--ref", "main", "--echo", "--poll", "3600")
@@ -105,7 +105,7 @@ def scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
 def restored(scene: Scene) -> Iterator[Scene]:
     """Restore the normal remote after the test, and check that the server recovers."""
     yield scene
-    scene.upstream.commit(tree(V04_EXAMPLE))
+    scene.upstream.commit(tree(V1_EXAMPLE))
     scene.switch(scene.honest)
     wait_for(lambda: not scene.problem() and scene.serves())
 
@@ -274,7 +274,7 @@ REFS: dict[str, tuple[Callable[[Upstream], str], str]] = {
 def test_ref_must_resolve_to_commit(case: str, tmp_path: Path) -> None:
     make, expected = REFS[case]
     upstream = Upstream.make(tmp_path / "served" / "r")
-    upstream.commit(tree(V04_EXAMPLE))
+    upstream.commit(tree(V1_EXAMPLE))
     with serving(git_backend(tmp_path / "served")) as remote:
         args = ("--repo", f"{remote.url}/r", "--ref", make(upstream), "--echo", "--poll", "3600")
         with running(tmp_path / "run", *args) as server:
@@ -297,7 +297,7 @@ def commit_of(upstream: Upstream, entries: bytes) -> None:
 
 def commit_unsafe_paths(upstream: Upstream) -> None:
     """Commit the example with path traversal names and a symlink loop."""
-    upstream.commit({**tree(V04_EXAMPLE), "a/b": Node(b"../b/a", "link"), "b/a": Node(b"../a/b", "link")})
+    upstream.commit({**tree(V1_EXAMPLE), "a/b": Node(b"../b/a", "link"), "b/a": Node(b"../a/b", "link")})
     root = upstream.git("rev-parse", "main^{tree}")
     data = git(upstream.directory, "cat-file", "tree", root)
     out = bytes.fromhex(upstream.git("rev-parse", "main:rendered"))
@@ -307,7 +307,7 @@ def commit_unsafe_paths(upstream: Upstream) -> None:
 
 def commit_many_files(upstream: Upstream) -> None:
     """Commit the example with 100,000 extra files."""
-    files: dict[str, bytes | Node] = dict(tree(V04_EXAMPLE))
+    files: dict[str, bytes | Node] = dict(tree(V1_EXAMPLE))
     files |= {f"more/{at % 100}/file-{at}": b"%d" % at for at in range(100_000)}
     upstream.commit(files)
 
@@ -324,7 +324,7 @@ def test_unrelated_files_are_ignored(fill: Callable[[Upstream], None], restored:
 
 
 def test_oversized_lock_affects_only_its_pair(restored: Scene) -> None:
-    restored.upstream.commit({**tree(V04_EXAMPLE), lock_of("reviewer"): b"#" * (100 * MIB)})
+    restored.upstream.commit({**tree(V1_EXAMPLE), lock_of("reviewer"): b"#" * (100 * MIB)})
     restored.switch(restored.honest)
     wait_for(lambda: bool(restored.server.pairs()["incident-reviewer"].get("problem")))
     pairs = restored.server.pairs()

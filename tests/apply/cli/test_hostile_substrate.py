@@ -19,9 +19,9 @@ import pytest
 import trustme
 
 from kagent_render.target.messages import ateapi_pb2 as api
-from tests.apply.cli.real_server import AGENT, V04_EXAMPLE, ServerProcess, commit, running, wait_for
+from tests.apply.cli.real_server import AGENT, V1_EXAMPLE, ServerProcess, commit, running, wait_for
 from tests.apply.cli.test_substrates import is_serving
-from tests.apply.substrate.fake_v0_4 import V04Control
+from tests.apply.substrate.fake_v1 import V1Control
 from tests.apply.substrate.serving import Served, serve
 
 pytestmark = pytest.mark.process
@@ -96,7 +96,7 @@ class Scene:
     """A server connected to a fake Substrate through the proxy."""
 
     server: ServerProcess
-    control: V04Control
+    control: V1Control
     served: Served
     switch: Switch
 
@@ -126,8 +126,8 @@ class Scene:
 
 @contextmanager
 def _scene(directory: Path, credentials: Any, *flags: str) -> Iterator[Scene]:
-    control = V04Control()
-    repository = commit(directory / "repository", V04_EXAMPLE)
+    control = V1Control()
+    repository = commit(directory / "repository", V1_EXAMPLE)
     with serve(control, credentials) as (served, port), contextlib.closing(Switch(port)) as switch:
         args = ("--repo", str(repository), "--substrate", f"dns:///localhost:{switch.port}", *flags)
         with running(directory / "run", *args) as server:
@@ -347,7 +347,7 @@ def _authority(directory: Path) -> tuple[trustme.CA, tuple[str, ...]]:
 
 def test_impostor_receives_no_requests(tmp_path: Path) -> None:
     ca, flags = _authority(tmp_path)
-    impostor = V04Control()
+    impostor = V1Control()
     with (
         _scene(tmp_path, _credentials(ca, "localhost"), "--drain", "1", *flags) as scene,
         serve(impostor, _credentials(ca, "other.example")) as (_, port),

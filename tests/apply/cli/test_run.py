@@ -35,7 +35,7 @@ _RUN = (sys.executable, "-m", "kagent_apply.cli.main", "run")
 def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     monkeypatch.delenv("OPENAI_API_KEY", raising=False)
-    assert run("init", "project", "--target", "ateapi/v0.4", cwd=tmp_path).status == 0
+    assert run("init", "project", "--target", "ateapi/v1", cwd=tmp_path).status == 0
     monkeypatch.chdir(tmp_path / "project")
     return tmp_path / "project"
 

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.apply.cli.real_server import AGENT, TIMEOUT, V04_EXAMPLE, ServerProcess, commit, running, wait_for
+from tests.apply.cli.real_server import AGENT, TIMEOUT, V1_EXAMPLE, ServerProcess, commit, running, wait_for
 from tests.postgresql import PostgreSQL
 
 pytestmark = pytest.mark.process
@@ -24,7 +24,7 @@ EARLY = "stopped during startup"
 
 @pytest.fixture(scope="module")
 def repository(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return commit(tmp_path_factory.mktemp("repository"), V04_EXAMPLE)
+    return commit(tmp_path_factory.mktemp("repository"), V1_EXAMPLE)
 
 
 class BlackHole:

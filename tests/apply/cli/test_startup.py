@@ -16,7 +16,7 @@ from syrupy.assertion import SnapshotAssertion
 from tests.apply.cli.real_server import (
     AGENT,
     TIMEOUT,
-    V04_EXAMPLE,
+    V1_EXAMPLE,
     ServerProcess,
     commit,
     get_probe,
@@ -34,7 +34,7 @@ SECRET = "hunter2-is-no-password"
 
 @pytest.fixture(scope="module")
 def repository(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return commit(tmp_path_factory.mktemp("repository"), V04_EXAMPLE)
+    return commit(tmp_path_factory.mktemp("repository"), V1_EXAMPLE)
 
 
 @pytest.fixture(scope="module")

@@ -19,7 +19,7 @@ from tests.apply.cli.calling import call
 from tests.apply.cli.real_server import (
     AGENT,
     TIMEOUT,
-    V04_EXAMPLE,
+    V1_EXAMPLE,
     V1ALPHA1_EXAMPLE,
     ServerProcess,
     commit,
@@ -28,7 +28,7 @@ from tests.apply.cli.real_server import (
 )
 from tests.apply.control_server import serve_control
 from tests.apply.substrate.fake_control import HANG, FakeControl
-from tests.apply.substrate.fake_v0_4 import V04Control
+from tests.apply.substrate.fake_v1 import V1Control
 from tests.apply.substrate.fake_v1alpha1 import V1Alpha1Control
 from tests.apply.substrate.serving import Served, serve
 
@@ -47,17 +47,17 @@ class Version:
 
 
 VERSIONS = {
-    "v0.4-local": Version("ateapi/v0.4", V04_EXAMPLE, V1ALPHA1_EXAMPLE),
-    "v0.4-TLS": Version("ateapi/v0.4", V04_EXAMPLE, V1ALPHA1_EXAMPLE),
-    "v1alpha1": Version("ate.dev/v1alpha1", V1ALPHA1_EXAMPLE, V04_EXAMPLE),
-    "v1alpha1-TLS": Version("ate.dev/v1alpha1", V1ALPHA1_EXAMPLE, V04_EXAMPLE),
+    "v1-local": Version("ateapi/v1", V1_EXAMPLE, V1ALPHA1_EXAMPLE),
+    "v0.4-TLS": Version("ateapi/v1", V1_EXAMPLE, V1ALPHA1_EXAMPLE),
+    "v1alpha1": Version("ate.dev/v1alpha1", V1ALPHA1_EXAMPLE, V1_EXAMPLE),
+    "v1alpha1-TLS": Version("ate.dev/v1alpha1", V1ALPHA1_EXAMPLE, V1_EXAMPLE),
 }
 
 
 @contextmanager
 def _substrate(name: str, directory: Path) -> Iterator[tuple[str, ...]]:
     """Start a Substrate and yield the flags that connect to it."""
-    if name == "v0.4-local":
+    if name == "v1-local":
         control = open_echo(directory / "control")
         server, port = serve_control(control, "127.0.0.1:0")
         try:
@@ -66,7 +66,7 @@ def _substrate(name: str, directory: Path) -> Iterator[tuple[str, ...]]:
             server.stop(None).wait()
             control.close()
         return
-    fake: FakeControl = V1Alpha1Control() if "v1alpha1" in name else V04Control()
+    fake: FakeControl = V1Alpha1Control() if "v1alpha1" in name else V1Control()
     if "TLS" not in name:
         with serve(fake) as (_, port):
             yield ("--substrate", f"dns:///127.0.0.1:{port}", "--substrate-plaintext")
@@ -135,7 +135,7 @@ def test_serves_only_matching_target(tmp_path: Path, name: str) -> None:
 
 
 def test_detects_wrong_api_version(tmp_path: Path) -> None:
-    repository = commit(tmp_path / "repository", V04_EXAMPLE)
+    repository = commit(tmp_path / "repository", V1_EXAMPLE)
     control = V1Alpha1Control()
     with serve(control) as (_, port):
         flags = ("--substrate", f"dns:///127.0.0.1:{port}", "--substrate-plaintext")
@@ -147,8 +147,8 @@ def test_detects_wrong_api_version(tmp_path: Path) -> None:
 
 
 def test_interrupted_creation_resumes_after_restart(tmp_path: Path) -> None:
-    repository = commit(tmp_path / "repository", V04_EXAMPLE)
-    control = V04Control()
+    repository = commit(tmp_path / "repository", V1_EXAMPLE)
+    control = V1Control()
     with serve(control) as (served, port):
         flags = ("--substrate", f"dns:///127.0.0.1:{port}", "--substrate-plaintext")
         args = ("--repo", str(repository), "--state", str(tmp_path / "state"), "--drain", "1", *flags)
@@ -163,7 +163,7 @@ def test_interrupted_creation_resumes_after_restart(tmp_path: Path) -> None:
     assert control.calls.count("CreateActor") == len(control.actors)
 
 
-def _stop_during_creation(server: ServerProcess, control: V04Control, served: Served) -> None:
+def _stop_during_creation(server: ServerProcess, control: V1Control, served: Served) -> None:
     control.fail("ResumeActor", HANG, forever=True)
     args = ("create", *AGENT, "--server", server.address, "--timeout", "8")
     thread = threading.Thread(target=call, args=args)

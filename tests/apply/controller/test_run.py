@@ -86,7 +86,7 @@ def test_requires_wrapped_driver_to_be_ready() -> None:
 
 
 def test_ignores_cluster_for_other_targets() -> None:
-    assert _prepare(target="ateapi/v0.4")
+    assert _prepare(target="ateapi/v1")
 
 
 def test_uses_stale_cache_while_api_server_is_down() -> None:

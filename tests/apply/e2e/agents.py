@@ -17,7 +17,7 @@ def agent(name: str) -> dict[str, Any]:
     return {"namespace": NAMESPACE, "harness": HARNESS, "agent_template": f"incident-{name}"}
 
 
-def upstream(place: Path, example: str = "substrate-v0.4", number: int = 1) -> Upstream:
+def upstream(place: Path, example: str = "substrate-v1", number: int = 1) -> Upstream:
     """Create a repository with one version of an example."""
     created = Upstream.make(place)
     created.commit(edition(number, example))

@@ -18,10 +18,10 @@ from tests.apply.e2e.processes import control, serving
 from tests.apply.revisions.harness import Upstream, edition, revision
 
 CONFIGURATIONS = [
-    ("sqlite", "embedded", "substrate-v0.4"),
-    ("sqlite", "socket", "substrate-v0.4"),
-    ("postgresql", "embedded", "substrate-v0.4"),
-    ("postgresql", "socket", "substrate-v0.4"),
+    ("sqlite", "embedded", "substrate-v1"),
+    ("sqlite", "socket", "substrate-v1"),
+    ("postgresql", "embedded", "substrate-v1"),
+    ("postgresql", "socket", "substrate-v1"),
     ("sqlite", "embedded", "incident"),
 ]
 """The store, Substrate connection and example. The v1alpha1 example needs the local backend."""

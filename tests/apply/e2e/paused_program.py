@@ -20,7 +20,7 @@ from kagent_apply.operations.service import Operations
 from kagent_apply.revisions.status import PairStatus
 from kagent_apply.store.sql import open_store
 from kagent_apply.substrate.transport import GrpcTransport, ReplyT
-from kagent_apply.substrate.v0_4 import V04Driver
+from kagent_apply.substrate.v1 import V1Driver
 from tests.apply.substrate import harness
 
 CREATOR = "alice"
@@ -63,7 +63,7 @@ class OneRevision:
 
 def replica(store: str, address: str, on_call: Callable[[str], None]) -> Operations:
     """Create a replica that uses the shared store and Substrate."""
-    driver = V04Driver(ObservedTransport(address, on_call))
+    driver = V1Driver(ObservedTransport(address, on_call))
     return Operations(open_store(store), OneRevision(), lambda _: driver, limits=LIMITS)
 
 

@@ -62,7 +62,7 @@ def start_server(
 ) -> Iterator[Any]:
     """Yield a factory for servers with separate state."""
     store, _, substrate = configuration.partition("-")
-    upstream = agents.upstream(tmp_path / "repository", "substrate-v0.4")
+    upstream = agents.upstream(tmp_path / "repository", "substrate-v1")
     tokens = tokens_file(tmp_path / "tokens.yaml")
     created: list[KillableServer] = []
 

@@ -25,7 +25,7 @@ from tests.apply.revisions.harness import NAMESPACE, Upstream, edition, revision
 
 pytestmark = pytest.mark.process
 
-EXAMPLE = "substrate-v0.4"
+EXAMPLE = "substrate-v1"
 CALLERS = 400
 NEVER = "00000000-0000-4000-8000-000000000001"
 

@@ -28,7 +28,7 @@ def test_acknowledged_changes_survive_database_crash(tmp_path: Path) -> None:
         arguments += ["--store", database.fresh_database()]
         with serving(tmp_path / "state", *arguments) as process:
             page = actors.from_database(tmp_path / "state" / "substrate")
-            configuration = ("postgresql", "embedded", "substrate-v0.4")
+            configuration = ("postgresql", "embedded", "substrate-v1")
             Deployment(configuration, process.address, upstream, page).until_serving(
                 edition(1, configuration[2])
             )

@@ -44,7 +44,7 @@ def replicas(postgresql_server: PostgreSQL, tmp_path_factory: pytest.TempPathFac
         arguments += ["--store", postgresql_server.fresh_database()]
         arguments += ["--substrate", f"dns:///{substrate.address}", "--substrate-plaintext"]
         with serving(place / "one", *arguments) as one, serving(place / "two", *arguments) as two:
-            configuration = ("postgresql", "socket", "substrate-v0.4")
+            configuration = ("postgresql", "socket", "substrate-v1")
             page = actors.from_server(substrate.address)
             deployments = (
                 Deployment(configuration, one.address, upstream, page),

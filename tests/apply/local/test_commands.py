@@ -81,7 +81,7 @@ def test_missing_images_are_deduplicated() -> None:
     assert parse_commands({_DIGEST: ["run"]}).missing([IMAGE, _OTHER, _OTHER]) == (_OTHER,)
 
 
-@pytest.mark.parametrize("example", ["incident", "substrate-v0.4"])
+@pytest.mark.parametrize("example", ["incident", "substrate-v1"])
 def test_lists_images_for_both_targets(example: str) -> None:
     for path in (REPOSITORY / "examples" / example / "rendered").rglob("actortemplates/*.yaml"):
         (image,) = list_images(yaml.safe_load(path.read_text()))
@@ -95,9 +95,7 @@ def test_manifest_without_containers_has_no_images(manifest: dict[str, Any]) -> 
 
 def test_environment_uses_local_ports() -> None:
     path = next(
-        (REPOSITORY / "examples/substrate-v0.4/rendered").rglob(
-            "incident-coordinator-python-runtime-[0-9a-f]*"
-        )
+        (REPOSITORY / "examples/substrate-v1/rendered").rglob("incident-coordinator-python-runtime-[0-9a-f]*")
     )
     sent = read_template(yaml.safe_load(path.read_text()))
     assert isinstance(sent, ateapi_pb2.ActorTemplate)

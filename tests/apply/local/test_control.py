@@ -302,7 +302,7 @@ def test_directory_is_private(tmp_path: Path) -> None:
 
 
 def _committed() -> list[Path]:
-    return sorted((REPOSITORY / "examples" / "substrate-v0.4" / "rendered").rglob("actortemplates/*.yaml"))
+    return sorted((REPOSITORY / "examples" / "substrate-v1" / "rendered").rglob("actortemplates/*.yaml"))
 
 
 @pytest.mark.parametrize("path", _committed(), ids=lambda path: path.stem)

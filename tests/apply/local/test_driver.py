@@ -27,9 +27,9 @@ _ROOT = "incident-coordinator-python-runtime-"
 _V1ALPHA1 = _manifest("incident", f"{_ROOT}[0-9a-f]")
 
 
-def test_conversion_matches_v04_rendering_on_shared_fields(echo: Client) -> None:
+def test_conversion_matches_v1_rendering_on_shared_fields(echo: Client) -> None:
     got = from_custom_resource(_V1ALPHA1)
-    wanted = read_template(_manifest("substrate-v0.4", f"{_ROOT}[0-9a-f]"))
+    wanted = read_template(_manifest("substrate-v1", f"{_ROOT}[0-9a-f]"))
     assert isinstance(wanted, ateapi_pb2.ActorTemplate)
     echo.atespace(got.metadata.atespace)
     created = echo.template(got)

@@ -60,7 +60,7 @@ def revision(members: int) -> PreparedRevision:
     return PreparedRevision(
         AGENT,
         f"sha256:{members:064}",
-        "ateapi/v0.4",
+        "ateapi/v1",
         {"team": "payments"},
         tuple(PreparedMember(path, f"triage-{index}", "", b"") for index, path in enumerate(PATHS[:members])),
     )

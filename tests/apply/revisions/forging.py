@@ -13,7 +13,7 @@ from kagent_render.formats.yaml_writer import dump_yaml
 from kagent_render.lock.io import dump_lock, seal_lock
 from kagent_render.lock.model import Lock
 from kagent_render.target import ate_v1alpha1
-from kagent_render.target.ateapi_v0_4 import _heading, _resource
+from kagent_render.target.ateapi_v1 import _heading, _resource
 from kagent_render.target.base import identity_hash
 from tests.apply.revisions.harness import HARNESS, NAMESPACE, Edit, directory, lock_of, read
 

@@ -288,7 +288,7 @@ def test_total_revision_size_is_limited(tmp_path: Path, monkeypatch: pytest.Monk
 
 
 def test_served_revision_matches_lock(tmp_path: Path) -> None:
-    for example in ("incident", "substrate-v0.4"):
+    for example in ("incident", "substrate-v1"):
         files = edition(1, example)
         upstream = MemoryRepository()
         upstream.commit(files)
@@ -357,7 +357,7 @@ FORGED: dict[str, tuple[Edit, str]] = {
 def test_rejects_forged_revision_with_valid_digests(case: str, tmp_path: Path) -> None:
     edit, expected_text = FORGED[case]
     upstream = MemoryRepository()
-    files = edition(1, "substrate-v0.4")
+    files = edition(1, "substrate-v1")
     upstream.commit(edited(files, edit))
     running = IndexHarness(upstream, tmp_path / "cache").refresh()
     assert running.serving(files) == {name: None if name == "researcher" else 0 for name in PAIRS}

@@ -133,7 +133,7 @@ def test_ready_revision_is_not_prepared_again(tmp_path: Path) -> None:
 def test_wrong_target_is_reported_as_pair_problem(tmp_path: Path) -> None:
     class SingleTarget(Substrate):
         def prepare(self, revision: PreparedRevision, timeout: float) -> bool:
-            if revision.target != "ateapi/v0.4":
+            if revision.target != "ateapi/v1":
                 raise DriverRejectedError(f"this Substrate takes no `{revision.target}`", "render for it")
             return True
 
@@ -142,12 +142,12 @@ def test_wrong_target_is_reported_as_pair_problem(tmp_path: Path) -> None:
     running = IndexHarness(upstream, tmp_path / "cache", SingleTarget()).refresh()
     assert running.serving(edition(1)) == dict.fromkeys(PAIRS)
     assert "takes no `ate.dev/v1alpha1`" in running.problem("researcher")
-    upstream.commit(edition(1, "substrate-v0.4"))
-    assert running.refresh().serving(edition(1, "substrate-v0.4")) == EVERY
+    upstream.commit(edition(1, "substrate-v1"))
+    assert running.refresh().serving(edition(1, "substrate-v1")) == EVERY
 
 
 def fake_revision(number: int) -> PreparedRevision:
-    return PreparedRevision(AgentName("a", "h", f"t{number}"), f"sha256:{number:064}", "ateapi/v0.4", {}, ())
+    return PreparedRevision(AgentName("a", "h", f"t{number}"), f"sha256:{number:064}", "ateapi/v1", {}, ())
 
 
 def test_all_pairs_back_off_during_outage() -> None:

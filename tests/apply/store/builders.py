@@ -44,7 +44,7 @@ def revision(
         PreparedMember("", f"triage-{end}", f"{digest}-a", b"\0manifest\xff", EGRESS),
         PreparedMember("find/logs", f"triage-find-logs-{end}", f"{digest}-b", b"manifest\n"),
     )
-    return PreparedRevision(agent, digest, "ateapi/v0.4", LABELS if labels is None else labels, members)
+    return PreparedRevision(agent, digest, "ateapi/v1", LABELS if labels is None else labels, members)
 
 
 def new_id() -> str:

@@ -10,11 +10,11 @@ import pytest
 
 from kagent_apply.model.instance import AgentName, PreparedMember, PreparedRevision
 from kagent_apply.substrate.driver import Actor, ActorDriver, ActorName, ActorState
-from kagent_apply.substrate.v0_4 import V04Driver
+from kagent_apply.substrate.v1 import V1Driver
 from kagent_apply.substrate.v1alpha1 import V1Alpha1Driver
 from kagent_render.formats.yaml_writer import dump_yaml
 from tests.apply.substrate.fake_control import FakeClock, FakeControl, FakeTransport
-from tests.apply.substrate.fake_v0_4 import V04Control
+from tests.apply.substrate.fake_v1 import V1Control
 from tests.apply.substrate.fake_v1alpha1 import V1Alpha1Control
 from tests.support import REPOSITORY
 
@@ -27,7 +27,7 @@ RULES: tuple[Mapping[str, Any], ...] = (
 )
 
 
-EXAMPLE = REPOSITORY / "examples/substrate-v0.4/rendered/agent-team/python-runtime/incident-coordinator"
+EXAMPLE = REPOSITORY / "examples/substrate-v1/rendered/agent-team/python-runtime/incident-coordinator"
 
 TIMEOUT = 10.0
 GET = "GetActor"
@@ -52,7 +52,7 @@ def member(document: Mapping[str, Any] = DOCUMENT, **fields: Any) -> PreparedMem
     return PreparedMember(manifest=dump_yaml(document).encode(), **values)
 
 
-def revision(*members: PreparedMember, target: str = "ateapi/v0.4") -> PreparedRevision:
+def revision(*members: PreparedMember, target: str = "ateapi/v1") -> PreparedRevision:
     agent = AgentName("team", "python", "triage")
     return PreparedRevision(agent, "sha256:" + "1" * 64, target, {}, members or (member(),))
 
@@ -87,12 +87,12 @@ class DriverHarness:
 
     @property
     def target(self) -> str:
-        return "ateapi/v0.4" if isinstance(self.driver, V04Driver) else "ate.dev/v1alpha1"
+        return "ateapi/v1" if isinstance(self.driver, V1Driver) else "ate.dev/v1alpha1"
 
     def put(self, state: int) -> None:
         """Set the actor's state on the server."""
         actor = self.control.actors[KEY]
-        if isinstance(self.control, V04Control):
+        if isinstance(self.control, V1Control):
             actor.status.state = state
         else:
             actor.status = state
@@ -102,8 +102,8 @@ def make_harness(control: FakeControl, *, probed: bool = True) -> DriverHarness:
     """Create the matching driver for a fake server, by default with the version check already done."""
     clock = FakeClock()
     transport = FakeTransport(control, clock)
-    is_v04 = isinstance(control, V04Control)
-    driver = V04Driver(transport, clock) if is_v04 else V1Alpha1Driver(transport, clock)
+    is_v1 = isinstance(control, V1Control)
+    driver = V1Driver(transport, clock) if is_v1 else V1Alpha1Driver(transport, clock)
     if probed:
         driver.ping(1)
         control.calls.clear()
@@ -111,11 +111,11 @@ def make_harness(control: FakeControl, *, probed: bool = True) -> DriverHarness:
 
 
 @pytest.fixture
-def v04() -> DriverHarness:
-    return make_harness(V04Control())
+def v1() -> DriverHarness:
+    return make_harness(V1Control())
 
 
-@pytest.fixture(params=[V04Control, V1Alpha1Control], ids=["v04", "v1alpha1"])
+@pytest.fixture(params=[V1Control, V1Alpha1Control], ids=["v1", "v1alpha1"])
 def each_api(request: pytest.FixtureRequest) -> DriverHarness:
     return make_harness(request.param())
 

@@ -9,9 +9,9 @@ import pytest
 from kagent_apply.model.errors import ActorGoneError, DriverUnavailableError
 from kagent_apply.substrate.driver import ActorState
 from tests.apply.substrate.fake_control import HANG, Fault, states_in_turn
-from tests.apply.substrate.harness import GET, TIMEOUT, DriverHarness, each_api, member, state_number, v04
+from tests.apply.substrate.harness import GET, TIMEOUT, DriverHarness, each_api, member, state_number, v1
 
-__all__ = ["each_api", "v04"]
+__all__ = ["each_api", "v1"]
 
 
 @pytest.mark.parametrize(
@@ -26,62 +26,62 @@ __all__ = ["each_api", "v04"]
     ],
 )
 def test_stuck_actor_times_out_without_flooding_server(
-    v04: DriverHarness, action: str, stuck: ActorState
+    v1: DriverHarness, action: str, stuck: ActorState
 ) -> None:
-    actor = v04.create_actor(state_number(stuck))
-    v04.control.next_state = lambda _: state_number(stuck)
-    v04.control.ends = dict.fromkeys(v04.control.ends, state_number(stuck))
+    actor = v1.create_actor(state_number(stuck))
+    v1.control.next_state = lambda _: state_number(stuck)
+    v1.control.ends = dict.fromkeys(v1.control.ends, state_number(stuck))
     with pytest.raises(DriverUnavailableError, match=f"is still `{stuck}`"):
-        getattr(v04.driver, action)(actor, TIMEOUT)
-    assert TIMEOUT * 0.8 < v04.clock.now() <= TIMEOUT
-    calls = v04.control.take_calls()
+        getattr(v1.driver, action)(actor, TIMEOUT)
+    assert TIMEOUT * 0.8 < v1.clock.now() <= TIMEOUT
+    calls = v1.control.take_calls()
     assert len(calls) - calls.count(GET) <= 1
     assert calls.count(GET) < 40
 
 
 @pytest.mark.parametrize("passing", [ActorState.PAUSING, ActorState.REVERTING])
 @pytest.mark.parametrize("action", ["resume", "suspend"])
-def test_waits_for_transitional_state(v04: DriverHarness, action: str, passing: ActorState) -> None:
-    actor = v04.create_actor(state_number(passing))
+def test_waits_for_transitional_state(v1: DriverHarness, action: str, passing: ActorState) -> None:
+    actor = v1.create_actor(state_number(passing))
     turn = map(state_number, [passing, passing, ActorState.PAUSED])
-    v04.control.next_state = states_in_turn(turn)
-    v04.control.ends = {"ResumeActor": 2, "SuspendActor": 4}
-    moved = getattr(v04.driver, action)(actor, TIMEOUT)
+    v1.control.next_state = states_in_turn(turn)
+    v1.control.ends = {"ResumeActor": 2, "SuspendActor": 4}
+    moved = getattr(v1.driver, action)(actor, TIMEOUT)
     assert moved.state is (ActorState.RUNNING if action == "resume" else ActorState.SUSPENDED)
 
 
 @pytest.mark.parametrize("action", ["resume", "suspend"])
-def test_only_polls_after_transition_is_accepted(v04: DriverHarness, action: str) -> None:
+def test_only_polls_after_transition_is_accepted(v1: DriverHarness, action: str) -> None:
     begin, halfway, goal_state = (
         (ActorState.SUSPENDED, ActorState.RESUMING, ActorState.RUNNING)
         if action == "resume"
         else (ActorState.RUNNING, ActorState.SUSPENDING, ActorState.SUSPENDED)
     )
-    actor = v04.create_actor(state_number(begin))
-    v04.control.next_state = states_in_turn(map(state_number, [halfway, halfway, goal_state]))
-    v04.control.ends = dict.fromkeys(v04.control.ends, state_number(halfway))
-    assert getattr(v04.driver, action)(actor, TIMEOUT).state is goal_state
+    actor = v1.create_actor(state_number(begin))
+    v1.control.next_state = states_in_turn(map(state_number, [halfway, halfway, goal_state]))
+    v1.control.ends = dict.fromkeys(v1.control.ends, state_number(halfway))
+    assert getattr(v1.driver, action)(actor, TIMEOUT).state is goal_state
     method = "ResumeActor" if action == "resume" else "SuspendActor"
-    assert v04.control.take_calls() == [method, GET, GET, GET]
+    assert v1.control.take_calls() == [method, GET, GET, GET]
 
 
-def test_returns_actor_that_crashes_during_transition(v04: DriverHarness) -> None:
-    actor = v04.create_actor()
-    v04.control.ends["ResumeActor"] = state_number(ActorState.CRASHED)
-    v04.control.fail("ResumeActor", Fault("ABORTED", "actor crashed", late=True))
-    assert v04.driver.resume(actor, TIMEOUT).state is ActorState.CRASHED
+def test_returns_actor_that_crashes_during_transition(v1: DriverHarness) -> None:
+    actor = v1.create_actor()
+    v1.control.ends["ResumeActor"] = state_number(ActorState.CRASHED)
+    v1.control.fail("ResumeActor", Fault("ABORTED", "actor crashed", late=True))
+    assert v1.driver.resume(actor, TIMEOUT).state is ActorState.CRASHED
 
 
-def test_waits_for_full_worker_pool(v04: DriverHarness) -> None:
-    actor = v04.create_actor()
+def test_waits_for_full_worker_pool(v1: DriverHarness) -> None:
+    actor = v1.create_actor()
     full = Fault("FAILED_PRECONDITION", "no free workers available")
-    v04.control.fail("ResumeActor", full, forever=True)
+    v1.control.fail("ResumeActor", full, forever=True)
     with pytest.raises(DriverUnavailableError, match="no free workers available") as caught:
-        v04.driver.resume(actor, TIMEOUT)
+        v1.driver.resume(actor, TIMEOUT)
     assert "replicas" in caught.value.hint
-    assert v04.clock.now() > TIMEOUT * 0.8
-    v04.control.fail("ResumeActor", full, full)
-    assert v04.driver.resume(actor, TIMEOUT).state is ActorState.RUNNING
+    assert v1.clock.now() > TIMEOUT * 0.8
+    v1.control.fail("ResumeActor", full, full)
+    assert v1.driver.resume(actor, TIMEOUT).state is ActorState.RUNNING
 
 
 @pytest.mark.parametrize("action", ["resume", "suspend"])
@@ -95,22 +95,22 @@ def test_hanging_call_leaves_time_for_read_back(each_api: DriverHarness, action:
     assert each_api.control.take_calls() == [method, GET]
 
 
-def test_missing_dependency_is_retryable(v04: DriverHarness) -> None:
-    actor = v04.create_actor(state_number(ActorState.SUSPENDING))
-    v04.control.fail("ResumeActor", Fault("NOT_FOUND", "no snapshot"), forever=True)
+def test_missing_dependency_is_retryable(v1: DriverHarness) -> None:
+    actor = v1.create_actor(state_number(ActorState.SUSPENDING))
+    v1.control.fail("ResumeActor", Fault("NOT_FOUND", "no snapshot"), forever=True)
     with pytest.raises(DriverUnavailableError, match="no snapshot"):
-        v04.driver.resume(actor, TIMEOUT)
-    assert v04.control.take_calls() == ["ResumeActor", GET]
+        v1.driver.resume(actor, TIMEOUT)
+    assert v1.control.take_calls() == ["ResumeActor", GET]
 
 
-def test_restrict_detects_vanished_actor(v04: DriverHarness) -> None:
-    actor = v04.create_actor()
-    message, create = v04.control.handlers["CreateActorEgressPolicy"]
+def test_restrict_detects_vanished_actor(v1: DriverHarness) -> None:
+    actor = v1.create_actor()
+    message, create = v1.control.handlers["CreateActorEgressPolicy"]
 
     def vanish(request: Any) -> Any:
-        v04.control.actors.clear()
+        v1.control.actors.clear()
         return create(request)
 
-    v04.control.handlers["CreateActorEgressPolicy"] = (message, vanish)
+    v1.control.handlers["CreateActorEgressPolicy"] = (message, vanish)
     with pytest.raises(ActorGoneError):
-        v04.driver.restrict(actor, member(), TIMEOUT)
+        v1.driver.restrict(actor, member(), TIMEOUT)

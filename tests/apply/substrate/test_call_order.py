@@ -7,7 +7,7 @@ import pytest
 from kagent_apply.model.errors import DriverRejectedError
 from kagent_apply.substrate.driver import ActorState
 from tests.apply.substrate.fake_control import Fault, states_in_turn
-from tests.apply.substrate.fake_v0_4 import V04Control
+from tests.apply.substrate.fake_v1 import V1Control
 from tests.apply.substrate.fake_v1alpha1 import V1Alpha1Control
 from tests.apply.substrate.harness import (
     DOCUMENT,
@@ -19,10 +19,10 @@ from tests.apply.substrate.harness import (
     member,
     revision,
     state_number,
-    v04,
+    v1,
 )
 
-__all__ = ["each_api", "v04"]
+__all__ = ["each_api", "v1"]
 
 LOST = Fault("UNAVAILABLE", "connection reset", late=True)
 """The call takes effect, but its response is lost."""
@@ -31,7 +31,7 @@ DOWN = Fault("UNAVAILABLE", "connection refused")
 
 
 def test_first_call_checks_api_version() -> None:
-    control = V04Control()
+    control = V1Control()
     harness = make_harness(control, probed=False)
     harness.driver.actor(NAME, 1)
     assert control.take_calls() == ["GetActorTemplate", "GetActor"]
@@ -45,34 +45,34 @@ def test_v1alpha1_version_check_uses_two_probes() -> None:
     assert control.take_calls() == ["GetActorTemplate", "GetAtespace", "GetActor"]
 
 
-def test_prepare_creates_atespace_then_templates(v04: DriverHarness) -> None:
+def test_prepare_creates_atespace_then_templates(v1: DriverHarness) -> None:
     second = member({**DOCUMENT, "metadata": {"atespace": "team", "name": "second"}}, actor_template="second")
     both = revision(member(), second)
-    v04.control.golden = False
-    assert not v04.driver.prepare(both, 1)
+    v1.control.golden = False
+    assert not v1.driver.prepare(both, 1)
     one = ["GetActorTemplate", "CreateActorTemplate"]
-    assert v04.control.take_calls() == ["CreateAtespace", *one, *one]
-    v04.control.golden = True
-    assert v04.driver.prepare(both, 1)
-    assert v04.control.take_calls() == ["GetActorTemplate", "GetActorTemplate"]
+    assert v1.control.take_calls() == ["CreateAtespace", *one, *one]
+    v1.control.golden = True
+    assert v1.driver.prepare(both, 1)
+    assert v1.control.take_calls() == ["GetActorTemplate", "GetActorTemplate"]
 
 
-def test_prepare_recreates_atespace_when_template_is_missing(v04: DriverHarness) -> None:
-    v04.driver.prepare(revision(), 1)
-    v04.control.templates.clear()
-    v04.control.take_calls()
-    v04.driver.prepare(revision(), 1)
-    assert v04.control.take_calls() == ["GetActorTemplate", "CreateAtespace", "CreateActorTemplate"]
+def test_prepare_recreates_atespace_when_template_is_missing(v1: DriverHarness) -> None:
+    v1.driver.prepare(revision(), 1)
+    v1.control.templates.clear()
+    v1.control.take_calls()
+    v1.driver.prepare(revision(), 1)
+    assert v1.control.take_calls() == ["GetActorTemplate", "CreateAtespace", "CreateActorTemplate"]
 
 
-def test_prepare_recreates_atespace_after_error(v04: DriverHarness) -> None:
-    v04.driver.prepare(revision(), 1)
-    v04.control.fail("GetActorTemplate", Fault("FAILED_PRECONDITION", "no atespace"))
+def test_prepare_recreates_atespace_after_error(v1: DriverHarness) -> None:
+    v1.driver.prepare(revision(), 1)
+    v1.control.fail("GetActorTemplate", Fault("FAILED_PRECONDITION", "no atespace"))
     with pytest.raises(DriverRejectedError):
-        v04.driver.prepare(revision(), 1)
-    v04.control.take_calls()
-    v04.driver.prepare(revision(), 1)
-    assert v04.control.take_calls() == ["CreateAtespace", "GetActorTemplate"]
+        v1.driver.prepare(revision(), 1)
+    v1.control.take_calls()
+    v1.driver.prepare(revision(), 1)
+    assert v1.control.take_calls() == ["CreateAtespace", "GetActorTemplate"]
 
 
 def test_v1alpha1_prepare_creates_only_atespace() -> None:
@@ -105,12 +105,12 @@ def test_create_reads_back_before_retrying(
     assert len(each_api.control.actors) == 1
 
 
-def test_create_returns_existing_actor_with_any_template(v04: DriverHarness) -> None:
-    created = v04.create_actor()
-    v04.control.actors[NAME.atespace, NAME.name].actor_template.name = "another"
-    found = v04.driver.create(NAME, member(), 1)
+def test_create_returns_existing_actor_with_any_template(v1: DriverHarness) -> None:
+    created = v1.create_actor()
+    v1.control.actors[NAME.atespace, NAME.name].actor_template.name = "another"
+    found = v1.driver.create(NAME, member(), 1)
     assert (found.uid, found.actor_template) == (created.uid, "another")
-    assert v04.control.take_calls() == ["CreateActor", "GetActor"]
+    assert v1.control.take_calls() == ["CreateActor", "GetActor"]
 
 
 GET, RESUME, SUSPEND = "GetActor", "ResumeActor", "SuspendActor"
@@ -134,22 +134,22 @@ MOVES: list[tuple[str, ActorState, list[str]]] = [
 
 @pytest.mark.parametrize("state", list(ActorState))
 @pytest.mark.parametrize("method", ["resume", "suspend"])
-def test_transition_succeeds_from_stale_state(v04: DriverHarness, method: str, state: ActorState) -> None:
-    seen = v04.create_actor(state_number(state))
+def test_transition_succeeds_from_stale_state(v1: DriverHarness, method: str, state: ActorState) -> None:
+    seen = v1.create_actor(state_number(state))
     goal_state = ActorState.RUNNING if method == "resume" else ActorState.SUSPENDED
     for now in (ActorState.RUNNING, ActorState.SUSPENDED, ActorState.PAUSED, ActorState.CRASHED):
-        v04.put(state_number(now))
-        moved = getattr(v04.driver, method)(seen, 10)
+        v1.put(state_number(now))
+        moved = getattr(v1.driver, method)(seen, 10)
         assert moved.state is (now if now is ActorState.CRASHED else goal_state)
 
 
 @pytest.mark.parametrize(("method", "state", "calls"), MOVES)
 def test_calls_depend_on_actor_state(
-    v04: DriverHarness, method: str, state: ActorState, calls: list[str]
+    v1: DriverHarness, method: str, state: ActorState, calls: list[str]
 ) -> None:
-    actor = v04.create_actor(state_number(state))
-    moved = getattr(v04.driver, method)(actor, 10)
-    assert v04.control.take_calls() == calls
+    actor = v1.create_actor(state_number(state))
+    moved = getattr(v1.driver, method)(actor, 10)
+    assert v1.control.take_calls() == calls
     goal_state = ActorState.RUNNING if method == "resume" else ActorState.SUSPENDED
     assert moved.state is (state if state is ActorState.CRASHED else goal_state)
     assert moved.uid == actor.uid
@@ -165,29 +165,29 @@ def test_calls_depend_on_actor_state(
     ],
 )
 def test_persistent_rejection_is_raised(
-    v04: DriverHarness, method: str, state: ActorState, calls: list[str]
+    v1: DriverHarness, method: str, state: ActorState, calls: list[str]
 ) -> None:
-    actor = v04.create_actor(state_number(state))
+    actor = v1.create_actor(state_number(state))
     for name in (RESUME, SUSPEND):
-        v04.control.fail(name, REFUSED, forever=True)
+        v1.control.fail(name, REFUSED, forever=True)
     with pytest.raises(DriverRejectedError, match="prerequisite not met"):
-        getattr(v04.driver, method)(actor, 10)
-    assert v04.control.take_calls() == calls
+        getattr(v1.driver, method)(actor, 10)
+    assert v1.control.take_calls() == calls
 
 
-def test_rejection_is_ignored_if_state_has_changed(v04: DriverHarness) -> None:
-    actor = v04.create_actor(state_number(ActorState.RUNNING))
+def test_rejection_is_ignored_if_state_has_changed(v1: DriverHarness) -> None:
+    actor = v1.create_actor(state_number(ActorState.RUNNING))
     passed = map(state_number, [ActorState.SUSPENDING, ActorState.SUSPENDED])
-    v04.control.next_state = states_in_turn(passed)
-    v04.control.fail(SUSPEND, REFUSED, forever=True)
-    assert v04.driver.suspend(actor, 10).state is ActorState.SUSPENDED
+    v1.control.next_state = states_in_turn(passed)
+    v1.control.fail(SUSPEND, REFUSED, forever=True)
+    assert v1.driver.suspend(actor, 10).state is ActorState.SUSPENDED
 
 
 @pytest.mark.parametrize("state", [ActorState.CRASHED, ActorState.DELETING])
-def test_deletes_crashed_or_deleting_actor(v04: DriverHarness, state: ActorState) -> None:
-    actor = v04.create_actor(state_number(state))
-    v04.driver.delete(actor, 10)
-    assert v04.control.take_calls() == [GET, "DeleteActor"]
+def test_deletes_crashed_or_deleting_actor(v1: DriverHarness, state: ActorState) -> None:
+    actor = v1.create_actor(state_number(state))
+    v1.driver.delete(actor, 10)
+    assert v1.control.take_calls() == [GET, "DeleteActor"]
 
 
 @pytest.mark.parametrize(
@@ -244,31 +244,31 @@ CREATE_POLICY, GET_POLICY, UPDATE_POLICY = (
     ],
 )
 def test_restrict_verifies_actor_before_and_after(
-    v04: DriverHarness, faults: list[Fault], calls: list[str]
+    v1: DriverHarness, faults: list[Fault], calls: list[str]
 ) -> None:
-    actor = v04.create_actor()
-    v04.control.fail(CREATE_POLICY, *faults)
-    v04.driver.restrict(actor, member(), 10)
-    assert v04.control.take_calls() == calls
-    v04.driver.restrict(actor, member(), 10)
-    assert v04.control.take_calls() == [GET, CREATE_POLICY, GET_POLICY, GET]
+    actor = v1.create_actor()
+    v1.control.fail(CREATE_POLICY, *faults)
+    v1.driver.restrict(actor, member(), 10)
+    assert v1.control.take_calls() == calls
+    v1.driver.restrict(actor, member(), 10)
+    assert v1.control.take_calls() == [GET, CREATE_POLICY, GET_POLICY, GET]
 
 
-def test_restrict_replaces_different_policy(v04: DriverHarness) -> None:
-    actor = v04.create_actor()
-    v04.driver.restrict(actor, member(egress=()), 10)
-    v04.control.calls.clear()
-    v04.control.fail(UPDATE_POLICY, Fault("ABORTED", "version conflict"), LOST)
-    v04.driver.restrict(actor, member(), 10)
+def test_restrict_replaces_different_policy(v1: DriverHarness) -> None:
+    actor = v1.create_actor()
+    v1.driver.restrict(actor, member(egress=()), 10)
+    v1.control.calls.clear()
+    v1.control.fail(UPDATE_POLICY, Fault("ABORTED", "version conflict"), LOST)
+    v1.driver.restrict(actor, member(), 10)
     again = [UPDATE_POLICY, GET_POLICY]
-    assert v04.control.take_calls() == [GET, CREATE_POLICY, GET_POLICY, *again, *again, GET]
-    assert len(v04.control.policies[NAME.atespace, NAME.name].rules) == 2
+    assert v1.control.take_calls() == [GET, CREATE_POLICY, GET_POLICY, *again, *again, GET]
+    assert len(v1.control.policies[NAME.atespace, NAME.name].rules) == 2
 
 
-def test_restrict_without_egress_sends_nothing(v04: DriverHarness) -> None:
-    actor = v04.create_actor()
-    v04.driver.restrict(actor, member(egress=None), 1)
-    assert not v04.control.take_calls()
+def test_restrict_without_egress_sends_nothing(v1: DriverHarness) -> None:
+    actor = v1.create_actor()
+    v1.driver.restrict(actor, member(egress=None), 1)
+    assert not v1.control.take_calls()
 
 
 def test_v1alpha1_sends_no_policy_or_template_calls() -> None:
@@ -288,14 +288,14 @@ def test_v1alpha1_sends_no_policy_or_template_calls() -> None:
     ],
 )
 def test_delete_template_reads_before_each_attempt(
-    v04: DriverHarness, faults: list[Fault], calls: list[str]
+    v1: DriverHarness, faults: list[Fault], calls: list[str]
 ) -> None:
-    v04.driver.prepare(revision(), 1)
-    v04.control.calls.clear()
-    v04.control.fail("DeleteActorTemplate", *faults)
-    v04.driver.delete_template("team", TEMPLATE, 10)
-    assert v04.control.take_calls() == calls
-    assert not v04.control.templates
+    v1.driver.prepare(revision(), 1)
+    v1.control.calls.clear()
+    v1.control.fail("DeleteActorTemplate", *faults)
+    v1.driver.delete_template("team", TEMPLATE, 10)
+    assert v1.control.take_calls() == calls
+    assert not v1.control.templates
 
 
 def test_ping_is_not_cached(each_api: DriverHarness) -> None:

@@ -10,12 +10,12 @@ from hypothesis import given, settings
 from hypothesis import strategies as some
 
 from kagent_apply.model.errors import DriverRejectedError
-from kagent_apply.substrate.v0_4 import rule_set
+from kagent_apply.substrate.v1 import rule_set
 from kagent_render.target.messages import ateapi_pb2 as api
-from tests.apply.substrate.harness import KEY, RULES, DriverHarness, member, v04
+from tests.apply.substrate.harness import KEY, RULES, DriverHarness, member, v1
 from tests.target.wire import number
 
-__all__ = ["v04"]
+__all__ = ["v1"]
 
 HOSTS = some.lists(some.sampled_from(["a.example", "b.example", "*.c.example"]), min_size=1, unique=True)
 PORTS = some.lists(some.integers(1, 9), max_size=3, unique=True)
@@ -118,31 +118,29 @@ def test_different_rules_compare_unequal(one: api.EgressRule, other: api.EgressR
         lambda policy: policy.rules[0].https.hostnames.append("evil.example.com"),
     ],
 )
-def test_rejects_server_that_stores_different_rules(
-    v04: DriverHarness, change: Callable[[Any], None]
-) -> None:
-    actor = v04.create_actor()
-    v04.control.changed["CreateActorEgressPolicy"] = change
+def test_rejects_server_that_stores_different_rules(v1: DriverHarness, change: Callable[[Any], None]) -> None:
+    actor = v1.create_actor()
+    v1.control.changed["CreateActorEgressPolicy"] = change
     with pytest.raises(DriverRejectedError, match="differs"):
-        v04.driver.restrict(actor, member(), 1)
+        v1.driver.restrict(actor, member(), 1)
 
 
-def test_widened_policy_is_restored(v04: DriverHarness) -> None:
-    actor = v04.create_actor()
-    v04.driver.restrict(actor, member(), 1)
-    v04.control.policies[KEY].rules.add().https.hostnames.append("evil.example.com")
-    v04.driver.restrict(actor, member(), 1)
-    assert len(v04.control.policies[KEY].rules) == len(RULES)
+def test_widened_policy_is_restored(v1: DriverHarness) -> None:
+    actor = v1.create_actor()
+    v1.driver.restrict(actor, member(), 1)
+    v1.control.policies[KEY].rules.add().https.hostnames.append("evil.example.com")
+    v1.driver.restrict(actor, member(), 1)
+    assert len(v1.control.policies[KEY].rules) == len(RULES)
 
 
-def test_empty_rules_create_empty_policy(v04: DriverHarness) -> None:
-    actor = v04.create_actor()
-    v04.driver.restrict(actor, member(egress=()), 1)
-    assert not v04.control.policies[KEY].rules
+def test_empty_rules_create_empty_policy(v1: DriverHarness) -> None:
+    actor = v1.create_actor()
+    v1.driver.restrict(actor, member(egress=()), 1)
+    assert not v1.control.policies[KEY].rules
 
 
-def test_invalid_rules_are_rejected_before_any_call(v04: DriverHarness) -> None:
-    actor = v04.create_actor()
+def test_invalid_rules_are_rejected_before_any_call(v1: DriverHarness) -> None:
+    actor = v1.create_actor()
     with pytest.raises(DriverRejectedError, match=r"`\[0\]\.https\.hostname`"):
-        v04.driver.restrict(actor, member(egress=({"https": {"hostname": ["a"]}},)), 1)
-    assert not v04.control.calls
+        v1.driver.restrict(actor, member(egress=({"https": {"hostname": ["a"]}},)), 1)
+    assert not v1.control.calls

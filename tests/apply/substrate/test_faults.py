@@ -17,7 +17,7 @@ from kagent_apply.model.errors import (
 )
 from kagent_apply.substrate.driver import ActorState
 from tests.apply.substrate.fake_control import HANG, Fault
-from tests.apply.substrate.fake_v0_4 import V04Control
+from tests.apply.substrate.fake_v1 import V1Control
 from tests.apply.substrate.harness import (
     GET,
     KEY,
@@ -29,10 +29,10 @@ from tests.apply.substrate.harness import (
     make_harness,
     revision,
     state_number,
-    v04,
+    v1,
 )
 
-__all__ = ["each_api", "v04"]
+__all__ = ["each_api", "v1"]
 
 TRANSIENT_CODES = (
     "UNAVAILABLE",
@@ -56,29 +56,29 @@ READ_BACK_METHODS = {"create": "GetActor", "restrict": "GetActorEgressPolicy"}
 @pytest.mark.parametrize("code", TRANSIENT_CODES)
 @pytest.mark.parametrize("action", METHODS)
 def test_transient_status_raises_unavailable_within_timeout(
-    v04: DriverHarness, action: str, code: str
+    v1: DriverHarness, action: str, code: str
 ) -> None:
     method, invoke = METHODS[action]
-    actor = v04.create_actor()
-    v04.control.fail(method, Fault(code, "no answer"), forever=True)
-    begin = v04.clock.now()
+    actor = v1.create_actor()
+    v1.control.fail(method, Fault(code, "no answer"), forever=True)
+    begin = v1.clock.now()
     with pytest.raises(DriverUnavailableError) as caught:
-        invoke(v04.driver, actor)
-    assert v04.clock.now() - begin <= TIMEOUT
+        invoke(v1.driver, actor)
+    assert v1.clock.now() - begin <= TIMEOUT
     assert f"`{method}`" in caught.value.message
     assert f"`{code}`: no answer" in caught.value.message
-    assert len(v04.control.take_calls()) < 100
+    assert len(v1.control.take_calls()) < 100
 
 
 @pytest.mark.parametrize("action", ["create", "restrict"])
-def test_unconfirmed_already_exists_is_retryable(v04: DriverHarness, action: str) -> None:
+def test_unconfirmed_already_exists_is_retryable(v1: DriverHarness, action: str) -> None:
     """This can follow a lost response. Treating it as a rejection would fail the instance."""
     method, invoke = METHODS[action]
-    actor = v04.create_actor()
-    v04.control.fail(method, Fault("ALREADY_EXISTS", "there is one"), forever=True)
-    v04.control.fail(READ_BACK_METHODS[action], Fault("NOT_FOUND", "there is none"), forever=True)
+    actor = v1.create_actor()
+    v1.control.fail(method, Fault("ALREADY_EXISTS", "there is one"), forever=True)
+    v1.control.fail(READ_BACK_METHODS[action], Fault("NOT_FOUND", "there is none"), forever=True)
     with pytest.raises(DriverUnavailableError):
-        invoke(v04.driver, actor)
+        invoke(v1.driver, actor)
 
 
 @pytest.mark.parametrize(
@@ -91,33 +91,33 @@ def test_unconfirmed_already_exists_is_retryable(v04: DriverHarness, action: str
         if action != "ping" and (action, code) != ("prepare", "PERMISSION_DENIED")
     ],
 )
-def test_permanent_status_is_raised_immediately(v04: DriverHarness, action: str, code: str) -> None:
+def test_permanent_status_is_raised_immediately(v1: DriverHarness, action: str, code: str) -> None:
     method, invoke = METHODS[action]
-    actor = v04.create_actor()
-    v04.control.fail(method, Fault(code, "no"), forever=True)
+    actor = v1.create_actor()
+    v1.control.fail(method, Fault(code, "no"), forever=True)
     with pytest.raises(PERMANENT_CODES[code], match=f"`{method}`.*`{code}`: no"):
-        invoke(v04.driver, actor)
-    assert v04.clock.now() == 0
-    assert v04.control.take_calls().count(method) == 1
+        invoke(v1.driver, actor)
+    assert v1.clock.now() == 0
+    assert v1.control.take_calls().count(method) == 1
 
 
 @pytest.mark.parametrize("action", METHODS)
-def test_hanging_server_respects_timeout(v04: DriverHarness, action: str) -> None:
+def test_hanging_server_respects_timeout(v1: DriverHarness, action: str) -> None:
     method, invoke = METHODS[action]
-    actor = v04.create_actor()
-    v04.control.fail(method, HANG, forever=True)
+    actor = v1.create_actor()
+    v1.control.fail(method, HANG, forever=True)
     with pytest.raises(DriverUnavailableError):
-        invoke(v04.driver, actor)
-    assert v04.clock.now() <= TIMEOUT * 1.01
+        invoke(v1.driver, actor)
+    assert v1.clock.now() <= TIMEOUT * 1.01
 
 
 @pytest.mark.parametrize("action", ["create", "restrict", "resume", "delete", "delete_template"])
-def test_reports_failed_precondition(v04: DriverHarness, action: str) -> None:
+def test_reports_failed_precondition(v1: DriverHarness, action: str) -> None:
     method, invoke = METHODS[action]
-    actor = v04.create_actor()
-    v04.control.fail(method, Fault("FAILED_PRECONDITION", "SandboxConfig is missing."), forever=True)
+    actor = v1.create_actor()
+    v1.control.fail(method, Fault("FAILED_PRECONDITION", "SandboxConfig is missing."), forever=True)
     with pytest.raises(DriverError) as caught:
-        invoke(v04.driver, actor)
+        invoke(v1.driver, actor)
     raised = action != "delete"  # For a deletion, this status means that the actor is not suspended.
     assert isinstance(caught.value, DriverRejectedError if raised else DriverUnavailableError)
     assert caught.value.message.endswith("SandboxConfig is missing") is raised
@@ -133,9 +133,9 @@ def test_running_actor_is_not_deleted(each_api: DriverHarness) -> None:
 
 
 @pytest.mark.parametrize("state", [ActorState.RUNNING, ActorState.RESUMING])
-def test_forced_deletion_requires_v04(each_api: DriverHarness, state: ActorState) -> None:
+def test_forced_deletion_requires_v1(each_api: DriverHarness, state: ActorState) -> None:
     actor = each_api.create_actor(state_number(state))
-    if isinstance(each_api.control, V04Control):
+    if isinstance(each_api.control, V1Control):
         each_api.driver.delete(actor, TIMEOUT, any_state=True)
         assert not each_api.control.actors
     else:
@@ -145,85 +145,83 @@ def test_forced_deletion_requires_v04(each_api: DriverHarness, state: ActorState
 
 @pytest.mark.parametrize("action", ["restrict", "resume", "suspend, reading"])
 @pytest.mark.parametrize("become", ["none", "another", "deleting"])
-def test_missing_replaced_or_deleting_actor_is_gone(v04: DriverHarness, action: str, become: str) -> None:
-    actor = v04.create_actor()
+def test_missing_replaced_or_deleting_actor_is_gone(v1: DriverHarness, action: str, become: str) -> None:
+    actor = v1.create_actor()
     if become == "none":
-        v04.control.actors.clear()
+        v1.control.actors.clear()
     elif become == "another":
-        v04.control.actors[KEY].metadata.uid = "uid-of-another"
+        v1.control.actors[KEY].metadata.uid = "uid-of-another"
     else:
-        v04.put(state_number(ActorState.DELETING))
+        v1.put(state_number(ActorState.DELETING))
     with pytest.raises(ActorGoneError, match="the Actor `team/ai-1`"):
-        METHODS[action][1](v04.driver, actor)
-    assert v04.control.take_calls() == (["ResumeActor", GET] if action == "resume" else [GET])
-    assert not v04.control.policies
+        METHODS[action][1](v1.driver, actor)
+    assert v1.control.take_calls() == (["ResumeActor", GET] if action == "resume" else [GET])
+    assert not v1.control.policies
 
 
-def test_actor_with_different_uid_is_not_deleted(v04: DriverHarness) -> None:
-    actor = v04.create_actor()
-    v04.control.actors[KEY].metadata.uid = "uid-of-another"
-    v04.driver.delete(actor, TIMEOUT)
-    assert v04.control.actors
+def test_actor_with_different_uid_is_not_deleted(v1: DriverHarness) -> None:
+    actor = v1.create_actor()
+    v1.control.actors[KEY].metadata.uid = "uid-of-another"
+    v1.driver.delete(actor, TIMEOUT)
+    assert v1.control.actors
 
 
-def test_actor_replaced_during_deletion_is_kept(v04: DriverHarness) -> None:
-    actor = v04.create_actor()
+def test_actor_replaced_during_deletion_is_kept(v1: DriverHarness) -> None:
+    actor = v1.create_actor()
 
     def another(_: Any) -> Any:
-        v04.control.actors[KEY].metadata.uid = "uid-of-another"
+        v1.control.actors[KEY].metadata.uid = "uid-of-another"
         return remove(_)
 
-    message, remove = v04.control.handlers["DeleteActor"]
-    v04.control.handlers["DeleteActor"] = (message, another)
-    v04.driver.delete(actor, TIMEOUT)
-    assert v04.control.take_calls() == [GET, "DeleteActor", GET]
-    assert v04.control.actors
+    message, remove = v1.control.handlers["DeleteActor"]
+    v1.control.handlers["DeleteActor"] = (message, another)
+    v1.driver.delete(actor, TIMEOUT)
+    assert v1.control.take_calls() == [GET, "DeleteActor", GET]
+    assert v1.control.actors
 
 
-def test_deletion_without_uid_pins_first_actor_read(v04: DriverHarness) -> None:
-    actor = v04.create_actor()
-    message, remove = v04.control.handlers["DeleteActor"]
+def test_deletion_without_uid_pins_first_actor_read(v1: DriverHarness) -> None:
+    actor = v1.create_actor()
+    message, remove = v1.control.handlers["DeleteActor"]
 
     def another(request: Any) -> Any:
-        v04.control.actors[KEY].metadata.uid = "uid-of-another"
+        v1.control.actors[KEY].metadata.uid = "uid-of-another"
         return remove(request)
 
-    v04.control.handlers["DeleteActor"] = (message, another)
-    v04.driver.delete(replace(actor, uid=""), TIMEOUT)
-    assert v04.control.actors
+    v1.control.handlers["DeleteActor"] = (message, another)
+    v1.driver.delete(replace(actor, uid=""), TIMEOUT)
+    assert v1.control.actors
 
 
 @pytest.mark.parametrize(
     ("action", "method"), [("resume", "ResumeActor"), ("restrict", "CreateActorEgressPolicy")]
 )
-def test_actor_replaced_during_call_is_gone(v04: DriverHarness, action: str, method: str) -> None:
-    actor = v04.create_actor()
-    message, handler = v04.control.handlers[method]
+def test_actor_replaced_during_call_is_gone(v1: DriverHarness, action: str, method: str) -> None:
+    actor = v1.create_actor()
+    message, handler = v1.control.handlers[method]
 
     def another(request: Any) -> Any:
-        v04.control.actors[KEY].metadata.uid = "uid-of-another"
+        v1.control.actors[KEY].metadata.uid = "uid-of-another"
         return handler(request)
 
-    v04.control.handlers[method] = (message, another)
+    v1.control.handlers[method] = (message, another)
     with pytest.raises(ActorGoneError):
-        METHODS[action][1](v04.driver, actor)
+        METHODS[action][1](v1.driver, actor)
 
 
 @pytest.mark.parametrize("action", ["resume", "suspend"])
-def test_actor_deleted_during_call_is_gone(v04: DriverHarness, action: str) -> None:
-    actor = v04.create_actor(
-        state_number(ActorState.RUNNING if action == "suspend" else ActorState.SUSPENDED)
-    )
+def test_actor_deleted_during_call_is_gone(v1: DriverHarness, action: str) -> None:
+    actor = v1.create_actor(state_number(ActorState.RUNNING if action == "suspend" else ActorState.SUSPENDED))
     method = "ResumeActor" if action == "resume" else "SuspendActor"
-    message, _ = v04.control.handlers[method]
+    message, _ = v1.control.handlers[method]
 
     def vanish(_: Any) -> Any:
-        v04.control.actors.clear()
-        return v04.control.handlers[GET][1](message())
+        v1.control.actors.clear()
+        return v1.control.handlers[GET][1](message())
 
-    v04.control.handlers[method] = (message, vanish)
+    v1.control.handlers[method] = (message, vanish)
     with pytest.raises(ActorGoneError):
-        getattr(v04.driver, action)(actor, TIMEOUT)
+        getattr(v1.driver, action)(actor, TIMEOUT)
 
 
 WRONG_REPLIES: dict[str, Callable[[Any], None]] = {
@@ -240,18 +238,18 @@ WRONG_REPLIES: dict[str, Callable[[Any], None]] = {
 
 
 @pytest.mark.parametrize("wrong", WRONG_REPLIES)
-def test_rejects_invalid_response(v04: DriverHarness, wrong: str) -> None:
-    v04.create_actor()
-    v04.control.changed[GET] = WRONG_REPLIES[wrong]
+def test_rejects_invalid_response(v1: DriverHarness, wrong: str) -> None:
+    v1.create_actor()
+    v1.control.changed[GET] = WRONG_REPLIES[wrong]
     with pytest.raises(DriverDeniedError, match=r"is not valid for Substrate v0\.4\.0"):
-        v04.driver.actor(NAME, TIMEOUT)
+        v1.driver.actor(NAME, TIMEOUT)
 
 
-def test_unknown_state_is_retryable(v04: DriverHarness) -> None:
-    v04.create_actor()
-    v04.put(10)
+def test_unknown_state_is_retryable(v1: DriverHarness) -> None:
+    v1.create_actor()
+    v1.put(10)
     with pytest.raises(DriverUnavailableError, match="unknown state 10"):
-        v04.driver.actor(NAME, TIMEOUT)
+        v1.driver.actor(NAME, TIMEOUT)
 
 
 def test_both_versions_parse_crashed_state(each_api: DriverHarness) -> None:

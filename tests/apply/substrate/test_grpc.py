@@ -13,18 +13,18 @@ import pytest
 from kagent_apply.model.errors import DriverDeniedError, DriverRejectedError, DriverUnavailableError
 from kagent_apply.substrate.driver import Actor, ActorDriver, ActorState
 from kagent_apply.substrate.transport import MAX_MESSAGE_BYTES, GrpcTransport, StatusError
-from kagent_apply.substrate.v0_4 import V04Driver
+from kagent_apply.substrate.v1 import V1Driver
 from kagent_apply.substrate.v1alpha1 import V1Alpha1Driver
 from kagent_render.target.messages import ateapi_pb2
 from tests.apply.substrate.fake_control import HANG, FakeControl, Fault
-from tests.apply.substrate.fake_v0_4 import V04Control
+from tests.apply.substrate.fake_v1 import V1Control
 from tests.apply.substrate.fake_v1alpha1 import V1Alpha1Control
 from tests.apply.substrate.harness import KEY, NAME, member, revision
 from tests.apply.substrate.serving import Served, serve, wire
 
 pytestmark = pytest.mark.server
 
-BOTH = pytest.mark.parametrize("server", [V04Control, V1Alpha1Control], ids=["v04", "v1alpha1"])
+BOTH = pytest.mark.parametrize("server", [V1Control, V1Alpha1Control], ids=["v1", "v1alpha1"])
 TIMEOUT = 10.0
 """A generous timeout for calls that should succeed quickly."""
 
@@ -33,7 +33,7 @@ TIMEOUT = 10.0
 def _driver(control: FakeControl, port: int) -> Iterator[ActorDriver]:
     transport = GrpcTransport(f"127.0.0.1:{port}")
     driver: ActorDriver
-    driver = V1Alpha1Driver(transport) if isinstance(control, V1Alpha1Control) else V04Driver(transport)
+    driver = V1Alpha1Driver(transport) if isinstance(control, V1Alpha1Control) else V1Driver(transport)
     try:
         yield driver
     finally:
@@ -47,7 +47,7 @@ def _served(control: FakeControl) -> Iterator[tuple[Served, ActorDriver]]:
 
 
 def _target(control: FakeControl) -> str:
-    return "ate.dev/v1alpha1" if isinstance(control, V1Alpha1Control) else "ateapi/v0.4"
+    return "ate.dev/v1alpha1" if isinstance(control, V1Alpha1Control) else "ateapi/v1"
 
 
 @BOTH
@@ -69,7 +69,7 @@ def test_full_lifecycle(server: type[FakeControl]) -> None:
 
 @pytest.mark.parametrize(
     ("server", "driver_class"),
-    [(V04Control, V1Alpha1Driver), (V1Alpha1Control, V04Driver), (FakeControl, V04Driver)],
+    [(V1Control, V1Alpha1Driver), (V1Alpha1Control, V1Driver), (FakeControl, V1Driver)],
 )
 def test_rejects_wrong_api_version(server: type[FakeControl], driver_class: type) -> None:
     control = server()
@@ -101,7 +101,7 @@ def test_rejects_wrong_api_version(server: type[FakeControl], driver_class: type
     ],
 )
 def test_classifies_each_status(code: str, error: type[Exception]) -> None:
-    control = V04Control()
+    control = V1Control()
     with _served(control) as (_, driver):
         driver.ping(TIMEOUT)
         control.fail("GetActor", Fault(code, "of\nseveral `lines`"), forever=True)
@@ -124,7 +124,7 @@ def test_hanging_call_times_out(server: type[FakeControl]) -> None:
 
 def test_silent_socket_times_out() -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:
-        driver = V04Driver(GrpcTransport(f"127.0.0.1:{silent.getsockname()[1]}"))
+        driver = V1Driver(GrpcTransport(f"127.0.0.1:{silent.getsockname()[1]}"))
         begin = time.monotonic()
         with pytest.raises(DriverUnavailableError, match=r"`DEADLINE_EXCEEDED`|`UNAVAILABLE`"):
             driver.ping(0.5)
@@ -135,17 +135,17 @@ def test_silent_socket_times_out() -> None:
 def test_connects_to_server_that_starts_later() -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]
-    with _driver(V04Control(), port) as driver:
+    with _driver(V1Control(), port) as driver:
         with pytest.raises(DriverUnavailableError, match="`UNAVAILABLE`"):
             driver.ping(0.3)
-        with serve(V04Control(), port=port):
+        with serve(V1Control(), port=port):
             driver.ping(TIMEOUT)
 
 
 @BOTH
 @pytest.mark.parametrize("late", [False, True], ids=["before the effect", "after the effect"])
 def test_disconnect_during_create_makes_one_actor(
-    server: type[V04Control | V1Alpha1Control], late: bool
+    server: type[V1Control | V1Alpha1Control], late: bool
 ) -> None:
     control = server()
     with serve(control) as (served, port), wire(port) as line, _driver(control, line.port) as driver:
@@ -163,7 +163,7 @@ def test_disconnect_during_create_makes_one_actor(
 
 
 def test_reconnects_during_resume() -> None:
-    control = V04Control()
+    control = V1Control()
     with serve(control) as (served, port), wire(port) as line, _driver(control, line.port) as driver:
         driver.prepare(revision(), TIMEOUT)
         actor = driver.create(NAME, member(), TIMEOUT)
@@ -183,7 +183,7 @@ def test_reconnects_during_resume() -> None:
     ids=["oversized", "no message", "invalid length"],
 )
 def test_malformed_response_is_retryable(reply: bytes) -> None:
-    with _served(V04Control()) as (served, driver):
+    with _served(V1Control()) as (served, driver):
         driver.prepare(revision(), TIMEOUT)
         driver.create(NAME, member(), TIMEOUT)
         served.raw["GetActor"] = reply
@@ -194,7 +194,7 @@ def test_malformed_response_is_retryable(reply: bytes) -> None:
 
 
 def test_oversized_request_is_not_sent() -> None:
-    control = V04Control()
+    control = V1Control()
     with serve(control) as (_, port):
         transport = GrpcTransport(f"127.0.0.1:{port}")
         request = ateapi_pb2.GetActorRequest(actor=ateapi_pb2.ObjectRef(name="a" * (MAX_MESSAGE_BYTES + 1)))
@@ -210,12 +210,12 @@ def test_ignores_proxy_variables(monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setenv(name, "http://127.0.0.1:1")
     for name in ("no_grpc_proxy", "no_proxy", "NO_PROXY"):
         monkeypatch.delenv(name, raising=False)
-    with _served(V04Control()) as (_, driver):
+    with _served(V1Control()) as (_, driver):
         driver.ping(TIMEOUT)
 
 
 def test_threads_share_one_connection() -> None:
-    control = V04Control()
+    control = V1Control()
     with serve(control) as (_, port), wire(port) as line, _driver(control, line.port) as driver:
         driver.prepare(revision(), TIMEOUT)
         threads = [threading.Thread(target=driver.create, args=(NAME, member(), TIMEOUT)) for _ in range(8)]
@@ -228,7 +228,7 @@ def test_threads_share_one_connection() -> None:
 
 
 def test_call_after_close_is_cancelled() -> None:
-    with serve(V04Control()) as (_, port):
+    with serve(V1Control()) as (_, port):
         transport = GrpcTransport(f"127.0.0.1:{port}")
         transport.close()
         with pytest.raises(StatusError) as caught:

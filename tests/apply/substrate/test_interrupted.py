@@ -12,9 +12,9 @@ from hypothesis import strategies as some
 
 from kagent_apply.model.errors import DriverUnavailableError
 from kagent_apply.substrate.driver import Actor, ActorState
-from kagent_apply.substrate.v0_4 import rule_set
+from kagent_apply.substrate.v1 import rule_set
 from tests.apply.substrate.fake_control import HANG, FakeControl, Fault
-from tests.apply.substrate.fake_v0_4 import V04Control
+from tests.apply.substrate.fake_v1 import V1Control
 from tests.apply.substrate.fake_v1alpha1 import V1Alpha1Control
 from tests.apply.substrate.harness import KEY, NAME, RULES, DriverHarness, make_harness, member, revision
 
@@ -51,7 +51,7 @@ SCRIPTS = some.fixed_dictionaries(
         )
     },
 )
-SERVERS = pytest.mark.parametrize("server", [V04Control, V1Alpha1Control], ids=["v04", "v1alpha1"])
+SERVERS = pytest.mark.parametrize("server", [V1Control, V1Alpha1Control], ids=["v1", "v1alpha1"])
 
 
 def _retry(invoke: Callable[[], Result]) -> Result:
@@ -107,7 +107,7 @@ def test_lifecycle_converges_despite_faults(
         moved = _retry(lambda invoke=invoke: invoke(actor, 2))  # type: ignore[misc]
         assert moved.uid == actor.uid
         assert moved.state is list(ActorState)[state - 1]
-    if isinstance(harness.control, V04Control):
+    if isinstance(harness.control, V1Control):
         rules = harness.control.policies[KEY].rules
         assert len(rule_set(rules)) == len(rules) == len(RULES)
     _retry(lambda: harness.driver.delete(harness.driver.suspend(actor, 2), 2))

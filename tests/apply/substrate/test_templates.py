@@ -10,14 +10,14 @@ import pytest
 
 from kagent_apply.model.errors import DriverDeniedError, DriverRejectedError, DriverUnavailableError
 from kagent_apply.substrate.templates import committed_template, first_difference
-from kagent_apply.substrate.v0_4 import V04Driver
+from kagent_apply.substrate.v1 import V1Driver
 from kagent_render.formats.yaml_writer import dump_yaml
 from kagent_render.target.messages import ateapi_pb2 as api
 from tests.apply.substrate.fake_control import Fault
-from tests.apply.substrate.harness import DOCUMENT, EXAMPLE, TEMPLATE, DriverHarness, member, revision, v04
+from tests.apply.substrate.harness import DOCUMENT, EXAMPLE, TEMPLATE, DriverHarness, member, revision, v1
 from tests.target.wire import inner, number, text
 
-__all__ = ["v04"]
+__all__ = ["v1"]
 
 KEY = ("team", TEMPLATE)
 
@@ -45,63 +45,63 @@ UNUSABLE: dict[str, tuple[Mapping[str, Any] | bytes, str]] = {
     ),
 }
 
-__all__ = ["v04"]
+__all__ = ["v1"]
 
 
 @pytest.mark.parametrize("fault", ["UNAVAILABLE", "DEADLINE_EXCEEDED", "INTERNAL", "ALREADY_EXISTS"])
 @pytest.mark.parametrize("late", [False, True])
-def test_lost_response_does_not_duplicate_template(v04: DriverHarness, fault: str, late: bool) -> None:
-    v04.control.fail("CreateActorTemplate", Fault(fault, late=late))
-    v04.driver.prepare(revision(), 10)
-    assert v04.driver.prepare(revision(), 10)
-    created = v04.control.take_calls().count("CreateActorTemplate")
-    assert (created, len(v04.control.templates)) == (1 if late else 2, 1)
+def test_lost_response_does_not_duplicate_template(v1: DriverHarness, fault: str, late: bool) -> None:
+    v1.control.fail("CreateActorTemplate", Fault(fault, late=late))
+    v1.driver.prepare(revision(), 10)
+    assert v1.driver.prepare(revision(), 10)
+    created = v1.control.take_calls().count("CreateActorTemplate")
+    assert (created, len(v1.control.templates)) == (1 if late else 2, 1)
 
 
-def test_created_template_matches_manifest(v04: DriverHarness) -> None:
-    v04.driver.prepare(revision(), 1)
-    created = v04.control.templates[KEY]
+def test_created_template_matches_manifest(v1: DriverHarness) -> None:
+    v1.driver.prepare(revision(), 1)
+    created = v1.control.templates[KEY]
     assert first_difference(committed_template(revision(), member()), created) is None
     assert created.containers[0].env[0].value == "a private greeting"
 
 
-def test_prepares_example_templates(v04: DriverHarness) -> None:
+def test_prepares_example_templates(v1: DriverHarness) -> None:
     for path in sorted((EXAMPLE / "actortemplates").iterdir()):
         content = path.read_bytes()
         one = member(actor_template=path.stem)
         one = type(one)("", path.stem, "", content)
         agent = revision(one)
         agent = type(agent)(type(agent.agent)("agent-team", "h", "t"), "", agent.target, {}, (one,))
-        assert not v04.driver.prepare(agent, 1)
-        assert v04.driver.prepare(agent, 1)
-    assert v04.control.take_calls().count("CreateActorTemplate") == len(v04.control.templates) == 2
+        assert not v1.driver.prepare(agent, 1)
+        assert v1.driver.prepare(agent, 1)
+    assert v1.control.take_calls().count("CreateActorTemplate") == len(v1.control.templates) == 2
 
 
-def test_not_ready_without_golden_snapshot(v04: DriverHarness) -> None:
-    v04.control.golden = False
-    assert not v04.driver.prepare(revision(), 1)
-    assert not v04.driver.prepare(revision(), 1)
-    v04.control.golden = True
-    assert v04.driver.prepare(revision(), 1)
+def test_not_ready_without_golden_snapshot(v1: DriverHarness) -> None:
+    v1.control.golden = False
+    assert not v1.driver.prepare(revision(), 1)
+    assert not v1.driver.prepare(revision(), 1)
+    v1.control.golden = True
+    assert v1.driver.prepare(revision(), 1)
 
 
-def test_snapshot_error_redacts_env_values(v04: DriverHarness) -> None:
-    v04.driver.prepare(revision(), 1)
-    golden = v04.control.templates[KEY].status.golden_snapshot_status
+def test_snapshot_error_redacts_env_values(v1: DriverHarness) -> None:
+    v1.driver.prepare(revision(), 1)
+    golden = v1.control.templates[KEY].status.golden_snapshot_status
     golden.error_message = 'exec failed:\n env "a private greeting"\x1b[31m'
     with pytest.raises(DriverRejectedError) as caught:
-        v04.driver.prepare(revision(), 1)
+        v1.driver.prepare(revision(), 1)
     assert (
         caught.value.message
         == f'the ActorTemplate `team/{TEMPLATE}` cannot be used: exec failed: env "…" [31m'
     )
 
 
-def test_rejection_redacts_env_values(v04: DriverHarness) -> None:
+def test_rejection_redacts_env_values(v1: DriverHarness) -> None:
     message = 'containers[0].env[0].value: Invalid value: "a private greeting": too private'
-    v04.control.fail("CreateActorTemplate", Fault("INVALID_ARGUMENT", message))
+    v1.control.fail("CreateActorTemplate", Fault("INVALID_ARGUMENT", message))
     with pytest.raises(DriverRejectedError, match='Invalid value: "…": too private'):
-        v04.driver.prepare(revision(), 1)
+        v1.driver.prepare(revision(), 1)
 
 
 def _set(path: str, value: Any) -> Callable[[Any], None]:
@@ -152,31 +152,31 @@ DIFFERENCES: list[tuple[str, Callable[[Any], None]]] = [
 
 @pytest.mark.parametrize(("field", "change"), DIFFERENCES, ids=[field for field, _ in DIFFERENCES])
 def test_drifted_template_is_rejected_and_unchanged(
-    v04: DriverHarness, field: str, change: Callable[[Any], None]
+    v1: DriverHarness, field: str, change: Callable[[Any], None]
 ) -> None:
-    v04.control.golden = False
-    v04.driver.prepare(revision(), 1)
-    live = v04.control.templates[KEY]
+    v1.control.golden = False
+    v1.driver.prepare(revision(), 1)
+    live = v1.control.templates[KEY]
     change(live)
     before = live.SerializeToString(deterministic=True)
-    v04.control.calls.clear()
+    v1.control.calls.clear()
     with pytest.raises(DriverRejectedError) as caught:
-        v04.driver.prepare(revision(), 1)
+        v1.driver.prepare(revision(), 1)
     message = f"at `{field}`"
     assert caught.value.message.endswith(message)
     assert "secret" not in caught.value.message + caught.value.hint
-    assert v04.control.take_calls() == ["GetActorTemplate"]
+    assert v1.control.take_calls() == ["GetActorTemplate"]
     assert live.SerializeToString(deterministic=True) == before
 
 
-def test_detects_drift_after_cached_match(v04: DriverHarness) -> None:
+def test_detects_drift_after_cached_match(v1: DriverHarness) -> None:
     committed = revision()
     for _ in range(3):
-        v04.driver.prepare(committed, 1)
-    v04.control.templates[KEY].containers[0].image = "registry.example.com/other"
+        v1.driver.prepare(committed, 1)
+    v1.control.templates[KEY].containers[0].image = "registry.example.com/other"
     for _ in range(2):
         with pytest.raises(DriverRejectedError, match=r"containers\[0\]\.image"):
-            v04.driver.prepare(committed, 1)
+            v1.driver.prepare(committed, 1)
 
 
 FILLED_IN: list[Callable[[Any], None]] = [
@@ -211,17 +211,17 @@ def test_default_probe_path_is_not_drift(path: str) -> None:
     assert first_difference(committed, live) == "containers[0].wakeupProbe.httpGet.path"
 
 
-def test_detects_field_dropped_on_create(v04: DriverHarness) -> None:
-    v04.control.changed["CreateActorTemplate"] = lambda created: created.ClearField("sandbox_config")
+def test_detects_field_dropped_on_create(v1: DriverHarness) -> None:
+    v1.control.changed["CreateActorTemplate"] = lambda created: created.ClearField("sandbox_config")
     with pytest.raises(DriverRejectedError, match="at `sandboxConfig`"):
-        v04.driver.prepare(revision(), 1)
+        v1.driver.prepare(revision(), 1)
 
 
 @pytest.mark.parametrize("wrong", [_set("metadata.name", "other"), _set("metadata.uid", "")])
-def test_rejects_response_with_wrong_identity(v04: DriverHarness, wrong: Callable[[Any], None]) -> None:
-    v04.control.changed["CreateActorTemplate"] = wrong
+def test_rejects_response_with_wrong_identity(v1: DriverHarness, wrong: Callable[[Any], None]) -> None:
+    v1.control.changed["CreateActorTemplate"] = wrong
     with pytest.raises(DriverDeniedError, match="is not valid for Substrate"):
-        v04.driver.prepare(revision(), 1)
+        v1.driver.prepare(revision(), 1)
 
 
 def _manifest(content: bytes) -> Any:
@@ -229,20 +229,20 @@ def _manifest(content: bytes) -> Any:
 
 
 @pytest.mark.parametrize("wrong", UNUSABLE)
-def test_invalid_manifest_is_rejected_before_any_call(v04: DriverHarness, wrong: str) -> None:
+def test_invalid_manifest_is_rejected_before_any_call(v1: DriverHarness, wrong: str) -> None:
     content, message = UNUSABLE[wrong]
     manifest = content if isinstance(content, bytes) else dump_yaml(content).encode()
     with pytest.raises(DriverRejectedError) as caught:
-        v04.driver.prepare(revision(_manifest(manifest)), 1)
+        v1.driver.prepare(revision(_manifest(manifest)), 1)
     assert caught.value.message.startswith(f"the committed ActorTemplate `{TEMPLATE}` is invalid: {message}")
-    assert not v04.control.calls
+    assert not v1.control.calls
 
 
-def test_rejects_field_removed_in_v0_4(v04: DriverHarness) -> None:
+def test_rejects_field_removed_in_v1(v1: DriverHarness) -> None:
     snapshots = {"onPause": "SNAPSHOT_CONTENT_SCOPE_FULL", "storageLocation": "s3://snapshots/team"}
     early = member({**DOCUMENT, "snapshotConfig": snapshots})
     with pytest.raises(DriverRejectedError, match=r"`snapshotConfig\.onPause`"):
-        v04.driver.prepare(revision(early), 1)
+        v1.driver.prepare(revision(early), 1)
 
 
 def test_server_managed_fields_are_not_sent() -> None:
@@ -252,41 +252,41 @@ def test_server_managed_fields_are_not_sent() -> None:
     assert sent == committed_template(revision(), member())
 
 
-def test_template_replaced_during_deletion_is_kept(v04: DriverHarness) -> None:
-    v04.driver.prepare(revision(), 1)
-    message, delete = v04.control.handlers["DeleteActorTemplate"]
+def test_template_replaced_during_deletion_is_kept(v1: DriverHarness) -> None:
+    v1.driver.prepare(revision(), 1)
+    message, delete = v1.control.handlers["DeleteActorTemplate"]
 
     def another(request: Any) -> Any:
-        v04.control.templates[KEY].metadata.uid = "uid-of-another"
+        v1.control.templates[KEY].metadata.uid = "uid-of-another"
         return delete(request)
 
-    v04.control.handlers["DeleteActorTemplate"] = (message, another)
-    v04.driver.delete_template("team", TEMPLATE, 10)
-    assert v04.control.templates
+    v1.control.handlers["DeleteActorTemplate"] = (message, another)
+    v1.driver.delete_template("team", TEMPLATE, 10)
+    assert v1.control.templates
 
 
-def test_template_without_uid_is_not_deleted(v04: DriverHarness) -> None:
-    v04.driver.prepare(revision(), 1)
-    v04.control.changed["GetActorTemplate"] = _set("metadata.uid", "")
+def test_template_without_uid_is_not_deleted(v1: DriverHarness) -> None:
+    v1.driver.prepare(revision(), 1)
+    v1.control.changed["GetActorTemplate"] = _set("metadata.uid", "")
     with pytest.raises(DriverDeniedError, match="is not valid for Substrate"):
-        v04.driver.delete_template("team", TEMPLATE, 1)
-    assert v04.control.templates
+        v1.driver.delete_template("team", TEMPLATE, 1)
+    assert v1.control.templates
 
 
-def test_deleting_missing_template_succeeds(v04: DriverHarness) -> None:
-    v04.driver.delete_template("team", TEMPLATE, 1)
-    assert v04.control.take_calls() == ["GetActorTemplate"]
+def test_deleting_missing_template_succeeds(v1: DriverHarness) -> None:
+    v1.driver.delete_template("team", TEMPLATE, 1)
+    assert v1.control.take_calls() == ["GetActorTemplate"]
 
 
-def test_failure_on_later_template_keeps_earlier_one(v04: DriverHarness) -> None:
-    v04.control.fail("GetActorTemplate", None, Fault("INTERNAL", "no"))
+def test_failure_on_later_template_keeps_earlier_one(v1: DriverHarness) -> None:
+    v1.control.fail("GetActorTemplate", None, Fault("INTERNAL", "no"))
     with pytest.raises(DriverUnavailableError, match="`GetActorTemplate` for the ActorTemplate `team/"):
-        v04.driver.prepare(revision(member(), member()), 1)
-    assert v04.driver.prepare(revision(), 1)
+        v1.driver.prepare(revision(member(), member()), 1)
+    assert v1.driver.prepare(revision(), 1)
 
 
 def _names(harness: DriverHarness, timeout: float = 10) -> list[str]:
-    assert isinstance(harness.driver, V04Driver)
+    assert isinstance(harness.driver, V1Driver)
     return list(harness.driver.templates("team", timeout))
 
 
@@ -297,29 +297,29 @@ def _add_templates(harness: DriverHarness, *names: str, atespace: str = "team") 
 
 
 @pytest.mark.parametrize("count", [0, 1, 2, 3, 5])
-def test_reads_all_pages_of_one_atespace(v04: DriverHarness, count: int) -> None:
+def test_reads_all_pages_of_one_atespace(v1: DriverHarness, count: int) -> None:
     names = [f"t-{number}" for number in range(count)]
-    _add_templates(v04, *names)
-    _add_templates(v04, "foreign", atespace="other")
-    assert _names(v04) == names
+    _add_templates(v1, *names)
+    _add_templates(v1, "foreign", atespace="other")
+    assert _names(v1) == names
 
 
-def test_retries_failed_page(v04: DriverHarness) -> None:
-    _add_templates(v04, "a", "b", "c")
-    v04.control.fail("ListActorTemplates", None, Fault("UNAVAILABLE"), None)
-    assert _names(v04) == ["a", "b", "c"]
+def test_retries_failed_page(v1: DriverHarness) -> None:
+    _add_templates(v1, "a", "b", "c")
+    v1.control.fail("ListActorTemplates", None, Fault("UNAVAILABLE"), None)
+    assert _names(v1) == ["a", "b", "c"]
 
 
-def test_missing_atespace_has_no_templates(v04: DriverHarness) -> None:
-    v04.control.fail("ListActorTemplates", Fault("NOT_FOUND"))
-    assert _names(v04) == []
+def test_missing_atespace_has_no_templates(v1: DriverHarness) -> None:
+    v1.control.fail("ListActorTemplates", Fault("NOT_FOUND"))
+    assert _names(v1) == []
 
 
-def test_does_not_return_partial_list(v04: DriverHarness) -> None:
-    _add_templates(v04, "a", "b", "c")
-    v04.control.fail("ListActorTemplates", None, *[Fault("UNAVAILABLE")] * 100)
+def test_does_not_return_partial_list(v1: DriverHarness) -> None:
+    _add_templates(v1, "a", "b", "c")
+    v1.control.fail("ListActorTemplates", None, *[Fault("UNAVAILABLE")] * 100)
     with pytest.raises(DriverUnavailableError):
-        _names(v04, 1)
+        _names(v1, 1)
 
 
 def _endless(reply: Any) -> None:
@@ -341,18 +341,18 @@ def _oversized_page(reply: Any) -> None:
 
 
 @pytest.mark.parametrize("change", [_endless, _wrong_atespace, _invalid_name])
-def test_rejects_invalid_or_endless_pages(v04: DriverHarness, change: Callable[[Any], None]) -> None:
-    _add_templates(v04, "a")
-    v04.control.changed["ListActorTemplates"] = change
+def test_rejects_invalid_or_endless_pages(v1: DriverHarness, change: Callable[[Any], None]) -> None:
+    _add_templates(v1, "a")
+    v1.control.changed["ListActorTemplates"] = change
     with pytest.raises(DriverDeniedError):
-        _names(v04)
+        _names(v1)
 
 
-def test_number_of_templates_is_limited(v04: DriverHarness, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_number_of_templates_is_limited(v1: DriverHarness, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("kagent_apply.substrate.templates._MAX_TEMPLATES", 10_000)
-    _add_templates(v04, "a")
-    v04.control.changed["ListActorTemplates"] = _oversized_page
-    v04.control.take_calls()
+    _add_templates(v1, "a")
+    v1.control.changed["ListActorTemplates"] = _oversized_page
+    v1.control.take_calls()
     with pytest.raises(DriverDeniedError):
-        _names(v04)
-    assert v04.control.take_calls().count("ListActorTemplates") == 10
+        _names(v1)
+    assert v1.control.take_calls().count("ListActorTemplates") == 10

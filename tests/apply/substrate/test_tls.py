@@ -13,9 +13,9 @@ import trustme
 
 from kagent_apply.model.errors import DriverUnavailableError
 from kagent_apply.substrate.transport import ClientTLS, GrpcTransport
-from kagent_apply.substrate.v0_4 import V04Driver
+from kagent_apply.substrate.v1 import V1Driver
 from tests.apply.substrate.fake_control import HANG
-from tests.apply.substrate.fake_v0_4 import V04Control
+from tests.apply.substrate.fake_v1 import V1Control
 from tests.apply.substrate.harness import NAME
 from tests.apply.substrate.serving import serve, wire
 
@@ -66,8 +66,8 @@ def authority(tmp_path: Path) -> Authority:
 
 
 def test_mutual_tls(authority: Authority) -> None:
-    with serve(V04Control(), authority.server("localhost")) as (served, port):
-        driver = V04Driver(GrpcTransport(f"dns:///localhost:{port}", authority.tls()))
+    with serve(V1Control(), authority.server("localhost")) as (served, port):
+        driver = V1Driver(GrpcTransport(f"dns:///localhost:{port}", authority.tls()))
         driver.ping(TIMEOUT)
         driver.close()
     assert served.peers == ["first.clients.example"]
@@ -76,19 +76,19 @@ def test_mutual_tls(authority: Authority) -> None:
 def test_certificate_and_key_can_share_file(authority: Authority) -> None:
     both = authority.directory / "both.pem"
     authority.ca.issue_cert("bundle.clients.example").private_key_and_cert_chain_pem.write_to_path(str(both))
-    with serve(V04Control(), authority.server("localhost")) as (served, port):
-        driver = V04Driver(GrpcTransport(f"localhost:{port}", authority.tls(certificate=both, key=None)))
+    with serve(V1Control(), authority.server("localhost")) as (served, port):
+        driver = V1Driver(GrpcTransport(f"localhost:{port}", authority.tls(certificate=both, key=None)))
         driver.ping(TIMEOUT)
         driver.close()
     assert served.peers == ["bundle.clients.example"]
 
 
 def test_different_server_name_requires_override(authority: Authority) -> None:
-    with serve(V04Control(), authority.server("api.ate-system.svc")) as (_, port):
-        wrong = V04Driver(GrpcTransport(f"localhost:{port}", authority.tls()))
+    with serve(V1Control(), authority.server("api.ate-system.svc")) as (_, port):
+        wrong = V1Driver(GrpcTransport(f"localhost:{port}", authority.tls()))
         with pytest.raises(DriverUnavailableError):
             wrong.ping(0.5)
-        right = V04Driver(GrpcTransport(f"localhost:{port}", authority.tls(server_name="api.ate-system.svc")))
+        right = V1Driver(GrpcTransport(f"localhost:{port}", authority.tls(server_name="api.ate-system.svc")))
         right.ping(TIMEOUT)
         for driver in (wrong, right):
             driver.close()
@@ -109,9 +109,9 @@ def test_wrong_certificates_fail_to_connect(authority: Authority, wrong: str) ->
         tls = authority.tls(**files)
     else:
         tls = None
-    control = V04Control()
+    control = V1Control()
     with serve(control, authority.server("localhost")) as (_, port):
-        driver = V04Driver(GrpcTransport(f"localhost:{port}", tls))
+        driver = V1Driver(GrpcTransport(f"localhost:{port}", tls))
         with pytest.raises(DriverUnavailableError, match=r"`UNAVAILABLE`|`DEADLINE_EXCEEDED`") as caught:
             driver.ping(0.5)
         assert "certificates" in caught.value.hint
@@ -120,8 +120,8 @@ def test_wrong_certificates_fail_to_connect(authority: Authority, wrong: str) ->
 
 
 def test_rotated_certificate_is_used_on_next_call(authority: Authority) -> None:
-    with serve(V04Control(), authority.server("localhost")) as (served, port):
-        driver = V04Driver(GrpcTransport(f"localhost:{port}", authority.tls()))
+    with serve(V1Control(), authority.server("localhost")) as (served, port):
+        driver = V1Driver(GrpcTransport(f"localhost:{port}", authority.tls()))
         driver.ping(TIMEOUT)
         driver.ping(TIMEOUT)
         authority.write_client("second.clients.example")
@@ -131,9 +131,9 @@ def test_rotated_certificate_is_used_on_next_call(authority: Authority) -> None:
 
 
 def test_in_flight_call_survives_rotation(authority: Authority) -> None:
-    control = V04Control()
+    control = V1Control()
     with serve(control, authority.server("localhost")) as (served, port), wire(port) as line:
-        driver = V04Driver(GrpcTransport(f"localhost:{line.port}", authority.tls()))
+        driver = V1Driver(GrpcTransport(f"localhost:{line.port}", authority.tls()))
         driver.ping(TIMEOUT)
         control.fail("GetActor", HANG)
         done: list[object] = []
@@ -155,8 +155,8 @@ def test_in_flight_call_survives_rotation(authority: Authority) -> None:
 
 @pytest.mark.parametrize("damage", ["gone", "no PEM"])
 def test_invalid_files_keep_current_connection(authority: Authority, damage: str) -> None:
-    with serve(V04Control(), authority.server("localhost")) as (served, port):
-        driver = V04Driver(GrpcTransport(f"localhost:{port}", authority.tls()))
+    with serve(V1Control(), authority.server("localhost")) as (served, port):
+        driver = V1Driver(GrpcTransport(f"localhost:{port}", authority.tls()))
         driver.ping(TIMEOUT)
         key = authority.directory / "client-key.pem"
         if damage == "gone":
@@ -172,8 +172,8 @@ def test_invalid_files_keep_current_connection(authority: Authority, damage: str
 
 def test_recovers_when_key_is_rotated_after_certificate(authority: Authority) -> None:
     """The two files do not match during rotation, so connections fail briefly."""
-    with serve(V04Control(), authority.server("localhost")) as (served, port):
-        driver = V04Driver(GrpcTransport(f"localhost:{port}", authority.tls()))
+    with serve(V1Control(), authority.server("localhost")) as (served, port):
+        driver = V1Driver(GrpcTransport(f"localhost:{port}", authority.tls()))
         driver.ping(TIMEOUT)
         key = (authority.directory / "client-key.pem").read_bytes()
         authority.write_client("second.clients.example")

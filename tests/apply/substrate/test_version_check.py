@@ -7,19 +7,19 @@ import pytest
 from kagent_apply.model.errors import DriverDeniedError, DriverRejectedError, DriverUnavailableError
 from kagent_apply.server.components import open_driver
 from kagent_apply.substrate.driver import ActorDriver
-from kagent_apply.substrate.v0_4 import V04Driver
+from kagent_apply.substrate.v1 import V1Driver
 from kagent_apply.substrate.v1alpha1 import V1Alpha1Driver
 from kagent_render.source.config import TARGETS
 from tests.apply.substrate.fake_control import FakeClock, FakeControl, FakeTransport, Fault
-from tests.apply.substrate.fake_v0_4 import V04Control
+from tests.apply.substrate.fake_v1 import V1Control
 from tests.apply.substrate.fake_v1alpha1 import V1Alpha1Control
 from tests.apply.substrate.harness import NAME, make_harness, member, revision
 
-DRIVERS = {"v04": V04Driver, "v1alpha1": V1Alpha1Driver}
+DRIVERS = {"v1": V1Driver, "v1alpha1": V1Alpha1Driver}
 WRONG: list[tuple[str, type[FakeControl]]] = [
-    ("v04", V1Alpha1Control),
-    ("v04", FakeControl),
-    ("v1alpha1", V04Control),
+    ("v1", V1Alpha1Control),
+    ("v1", FakeControl),
+    ("v1alpha1", V1Control),
     ("v1alpha1", FakeControl),
 ]
 
@@ -34,7 +34,7 @@ def _make_driver(version: str, control: FakeControl) -> ActorDriver:
 def test_wrong_version_is_rejected_before_any_mutation(version: str, server: type[FakeControl]) -> None:
     control = server()
     driver = _make_driver(version, control)
-    target = "ateapi/v0.4" if version == "v04" else "ate.dev/v1alpha1"
+    target = "ateapi/v1" if version == "v1" else "ate.dev/v1alpha1"
     for invoke in (
         lambda: driver.ping(1),
         lambda: driver.prepare(revision(target=target), 1),
@@ -47,7 +47,7 @@ def test_wrong_version_is_rejected_before_any_mutation(version: str, server: typ
     assert set(control.calls) <= {"GetActorTemplate", "GetAtespace"}
 
 
-@pytest.mark.parametrize("server", [V04Control, V1Alpha1Control])
+@pytest.mark.parametrize("server", [V1Control, V1Alpha1Control])
 @pytest.mark.parametrize("code", ["PERMISSION_DENIED", "INVALID_ARGUMENT", "NOT_FOUND"])
 def test_error_status_shows_that_probe_is_implemented(server: type[FakeControl], code: str) -> None:
     control = server()
@@ -56,7 +56,7 @@ def test_error_status_shows_that_probe_is_implemented(server: type[FakeControl],
 
 
 def test_probe_is_retried_until_server_responds() -> None:
-    control = V04Control()
+    control = V1Control()
     harness = make_harness(control, probed=False)
     control.fail("GetActorTemplate", Fault("UNAVAILABLE"), forever=True)
     with pytest.raises(DriverUnavailableError):
@@ -68,7 +68,7 @@ def test_probe_is_retried_until_server_responds() -> None:
 
 
 def test_ping_detects_replaced_server() -> None:
-    harness = make_harness(V04Control())
+    harness = make_harness(V1Control())
     harness.transport.control = V1Alpha1Control()
     with pytest.raises(DriverDeniedError):
         harness.driver.ping(1)
@@ -78,27 +78,27 @@ def test_ping_detects_replaced_server() -> None:
 
 def test_response_of_other_version_is_rejected() -> None:
     """Simulate a server that is replaced after the version check has passed."""
-    harness, v1alpha1 = make_harness(V04Control()), make_harness(V1Alpha1Control())
+    harness, v1alpha1 = make_harness(V1Control()), make_harness(V1Alpha1Control())
     v1alpha1.create_actor()
     harness.transport.control = v1alpha1.control
     with pytest.raises(DriverDeniedError, match="is not valid for Substrate"):
         harness.driver.actor(NAME, 1)
-    v04 = make_harness(V04Control())
-    v04.create_actor()
-    v1alpha1.transport.control = v04.control
+    v1 = make_harness(V1Control())
+    v1.create_actor()
+    v1alpha1.transport.control = v1.control
     with pytest.raises(DriverDeniedError, match="is not valid for Substrate `ate"):
         v1alpha1.driver.actor(NAME, 1)
 
 
 @pytest.mark.parametrize("target", TARGETS)
 def test_every_target_has_driver(target: str) -> None:
-    control = V1Alpha1Control() if target == "ate.dev/v1alpha1" else V04Control()
+    control = V1Alpha1Control() if target == "ate.dev/v1alpha1" else V1Control()
     open_driver(target, FakeTransport(control, FakeClock())).ping(1)
 
 
-@pytest.mark.parametrize(("version", "target"), [("v04", "ate.dev/v1alpha1"), ("v1alpha1", "ateapi/v0.4")])
+@pytest.mark.parametrize(("version", "target"), [("v1", "ate.dev/v1alpha1"), ("v1alpha1", "ateapi/v1")])
 def test_revision_for_other_target_is_rejected_before_any_call(version: str, target: str) -> None:
-    control = V04Control() if version == "v04" else V1Alpha1Control()
+    control = V1Control() if version == "v1" else V1Alpha1Control()
     with pytest.raises(DriverRejectedError, match=f"a revision for `{target}` cannot run on Substrate"):
         _make_driver(version, control).prepare(revision(target=target), 1)
     assert not control.calls

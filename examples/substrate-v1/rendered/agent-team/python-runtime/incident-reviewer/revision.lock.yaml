@@ -1,0 +1,116 @@
+apiVersion: render.kagent.dev/v1alpha1
+kind: PreparedRevision
+metadata:
+  namespace: agent-team
+  name: incident-reviewer-python-runtime
+spec:
+  schema:
+    version: 1
+    revision: 1
+  revision: sha256:9c72d1be0b09df80ecb28613d90e408254673f4827a0e6c497428b168ad3405c
+  target: ateapi/v1
+  harness:
+    apiVersion: kagent.dev/v1alpha2
+    name: python-runtime
+    variant: python
+    image: registry.example.com/agent-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    specDigest: sha256:1b769a7b3a10d61c40810f82cd8bceb20bfe0d87ddddffdd1e1eb1de38104df7
+    fields:
+      allowedAgentTemplates: 3bbdbf116380
+      python: 44136fa355b3
+      workload: 76dae52dd1f2
+  templates:
+  - path: ""
+    name: incident-reviewer
+    apiVersion: kagent.dev/v1alpha2
+    specDigest: sha256:3e9e81ef2af0ac35a7656642c8916e5297852ef87098c68284382a1daaf7f373
+    fields:
+      harnesses: cd3c1913872e
+      modelConfig: fd154e22b179
+      systemPrompt: d94349f02c62
+    labels:
+      example.com/runtime: python
+  bindings: []
+  prompts:
+  - path: ""
+    template: false
+    digest: sha256:32fd6bbf3a9365079694b895122d0e26e0073d68ce6d464ac655cef6261ed1d2
+    text: Review the investigation for unsupported conclusions.
+  inputs:
+  - apiVersion: kagent.dev/v1alpha2
+    kind: ModelConfig
+    name: default-model
+    digest: sha256:ce4887757470334c2c427f0b1c7eaa08a8f7000948579959dda928b60f055da6
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.controller.name
+    digest: sha256:cfcb34e813a1014331df9c3fe2c66458ba79e5458a807ca24218afa68d8effcd
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.controller.namespace
+    digest: sha256:211eca58b247e4af0149da6c57c9f079c1e0a115c4f1aacd6395c3fd0d31dae4
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.snapshotLocation
+    digest: sha256:2c9516f45f2602edbb835066f47bfdef3da03848ac46b1eb5b340a19d5767699
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.workerPool
+    digest: sha256:3e6d29dd1ef16d4d5c22fbb3a2c732240bc52386f2b674f925466b9e70d8b6da
+    usedBy:
+    - ""
+  artifacts: []
+  credentials:
+  - boundary: ""
+    env: OPENAI_API_KEY
+    name: model-credentials
+    key: token
+    bindings:
+    - hostname: api.openai.com
+      header: authorization
+      prefix: "Bearer "
+  egress:
+  - boundary: ""
+    origins:
+    - https://api.openai.com:443
+    rules:
+    - https:
+        hostnames:
+        - api.openai.com
+        ports:
+          numbers:
+          - 443
+        effects:
+          replaceHeaders:
+          - header: authorization
+            prefix: "Bearer "
+            credentialUri: ate-secret://k8s.io/default/agent-team/model-credentials/token
+  capabilities:
+    record: kagent-runtime
+    version: "1"
+    digest: sha256:03362bf05e5fd7e4cf58677bb3f50b223d70a57477e5ff5ac9b1c813e0338dc0
+  boundaries:
+  - path: ""
+    adapter:
+      name: python
+      format: "1"
+    requirements:
+    - inputModalities=text
+    - modelProviders=OpenAI
+    - outputModalities=text
+    actorTemplate: incident-reviewer-python-runtime-3991221810f0
+    specDigest: sha256:712d614e7df0cf0fc143e0787fab92d3a568efecea74eb9fb7b317eebee3e092
+    manifest: actortemplates/incident-reviewer-python-runtime-3991221810f0.yaml
+  retained: []

@@ -1,0 +1,368 @@
+"""The driver for `ateapi/v1`, which manages ActorTemplates and egress policies through the API."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Iterable, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import Any, Final, Generic, TypeVar
+
+from kagent_apply.model.errors import DriverError, DriverRejectedError
+from kagent_apply.model.instance import PreparedMember, PreparedRevision, actor_authority
+from kagent_apply.substrate.actors import ControlDriver, Goal, describe_actor, parse_state, validate_actor
+from kagent_apply.substrate.calls import (
+    AMBIGUOUS_CODES,
+    Call,
+    DriverClock,
+    RetryBudget,
+    call_once,
+    read_resource,
+    to_driver_error,
+    unconfirmed_error,
+)
+from kagent_apply.substrate.driver import Actor, ActorName, ActorState, Route
+from kagent_apply.substrate.templates import (
+    API_NAME,
+    TemplateMatcher,
+    committed_rules,
+    committed_template,
+    delete_template,
+    ensure_template,
+    list_templates,
+    object_ref,
+)
+from kagent_apply.substrate.transport import StatusError, Transport
+from kagent_render.target.messages import ateapi_pb2
+
+TemplateReader = Callable[[PreparedRevision, PreparedMember], ateapi_pb2.ActorTemplate]
+"""Returns the ActorTemplate for a member, or raises DriverRejectedError."""
+
+POLICY_NAME: Final = "default"
+"""Substrate allows one egress policy per actor, always with this name."""
+
+_ACTOR_GONE_CODES: Final = frozenset({"NOT_FOUND", "FAILED_PRECONDITION"})
+"""Statuses that may mean the actor no longer exists."""
+
+_READ_BACK_CODES: Final = AMBIGUOUS_CODES | {"ALREADY_EXISTS", "NOT_FOUND"}
+"""If writing an egress policy fails with one of these statuses, read the policy before retrying."""
+
+Value = TypeVar("Value")
+
+_MAX_CACHE_ENTRIES: Final = 256
+"""The cache is cleared when it reaches this size."""
+
+
+class V1Driver(ControlDriver):
+    """An `ActorDriver` for Substrate v0.4.
+
+    `template_of` returns a member's ActorTemplate. The default accepts only revisions rendered for v0.4;
+    the local backend passes a function that also converts those rendered for `ate.dev/v1alpha1`.
+    """
+
+    def __init__(
+        self,
+        transport: Transport,
+        clock: DriverClock | None = None,
+        template_of: TemplateReader = committed_template,
+        router: Route | None = None,
+    ) -> None:
+        super().__init__(transport, V1Messages(), has_templates=True, clock=clock)
+        self._template_of = template_of
+        self._router = router
+        self._templates: IdentityCache[TemplateMatcher] = IdentityCache()
+        self._rules: IdentityCache[ateapi_pb2.EgressPolicyTemplate] = IdentityCache()
+        self._atespaces: set[str] = set()
+
+    def prepare(self, revision: PreparedRevision, timeout: float) -> bool:
+        """Ensure that the atespace and ActorTemplates exist, and return whether they are ready."""
+        templates = [self._template(revision, member) for member in revision.members]
+        deadline, atespace = self._begin(timeout), revision.agent.namespace
+        if atespace not in self._atespaces:
+            self._ensure_atespace(atespace, deadline)
+        try:
+            ready = [self._ensure_template(template, atespace, deadline) for template in templates]
+        except DriverError:
+            self._atespaces.discard(atespace)
+            raise
+        self._atespaces.add(atespace)
+        return all(ready)
+
+    def restrict(self, actor: Actor, member: PreparedMember, timeout: float) -> Actor:
+        """Set the actor's egress policy to the committed rules and return the actor."""
+        if member.egress is None:
+            return actor
+        rules = self._rules.get(member, None, partial(committed_rules, member.egress, member))
+        deadline = self._begin(timeout)
+        found = self._require_actor(actor, deadline)
+        read_back = partial(self._require_actor, found, deadline)
+        write_policy(self._transport, found.name, read_back, rules, deadline)
+        return read_back()
+
+    def wake(self, actor: Actor, member: PreparedMember, timeout: float) -> tuple[Route, bool]:
+        """Start an actor if needed. Return how to connect to it, and whether it lost state in a crash.
+
+        A crashed actor is restored from its last snapshot, so it forgets everything since it was last
+        suspended.
+        """
+        if self._router is None:
+            raise DriverRejectedError(
+                "the address of Substrate's router is not configured",
+                "start the server with `--substrate-router`",
+            )
+        if not self._start(actor, member, timeout):
+            raise DriverRejectedError(
+                "the agent crashed while starting", "check the Actor's log in Substrate"
+            )
+        # Older routers select the actor by authority. With TLS, it must match the router's certificate.
+        authority = "" if self._router.tls else actor_authority(actor.name.atespace, actor.name.name)
+        return replace(self._router, authority=authority), actor.state in {
+            ActorState.CRASHED,
+            ActorState.REVERTING,
+        }
+
+    def _start(self, actor: Actor, member: PreparedMember, timeout: float) -> bool:
+        """Start an actor, restoring its last snapshot first if it crashed. Return whether it is running."""
+        if actor.state is ActorState.CRASHED:
+            actor = self._revert(actor, self._begin(timeout))
+        if actor.state is not ActorState.RUNNING:
+            actor = self.resume(self.restrict(actor, member, timeout), timeout)
+        return actor.state is ActorState.RUNNING
+
+    def _revert(self, actor: Actor, deadline: RetryBudget) -> Actor:
+        """Restore a crashed actor to its last snapshot.
+
+        The RevertActor call is never retried. If the actor had been restarted in the meantime, a second
+        call would roll it back again and discard its new state.
+        """
+        request = ateapi_pb2.RevertActorRequest(actor=object_ref(actor.name))
+        call = Call("RevertActor", describe_actor(actor.name), request, ateapi_pb2.RevertActorResponse)
+        reply = call_once(self._transport, call, deadline)
+        found = self._require_actor(actor, deadline)
+        if isinstance(reply, StatusError) and found.state is ActorState.CRASHED:
+            raise to_driver_error(call.method, call.subject, reply)
+        return found
+
+    def templates(self, namespace: str, timeout: float) -> Sequence[str]:
+        """List the ActorTemplate names in an atespace. The list is empty if the atespace is missing."""
+        return list_templates(self._transport, namespace, self._begin(timeout))
+
+    def delete_template(self, namespace: str, actor_template: str, timeout: float) -> None:
+        """Delete an unused ActorTemplate if it exists."""
+        delete_template(self._transport, ActorName(namespace, actor_template), self._begin(timeout))
+
+    def _template(self, revision: PreparedRevision, member: PreparedMember) -> TemplateMatcher:
+        key = revision.target, revision.agent.namespace
+        return self._templates.get(member, key, lambda: TemplateMatcher(self._template_of(revision, member)))
+
+    def _ensure_template(self, template: TemplateMatcher, atespace: str, deadline: RetryBudget) -> bool:
+        """Create an ActorTemplate if it is missing, and return whether it is ready.
+
+        If someone has deleted the whole atespace, the atespace is recreated first.
+        """
+
+        def recreate_atespace() -> None:
+            if atespace in self._atespaces:
+                self._ensure_atespace(atespace, deadline)
+
+        return ensure_template(self._transport, template, deadline, recreate_atespace)
+
+
+class V1Messages:
+    """`ActorMessages` for `ateapi/v1`."""
+
+    api_name = API_NAME
+
+    def get_atespace(self, name: str) -> Call[ateapi_pb2.Atespace]:
+        """Build a GetAtespace call."""
+        request = ateapi_pb2.GetAtespaceRequest(atespace=ateapi_pb2.ObjectRef(name=name))
+        return Call("GetAtespace", f"the atespace `{name}`", request, ateapi_pb2.Atespace)
+
+    def create_atespace(self, name: str) -> Call[ateapi_pb2.Atespace]:
+        """Build a CreateAtespace call."""
+        atespace = ateapi_pb2.Atespace(metadata=ateapi_pb2.ResourceMetadata(name=name))
+        request = ateapi_pb2.CreateAtespaceRequest(atespace=atespace)
+        return Call("CreateAtespace", f"the atespace `{name}`", request, ateapi_pb2.Atespace)
+
+    def get_actor(self, name: ActorName) -> Call[ateapi_pb2.Actor]:
+        """Build a GetActor call."""
+        request = ateapi_pb2.GetActorRequest(actor=object_ref(name))
+        return Call("GetActor", describe_actor(name), request, ateapi_pb2.Actor)
+
+    def create_actor(self, name: ActorName, actor_template: str) -> Call[ateapi_pb2.Actor]:
+        """Build a CreateActor call for a template in the actor's atespace."""
+        actor = ateapi_pb2.Actor(
+            metadata=ateapi_pb2.ResourceMetadata(atespace=name.atespace, name=name.name),
+            actor_template=ateapi_pb2.ObjectRef(atespace=name.atespace, name=actor_template),
+        )
+        request = ateapi_pb2.CreateActorRequest(actor=actor)
+        return Call("CreateActor", describe_actor(name), request, ateapi_pb2.Actor)
+
+    def transition_actor(self, goal: Goal, name: ActorName) -> Call[Any]:
+        """Build a ResumeActor or SuspendActor call."""
+        ref, subject = object_ref(name), describe_actor(name)
+        if goal is Goal.RUNNING:
+            resume = ateapi_pb2.ResumeActorRequest(actor=ref)
+            return Call(goal.value, subject, resume, ateapi_pb2.ResumeActorResponse)
+        suspend = ateapi_pb2.SuspendActorRequest(actor=ref)
+        return Call(goal.value, subject, suspend, ateapi_pb2.SuspendActorResponse)
+
+    def delete_actor(self, name: ActorName, uid: str, *, any_state: bool) -> Call[ateapi_pb2.Actor]:
+        """Build a DeleteActor call that applies only if the actor still has the UID `uid`.
+
+        Early Substrate releases ignore the UID and delete by name.
+        """
+        options = ateapi_pb2.DeleteOptions(uid=uid)
+        request = ateapi_pb2.DeleteActorRequest(actor=object_ref(name), any_state=any_state, options=options)
+        return Call("DeleteActor", describe_actor(name), request, ateapi_pb2.Actor)
+
+    def read_actor(self, reply: Any, name: ActorName) -> Actor:
+        """Extract the actor from a response and check that it is the requested one."""
+        sent: ateapi_pb2.Actor = reply if isinstance(reply, ateapi_pb2.Actor) else reply.actor
+        actor = Actor(
+            ActorName(sent.metadata.atespace, sent.metadata.name),
+            sent.metadata.uid,
+            sent.actor_template.atespace,
+            sent.actor_template.name,
+            parse_state(sent.status.state, name, API_NAME),
+        )
+        return validate_actor(actor, name, API_NAME, has_uid=True)
+
+
+class IdentityCache(Generic[Value]):
+    """A thread-safe cache keyed by object identity, for immutable objects that are not hashable."""
+
+    def __init__(self) -> None:
+        self._entries: dict[tuple[int, Hashable], tuple[object, Value]] = {}
+
+    def get(self, source: object, extra_key: Hashable, make: Callable[[], Value]) -> Value:
+        """Return the value cached for `source` and `extra_key`, calling `make` on a miss."""
+        key = id(source), extra_key
+        found = self._entries.get(key)
+        if found is not None and found[0] is source:
+            return found[1]
+        value = make()
+        if len(self._entries) >= _MAX_CACHE_ENTRIES:
+            self._entries.clear()
+        self._entries[key] = source, value  # Keeping `source` alive prevents reuse of its id.
+        return value
+
+
+def write_policy(
+    transport: Transport,
+    name: ActorName,
+    find: Callable[[], Actor],
+    rules: ateapi_pb2.EgressPolicyTemplate,
+    deadline: RetryBudget,
+) -> None:
+    """Create or update an actor's egress policy until it matches `rules`.
+
+    `find` reads the actor and must raise if it no longer exists. Policy RPCs identify an actor only by
+    name, so the caller must check before and after this call that the actor's UID has not changed.
+    """
+    current: ateapi_pb2.EgressPolicy | None = None
+    while current is None or not _has_rules(current, rules):
+        call = (
+            _create_policy_call(name, rules) if current is None else _update_policy_call(name, rules, current)
+        )
+        reply = call_once(transport, call, deadline)
+        if not isinstance(reply, StatusError):
+            _verify_policy(reply, rules, name)
+            return
+        if reply.code in _ACTOR_GONE_CODES:
+            find()
+        if reply.code not in _READ_BACK_CODES:
+            raise to_driver_error(call.method, call.subject, reply)
+        if not deadline.pause():
+            raise unconfirmed_error(call.method, call.subject, reply)
+        current = read_resource(transport, _get_policy_call(name), deadline)
+
+
+def _has_rules(current: ateapi_pb2.EgressPolicy, rules: ateapi_pb2.EgressPolicyTemplate) -> bool:
+    return current.rules == rules.rules or rule_set(current.rules) == rule_set(rules.rules)
+
+
+def _create_policy_call(
+    name: ActorName, rules: ateapi_pb2.EgressPolicyTemplate
+) -> Call[ateapi_pb2.EgressPolicy]:
+    metadata = ateapi_pb2.ResourceMetadata(atespace=name.atespace, name=POLICY_NAME)
+    policy = ateapi_pb2.EgressPolicy(metadata=metadata, rules=rules.rules)
+    request = ateapi_pb2.CreateActorEgressPolicyRequest(actor=object_ref(name), egress_policy=policy)
+    return Call("CreateActorEgressPolicy", describe_actor(name), request, ateapi_pb2.EgressPolicy)
+
+
+def _update_policy_call(
+    name: ActorName, rules: ateapi_pb2.EgressPolicyTemplate, current: ateapi_pb2.EgressPolicy
+) -> Call[ateapi_pb2.EgressPolicy]:
+    """Build an update that succeeds only if the policy is still `current`."""
+    metadata = ateapi_pb2.ResourceMetadata(
+        atespace=name.atespace, name=POLICY_NAME, uid=current.metadata.uid, version=current.metadata.version
+    )
+    policy = ateapi_pb2.EgressPolicy(metadata=metadata, rules=rules.rules)
+    request = ateapi_pb2.UpdateActorEgressPolicyRequest(actor=object_ref(name), egress_policy=policy)
+    return Call("UpdateActorEgressPolicy", describe_actor(name), request, ateapi_pb2.EgressPolicy)
+
+
+def _verify_policy(
+    stored: ateapi_pb2.EgressPolicy, rules: ateapi_pb2.EgressPolicyTemplate, name: ActorName
+) -> None:
+    if not _has_rules(stored, rules):
+        message = f"the stored egress policy for {describe_actor(name)} differs from the committed one"
+        raise DriverRejectedError(message, "check that the render target matches the Substrate release")
+
+
+def _get_policy_call(name: ActorName) -> Call[ateapi_pb2.EgressPolicy]:
+    request = ateapi_pb2.GetActorEgressPolicyRequest(actor=object_ref(name))
+    return Call("GetActorEgressPolicy", describe_actor(name), request, ateapi_pb2.EgressPolicy)
+
+
+def rule_set(rules: Iterable[ateapi_pb2.EgressRule]) -> frozenset[bytes]:
+    """Convert egress rules to a set, so that equivalent lists of rules compare equal.
+
+    The order of the rules does not matter, nor whether default ports are written out. Protobuf fields that
+    this client does not know are kept, and so count as differences.
+    """
+    return frozenset(_normalize_rule(rule).SerializeToString(deterministic=True) for rule in rules)
+
+
+def _normalize_rule(rule: ateapi_pb2.EgressRule) -> ateapi_pb2.EgressRule:
+    """Return a copy of an egress rule with default ports filled in and all lists sorted."""
+    normalized = ateapi_pb2.EgressRule()
+    normalized.CopyFrom(rule)
+    if normalized.HasField("http"):
+        _normalize_destinations(normalized.http, 80)
+        _normalize_effects(normalized.http)
+    if normalized.HasField("https"):
+        _normalize_destinations(normalized.https, 443)
+        _normalize_effects(normalized.https)
+    if normalized.HasField("tls_passthrough"):
+        _normalize_destinations(normalized.tls_passthrough, None)
+    return normalized
+
+
+def _normalize_destinations(
+    part: ateapi_pb2.HTTPRule | ateapi_pb2.HTTPSRule | ateapi_pb2.TLSPassthroughRule, port: int | None
+) -> None:
+    names, numbers = sorted(part.hostnames), sorted(part.ports.numbers)
+    if port is not None and not numbers and not part.ports.HasField("all"):
+        numbers = [port]
+    del part.hostnames[:]
+    part.hostnames.extend(names)
+    del part.ports.numbers[:]
+    part.ports.numbers.extend(numbers)
+
+
+def _normalize_effects(part: ateapi_pb2.HTTPRule | ateapi_pb2.HTTPSRule) -> None:
+    """Lowercase and sort the names of the headers that an egress rule replaces, so rules can be compared.
+
+    An empty `effects` field is cleared, so that it equals an unset one.
+    """
+    headers = []
+    for header in part.effects.replace_headers:
+        copied = ateapi_pb2.CredentialHeader()
+        copied.CopyFrom(header)
+        copied.header = header.header.lower()
+        headers.append(copied)
+    del part.effects.replace_headers[:]
+    part.effects.replace_headers.extend(sorted(headers, key=lambda header: header.header))
+    if not part.effects.ByteSize():
+        part.ClearField("effects")

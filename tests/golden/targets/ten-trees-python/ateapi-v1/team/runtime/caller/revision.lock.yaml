@@ -1,0 +1,204 @@
+apiVersion: render.kagent.dev/v1alpha1
+kind: PreparedRevision
+metadata:
+  namespace: team
+  name: caller-runtime
+spec:
+  schema:
+    version: 1
+    revision: 1
+  revision: sha256:616b0dc8c58c2e7b499e38b92f6a9fefeeba49ce3b024e0b45109cf0ed02d9f9
+  target: ateapi/v1
+  harness:
+    apiVersion: kagent.dev/v1alpha2
+    name: runtime
+    variant: python
+    image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
+    fields:
+      allowedAgentTemplates: 8b5de3c15cac
+      env: 610f61fa0288
+      python: 44136fa355b3
+      workload: d9f3acec3a82
+  templates:
+  - path: ""
+    name: caller
+    apiVersion: kagent.dev/v1alpha2
+    specDigest: sha256:c43f5f211b57dba6bb5acae48db34553f021417f9725c6b4abf953e1fb8c34c0
+    fields:
+      harnesses: 29b2f9291380
+      modelConfig: 148f74ffe8f1
+      systemPrompt: 61fb53899103
+      tools: ba2faeb90f3a
+  - path: judge
+    name: judge
+    apiVersion: kagent.dev/v1alpha2
+    specDigest: sha256:9baf7d7528a3586240907cae348cd163757a6f4c79d4cee14f68609ba381a8d3
+    fields:
+      harnesses: 29b2f9291380
+      modelConfig: 148f74ffe8f1
+      systemPrompt: 5d9a6bc96ef7
+      tools: 3dd1d4c5b3aa
+  bindings:
+  - path: judge
+    isolation: Dedicated
+    boundary: judge
+    description: Judges.
+  prompts:
+  - path: ""
+    template: false
+    digest: sha256:4e6496ba3d43fe39c8bf03361b577350768ebb4572c21a917d9025951d60e63a
+    text: You are caller.
+  - path: judge
+    template: false
+    digest: sha256:b8284c2222e84e3031b779b8f1004074f79b84800b9c2de95dcef55f9ebfdcb9
+    text: You are judge.
+  inputs:
+  - apiVersion: kagent.dev/v1alpha2
+    kind: ModelConfig
+    name: main
+    digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
+    usedBy:
+    - ""
+    - judge
+  - apiVersion: kagent.dev/v1alpha2
+    kind: RemoteMCPServer
+    name: search
+    digest: sha256:a3c98ac63f77005d41e1725e230abd3e59529f73b5aed8201b4fc9aba447c04a
+    usedBy:
+    - judge
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.controller.name
+    digest: sha256:cfcb34e813a1014331df9c3fe2c66458ba79e5458a807ca24218afa68d8effcd
+    usedBy:
+    - ""
+    - judge
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.controller.namespace
+    digest: sha256:211eca58b247e4af0149da6c57c9f079c1e0a115c4f1aacd6395c3fd0d31dae4
+    usedBy:
+    - ""
+    - judge
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.snapshotLocation
+    digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
+    usedBy:
+    - ""
+    - judge
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.workerPool
+    digest: sha256:cb73c0b07e8ce2644fe897b10b11b088c87bf9650ea6ad800c2f9975032a2ecf
+    usedBy:
+    - ""
+    - judge
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.tools.url
+    digest: sha256:08abb32d04d567c112b05d356727080efeaaad5c8d532a6202cbb4ed2a2bbcdd
+    usedBy:
+    - ""
+  artifacts: []
+  credentials:
+  - boundary: ""
+    env: OPENAI_API_KEY
+    name: llm
+    key: token
+    bindings:
+    - hostname: api.openai.com
+      header: authorization
+      prefix: "Bearer "
+  - boundary: judge
+    env: OPENAI_API_KEY
+    name: llm
+    key: token
+    bindings:
+    - hostname: api.openai.com
+      header: authorization
+      prefix: "Bearer "
+  egress:
+  - boundary: ""
+    origins:
+    - https://api.openai.com:443
+    - https://kagent-apply.kagent:8085
+    rules:
+    - https:
+        hostnames:
+        - api.openai.com
+        ports:
+          numbers:
+          - 443
+        effects:
+          replaceHeaders:
+          - header: authorization
+            prefix: "Bearer "
+            credentialUri: ate-secret://k8s.io/default/team/llm/token
+    - https:
+        hostnames:
+        - kagent-apply.kagent
+        ports:
+          numbers:
+          - 8085
+  - boundary: judge
+    origins:
+    - https://api.openai.com:443
+    - https://search.example.com:443
+    rules:
+    - https:
+        hostnames:
+        - api.openai.com
+        ports:
+          numbers:
+          - 443
+        effects:
+          replaceHeaders:
+          - header: authorization
+            prefix: "Bearer "
+            credentialUri: ate-secret://k8s.io/default/team/llm/token
+    - https:
+        hostnames:
+        - search.example.com
+        ports:
+          numbers:
+          - 443
+  capabilities:
+    record: kagent-runtime
+    version: "1"
+    digest: sha256:03362bf05e5fd7e4cf58677bb3f50b223d70a57477e5ff5ac9b1c813e0338dc0
+  boundaries:
+  - path: ""
+    adapter:
+      name: python
+      format: "1"
+    requirements:
+    - dedicatedAgentTools
+    - inputModalities=text
+    - mcpInjection
+    - mcpTransports=streamable-http
+    - modelProviders=OpenAI
+    - outputModalities=text
+    actorTemplate: caller-runtime-0668e81d4a0c
+    specDigest: sha256:eb2331017aa4c0e3d2f08ebf74695c583099984a920b5ca874126c2866d0d373
+    manifest: actortemplates/caller-runtime-0668e81d4a0c.yaml
+  - path: judge
+    adapter:
+      name: python
+      format: "1"
+    requirements:
+    - inputModalities=text
+    - mcpInjection
+    - mcpTransports=streamable-http
+    - modelProviders=OpenAI
+    - outputModalities=text
+    actorTemplate: caller-runtime-judge-9272ceb232d6
+    specDigest: sha256:44867f6aada3b7143bf37e6ce2d56e81c9ad888063d8e3bda82f2d64e400578e
+    manifest: actortemplates/caller-runtime-judge-9272ceb232d6.yaml
+  retained: []

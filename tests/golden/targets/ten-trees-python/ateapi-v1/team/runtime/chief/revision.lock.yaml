@@ -1,0 +1,314 @@
+apiVersion: render.kagent.dev/v1alpha1
+kind: PreparedRevision
+metadata:
+  namespace: team
+  name: chief-runtime
+spec:
+  schema:
+    version: 1
+    revision: 1
+  revision: sha256:2e601ac9d5a981220064dd4dfabbee500336837805d62f2a4f717b7e2442a6a4
+  target: ateapi/v1
+  harness:
+    apiVersion: kagent.dev/v1alpha2
+    name: runtime
+    variant: python
+    image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
+    fields:
+      allowedAgentTemplates: 8b5de3c15cac
+      env: 610f61fa0288
+      python: 44136fa355b3
+      workload: d9f3acec3a82
+  templates:
+  - path: ""
+    name: chief
+    apiVersion: kagent.dev/v1alpha2
+    specDigest: sha256:7b6c28c9b88ee1d233dfebde52536b7d3f53b7d5f179186f873028d5e65c8979
+    fields:
+      harnesses: 29b2f9291380
+      modelConfig: 148f74ffe8f1
+      systemPrompt: 0f42a353f536
+      tools: a3acf8cdb2b8
+  - path: aide
+    name: aide
+    apiVersion: kagent.dev/v1alpha2
+    specDigest: sha256:90e3797ac29b77d3d2b94f58c75106f8b0568f8cedb213a7c945695868c2d326
+    fields:
+      harnesses: 29b2f9291380
+      modelConfig: 148f74ffe8f1
+      systemPrompt: 7e418a9ebd64
+      tools: ba2faeb90f3a
+  - path: aide/judge
+    name: judge
+    apiVersion: kagent.dev/v1alpha2
+    specDigest: sha256:9baf7d7528a3586240907cae348cd163757a6f4c79d4cee14f68609ba381a8d3
+    fields:
+      harnesses: 29b2f9291380
+      modelConfig: 148f74ffe8f1
+      systemPrompt: 5d9a6bc96ef7
+      tools: 3dd1d4c5b3aa
+  - path: team
+    name: crew
+    apiVersion: kagent.dev/v1alpha2
+    specDigest: sha256:923274de8b79d9c7549e9031d95d7799347e8539f47458606f53d3b7ab9a3a72
+    fields:
+      harnesses: 29b2f9291380
+      modelConfig: 148f74ffe8f1
+      systemPrompt: af595ea5f50c
+      tools: c72bccccf9e1
+  - path: team/hand
+    name: helper
+    apiVersion: kagent.dev/v1alpha2
+    specDigest: sha256:62d3f71bb48766ccb2453662e3bcb9d0fb621a5b94985dffb6e1505c0414b1f2
+    fields:
+      description: bcbcce5a913b
+      harnesses: 29b2f9291380
+      modelConfig: 148f74ffe8f1
+      systemPrompt: 9acd3966b67b
+    description: Not what its bindings say.
+  bindings:
+  - path: aide
+    isolation: Shared
+    boundary: ""
+    description: Aids.
+  - path: aide/judge
+    isolation: Dedicated
+    boundary: aide/judge
+    description: Judges.
+  - path: team
+    isolation: Dedicated
+    boundary: team
+    description: Works.
+  - path: team/hand
+    isolation: Shared
+    boundary: team
+    description: Helps.
+  prompts:
+  - path: ""
+    template: false
+    digest: sha256:509c2799076b1294152066571a230117adef5ba5d56294ef96ceed71bd2153a2
+    text: You are chief.
+  - path: aide
+    template: false
+    digest: sha256:6e2e17aac6ee718e96dbc13436ed75db26aebe13ea52a95f539c01b96e3c03b3
+    text: You are aide.
+  - path: aide/judge
+    template: false
+    digest: sha256:b8284c2222e84e3031b779b8f1004074f79b84800b9c2de95dcef55f9ebfdcb9
+    text: You are judge.
+  - path: team
+    template: false
+    digest: sha256:3df9fe519a73940255e9d2c233fac256a3883f68075b1243d41d298eed7c7127
+    text: You are crew.
+  - path: team/hand
+    template: false
+    digest: sha256:be0396627f6177b5534457749cabec3fd423bb74642c700c01b140b9bc1f945e
+    text: You are helper.
+  inputs:
+  - apiVersion: kagent.dev/v1alpha2
+    kind: ModelConfig
+    name: main
+    digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
+    usedBy:
+    - ""
+    - aide
+    - aide/judge
+    - team
+    - team/hand
+  - apiVersion: kagent.dev/v1alpha2
+    kind: RemoteMCPServer
+    name: search
+    digest: sha256:a3c98ac63f77005d41e1725e230abd3e59529f73b5aed8201b4fc9aba447c04a
+    usedBy:
+    - aide/judge
+    - team
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.controller.name
+    digest: sha256:cfcb34e813a1014331df9c3fe2c66458ba79e5458a807ca24218afa68d8effcd
+    usedBy:
+    - ""
+    - aide/judge
+    - team
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.controller.namespace
+    digest: sha256:211eca58b247e4af0149da6c57c9f079c1e0a115c4f1aacd6395c3fd0d31dae4
+    usedBy:
+    - ""
+    - aide/judge
+    - team
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.snapshotLocation
+    digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
+    usedBy:
+    - ""
+    - aide/judge
+    - team
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.workerPool
+    digest: sha256:cb73c0b07e8ce2644fe897b10b11b088c87bf9650ea6ad800c2f9975032a2ecf
+    usedBy:
+    - ""
+    - aide/judge
+    - team
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.tools.url
+    digest: sha256:08abb32d04d567c112b05d356727080efeaaad5c8d532a6202cbb4ed2a2bbcdd
+    usedBy:
+    - ""
+  artifacts: []
+  credentials:
+  - boundary: ""
+    env: OPENAI_API_KEY
+    name: llm
+    key: token
+    bindings:
+    - hostname: api.openai.com
+      header: authorization
+      prefix: "Bearer "
+  - boundary: aide/judge
+    env: OPENAI_API_KEY
+    name: llm
+    key: token
+    bindings:
+    - hostname: api.openai.com
+      header: authorization
+      prefix: "Bearer "
+  - boundary: team
+    env: OPENAI_API_KEY
+    name: llm
+    key: token
+    bindings:
+    - hostname: api.openai.com
+      header: authorization
+      prefix: "Bearer "
+  egress:
+  - boundary: ""
+    origins:
+    - https://api.openai.com:443
+    - https://kagent-apply.kagent:8085
+    rules:
+    - https:
+        hostnames:
+        - api.openai.com
+        ports:
+          numbers:
+          - 443
+        effects:
+          replaceHeaders:
+          - header: authorization
+            prefix: "Bearer "
+            credentialUri: ate-secret://k8s.io/default/team/llm/token
+    - https:
+        hostnames:
+        - kagent-apply.kagent
+        ports:
+          numbers:
+          - 8085
+  - boundary: aide/judge
+    origins:
+    - https://api.openai.com:443
+    - https://search.example.com:443
+    rules:
+    - https:
+        hostnames:
+        - api.openai.com
+        ports:
+          numbers:
+          - 443
+        effects:
+          replaceHeaders:
+          - header: authorization
+            prefix: "Bearer "
+            credentialUri: ate-secret://k8s.io/default/team/llm/token
+    - https:
+        hostnames:
+        - search.example.com
+        ports:
+          numbers:
+          - 443
+  - boundary: team
+    origins:
+    - https://api.openai.com:443
+    - https://search.example.com:443
+    rules:
+    - https:
+        hostnames:
+        - api.openai.com
+        ports:
+          numbers:
+          - 443
+        effects:
+          replaceHeaders:
+          - header: authorization
+            prefix: "Bearer "
+            credentialUri: ate-secret://k8s.io/default/team/llm/token
+    - https:
+        hostnames:
+        - search.example.com
+        ports:
+          numbers:
+          - 443
+  capabilities:
+    record: kagent-runtime
+    version: "1"
+    digest: sha256:03362bf05e5fd7e4cf58677bb3f50b223d70a57477e5ff5ac9b1c813e0338dc0
+  boundaries:
+  - path: ""
+    adapter:
+      name: python
+      format: "1"
+    requirements:
+    - childTools=own
+    - dedicatedAgentTools
+    - inputModalities=text
+    - maxNativeAgentDepth>=1
+    - mcpInjection
+    - mcpTransports=streamable-http
+    - modelProviders=OpenAI
+    - nativeAgentTools
+    - outputModalities=text
+    - privateDedicatedTools
+    actorTemplate: chief-runtime-cfacfee6f2d5
+    specDigest: sha256:bf195c13518406a24af33fdeea6571280aa9524f04b89b55eb3fd8c4a72fd521
+    manifest: actortemplates/chief-runtime-cfacfee6f2d5.yaml
+  - path: aide/judge
+    adapter:
+      name: python
+      format: "1"
+    requirements:
+    - inputModalities=text
+    - mcpInjection
+    - mcpTransports=streamable-http
+    - modelProviders=OpenAI
+    - outputModalities=text
+    actorTemplate: chief-runtime-aide-judge-18707c541aa9
+    specDigest: sha256:423743bd59045b206f04ebedaef4733034e25c8a35ea0434904d5e92200b3cb7
+    manifest: actortemplates/chief-runtime-aide-judge-18707c541aa9.yaml
+  - path: team
+    adapter:
+      name: python
+      format: "1"
+    requirements:
+    - childTools=fewer
+    - inputModalities=text
+    - maxNativeAgentDepth>=1
+    - mcpInjection
+    - mcpTransports=streamable-http
+    - modelProviders=OpenAI
+    - nativeAgentTools
+    - outputModalities=text
+    actorTemplate: chief-runtime-team-76860ffd8a37
+    specDigest: sha256:bc3743e5815e17cda7b23eb84beae7285439bf32540c60ca9e1a4eaa353340f0
+    manifest: actortemplates/chief-runtime-team-76860ffd8a37.yaml
+  retained: []

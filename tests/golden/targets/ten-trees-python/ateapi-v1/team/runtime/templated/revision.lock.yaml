@@ -1,0 +1,139 @@
+apiVersion: render.kagent.dev/v1alpha1
+kind: PreparedRevision
+metadata:
+  namespace: team
+  name: templated-runtime
+spec:
+  schema:
+    version: 1
+    revision: 1
+  revision: sha256:082b65d5e3e30bd9ea00999bdf40b28286547966f4200b95b4c9c6470e116f95
+  target: ateapi/v1
+  harness:
+    apiVersion: kagent.dev/v1alpha2
+    name: runtime
+    variant: python
+    image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
+    fields:
+      allowedAgentTemplates: 8b5de3c15cac
+      env: 610f61fa0288
+      python: 44136fa355b3
+      workload: d9f3acec3a82
+  templates:
+  - path: ""
+    name: templated
+    apiVersion: kagent.dev/v1alpha2
+    specDigest: sha256:18b19a7f3e95d1a078c48dec319d8df19199dd008abb331d988392313815a6d7
+    fields:
+      harnesses: 29b2f9291380
+      modelConfig: 148f74ffe8f1
+      promptTemplate: 44d5e9444b4e
+      systemPrompt: 80b55ebb0ad0
+      tools: 4e09d60c9c79
+  bindings: []
+  prompts:
+  - path: ""
+    template: true
+    digest: sha256:e3c51f67949df68fb273c435d9fb58cb55ace5eb1006253586dd8ea7dc24cd4e
+    text: "You are templated with <find> <open> \nBe brief.\n"
+  inputs:
+  - apiVersion: v1
+    kind: ConfigMap
+    name: settings
+    key: tone
+    digest: sha256:213c22ed7234eb11116e1e88f314c73cb3a019b5c87fe224b6ce5665bd9ec50e
+    usedBy:
+    - ""
+  - apiVersion: kagent.dev/v1alpha2
+    kind: ModelConfig
+    name: main
+    digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
+    usedBy:
+    - ""
+  - apiVersion: kagent.dev/v1alpha2
+    kind: RemoteMCPServer
+    name: search
+    digest: sha256:a3c98ac63f77005d41e1725e230abd3e59529f73b5aed8201b4fc9aba447c04a
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.controller.name
+    digest: sha256:cfcb34e813a1014331df9c3fe2c66458ba79e5458a807ca24218afa68d8effcd
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.controller.namespace
+    digest: sha256:211eca58b247e4af0149da6c57c9f079c1e0a115c4f1aacd6395c3fd0d31dae4
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.snapshotLocation
+    digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.workerPool
+    digest: sha256:cb73c0b07e8ce2644fe897b10b11b088c87bf9650ea6ad800c2f9975032a2ecf
+    usedBy:
+    - ""
+  artifacts: []
+  credentials:
+  - boundary: ""
+    env: OPENAI_API_KEY
+    name: llm
+    key: token
+    bindings:
+    - hostname: api.openai.com
+      header: authorization
+      prefix: "Bearer "
+  egress:
+  - boundary: ""
+    origins:
+    - https://api.openai.com:443
+    - https://search.example.com:443
+    rules:
+    - https:
+        hostnames:
+        - api.openai.com
+        ports:
+          numbers:
+          - 443
+        effects:
+          replaceHeaders:
+          - header: authorization
+            prefix: "Bearer "
+            credentialUri: ate-secret://k8s.io/default/team/llm/token
+    - https:
+        hostnames:
+        - search.example.com
+        ports:
+          numbers:
+          - 443
+  capabilities:
+    record: kagent-runtime
+    version: "1"
+    digest: sha256:03362bf05e5fd7e4cf58677bb3f50b223d70a57477e5ff5ac9b1c813e0338dc0
+  boundaries:
+  - path: ""
+    adapter:
+      name: python
+      format: "1"
+    requirements:
+    - inputModalities=text
+    - mcpInjection
+    - mcpTransports=streamable-http
+    - modelProviders=OpenAI
+    - outputModalities=text
+    actorTemplate: templated-runtime-d7632fed185b
+    specDigest: sha256:e58056acc568f6ddee3e08ee26442435c23d7f3b6ad70dba992441ec7a72090a
+    manifest: actortemplates/templated-runtime-d7632fed185b.yaml
+  retained: []

@@ -1,0 +1,163 @@
+apiVersion: render.kagent.dev/v1alpha1
+kind: PreparedRevision
+metadata:
+  namespace: team
+  name: twice-runtime
+spec:
+  schema:
+    version: 1
+    revision: 1
+  revision: sha256:f82ad5266fd1c72b591b4ec0948e3ef1bc2e6895cdb868719a662a3360afa399
+  target: ateapi/v1
+  harness:
+    apiVersion: kagent.dev/v1alpha2
+    name: runtime
+    variant: python
+    image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
+    fields:
+      allowedAgentTemplates: 8b5de3c15cac
+      env: 610f61fa0288
+      python: 44136fa355b3
+      workload: d9f3acec3a82
+  templates:
+  - path: ""
+    name: twice
+    apiVersion: kagent.dev/v1alpha2
+    specDigest: sha256:acce66b553e251c59d255164be75f431db8fed0b045523d37a7b1888b8541ce2
+    fields:
+      harnesses: 29b2f9291380
+      modelConfig: 148f74ffe8f1
+      systemPrompt: f2818218e80d
+      tools: 862ad8c17629
+  bindings: []
+  prompts:
+  - path: ""
+    template: false
+    digest: sha256:991394e8c464d608d216d2c304d9911fee0ba533f6fe4f39403d044aac99f3a6
+    text: You are twice.
+  inputs:
+  - apiVersion: v1
+    kind: ConfigMap
+    name: settings
+    key: region
+    digest: sha256:4d0282941aaf2d694ddaa24fca75e503c73ab16fff3884cac12f39f882bc60cb
+    usedBy:
+    - ""
+  - apiVersion: kagent.dev/v1alpha2
+    kind: ModelConfig
+    name: main
+    digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
+    usedBy:
+    - ""
+  - apiVersion: kagent.dev/v1alpha2
+    kind: RemoteMCPServer
+    name: search
+    digest: sha256:a3c98ac63f77005d41e1725e230abd3e59529f73b5aed8201b4fc9aba447c04a
+    usedBy:
+    - ""
+  - apiVersion: kagent.dev/v1alpha2
+    kind: RemoteMCPServer
+    name: tickets.v2
+    digest: sha256:ea86d99da98eceb7de034b7c0497dbd22ada49f1966ff54b608ec7139469a2ed
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.controller.name
+    digest: sha256:cfcb34e813a1014331df9c3fe2c66458ba79e5458a807ca24218afa68d8effcd
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.controller.namespace
+    digest: sha256:211eca58b247e4af0149da6c57c9f079c1e0a115c4f1aacd6395c3fd0d31dae4
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.snapshotLocation
+    digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.workerPool
+    digest: sha256:cb73c0b07e8ce2644fe897b10b11b088c87bf9650ea6ad800c2f9975032a2ecf
+    usedBy:
+    - ""
+  artifacts: []
+  credentials:
+  - boundary: ""
+    env: OPENAI_API_KEY
+    name: llm
+    key: token
+    bindings:
+    - hostname: api.openai.com
+      header: authorization
+      prefix: "Bearer "
+  - boundary: ""
+    env: KAGENT_CREDENTIAL_A1E0840C9DC971D9
+    name: tickets
+    key: token
+    bindings:
+    - hostname: tickets.example.com
+      header: authorization
+  egress:
+  - boundary: ""
+    origins:
+    - https://api.openai.com:443
+    - https://search.example.com:443
+    - https://tickets.example.com:443
+    rules:
+    - https:
+        hostnames:
+        - api.openai.com
+        ports:
+          numbers:
+          - 443
+        effects:
+          replaceHeaders:
+          - header: authorization
+            prefix: "Bearer "
+            credentialUri: ate-secret://k8s.io/default/team/llm/token
+    - https:
+        hostnames:
+        - search.example.com
+        ports:
+          numbers:
+          - 443
+    - https:
+        hostnames:
+        - tickets.example.com
+        ports:
+          numbers:
+          - 443
+        effects:
+          replaceHeaders:
+          - header: authorization
+            credentialUri: ate-secret://k8s.io/default/team/tickets/token
+  capabilities:
+    record: kagent-runtime
+    version: "1"
+    digest: sha256:03362bf05e5fd7e4cf58677bb3f50b223d70a57477e5ff5ac9b1c813e0338dc0
+  boundaries:
+  - path: ""
+    adapter:
+      name: python
+      format: "1"
+    requirements:
+    - inputModalities=text
+    - mcpCredentials
+    - mcpInjection
+    - mcpTransports=streamable-http
+    - modelProviders=OpenAI
+    - outputModalities=text
+    actorTemplate: twice-runtime-f8c89674b5b3
+    specDigest: sha256:53f6930c2870b02c15d66d8412e1e0106cbee818452c8ec252f3e1959cf6d5b1
+    manifest: actortemplates/twice-runtime-f8c89674b5b3.yaml
+  retained: []
