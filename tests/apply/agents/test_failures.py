@@ -18,12 +18,12 @@ import uvicorn
 from mcp.server import MCPServer
 
 from kagent_apply import Client, RequestError, Settings, serve
+from kagent_apply.conformance.model import Call, ModelRequest, Raw, Reply, scripted_model
 from kagent_apply.local.processes import find_free_ports
 from tests.apply.agents.harness import API_KEY, Chat, commit_agents, manifest, open_chat, template
 from tests.apply.e2e.processes import Process, serving
 from tests.apply.local.processes import until
 from tests.apply.revisions.harness import HARNESS, NAMESPACE, Upstream
-from tests.scripted_model import Call, ModelRequest, Raw, Reply, scripted_model
 
 pytestmark = pytest.mark.process
 

@@ -11,10 +11,10 @@ import pytest
 import yaml
 
 from kagent_apply import Settings, serve
+from kagent_apply.conformance.model import Call, ModelRequest, Reply, scripted_model
 from tests.apply.agents.harness import commit_agents, open_chat, template
 from tests.cli.team import edit
 from tests.running import run
-from tests.scripted_model import Call, ModelRequest, Reply, scripted_model
 from tests.source.git_repositories import git
 from tests.support import REPOSITORY
 

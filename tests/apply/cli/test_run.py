@@ -16,6 +16,7 @@ from typing import Any
 import pytest
 
 from kagent_apply import Client, RequestError
+from kagent_apply.conformance.model import Call, ModelRequest, Raw, Reply, scripted_model
 from kagent_apply.model.errors import DriverRejectedError
 from kagent_apply.model.instance import Credential, PreparedMember
 from kagent_apply.preview.agent import RunOverrides, build_revision
@@ -25,7 +26,6 @@ from kagent_render import Project
 from tests.apply.cli.calling import call
 from tests.docs.terminal import run_in_terminal
 from tests.running import run
-from tests.scripted_model import Call, ModelRequest, Raw, Reply, scripted_model
 from tests.support import REPOSITORY
 
 _RUN = (sys.executable, "-m", "kagent_apply.cli.main", "run")

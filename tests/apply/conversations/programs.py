@@ -13,6 +13,7 @@ from tempfile import TemporaryDirectory
 from typing import Any
 from unittest.mock import patch
 
+from kagent_apply.conformance.model import scripted_model
 from kagent_apply.gateway.reader import TaskLimits
 from kagent_apply.runtime import process
 from kagent_apply.runtime.engine import Turn
@@ -22,7 +23,6 @@ from kagent_apply.server import components
 from kagent_apply.server.app import serve
 from kagent_apply.settings.model import Settings
 from tests.apply.e2e import fork_server_program
-from tests.scripted_model import scripted_model
 
 
 def warm_runtime() -> None:

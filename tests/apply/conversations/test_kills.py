@@ -19,13 +19,13 @@ import grpc
 import pytest
 from a2a.types.a2a_pb2 import GetTaskRequest, StreamResponse, Task
 
+from kagent_apply.conformance.model import Call, ModelRequest, ScriptedModel, scripted_model
 from kagent_apply.runtime.protocol import apply_event, event_number, reply_text
 from tests.apply.conversations.fleet import TIMEOUT, Fleet, dial
 from tests.apply.conversations.harness import outcome
 from tests.apply.e2e.client import until
 from tests.apply.e2e.fork_server import ForkServer, run_fork_server
 from tests.apply.revisions.harness import NAMESPACE
-from tests.scripted_model import Call, ModelRequest, ScriptedModel, scripted_model
 
 pytestmark = pytest.mark.process
 

@@ -16,6 +16,7 @@ import pytest
 import trustme
 from google.oauth2.credentials import Credentials
 
+from kagent_apply.conformance.model import Raw, Reply, ScriptedModel
 from kagent_render.api.hub import PROVIDER_BLOCKS
 from kagent_render.compile.capabilities.loader import load_catalog
 from tests.apply.runtime.actors import running
@@ -23,7 +24,6 @@ from tests.runtimes.environments import UNKNOWN as KEY
 from tests.runtimes.environments import actor_environments
 from tests.runtimes.loopback import tunnel_proxy
 from tests.runtimes.python_manifests import agent, manifest, render, template
-from tests.scripted_model import Raw, Reply, ScriptedModel
 
 
 def sse(*events: dict[str, Any]) -> Raw:

@@ -17,11 +17,11 @@ import pytest
 from a2a.types import a2a_pb2
 from syrupy.assertion import SnapshotAssertion
 
+from kagent_apply.conformance.model import Call, ModelRequest, Raw, Reply, ScriptedModel, scripted_model
 from kagent_apply.loop import run_on_loop
 from kagent_apply.runtime.protocol import event_number
 from kagent_apply.runtime.tasks import MAX_INPUT_BYTES, MAX_REPLY_BYTES
 from tests.apply.runtime.actors import Caller, Outcome, connect, message, running
-from tests.scripted_model import Call, ModelRequest, Raw, Reply, ScriptedModel, scripted_model
 from tests.support import REPOSITORY
 
 KEY = "sk-very-secret-key"

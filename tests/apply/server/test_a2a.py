@@ -21,6 +21,7 @@ from a2a.utils.proto_utils import validate_proto_required_fields
 from google.protobuf.json_format import ParseDict
 
 from kagent_apply import Client, RunningServer, Settings, serve
+from kagent_apply.conformance.model import ModelRequest, scripted_model
 from kagent_apply.loop import run_on_loop
 from kagent_apply.model.requests import ShareName
 from kagent_apply.runtime.protocol import reply_text
@@ -30,7 +31,6 @@ from kagent_apply.server.listener import build_server
 from tests.apply.server.a2a_calls import BINDINGS, Caller, RejectedError, message
 from tests.apply.server.serving import wait_until
 from tests.runtimes.npm import npm_install
-from tests.scripted_model import ModelRequest, scripted_model
 from tests.support import TESTS, find_program, go_program
 
 pytestmark = pytest.mark.process

@@ -1,0 +1,1 @@
+"""Test which capabilities an agent runtime really has."""
