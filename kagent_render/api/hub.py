@@ -14,6 +14,9 @@ from typing import Any, Final
 from kagent_render.diagnostics.model import Diagnostic, ObjectRef
 from kagent_render.formats.document import Document, mark_sensitive
 
+KAGENT_V1: Final = "api.kagent.dev/v1alpha3"
+"""The API version of kagent 1.0."""
+
 KUBEAGENTS_GROUP: Final = "kubeagents.x-k8s.io"
 """The API group of AgentPlugin and PlatformAgent."""
 
@@ -34,6 +37,7 @@ PROVIDER_BLOCKS: Final = {
     "Bedrock": "bedrock",
     "SAPAICore": "sapAICore",
     "Foundry": "foundry",
+    "Mistral": "mistral",
 }
 """The ModelConfig field that contains each provider's settings."""
 
@@ -61,6 +65,11 @@ class ManifestObject:
         """The object's name."""
         return self.ref.name or ""
 
+    @property
+    def is_v1(self) -> bool:
+        """Whether the object uses the API of kagent 1.0."""
+        return self.ref.api_version == KAGENT_V1
+
 
 class Variant(StrEnum):
     """The runtime that a Harness selects."""
@@ -69,6 +78,7 @@ class Variant(StrEnum):
     KAGENT = "kagent"
     CLAUDE = "claude"
     CODEX = "codex"
+    BYO = "byo"
 
 
 class Isolation(StrEnum):
@@ -126,11 +136,40 @@ class EnvEntry:
 
 
 @dataclass(frozen=True, slots=True)
+class ActorJwt:
+    """A token that identifies the actor. Substrate's egress gateway issues it and adds it to requests."""
+
+    audiences: tuple[str, ...]
+    expiration_seconds: int
+
+
+@dataclass(frozen=True, slots=True)
+class Memory:
+    """Long-term memory settings. `model_config` names the embedding model."""
+
+    model_config: str
+    ttl_days: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Compaction:
+    """Settings for summarizing long conversations. Without `model_config`, the agent's model does it."""
+
+    interval: int | None = None
+    overlap_size: int | None = None
+    token_threshold: int | None = None
+    event_retention_size: int | None = None
+    model_config: str | None = None
+    prompt_template: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
 class Harness(ManifestObject):
     """A runtime for agents, with its infrastructure settings.
 
-    In v1alpha2, `image`, `worker_pool` and `snapshot_location` can be None to use the project defaults.
+    `image`, `worker_pool` and `snapshot_location` can be None to use the project defaults.
     `admission` selects the AgentTemplates that may run on the Harness. If it is None, none may.
+    A kagent 1.0 Harness has no `admission`, because any Agent in its namespace may use it.
     """
 
     variant: Variant
@@ -139,6 +178,10 @@ class Harness(ManifestObject):
     worker_pool: str | None
     snapshot_location: str | None
     admission: LabelSelector | None
+    command: tuple[str, ...] = ()
+    args: tuple[str, ...] = ()
+    memory: Memory | None = None
+    compaction: Compaction | None = None
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -180,11 +223,12 @@ class ArtifactSource:
 
 @dataclass(frozen=True, slots=True)
 class McpBinding:
-    """The tools that an agent may use from one MCP server."""
+    """The tools that an agent may use from one MCP server. Empty `tools` means all of them."""
 
     server_kind: str
     server_name: str
     tools: tuple[str, ...]
+    require_approval: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -241,20 +285,69 @@ class PluginBundle:
 class AgentTemplate(ManifestObject):
     """An agent's model, prompt, tools and skills.
 
+    A template that is written inline in an Agent has that Agent's `ref`.
+
     Attributes:
+        model_config: None if omitted, which only a `byo` Harness accepts.
         prompt_sources: None if the prompt is plain text rather than a Go template.
         harnesses: The names in `spec.harnesses.include`. None in v1alpha3, which has no such field.
     """
 
     labels: Mapping[str, str]
     description: str
-    model_config: str
+    model_config: str | None
     system_prompt: str | ConfigMapKeyRef
     prompt_sources: tuple[PromptSource, ...] | None
     tools: tuple[ToolBinding, ...]
     skills: tuple[Skill, ...]
     plugins: tuple[PluginBundle, ...]
     harnesses: tuple[str, ...] | None
+    output_schema: Mapping[str, Any] | ConfigMapKeyRef | None = None
+    output_schema_strict: bool = False
+
+    @property
+    def is_inline(self) -> bool:
+        """Whether the template is written inside an Agent."""
+        return self.ref.kind == "Agent"
+
+    @property
+    def key(self) -> str:
+        """A unique name within the namespace, even if an Agent and an AgentTemplate have the same name."""
+        return f"Agent/{self.name}" if self.is_inline else self.name
+
+
+@dataclass(frozen=True, slots=True)
+class Agent(ManifestObject):
+    """A kagent 1.0 Agent, which runs one template on one Harness.
+
+    `template` is the name of an AgentTemplate, or the inline template itself.
+    """
+
+    labels: Mapping[str, str]
+    harness: str
+    template: str | AgentTemplate
+    egress_policies: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class EgressDestination:
+    """A server that an EgressPolicy allows.
+
+    `origin` has the form `scheme://host:port`, and the host may start with `*.`. If there is a `credential`,
+    the egress gateway sets the request header `header` to `prefix` followed by that credential.
+    """
+
+    origin: str
+    credential: SecretKeyRef | ActorJwt | None = None
+    header: str = ""
+    prefix: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class EgressPolicy(ManifestObject):
+    """Servers that an Agent may reach in addition to its models, MCP servers and skills."""
+
+    destinations: tuple[EgressDestination, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -263,6 +356,12 @@ class ModelConfig(ManifestObject):
 
     provider: str
     model: str
+    actor_jwt: ActorJwt | None = None
+
+    @property
+    def passthrough_field(self) -> str | None:
+        """The name of the field that forwards the caller's credentials to the provider, if it is enabled."""
+        return next((name for name in ("apiKeyPassthrough", "tokenPassthrough") if self.spec.get(name)), None)
 
 
 class McpProtocol(StrEnum):
@@ -303,6 +402,8 @@ class McpServer(ManifestObject):
     sse_read_timeout: float | None
     terminate_on_close: bool | None
     tls: Tls | None
+    actor_jwt: ActorJwt | None = None
+    token_passthrough: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -421,7 +522,16 @@ class PlatformAgent(ManifestObject):
 
 
 Resource = (
-    Harness | AgentTemplate | ModelConfig | McpServer | ConfigMap | Secret | AgentPlugin | PlatformAgent
+    Agent
+    | EgressPolicy
+    | Harness
+    | AgentTemplate
+    | ModelConfig
+    | McpServer
+    | ConfigMap
+    | Secret
+    | AgentPlugin
+    | PlatformAgent
 )
 
 
@@ -449,3 +559,5 @@ class Inventory:
     deferred_errors: Mapping[tuple[str, str, str], tuple[Diagnostic, ...]] = field(default_factory=dict)
     agent_plugins: Mapping[tuple[str, str], AgentPlugin] = field(default_factory=dict)
     platform_agents: Mapping[tuple[str, str], PlatformAgent] = field(default_factory=dict)
+    agents: Mapping[tuple[str, str], Agent] = field(default_factory=dict)
+    egress_policies: Mapping[tuple[str, str], EgressPolicy] = field(default_factory=dict)

@@ -73,7 +73,11 @@ def _uses_passthrough(values: Mapping[str, Any]) -> bool:
 
 
 MODEL_CONFIG_RULES: Final = (
-    *(_build_provider_rule(provider, block) for provider, block in PROVIDER_BLOCKS.items()),
+    *(
+        _build_provider_rule(provider, block)
+        for provider, block in PROVIDER_BLOCKS.items()
+        if provider != "Mistral"
+    ),
     CrossFieldRule(
         "`apiKeySecretKey` requires `apiKeySecret`",
         is_valid=lambda values: "apiKeySecretKey" not in values or "apiKeySecret" in values,

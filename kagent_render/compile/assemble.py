@@ -81,7 +81,9 @@ def _configure_agent(
     for index, tool in enumerate(template.tools):
         if not isinstance(tool, AgentBinding):
             provenance = Provenance(template.document, ("spec", "tools", index, "mcp"))
-            tools.append(McpTool(resolved_template.servers[index], tool.tools, provenance))
+            tools.append(
+                McpTool(resolved_template.servers[index], tool.tools, provenance, tool.require_approval)
+            )
             continue
         provenance = Provenance(template.document, ("spec", "tools", index, "agent"))
         child = children[index]
@@ -94,7 +96,7 @@ def _configure_agent(
         name=node.name,
         description=node.description,
         instruction=resolved_template.prompt.text,
-        provider=resolved_template.provider,
+        optional_provider=resolved_template.provider,
         tools=tuple(tools),
         skills=resolved_template.skills,
         template=template,

@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 import dataclasses
+from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from kagent_render.api.hub import McpProtocol
 from kagent_render.compile.env import Provenance
 
 if TYPE_CHECKING:
-    from kagent_render.api.hub import AgentTemplate, ArtifactSource, Harness
+    from kagent_render.api.hub import AgentTemplate, ArtifactSource, EgressPolicy, Harness
     from kagent_render.compile.mcp import ResolvedServer
     from kagent_render.compile.providers import Provider
 
@@ -49,10 +50,29 @@ class ResolvedSkill:
 
 @dataclass(frozen=True, slots=True)
 class McpTool:
-    """The tools that one binding selects from an MCP server."""
+    """The tools that one binding selects from an MCP server. Empty `tools` means all of them."""
 
     server: ResolvedServer
     tools: tuple[str, ...]
+    provenance: Provenance
+    require_approval: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class OutputSchema:
+    """The JSON Schema that an agent's final answer must match."""
+
+    schema: Mapping[str, Any]
+    strict: bool
+    provenance: Provenance
+
+
+@dataclass(frozen=True, slots=True)
+class HarnessModel:
+    """A model that a Harness uses itself. `purpose` is `memory` or `compaction`."""
+
+    purpose: str
+    provider: Provider
     provenance: Provenance
 
 
@@ -78,19 +98,26 @@ class AgentConfiguration:
     """The resolved configuration of one agent, with its Shared agents as `children`.
 
     For the pair's root, `name`, `description` and `provenance` come from the template. For every other
-    agent, they come from the binding.
+    agent, they come from the binding. `optional_provider` is None only on a `byo` Harness.
     """
 
     path: str
     name: str
     description: str
     instruction: str
-    provider: Provider
+    optional_provider: Provider | None
     tools: tuple[McpTool | DedicatedTool, ...]
     skills: tuple[ResolvedSkill, ...]
     template: AgentTemplate
     provenance: Provenance
     children: tuple[AgentConfiguration, ...] = ()
+    output_schema: OutputSchema | None = None
+
+    @property
+    def provider(self) -> Provider:
+        """The agent's model. Code that also handles `byo` Harnesses must use `optional_provider`."""
+        assert self.optional_provider is not None
+        return self.optional_provider
 
     @property
     def model_choice(self) -> Provenance:
@@ -120,6 +147,14 @@ class Bundle:
     egress: tuple[str, ...]
     requirements: tuple[Requirement, ...]
     on_kagent_runtime: bool
+    harness_models: tuple[HarnessModel, ...] = ()
+    egress_policies: tuple[EgressPolicy, ...] = ()
+
+    @property
+    def providers(self) -> tuple[Provider, ...]:
+        """The models of the boundary's agents, followed by those for memory and compaction."""
+        of_agents = filter(None, (member.optional_provider for member in self.agent.members()))
+        return (*of_agents, *(model.provider for model in self.harness_models))
 
     def fetched_skills(self, member: AgentConfiguration) -> tuple[ResolvedSkill, ...]:
         """Return the agent's skills if this runtime downloads skills itself, and otherwise none."""

@@ -63,8 +63,25 @@ class LockedHarness:
 
 
 @dataclass(frozen=True, slots=True)
+class LockedAgent:
+    """The kagent 1.0 Agent that a pair is named after. `labels` do not affect the revision digest.
+
+    `fields` holds a short digest of each top-level spec field. An inline template is not among them,
+    because the lock lists it with the other templates.
+    """
+
+    api_version: str
+    name: str
+    fields: SortedMap
+    labels: SortedMap = field(default_factory=dict)
+
+
+@dataclass(frozen=True, slots=True)
 class LockedTemplate:
-    """The AgentTemplate at one binding path. `labels` and `description` do not affect the revision digest."""
+    """The AgentTemplate at one binding path. `labels` and `description` do not affect the revision digest.
+
+    If `inline` is true, the template is written inside the Agent called `name`.
+    """
 
     path: str
     name: str
@@ -73,6 +90,7 @@ class LockedTemplate:
     fields: SortedMap
     labels: SortedMap = field(default_factory=dict)
     description: str = ""
+    inline: StrictBool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -238,6 +256,12 @@ class Lock:
     retained: tuple[RetainedRevision, ...] = ()
     schema: LockSchema = LockSchema()
     revision: str = ""
+    agent: LockedAgent | None = None
+
+    @property
+    def labels(self) -> Mapping[str, str]:
+        """The labels of the pair's Agent or, if there is none, of its root AgentTemplate."""
+        return (self.agent or next(template for template in self.templates if not template.path)).labels
 
     @property
     def actor_templates(self) -> tuple[str, ...]:

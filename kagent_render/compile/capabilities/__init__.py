@@ -44,6 +44,11 @@ CAPABILITY_TYPES: Mapping[str, str] = {
     "mcpCredentials": FLAG,
     "modelProviders": MEMBERS,
     "modelOptions": MEMBERS,
+    "outputSchema": FLAG,
+    "memory": FLAG,
+    "compaction": FLAG,
+    "tokenPassthrough": FLAG,
+    "actorJwt": FLAG,
 }
 """The value type of each capability. All types also accept `true`, `false` and `unproven`."""
 
@@ -79,6 +84,11 @@ CAPABILITY_DESCRIPTIONS: Mapping[str, str] = {
     "mcpCredentials": "MCP server headers can come from Secrets",
     "modelProviders": "supported model providers",
     "modelOptions": "supported ModelConfig options",
+    "outputSchema": "the final answer is JSON that matches a schema",
+    "memory": "agents remember facts across conversations",
+    "compaction": "long conversations are summarized",
+    "tokenPassthrough": "the caller's token is forwarded to models and MCP servers",
+    "actorJwt": "models and MCP servers receive a token that identifies the actor",
 }
 """The text of the capability table in the documentation."""
 

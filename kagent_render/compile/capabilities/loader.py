@@ -37,7 +37,7 @@ from kagent_render.formats.yaml_reader import read_yaml
 RECORD_API_VERSION = "render.kagent.dev/v1alpha1"
 RECORD_KIND = "CapabilityRecord"
 
-_Adapter = Literal["claude", "codex", "python"]
+_Adapter = Literal["byo", "claude", "codex", "python"]
 ADAPTERS: tuple[str, ...] = get_args(_Adapter)
 
 _Digest = Annotated[
