@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final, Protocol
 
 from kagent_apply.errors import ApplyError
+from kagent_apply.runtime.approvals import Decision, ToolCall
 from kagent_apply.runtime.protocol import Activity, Failure
 
 _SECRET_NAME: Final = re.compile(r"(KEY|TOKEN|SECRET|PASSWORD|CREDENTIAL)S?(?![A-Z])")
@@ -28,6 +29,14 @@ class TurnError(ApplyError):
         self.failure = Failure(reason, message, hint)
 
 
+class ApprovalRequiredError(Exception):
+    """The turn cannot continue until the user approves or denies `calls`."""
+
+    def __init__(self, calls: Sequence[ToolCall]) -> None:
+        super().__init__("approval required")
+        self.calls = calls
+
+
 @dataclass(slots=True)
 class Turn:
     """One user message, and the callbacks for answering it.
@@ -38,6 +47,9 @@ class Turn:
         report: Tells the client that a call to a tool, skill or sub-agent has started or ended.
         token: The member token for calling Dedicated sub-agents. It changes if another replica of
             kagent-apply takes over the task.
+        decisions: If not empty, this turn continues the one that raised ApprovalRequiredError, possibly in
+            another process, and `text` is empty. The engine receives each decision at most once.
+        media_type: The type of the reply. An engine that replies with JSON sets it before calling `write`.
     """
 
     text: str
@@ -45,6 +57,8 @@ class Turn:
     write: Callable[[str], None]
     report: Callable[[Activity], None]
     token: str = field(default="", repr=False)
+    decisions: Sequence[Decision] = ()
+    media_type: str = ""
 
 
 class Engine(Protocol):
@@ -63,6 +77,8 @@ class Engine(Protocol):
 
         Raises:
             TurnError: The turn failed. The engine must still accept the next one.
+            ApprovalRequiredError: Tool calls need approval, and the engine has saved what it needs to
+                continue. If the next turn has no `decisions`, the engine must discard those calls.
         """
 
 

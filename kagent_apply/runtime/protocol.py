@@ -1,6 +1,7 @@
 """The protocol between the gateway and an actor: A2A v1 over gRPC, with event replay and skill upload.
 
 See docs/reference/runtimes.md. A task's first event is the Task, and its last is a terminal status update.
+A task that pauses for input continues with another Task event, whose history includes the user's answer.
 """
 
 from __future__ import annotations
@@ -35,6 +36,8 @@ TERMINAL_STATES: Final = frozenset(
         a2a_pb2.TASK_STATE_REJECTED,
     }
 )
+WAITING_STATES: Final = frozenset({a2a_pb2.TASK_STATE_INPUT_REQUIRED, a2a_pb2.TASK_STATE_AUTH_REQUIRED})
+"""The states in which a task does nothing until the user sends another message with the task's ID."""
 
 _ACTIVITY_KEY: Final = "kagent.dev/activity"
 _FAILURE_KEY: Final = "kagent.dev/failure"
@@ -94,13 +97,29 @@ def status_event(
     return a2a_pb2.StreamResponse(status_update=update)
 
 
-def text_event(task_id: str, context_id: str, text: str, *, append: bool) -> a2a_pb2.StreamResponse:
+def text_event(
+    task_id: str, context_id: str, text: str, *, append: bool, media_type: str = ""
+) -> a2a_pb2.StreamResponse:
     """Build the A2A event that starts the agent's reply with `text`, or extends it if `append` is set."""
-    artifact = a2a_pb2.Artifact(artifact_id=REPLY_ARTIFACT, parts=[a2a_pb2.Part(text=text)])
+    artifact = a2a_pb2.Artifact(
+        artifact_id=REPLY_ARTIFACT, parts=[a2a_pb2.Part(text=text, media_type=media_type)]
+    )
     update = a2a_pb2.TaskArtifactUpdateEvent(
         task_id=task_id, context_id=context_id, artifact=artifact, append=append
     )
     return a2a_pb2.StreamResponse(artifact_update=update)
+
+
+def continuation_event(task: a2a_pb2.Task, answer: a2a_pb2.Message) -> a2a_pb2.StreamResponse:
+    """Build the event that continues a waiting task, with the question and `answer` added to its history."""
+    event = a2a_pb2.StreamResponse(task=task)
+    if task.status.HasField("message"):
+        event.task.history.append(task.status.message)
+    event.task.history.append(answer)
+    event.task.history[-1].context_id = task.context_id
+    event.task.status.CopyFrom(a2a_pb2.TaskStatus(state=a2a_pb2.TASK_STATE_WORKING))
+    event.task.status.timestamp.GetCurrentTime()
+    return event
 
 
 def event_number(event: a2a_pb2.StreamResponse) -> int:
@@ -118,6 +137,11 @@ def set_event_number(event: a2a_pb2.StreamResponse, number: int) -> None:
 def is_final(event: a2a_pb2.StreamResponse) -> bool:
     """Return whether the event ends its task."""
     return (event.task.status.state or event.status_update.status.state) in TERMINAL_STATES
+
+
+def is_waiting(event: a2a_pb2.StreamResponse) -> bool:
+    """Return whether the event pauses its task until the user answers."""
+    return (event.task.status.state or event.status_update.status.state) in WAITING_STATES
 
 
 def apply_event(task: a2a_pb2.Task, event: a2a_pb2.StreamResponse) -> None:
@@ -176,14 +200,21 @@ class ActorClient:
         self._stub = a2a_pb2_grpc.A2AServiceStub(channel)  # type: ignore[no-untyped-call]
         self._metadata = tuple(metadata)
 
-    def send(self, message: a2a_pb2.Message, token: str = "") -> AsyncGenerator[a2a_pb2.StreamResponse, None]:
+    def send(
+        self, message: a2a_pb2.Message, token: str = "", after: int = 0
+    ) -> AsyncGenerator[a2a_pb2.StreamResponse, None]:
         """Start the task `message.task_id` on the actor and stream its events.
 
         Closing the stream does not stop the task. If the actor already has this task, it replays the events
         from the first. Otherwise it cancels any running task first, because it runs only one at a time.
+
+        To answer a waiting task, set `after` to the number of the event that paused it. The call fails with
+        NOT_FOUND if the actor has no record of that event.
         """
         request = a2a_pb2.SendMessageRequest(message=message)
-        return self._stream(self._stub.SendStreamingMessage, request, {TOKEN_HEADER: token})
+        return self._stream(
+            self._stub.SendStreamingMessage, request, {TOKEN_HEADER: token, AFTER_HEADER: str(after)}
+        )
 
     def subscribe(
         self, task_id: str, after: int = 0, token: str = ""
@@ -191,7 +222,7 @@ class ActorClient:
         """Stream the events of a task that was already started, skipping the first `after` events.
 
         If `token` is set, the actor uses it as the task's member token from now on. The call fails with
-        NOT_FOUND if the actor has no record of the task.
+        NOT_FOUND if the actor has no record of the task, or of the answer that continued it.
         """
         request = a2a_pb2.SubscribeToTaskRequest(id=task_id)
         return self._stream(

@@ -14,6 +14,7 @@ from google.protobuf import json_format
 from grpc.aio import ServicerContext
 
 from kagent_apply.runtime import protocol
+from kagent_apply.runtime.approvals import InvalidAnswerError
 from kagent_apply.runtime.skills import MAX_SKILL_BYTES, read_skill, save_skill
 from kagent_apply.runtime.tasks import Actor, EventLog
 
@@ -49,6 +50,13 @@ async def abort(context: ServicerContext, code: str, message: str) -> NoReturn:
     raise AssertionError
 
 
+async def _read_after(context: ServicerContext) -> int:
+    after = read_header(context, protocol.AFTER_HEADER) or "0"
+    if not after.isdecimal():
+        await abort(context, "INVALID_ARGUMENT", f"`{protocol.AFTER_HEADER}` must be an event number")
+    return int(after)
+
+
 class _Service(a2a_pb2_grpc.A2AServiceServicer):
     def __init__(self, resolve: ActorResolver) -> None:
         self._resolve = resolve
@@ -64,17 +72,17 @@ class _Service(a2a_pb2_grpc.A2AServiceServicer):
         self, request: a2a_pb2.SendMessageRequest, context: ServicerContext
     ) -> AsyncIterator[a2a_pb2.StreamResponse]:
         log = await self._start(request.message, context)
-        async for event in log.follow():
+        async for event in log.follow(log.position(request.message.message_id) or 0):
             yield event
 
     async def SubscribeToTask(
         self, request: a2a_pb2.SubscribeToTaskRequest, context: ServicerContext
     ) -> AsyncIterator[a2a_pb2.StreamResponse]:
-        after = read_header(context, protocol.AFTER_HEADER) or "0"
-        if not after.isdecimal():
-            await abort(context, "INVALID_ARGUMENT", f"`{protocol.AFTER_HEADER}` must be an event number")
+        after = await _read_after(context)
         log = await self._attach(request.id, context)
-        async for event in log.follow(int(after)):
+        if log.waiting and after >= len(log.events):
+            await abort(context, "NOT_FOUND", "the actor has no record of the answer")
+        async for event in log.follow(after):
             yield event
 
     async def GetTask(self, request: a2a_pb2.GetTaskRequest, context: ServicerContext) -> a2a_pb2.Task:
@@ -120,11 +128,16 @@ class _Service(a2a_pb2_grpc.A2AServiceServicer):
         message.task_id = message.task_id or str(uuid4())
         message.context_id = message.context_id or str(uuid4())
         actor = await self._resolve(context)
+        after = await _read_after(context)
+        if after and after > len((await self._attach(message.task_id, context)).events):
+            await abort(context, "NOT_FOUND", "the actor has no record of the question")
         try:
             log = await actor.start(message, read_header(context, protocol.TOKEN_HEADER))
+        except InvalidAnswerError as error:
+            await abort(context, "INVALID_ARGUMENT", error.message)
         except OSError as error:
             await abort(context, "FAILED_PRECONDITION", f"cannot use the data directory: {error.strerror}")
-        if any(first.message_id != message.message_id for first in log.events[0].task.history):
+        if log.position(message.message_id) is None:
             await abort(context, "FAILED_PRECONDITION", "the task was started by a different message")
         return log
 

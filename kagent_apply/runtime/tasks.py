@@ -7,15 +7,23 @@ import base64
 import hashlib
 import logging
 import os
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
 from a2a.types import a2a_pb2
 
-from kagent_apply.runtime import protocol
-from kagent_apply.runtime.engine import Engine, Turn, TurnError, redact, root_cause, write_durably
+from kagent_apply.runtime import approvals, protocol
+from kagent_apply.runtime.engine import (
+    ApprovalRequiredError,
+    Engine,
+    Turn,
+    TurnError,
+    redact,
+    root_cause,
+    write_durably,
+)
 from kagent_apply.runtime.protocol import Activity, Failure
 
 MAX_INPUT_BYTES: Final = 1 << 20
@@ -55,6 +63,23 @@ class EventLog:
         """Whether the task has ended."""
         return protocol.is_final(self.events[-1])
 
+    @property
+    def waiting(self) -> bool:
+        """Whether the task is paused until the user approves or denies tool calls."""
+        return protocol.is_waiting(self.events[-1])
+
+    @property
+    def running(self) -> bool:
+        """Whether the task has neither ended nor paused."""
+        return not (self.finished or self.waiting)
+
+    def position(self, message_id: str) -> int | None:
+        """Return how many events came before a message from the user, or None if the task never got it."""
+        for position, event in enumerate(self.events):
+            if event.task.history and event.task.history[-1].message_id == message_id:
+                return position
+        return None
+
     def task(self) -> a2a_pb2.Task:
         """Return the current state of the task."""
         task = a2a_pb2.Task()
@@ -90,9 +115,23 @@ class EventLog:
             protocol.set_event_number(event, len(self.events) + 1)
             self._publish(event)
 
+    def pause(self, calls: Sequence[approvals.ToolCall]) -> None:
+        """Pause the task until the user has approved or denied `calls`."""
+        event = protocol.status_event(*self.ids, a2a_pb2.TASK_STATE_INPUT_REQUIRED)
+        request = event.status_update.status.message
+        request.CopyFrom(approvals.request_message(calls))
+        request.task_id, request.context_id = self.ids
+        if self.task().ByteSize() + request.ByteSize() > MAX_INPUT_BYTES + MAX_REPLY_BYTES:
+            raise TurnError(
+                "REPLY_TOO_LARGE",
+                "the tool calls are too large to show for approval",
+                "limit the output tokens in the ModelConfig",
+            )
+        self.append(event)
+
     async def follow(self, after: int = 0) -> AsyncIterator[a2a_pb2.StreamResponse]:
-        """Yield the task's events, skipping the first `after`, and wait for more until the task ends."""
-        while after < len(self.events) or not self.finished:
+        """Yield the task's events, skipping the first `after`, until the task ends or pauses."""
+        while after < len(self.events) or self.running:
             if after < len(self.events):
                 yield self.events[after]
                 after += 1
@@ -100,8 +139,8 @@ class EventLog:
                 await self._changed.wait()
 
     async def result(self) -> a2a_pb2.Task:
-        """Wait until the task ends, and return it."""
-        while not self.finished:
+        """Wait until the task ends or pauses, and return it."""
+        while self.running:
             await self._changed.wait()
         return self.task()
 
@@ -114,14 +153,22 @@ class EventLog:
 class _Run:
     """Answers one message in the background, and records the reply text and tool calls as task events."""
 
-    def __init__(self, actor: Actor, log: EventLog, message: a2a_pb2.Message, token: str) -> None:
+    def __init__(
+        self,
+        actor: Actor,
+        log: EventLog,
+        message: a2a_pb2.Message,
+        token: str,
+        decisions: Sequence[approvals.Decision] = (),
+    ) -> None:
         self.log = log
         self._actor = actor
-        text = "\n".join(part.text for part in message.parts)
-        self.turn = Turn(text, actor.directory, self._write, self._report, token)
+        text = "" if decisions else "\n".join(part.text for part in message.parts)
+        self.turn = Turn(text, actor.directory, self._write, self._report, token, decisions)
         self._pending = ""
-        self._reply_bytes = 0
-        self._has_artifact = False
+        self._reply_bytes = len(protocol.reply_text(log.task()).encode())
+        self._has_artifact = self._reply_bytes > 0
+        self._separator = "\n\n" if self._has_artifact else ""
         self._task = asyncio.create_task(self._run(message))
         self._task.add_done_callback(self._finish)  # also runs if the task is canceled before it starts
 
@@ -130,14 +177,20 @@ class _Run:
             self._task.cancel()
         await self.log.result()
 
-    async def _run(self, message: a2a_pb2.Message) -> None:
+    async def _run(self, message: a2a_pb2.Message) -> bool:
+        """Run the engine, and return whether it paused the task."""
         _check_input(message)
         try:
             await self._actor.engine.run(self.turn)
+        except ApprovalRequiredError as request:
+            self._flush()
+            self.log.pause(request.calls)
+            return True
         finally:
             self._flush()
+        return False
 
-    def _finish(self, task: asyncio.Task[None]) -> None:
+    def _finish(self, task: asyncio.Task[bool]) -> None:
         self.turn.token = self._pending = ""
         if task.cancelled():
             self.log.finish(a2a_pb2.TASK_STATE_CANCELED)
@@ -145,7 +198,7 @@ class _Run:
             failure = _describe(root_cause(error))
             _logger.error("task %s failed: %s: %s", self.log.ids[0], failure.reason, failure.message)
             self.log.finish(a2a_pb2.TASK_STATE_FAILED, failure)
-        else:
+        elif not task.result():
             self.log.finish(a2a_pb2.TASK_STATE_COMPLETED)
 
     def _write(self, text: str) -> None:
@@ -162,11 +215,14 @@ class _Run:
 
     def _flush(self) -> None:
         if self._pending:
-            self.log.append(protocol.text_event(*self.log.ids, self._pending, append=self._has_artifact))
-            self._pending, self._has_artifact = "", True
+            text, media_type = self._separator + self._pending, self.turn.media_type
+            self.log.append(
+                protocol.text_event(*self.log.ids, text, append=self._has_artifact, media_type=media_type)
+            )
+            self._pending, self._separator, self._has_artifact = "", "", True
 
     def _report(self, activity: Activity) -> None:
-        if self.log.finished:
+        if self._task.done():
             return
         self._flush()
         _logger.info("%s %s %s", activity.kind, activity.name, activity.phase)
@@ -189,21 +245,26 @@ class Actor:
         self._starting = asyncio.Lock()
 
     async def start(self, message: a2a_pb2.Message, token: str) -> EventLog:
-        """Start the task `message.task_id`, unless it was started before.
+        """Start the task `message.task_id`, or continue it if it is waiting. Ignore a repeated message.
 
         Any other running task is canceled. The gateway sends one task at a time, so a new task means that it
         has given up on the previous one.
+
+        Raises:
+            InvalidAnswerError: The task is waiting, and the message does not answer it.
         """
         async with self._starting:
             if log := self.attach(message.task_id, token):
+                if log.waiting and log.position(message.message_id) is None:
+                    self._continue(log, message, token)
                 return log
             if self._run is not None:
-                await self._run.cancel()
+                await self.cancel(self._run.log.ids[0])
             task = a2a_pb2.Task(id=message.task_id, context_id=message.context_id)
             task.status.state = a2a_pb2.TASK_STATE_WORKING
             task.status.timestamp.GetCurrentTime()
-            if message.ByteSize() <= MAX_INPUT_BYTES:
-                task.history.append(message)
+            fits = message.ByteSize() <= MAX_INPUT_BYTES
+            task.history.append(message if fits else a2a_pb2.Message(message_id=message.message_id))
             log = EventLog(self._path(task.id))
             log.append(a2a_pb2.StreamResponse(task=task))
             _logger.debug("task %s started", task.id)
@@ -217,18 +278,27 @@ class Actor:
         task, it is marked as failed.
         """
         if self._run is not None and self._run.log.ids[0] == task_id:
-            if token and not self._run.log.finished:
+            if token and self._run.log.running:
                 self._run.turn.token = token
             return self._run.log
         log = EventLog(self._path(task_id))
-        if log.events and not log.finished:
+        if log.events and log.running:
             log.finish(a2a_pb2.TASK_STATE_FAILED, _INTERRUPTED)
         return log if log.events else None
 
     async def cancel(self, task_id: str) -> None:
-        """Stop a task if it is running."""
+        """Stop a task if it is running or waiting."""
         if self._run is not None and self._run.log.ids[0] == task_id:
             await self._run.cancel()
+        if (log := self.attach(task_id)) and log.waiting:
+            log.finish(a2a_pb2.TASK_STATE_CANCELED)
+
+    def _continue(self, log: EventLog, answer: a2a_pb2.Message, token: str) -> None:
+        task = log.task()
+        decisions = approvals.read_decisions(answer, approvals.pending_calls(task.status))
+        # Once this event is on disk, a crash fails the task. An approved call therefore never runs twice.
+        log.append(protocol.continuation_event(task, answer))
+        self._run = _Run(self, log, answer, token, decisions)
 
     def _path(self, task_id: str) -> Path:
         return self.directory / "tasks" / f"{hashlib.sha256(task_id.encode()).hexdigest()}.log"
