@@ -26,6 +26,7 @@ from kagent_render.api.hub import (
     Secret,
 )
 from kagent_render.api.syntax import is_dns_label, is_dns_subdomain, is_label_key, is_label_value
+from kagent_render.api.unused import downgrade_unused
 from kagent_render.api.validation import validate_document
 from kagent_render.diagnostics.model import Diagnostic, FieldPath, ObjectRef, Severity
 from kagent_render.diagnostics.reasons import Reason
@@ -158,14 +159,15 @@ def decode_documents(
 
     Invalid and duplicate objects are left out, and their names are recorded in `Inventory.broken`.
     ConfigMaps and Secrets may belong to other applications, so their errors go in
-    `Inventory.deferred_errors`, to be reported only if another object references them.
+    `Inventory.deferred_errors`, to be reported only if another object references them. Errors in
+    a ModelConfig or MCP server that no agent uses become warnings.
 
     `decode_one` validates a single manifest. A caller can pass a version that uses a cache.
     """
     builder = _InventoryBuilder()
     for document in documents:
         builder.add(decode_one(document))
-    return builder.build(), builder.diagnostics
+    return builder.build(), downgrade_unused(builder.diagnostics, documents)
 
 
 def _decode_supporting(

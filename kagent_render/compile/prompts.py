@@ -11,6 +11,7 @@ from kagent_render.diagnostics.model import Diagnostic, FieldPath
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import suggest_sorted_name
 from kagent_render.gotemplate.errors import TemplateError, TemplateExecutionError, TemplateSyntaxError
+from kagent_render.source.external import report_missing
 
 ConfigMapLookup = Callable[[str], ConfigMap | None]
 """Finds a ConfigMap in the template's namespace by name."""
@@ -113,12 +114,7 @@ def _render(text: str, template: AgentTemplate, sources: dict[str, str]) -> tupl
 
 
 def _missing_config_map_error(template: AgentTemplate, name: str, field: FieldPath) -> Diagnostic:
-    return template.document.diagnostic(
-        Reason.CONFIG_MAP_NOT_FOUND,
-        field,
-        f"no ConfigMap `{name}` in namespace `{template.namespace}`",
-        hint=f"commit ConfigMap `{name}` in namespace `{template.namespace}`, or correct the name",
-    )
+    return report_missing(template.document, Reason.CONFIG_MAP_NOT_FOUND, field, "ConfigMap", name)
 
 
 def _missing_key_error(template: AgentTemplate, prompt: ConfigMapKeyRef, config_map: ConfigMap) -> Diagnostic:

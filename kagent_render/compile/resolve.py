@@ -25,6 +25,7 @@ from kagent_render.diagnostics.model import Diagnostic, FieldPath, ObjectRef
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import suggest_sorted_name
 from kagent_render.formats.json import json_digest, text_digest
+from kagent_render.source.external import is_external, report_missing
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,6 +35,7 @@ class UsedInput:
     ref: ObjectRef
     key: str | None
     digest: str
+    external: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,8 +122,9 @@ class _Resolver:
         )
         if provider is not None and provider.secret_keys is not None:
             secret, keys = provider.secret_keys
-            ref = self._inventory.secrets[self._template.namespace, secret].ref
-            self._record(ref, None, json_digest(list(keys)))
+            self._record(
+                self._inventory.secrets[self._template.namespace, secret], None, json_digest(list(keys))
+            )
         return provider
 
     def prompt(self) -> Prompt | None:
@@ -133,7 +136,7 @@ class _Resolver:
             return None
         for name, key in composed.used:
             config_map = self._inventory.config_maps[self._template.namespace, name]
-            self._record(config_map.ref, key, text_digest(config_map.data[key]))
+            self._record(config_map, key, text_digest(config_map.data[key]))
         return composed
 
     def servers(self) -> dict[int, ResolvedServer]:
@@ -201,17 +204,18 @@ class _Resolver:
                 hint=f"add `data.{reference.key}` to the ConfigMap",
             )
         value = config_map.data[reference.key]
-        self._record(config_map.ref, reference.key, text_digest(value))
+        self._record(config_map, reference.key, text_digest(value))
         return value
 
     def _record_object(self, used: ManifestObject) -> None:
         if used.ref in self._digests:
-            self._record(used.ref, None, self._digests[used.ref])
+            self._record(used, None, self._digests[used.ref])
         else:
             self.blocked = True
 
-    def _record(self, ref: ObjectRef, key: str | None, content: str) -> None:
-        self.inputs[ref.kind, ref.name or "", key] = UsedInput(ref, key, content)
+    def _record(self, used: ManifestObject, key: str | None, content: str) -> None:
+        ref = used.ref
+        self.inputs[ref.kind, ref.name or "", key] = UsedInput(ref, key, content, is_external(used.document))
 
     def _report_missing(
         self,
@@ -226,9 +230,6 @@ class _Resolver:
             self.blocked = True
             return
         near = suggest_sorted_name(name, sorted(other for scope, other in known if scope == namespace))
-        hint = f"did you mean `{near}`?" if near else f"commit the manifest of {kind} `{name}`"
         self.diagnostics.append(
-            self._template.document.diagnostic(
-                reason, field, f"no {kind} `{name}` in namespace `{namespace}`", hint=hint
-            )
+            report_missing(self._template.document, reason, field, kind, name, similar=near)
         )

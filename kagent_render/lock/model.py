@@ -4,7 +4,7 @@ These dataclasses also define the file format: pydantic writes their fields in d
 camelCase, and omits default values. Renaming or reordering a field changes every rendered lock.
 
 A `path` is a binding path such as `planner/critic`, and is empty for the root agent. Digests have the form
-`sha256:<64 hex digits>`.
+`sha256:<64 hex digits>`. `external` is true for an object that was read from `.kagent/external/`.
 """
 
 from __future__ import annotations
@@ -58,6 +58,7 @@ class LockedHarness:
     name: str
     variant: str
     image: str
+    external: StrictBool = field(default=False, kw_only=True)
     spec_digest: str
     fields: SortedMap
 
@@ -86,6 +87,7 @@ class LockedTemplate:
     path: str
     name: str
     api_version: str
+    external: StrictBool = field(default=False, kw_only=True)
     spec_digest: str
     fields: SortedMap
     labels: SortedMap = field(default_factory=dict)
@@ -128,6 +130,7 @@ class LockedInput:
     kind: str
     name: str
     key: str | None = field(default=None, kw_only=True)
+    external: StrictBool = field(default=False, kw_only=True)
     digest: str
     used_by: SortedStrings
 

@@ -34,6 +34,7 @@ from kagent_render.lock.model import (
     LockedSkill,
     LockedTemplate,
 )
+from kagent_render.source.external import is_external
 from kagent_render.target.base import Manifest, Setting
 from kagent_render.target.boundary import CompiledBoundary
 from kagent_render.target.registry import get_target
@@ -56,6 +57,7 @@ def pin_pair(compiled: CompiledPair, digests: SpecDigests, policy: Policy) -> Lo
             compiled.boundaries[0][0].bundle.image,
             digests.by_ref[harness.ref],
             digests.field_digests(harness),
+            external=is_external(harness.document),
         ),
         templates=tuple(_pin_template(node, digests) for node in compiled.nodes),
         bindings=tuple(_pin_binding(node) for node in compiled.nodes if node.path),
@@ -86,6 +88,7 @@ def _pin_template(node: AgentNode, digests: SpecDigests) -> LockedTemplate:
         digests.field_digests(template),
         template.labels,
         template.description,
+        external=is_external(template.document),
     )
 
 
@@ -110,8 +113,16 @@ def _pin_inputs(compiled: CompiledPair, policy: Policy) -> tuple[LockedInput, ..
             used[CONFIG_API_VERSION, CONFIG_KIND, CONFIG_NAME, field, _setting_digest(value)].append(
                 boundary.bundle.path
             )
+    external = {
+        (entry.ref.kind, entry.ref.name)
+        for resolved in compiled.resolved.values()
+        for entry in resolved.inputs
+        if entry.external
+    }
     return tuple(
-        LockedInput(api_version, kind, name, content, tuple(paths), key=key)
+        LockedInput(
+            api_version, kind, name, content, tuple(paths), key=key, external=(kind, name) in external
+        )
         for (api_version, kind, name, key, content), paths in used.items()
     )
 

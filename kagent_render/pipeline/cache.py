@@ -37,6 +37,7 @@ from kagent_render.lock.inputs import CompiledPair
 from kagent_render.lock.retention import LockHistory
 from kagent_render.source.config import RenderConfig
 from kagent_render.source.discovery import Sources, discover_sources
+from kagent_render.source.external import is_external
 from kagent_render.source.objects import CachedFile, CachedLocator
 
 ARTIFACT_CACHE_DIRECTORY = "artifacts"
@@ -285,7 +286,7 @@ def pair_cache_key(
         [
             root_key,
             str(compiled.pair),
-            [harness.ref.api_version, digests[harness.ref]],
+            [harness.ref.api_version, digests[harness.ref], is_external(harness.document)],
             [record.name, record.version, record.digest],
             [[boundary.adapter.name, boundary.adapter.format] for boundary, _ in compiled.boundaries],
             [_node_key(node, compiled, digests) for node in compiled.nodes],
@@ -303,10 +304,11 @@ def _node_key(node: AgentNode, compiled: CompiledPair, digests: Mapping[ObjectRe
         node.isolation,
         node.boundary,
         node.description,
+        is_external(template.document),
         [template.ref.api_version, template.name, digests[template.ref], sorted(template.labels.items())],
         [resolved.prompt.templated, resolved.prompt.text],
         [
-            [used.ref.api_version, used.ref.kind, used.ref.name, used.key, used.digest]
+            [used.ref.api_version, used.ref.kind, used.ref.name, used.key, used.digest, used.external]
             for used in resolved.inputs
         ],
         [[dict(pin.identity), pin.tree_digest, pin.manifest] for pin in resolved.artifacts],

@@ -22,6 +22,7 @@ from kagent_render.fs import (
     is_listed,
 )
 from kagent_render.source.config import PathFilter, RenderConfig, compile_filter, roots_among
+from kagent_render.source.external import EXTERNAL_DIRECTORY
 from kagent_render.source.kustomize import Kustomizations, is_kustomization
 from kagent_render.source.objects import SUPPORTING_KINDS, is_foreign_agent, read_objects
 from kagent_render.source.readers import WorkTree
@@ -136,14 +137,17 @@ def list_source_files(reader: Reader, config: RenderConfig) -> SourceFiles:
         )
     ]
     in_use = reader.files(IN_USE_DIRECTORY)
-    paths += [path for path in in_use.paths if path.endswith((".yaml", ".yml"))]
+    external = reader.files(EXTERNAL_DIRECTORY)
+    paths += [path for path in (*in_use.paths, *external.paths) if path.endswith((".yaml", ".yml"))]
 
     def is_searched(path: str) -> bool:
+        if f"{path}/".startswith(f"{EXTERNAL_DIRECTORY}/"):
+            return True
         return not path.startswith(nested) and is_listed(path, "", hidden=False, without=(config.output,))
 
     diagnostics = [
         _describe_unreadable(error.path, error.problem)
-        for error in (*listing.unreadable, *in_use.unreadable)
+        for error in (*listing.unreadable, *in_use.unreadable, *external.unreadable)
         if holds_in_use(error.path) or (is_searched(error.path) and path_filter.may_match_below(error.path))
     ]
     # Listing `.kagent` shows whether the InUse directory itself is a link.
