@@ -244,9 +244,9 @@ class ClusterAwareDriver:
         """Suspend an actor."""
         return self._driver.suspend(actor, timeout)
 
-    def delete(self, actor: Actor, timeout: float, *, any_state: bool = False) -> None:
+    def delete(self, actor: Actor, timeout: float) -> None:
         """Delete an actor."""
-        self._driver.delete(actor, timeout, any_state=any_state)
+        self._driver.delete(actor, timeout)
 
     def delete_template(self, namespace: str, actor_template: str, timeout: float) -> None:
         """Delete an ActorTemplate that is stored in Substrate."""

@@ -123,7 +123,7 @@ class Actors:
         """
         key = route, tls_stamp(route.tls)
         if key not in self._channels:
-            self._channels[key] = open_async_channel(route.target, route.tls, route.authority)
+            self._channels[key] = open_async_channel(route.target, route.tls)
         self._users[key] += 1
         try:
             yield self._channels[key]

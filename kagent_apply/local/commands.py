@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from kagent_apply.errors import ApplyError
-from kagent_render.target.messages.ateapi_pb2 import ActorTemplate, Container
+from kagent_render.target.messages.ateapi_v1_pb2 import ActorTemplate, Container
 
 _SPEC_KEY: Final = "spec"
 """`ate.dev/v1alpha1` manifests nest their containers under this key."""

@@ -1,4 +1,4 @@
-"""An in-process implementation of Substrate's v0.4 Control service."""
+"""An in-process implementation of Substrate 1.0's Control service."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from kagent_apply.local.directories import ActorDirectories, lock_directory
 from kagent_apply.local.lifecycle import ActorLifecycle, ActorLocks, Runner, RunSpec
 from kagent_apply.local.resources import Actors, ActorTemplates, Atespaces, EgressPolicies
 from kagent_apply.substrate.driver import Route
-from kagent_render.target.messages import ateapi_pb2
+from kagent_render.target.messages import ateapi_v1_pb2
 
 _PAGE_SIZE: Final = 500
 _MAX_TIMEOUT_SECONDS: Final = 86_400.0
@@ -31,7 +31,7 @@ class LocalControl:
     """Handles Substrate's Control RPCs in this process, with its state in a directory. Thread-safe.
 
     On startup, it waits for the actor processes of the previous server to exit. It then completes any
-    suspend, pause or delete that the previous server left unfinished.
+    suspend or delete that the previous server left unfinished.
     """
 
     def __init__(
@@ -86,14 +86,14 @@ class LocalControl:
 
     def get_running_actor(
         self, atespace: str, name: str
-    ) -> tuple[ateapi_pb2.Actor, ateapi_pb2.ActorTemplate]:
+    ) -> tuple[ateapi_v1_pb2.Actor, ateapi_v1_pb2.ActorTemplate]:
         """Return an actor and its template. Raise ControlError unless it is RUNNING."""
-        ref = ateapi_pb2.ObjectRef(atespace=atespace, name=name)
-        actor = self.call("GetActor", ateapi_pb2.GetActorRequest(actor=ref), ateapi_pb2.Actor, 0)
-        if actor.status.state != ateapi_pb2.ACTOR_STATE_RUNNING:
+        ref = ateapi_v1_pb2.ObjectRef(atespace=atespace, name=name)
+        actor = self.call("GetActor", ateapi_v1_pb2.GetActorRequest(actor=ref), ateapi_v1_pb2.Actor, 0)
+        if actor.status.state != ateapi_v1_pb2.ACTOR_STATE_RUNNING:
             raise ControlError("UNAVAILABLE", f"actor `{ref.name}` is not running")
-        request = ateapi_pb2.GetActorTemplateRequest(actor_template=actor.actor_template)
-        return actor, self.call("GetActorTemplate", request, ateapi_pb2.ActorTemplate, 0)
+        request = ateapi_v1_pb2.GetActorTemplateRequest(actor_template=actor.actor_template)
+        return actor, self.call("GetActorTemplate", request, ateapi_v1_pb2.ActorTemplate, 0)
 
     def close(self) -> None:
         """Stop all processes and unlock the directory. RUNNING actors restart on their next use."""
@@ -110,8 +110,6 @@ class LocalControl:
         immediate: Mapping[str, Callable[[Any], Message]] = {
             "CreateAtespace": atespaces.create,
             "GetAtespace": atespaces.get,
-            "ListAtespaces": atespaces.list,
-            "DeleteAtespace": atespaces.delete,
             "CreateActorTemplate": templates.create,
             "GetActorTemplate": templates.get,
             "ListActorTemplates": templates.list,
@@ -122,14 +120,12 @@ class LocalControl:
             "CreateActorEgressPolicy": policies.create,
             "GetActorEgressPolicy": policies.get,
             "UpdateActorEgressPolicy": policies.update,
-            "DeleteActorEgressPolicy": policies.delete,
         }
         return {
             **{method: _without_deadline(handler) for method, handler in immediate.items()},
             "ResumeActor": lifecycle.resume,
             "SuspendActor": lifecycle.suspend,
             "RevertActor": lifecycle.revert,
-            "PauseActor": lifecycle.pause,
             "DeleteActor": lifecycle.delete,
         }
 
@@ -141,14 +137,14 @@ class LocalControl:
                 self._lifecycle.recover(actor)
         self.directories.sweep(known.__contains__)
 
-    def _actors(self) -> Iterator[ateapi_pb2.Actor]:
-        request = ateapi_pb2.ListActorsRequest(page_size=_PAGE_SIZE)
+    def _actors(self) -> Iterator[ateapi_v1_pb2.Actor]:
+        request = ateapi_v1_pb2.ListActorsRequest(options={"page_size": _PAGE_SIZE})
         while True:
-            page = self.call("ListActors", request, ateapi_pb2.ListActorsResponse, 0)
+            page = self.call("ListActors", request, ateapi_v1_pb2.ListActorsResponse, 0)
             yield from page.actors
             if not page.next_page_token:
                 return
-            request.page_token = page.next_page_token
+            request.options.page_token = page.next_page_token
 
     def _on_crash(self, order: RunSpec, message: str) -> None:
         self._lifecycle.record_crash(Key("actor", order.atespace, order.name), order.uid, message)

@@ -24,6 +24,7 @@ Code = Literal[
     "INTERNAL",
     "INVALID_ARGUMENT",
     "NOT_FOUND",
+    "RESOURCE_EXHAUSTED",
     "UNAVAILABLE",
     "UNIMPLEMENTED",
 ]
@@ -42,7 +43,7 @@ _MAX_BATCH_SIZE: Final = 1024
 _MAX_CACHED_RESOURCES: Final = 4096
 """The cache is cleared when it exceeds this size."""
 
-SCHEMA_VERSION: Final = 1
+SCHEMA_VERSION: Final = 2
 """Stored in SQLite's `user_version`."""
 
 _SCHEMA: Final = """
@@ -102,10 +103,6 @@ class View:
             (kind, *values, *after, limit),
         )
 
-    def any_in(self, kind: Kind, atespace: str) -> bool:
-        """Return whether an atespace contains a resource of this kind."""
-        return bool(self.page(kind, atespace, ("", ""), 1))
-
     def any_referring(self, kind: Kind, atespace: str, name: str) -> bool:
         """Return whether a resource of this kind depends on `name`, as an actor does on its template."""
         found = self._query(
@@ -138,7 +135,6 @@ class Change(View):
         super().__init__(batch.query, batch.cache)
         self._batch = batch
         self.writes: Writes = {}
-        self.emptied: list[tuple[Kind, str]] = []
 
     def get(self, key: Key) -> bytes | None:
         """Return a resource, or None if it does not exist."""
@@ -164,10 +160,6 @@ class Change(View):
     def drop(self, key: Key) -> None:
         """Delete a resource."""
         self.writes[key] = None
-
-    def drop_in_atespace(self, kind: Kind, atespace: str) -> None:
-        """Delete all resources of a kind in an atespace. Those passed to this object's `put` are kept."""
-        self.emptied.append((kind, atespace))
 
 
 class Batch:
@@ -200,8 +192,6 @@ class Batch:
         """Add one caller's writes to the shared transaction, so that later callers can read them."""
         if not self._connection.in_transaction:  # SQLite rolls back automatically after some errors.
             raise sqlite3.OperationalError("the transaction has already ended")
-        for kind, atespace in change.emptied:
-            self._empty(kind, atespace)
         self.writes.update(change.writes)
         self._unwritten.update(change.writes)
         self.found.update({key: row.body if row else None for key, row in change.writes.items()})
@@ -219,14 +209,6 @@ class Batch:
             into = "INSERT OR REPLACE INTO resource (kind, atespace, name, refers, body)"
             self._connection.execute(f"{into} VALUES {_placeholders(5, len(upserts))}", values)
         self._unwritten.clear()
-
-    def _empty(self, kind: Kind, atespace: str) -> None:
-        self.flush()
-        statement = "DELETE FROM resource WHERE kind = ? AND atespace = ?"
-        self._connection.execute(statement, (kind, atespace))
-        deleted = [key for key in {*self.cache, *self.found} if (key.kind, key.atespace) == (kind, atespace)]
-        self.writes.update(dict.fromkeys(deleted))
-        self.found.update(dict.fromkeys(deleted))
 
 
 def _prefetch_statement(count: int) -> str:

@@ -30,7 +30,7 @@ from kagent_apply.substrate.templates import committed_document, committed_templ
 from kagent_apply.substrate.transport import Transport
 from kagent_apply.substrate.v1 import IdentityCache, V1Driver
 from kagent_render.target.ateapi_v1 import PLACEHOLDER
-from kagent_render.target.messages import ateapi_pb2
+from kagent_render.target.messages import ateapi_v1_pb2
 
 _LOGGER: Final = logging.getLogger(__name__)
 
@@ -50,11 +50,10 @@ _RUNTIME_ADAPTERS: Final = frozenset({"python"})
 _TOOLS_URL: Final = "KAGENT_TOOLS_URL"
 _V1ALPHA1: Final = "ate.dev/v1alpha1"
 
-_SANDBOX_CLASSES: Final = {
-    "gvisor": ("SANDBOX_CLASS_GVISOR", "gvisor-default"),
-    "microvm": ("SANDBOX_CLASS_MICROVM", "microvm"),
-}
-_SNAPSHOT_SCOPES: Final = {"Full": "SNAPSHOT_CONTENT_SCOPE_FULL", "Data": "SNAPSHOT_CONTENT_SCOPE_DATA"}
+_RESOURCES: Final = {"limits": {"cpuMillicores": 1000, "memoryBytes": 1 << 30}}
+"""Substrate 1.0 requires resource limits in a template. The local backend does not enforce them."""
+
+_FIDELITIES: Final = {"Full": "SNAPSHOT_FIDELITY_MEMORY", "Data": "SNAPSHOT_FIDELITY_VOLUMES"}
 
 
 def open_control(settings: Settings, directory: Path) -> LocalControl:
@@ -70,6 +69,11 @@ def open_control(settings: Settings, directory: Path) -> LocalControl:
         commands = replace(parse_commands(entries or {}), default=runtime_command(os.environ))
         return open_processes(directory.absolute(), commands, os.environ, on_crash=_log_crash)
     except ControlError as error:
+        if error.code == "FAILED_PRECONDITION":  # The database has another schema version.
+            raise ApplyError(
+                f"the state in `{directory.parent}` was written by an incompatible version of kagent-apply",
+                "move or delete that directory to start without its instances, or use the other version",
+            ) from None
         raise ApplyError(
             error.text, "stop any other server that uses this directory, or change `--state`"
         ) from None
@@ -165,9 +169,9 @@ class LocalDriver(V1Driver):
         except ControlError:
             raise DriverUnavailableError("the agent's process is not running", hint) from None
 
-    def delete(self, actor: Actor, timeout: float, *, any_state: bool = False) -> None:
+    def delete(self, actor: Actor, timeout: float) -> None:
         """Delete an actor and discard its credentials."""
-        super().delete(actor, timeout, any_state=any_state)
+        super().delete(actor, timeout)
         self._control.variables.pop(actor.uid, None)
 
     def _recover(self, actor: Actor, timeout: float) -> Actor:
@@ -259,8 +263,8 @@ class Preview:
         return ""
 
 
-def _member_template(revision: PreparedRevision, member: PreparedMember) -> ateapi_pb2.ActorTemplate:
-    """Return a member's ActorTemplate in v0.4 format, converting it if needed."""
+def _member_template(revision: PreparedRevision, member: PreparedMember) -> ateapi_v1_pb2.ActorTemplate:
+    """Return a member's ActorTemplate in Substrate 1.0 format, converting it if needed."""
     if revision.target != _V1ALPHA1:
         return committed_template(revision, member)
     try:
@@ -307,17 +311,17 @@ def open_processes(
     )
 
 
-def from_custom_resource(manifest: Mapping[str, Any]) -> ateapi_pb2.ActorTemplate:
-    """Convert an `ate.dev/v1alpha1` ActorTemplate to the v0.4 format that the local backend uses.
+def from_custom_resource(manifest: Mapping[str, Any]) -> ateapi_v1_pb2.ActorTemplate:
+    """Convert an `ate.dev/v1alpha1` ActorTemplate to the local backend's format, that of Substrate 1.0.
 
-    v0.4 has no Secret references, so environment variables that use one get a placeholder value. Labels,
-    the pause image and the `onPause` setting are dropped, because local processes do not use them.
+    That format has no Secret references, so environment variables that use one get a placeholder value.
+    Labels, sandbox settings and the snapshot location are dropped, because local processes do not use them.
 
     Raises:
         ControlError: The manifest is invalid.
     """
     try:
-        return json_format.ParseDict(_convert_template(manifest), ateapi_pb2.ActorTemplate())
+        return json_format.ParseDict(_convert_template(manifest), ateapi_v1_pb2.ActorTemplate())
     except (KeyError, TypeError, AttributeError, ValueError, json_format.ParseError) as error:
         raise ControlError(
             "INVALID_ARGUMENT", "the manifest is not a valid `ate.dev/v1alpha1` ActorTemplate"
@@ -328,17 +332,15 @@ def _convert_template(manifest: Mapping[str, Any]) -> dict[str, Any]:
     if (manifest["apiVersion"], manifest["kind"]) != ("ate.dev/v1alpha1", "ActorTemplate"):
         raise ValueError(manifest["kind"])
     metadata, spec = manifest["metadata"], manifest["spec"]
-    sandbox, config = _SANDBOX_CLASSES[spec.get("sandboxClass", "gvisor")]
     return {
         "metadata": {"atespace": metadata["namespace"], "name": metadata["name"]},
         "workerSelector": {"matchLabels": dict(spec.get("workerSelector", {}).get("matchLabels", {}))},
         "containers": [_convert_container(container) for container in spec["containers"]],
         "volumes": [{"name": volume["name"], "durableDir": {}} for volume in spec.get("volumes", ())],
         "snapshotConfig": {
-            "onCommit": _SNAPSHOT_SCOPES[spec["snapshotsConfig"].get("onCommit", "Full")],
-            "storageLocation": spec["snapshotsConfig"]["location"],
+            "preferredFidelity": _FIDELITIES[spec["snapshotsConfig"].get("onCommit", "Full")],
         },
-        "sandboxConfig": {"sandboxClass": sandbox, "configName": config},
+        "resources": _RESOURCES,
     }
 
 

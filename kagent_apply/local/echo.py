@@ -21,7 +21,7 @@ from kagent_apply.runtime.engine import EchoEngine
 from kagent_apply.runtime.protocol import ACTOR_HEADER
 from kagent_apply.runtime.server import CARD_VARIABLE, abort, create_server, read_header
 from kagent_apply.runtime.tasks import Actor
-from kagent_render.target.messages.ateapi_pb2 import ActorTemplate
+from kagent_render.target.messages.ateapi_v1_pb2 import ActorTemplate
 
 _MAX_SOCKET_DIRECTORY_BYTES: Final = 90
 """Leaves room for the file name within the Unix socket path limit on Linux and macOS."""

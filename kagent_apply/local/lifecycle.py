@@ -1,4 +1,4 @@
-"""Resume, suspend, pause and delete local actors.
+"""Resume, suspend and delete local actors.
 
 A state such as SUSPENDING is stored before a process is started or stopped, so that an interrupted call can
 be completed later.
@@ -24,27 +24,22 @@ from kagent_apply.local.resources import (
     read_actor,
     template_key,
 )
-from kagent_render.target.messages import ateapi_pb2
-from kagent_render.target.messages.ateapi_pb2 import (
+from kagent_render.target.messages import ateapi_v1_pb2
+from kagent_render.target.messages.ateapi_v1_pb2 import (
     ACTOR_STATE_CRASHED,
     ACTOR_STATE_DELETING,
-    ACTOR_STATE_PAUSED,
-    ACTOR_STATE_PAUSING,
     ACTOR_STATE_RESUMING,
     ACTOR_STATE_RUNNING,
     ACTOR_STATE_SUSPENDED,
     ACTOR_STATE_SUSPENDING,
-    SNAPSHOT_CONTENT_SCOPE_FULL,
+    SNAPSHOT_FIDELITY_MEMORY,
     Actor,
     ActorState,
     ActorTemplate,
 )
 
-_RESUMABLE: Final = (ACTOR_STATE_SUSPENDED, ACTOR_STATE_PAUSED, ACTOR_STATE_RESUMING, ACTOR_STATE_RUNNING)
-_DELETABLE: Final = (ACTOR_STATE_SUSPENDED, ACTOR_STATE_CRASHED, ACTOR_STATE_DELETING)
-
-
-_SUSPENDABLE: Final = (*_RESUMABLE, ACTOR_STATE_SUSPENDING, ACTOR_STATE_PAUSING)
+_RESUMABLE: Final = (ACTOR_STATE_SUSPENDED, ACTOR_STATE_RESUMING, ACTOR_STATE_RUNNING)
+_SUSPENDABLE: Final = (*_RESUMABLE, ACTOR_STATE_SUSPENDING)
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,38 +114,28 @@ class ActorLifecycle:
     locks: ActorLocks
 
     def resume(
-        self, request: ateapi_pb2.ResumeActorRequest, deadline: float
-    ) -> ateapi_pb2.ResumeActorResponse:
+        self, request: ateapi_v1_pb2.ResumeActorRequest, deadline: float
+    ) -> ateapi_v1_pb2.ResumeActorResponse:
         """Start an actor. The returned actor is CRASHED if it did not become ready."""
         with self._lock_actor(request.actor, deadline) as key:
             actor = self._require_state(key, _RESUMABLE, "resumed")
             if actor.status.state == ACTOR_STATE_RUNNING and self.runner.is_running(actor.metadata.uid):
-                return ateapi_pb2.ResumeActorResponse(actor=actor)
-            return ateapi_pb2.ResumeActorResponse(actor=self._start(actor, deadline), resumed=True)
+                return ateapi_v1_pb2.ResumeActorResponse(actor=actor)
+            return ateapi_v1_pb2.ResumeActorResponse(actor=self._start(actor, deadline), resumed=True)
 
     def suspend(
-        self, request: ateapi_pb2.SuspendActorRequest, deadline: float
-    ) -> ateapi_pb2.SuspendActorResponse:
+        self, request: ateapi_v1_pb2.SuspendActorRequest, deadline: float
+    ) -> ateapi_v1_pb2.SuspendActorResponse:
         """Stop an actor and save its directory as a snapshot, unless it is already suspended."""
         with self._lock_actor(request.actor, deadline) as key:
             actor = self._require_state(key, _SUSPENDABLE, "suspended")
             if actor.status.state != ACTOR_STATE_SUSPENDED:
                 actor = self._suspend(self._stop(actor, ACTOR_STATE_SUSPENDING, deadline))
-            return ateapi_pb2.SuspendActorResponse(actor=actor)
-
-    def pause(self, request: ateapi_pb2.PauseActorRequest, deadline: float) -> ateapi_pb2.PauseActorResponse:
-        """Stop an actor and leave its directory in place, unless it is already paused."""
-        with self._lock_actor(request.actor, deadline) as key:
-            actor = self._require_state(
-                key, (ACTOR_STATE_RUNNING, ACTOR_STATE_PAUSING, ACTOR_STATE_PAUSED), "paused"
-            )
-            if actor.status.state != ACTOR_STATE_PAUSED:
-                actor = self._update(self._stop(actor, ACTOR_STATE_PAUSING, deadline), _set_paused)
-            return ateapi_pb2.PauseActorResponse(actor=actor)
+            return ateapi_v1_pb2.SuspendActorResponse(actor=actor)
 
     def revert(
-        self, request: ateapi_pb2.RevertActorRequest, deadline: float
-    ) -> ateapi_pb2.RevertActorResponse:
+        self, request: ateapi_v1_pb2.RevertActorRequest, deadline: float
+    ) -> ateapi_v1_pb2.RevertActorResponse:
         """Reset a crashed actor to SUSPENDED, keeping its data directory as the crash left it.
 
         Real Substrate would roll the actor back to its last snapshot instead.
@@ -160,18 +145,13 @@ class ActorLifecycle:
             self.runner.forget(actor.metadata.uid)
             actor.status.state = ACTOR_STATE_SUSPENDING
             self.database.change(lambda change: put_actor(change, actor))
-            return ateapi_pb2.RevertActorResponse(actor=self._suspend(actor))
+            return ateapi_v1_pb2.RevertActorResponse(actor=self._suspend(actor))
 
-    def delete(self, request: ateapi_pb2.DeleteActorRequest, deadline: float) -> Actor:
-        """Delete an actor, its egress policy and its files.
-
-        Unless `request.any_state` is set, the actor must be suspended, crashed or already being deleted.
-        """
+    def delete(self, request: ateapi_v1_pb2.DeleteActorRequest, deadline: float) -> Actor:
+        """Stop an actor if it is running, and delete it with its egress policy and its files."""
         with self._lock_actor(request.actor, deadline) as key:
             actor = self._read(key)
             resources.check_delete_options(actor.metadata, request.options)
-            if not request.any_state:
-                self._require_state(key, _DELETABLE, "deleted")
             if actor.status.state not in (ACTOR_STATE_SUSPENDED, ACTOR_STATE_CRASHED):
                 actor = self._stop(actor, ACTOR_STATE_DELETING, deadline)
             return self._remove(actor)
@@ -200,16 +180,14 @@ class ActorLifecycle:
         self.database.change(write)
 
     def recover(self, actor: Actor) -> None:
-        """Complete a suspend, pause or delete that was interrupted by a server crash."""
+        """Complete a suspend or delete that was interrupted by a server crash."""
         if actor.status.state == ACTOR_STATE_SUSPENDING:
             self._suspend(actor)
-        elif actor.status.state == ACTOR_STATE_PAUSING:
-            self._update(actor, _set_paused)
         elif actor.status.state == ACTOR_STATE_DELETING:
             self._remove(actor)
 
     @contextlib.contextmanager
-    def _lock_actor(self, ref: ateapi_pb2.ObjectRef, deadline: float) -> Iterator[Key]:
+    def _lock_actor(self, ref: ateapi_v1_pb2.ObjectRef, deadline: float) -> Iterator[Key]:
         key = parse_actor_ref(ref)
         with self.locks.hold(key, deadline):
             yield key
@@ -261,17 +239,21 @@ class ActorLifecycle:
 
     def _suspend(self, actor: Actor) -> Actor:
         template = self.database.read(lambda view: _run_spec(view, actor)).template
-        scope = _snapshot_scope(template)
+        fidelity = template.snapshot_config.preferred_fidelity or SNAPSHOT_FIDELITY_MEMORY
         self.directories.save_snapshot(
-            actor.metadata.uid, include_scratch=scope == SNAPSHOT_CONTENT_SCOPE_FULL
+            actor.metadata.uid, include_scratch=fidelity != ateapi_v1_pb2.SNAPSHOT_FIDELITY_VOLUMES
         )
 
         def suspended(stored: Actor) -> None:
             stored.status.Clear()
             stored.status.state = ACTOR_STATE_SUSPENDED
-            stored.status.external_snapshot.snapshot_uri = f"embedded://{stored.metadata.uid}/snapshot"
-            stored.status.external_snapshot.content_scope = scope
-            stored.status.external_snapshot.actor_template_uid = template.metadata.uid
+            stored.status.snapshots.add(
+                generation=stored.metadata.version,  # Any number that increases will do.
+                owner=ateapi_v1_pb2.SNAPSHOT_OWNER_ACTOR,
+                fidelity=fidelity,
+                actor_template_uid=template.metadata.uid,
+                durable_snapshot={"state": ateapi_v1_pb2.SNAPSHOT_STORAGE_STATE_COMPLETED},
+            )
 
         return self._update(actor, suspended)
 
@@ -314,14 +296,9 @@ class ActorLifecycle:
 def _run_spec(view: View, actor: Actor) -> RunSpec:
     ref = actor.actor_template
     template = resources.require_resource(
-        view, template_key(ref.atespace, ref.name), ateapi_pb2.ActorTemplate
+        view, template_key(ref.atespace, ref.name), ateapi_v1_pb2.ActorTemplate
     )
     return RunSpec(actor.metadata.uid, actor.metadata.atespace, actor.metadata.name, template)
-
-
-def _snapshot_scope(template: ateapi_pb2.ActorTemplate) -> ateapi_pb2.SnapshotContentScope:
-    """Return whether snapshots keep all of an actor's files (FULL, the default) or only its data."""
-    return template.snapshot_config.on_commit or SNAPSHOT_CONTENT_SCOPE_FULL
 
 
 def _state_setter(state: ActorState) -> Callable[[Actor], None]:
@@ -334,12 +311,6 @@ def _state_setter(state: ActorState) -> Callable[[Actor], None]:
 def _set_running(actor: Actor) -> None:
     actor.status.Clear()
     actor.status.state = ACTOR_STATE_RUNNING
-
-
-def _set_paused(actor: Actor) -> None:
-    actor.status.Clear()
-    actor.status.state = ACTOR_STATE_PAUSED
-    actor.status.local_snapshot.snapshot_name = f"{actor.metadata.uid}"
 
 
 def _set_crashed(actor: Actor, message: str) -> None:

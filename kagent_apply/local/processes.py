@@ -34,7 +34,7 @@ from kagent_apply.local.database import ControlError
 from kagent_apply.local.directories import ActorDirectories
 from kagent_apply.local.lifecycle import RunSpec
 from kagent_apply.local.supervisor import LOG_NAME
-from kagent_render.target.messages.ateapi_pb2 import ActorTemplate, Container
+from kagent_render.target.messages.ateapi_v1_pb2 import ActorTemplate, Container
 
 _LOGGER: Final = logging.getLogger(__name__)
 

@@ -16,14 +16,11 @@ from kagent_apply.local.database import Change, ControlError, Key, Kind, Resourc
 from kagent_render.api.syntax import is_dns_label
 from kagent_render.target.ateapi_rules import RELEASED, RULES, UNCONSTRAINED, FieldRule, Release
 from kagent_render.target.ateapi_validation import check_limits
-from kagent_render.target.messages import ateapi_pb2
-from kagent_render.target.messages.ateapi_pb2 import DeleteOptions, ObjectRef, ResourceMetadata
+from kagent_render.target.messages import ateapi_v1_pb2
+from kagent_render.target.messages.ateapi_v1_pb2 import DeleteOptions, ObjectRef, ResourceMetadata
 
 DEFAULT_PROBE_SECONDS: Final = 30
 """Substrate's default readiness timeout."""
-
-GOLDEN_ATESPACE: Final = "ate-golden"
-"""The atespace in which Substrate stores golden snapshot tags."""
 
 _MAX_ENV_VALUE_LENGTH: Final = 131_071
 """Linux's limit for one argument or environment entry. `ate.dev/v1alpha1` allows values this long."""
@@ -56,50 +53,30 @@ class Atespaces:
 
     database: ResourceDatabase
 
-    def create(self, request: ateapi_pb2.CreateAtespaceRequest) -> ateapi_pb2.Atespace:
+    def create(self, request: ateapi_v1_pb2.CreateAtespaceRequest) -> ateapi_v1_pb2.Atespace:
         """Create an atespace."""
         check_name("atespace.metadata.name", request.atespace.metadata.name)
         if request.atespace.metadata.atespace:
             raise ControlError("INVALID_ARGUMENT", "`metadata.atespace` must be empty for an atespace")
-        created = ateapi_pb2.Atespace()
+        created = ateapi_v1_pb2.Atespace()
         created.metadata.name = request.atespace.metadata.name
         init_metadata(created.metadata)
         key = _atespace_key(created.metadata.name)
 
-        def write(change: Change) -> ateapi_pb2.Atespace:
+        def write(change: Change) -> ateapi_v1_pb2.Atespace:
             check_absent(change, key)
             change.put(key, created.SerializeToString())
             return created
 
         return self.database.change(write)
 
-    def get(self, request: ateapi_pb2.GetAtespaceRequest) -> ateapi_pb2.Atespace:
+    def get(self, request: ateapi_v1_pb2.GetAtespaceRequest) -> ateapi_v1_pb2.Atespace:
         """Return an atespace."""
         key = _parse_atespace_ref(request.atespace)
-        return self.database.read(lambda view: require_resource(view, key, ateapi_pb2.Atespace))
-
-    def list(self, request: ateapi_pb2.ListAtespacesRequest) -> ateapi_pb2.ListAtespacesResponse:
-        """Return a page of atespaces, ordered by name."""
-        page = self.database.read(lambda view: list_page(view, "atespace", ateapi_pb2.Atespace, request))
-        return ateapi_pb2.ListAtespacesResponse(atespaces=page.items, next_page_token=page.token)
-
-    def delete(self, request: ateapi_pb2.DeleteAtespaceRequest) -> ateapi_pb2.Atespace:
-        """Delete an atespace and its templates. The atespace must contain no actors."""
-        key = _parse_atespace_ref(request.atespace)
-
-        def drop(change: Change) -> ateapi_pb2.Atespace:
-            current = require_resource(change, key, ateapi_pb2.Atespace)
-            check_delete_options(current.metadata, request.options)
-            if change.any_in("actor", key.name):
-                raise ControlError("FAILED_PRECONDITION", f"atespace `{key.name}` still has actors")
-            change.drop_in_atespace("template", key.name)
-            change.drop(key)
-            return current
-
-        return self.database.change(drop)
+        return self.database.read(lambda view: require_resource(view, key, ateapi_v1_pb2.Atespace))
 
 
-def _parse_atespace_ref(ref: ateapi_pb2.ObjectRef) -> Key:
+def _parse_atespace_ref(ref: ateapi_v1_pb2.ObjectRef) -> Key:
     check_name("atespace.name", ref.name)
     return _atespace_key(ref.name)
 
@@ -126,19 +103,19 @@ class ActorTemplates:
 
     database: ResourceDatabase
 
-    def create(self, request: ateapi_pb2.CreateActorTemplateRequest) -> ateapi_pb2.ActorTemplate:
+    def create(self, request: ateapi_v1_pb2.CreateActorTemplateRequest) -> ateapi_v1_pb2.ActorTemplate:
         """Create a template, applying Substrate's defaults."""
-        created = ateapi_pb2.ActorTemplate()
+        created = ateapi_v1_pb2.ActorTemplate()
         created.CopyFrom(request.actor_template)
         _apply_defaults(created)
         _validate_template(created)
         init_metadata(created.metadata)
         created.ClearField("status")
         golden = created.status.golden_snapshot_status.golden_tag
-        golden.atespace, golden.name = GOLDEN_ATESPACE, created.metadata.uid
+        golden.atespace, golden.name = created.metadata.atespace, created.metadata.uid
         key = template_key(created.metadata.atespace, created.metadata.name)
 
-        def write(change: Change) -> ateapi_pb2.ActorTemplate:
+        def write(change: Change) -> ateapi_v1_pb2.ActorTemplate:
             check_atespace(change, key.atespace)
             check_absent(change, key)
             change.put(key, created.SerializeToString())
@@ -146,22 +123,28 @@ class ActorTemplates:
 
         return self.database.change(write)
 
-    def get(self, request: ateapi_pb2.GetActorTemplateRequest) -> ateapi_pb2.ActorTemplate:
+    def get(self, request: ateapi_v1_pb2.GetActorTemplateRequest) -> ateapi_v1_pb2.ActorTemplate:
         """Return a template."""
         key = _parse_template_ref(request.actor_template)
-        return self.database.read(lambda view: require_resource(view, key, ateapi_pb2.ActorTemplate))
+        return self.database.read(lambda view: require_resource(view, key, ateapi_v1_pb2.ActorTemplate))
 
-    def list(self, request: ateapi_pb2.ListActorTemplatesRequest) -> ateapi_pb2.ListActorTemplatesResponse:
+    def list(
+        self, request: ateapi_v1_pb2.ListActorTemplatesRequest
+    ) -> ateapi_v1_pb2.ListActorTemplatesResponse:
         """Return a page of templates from one or all atespaces."""
-        page = self.database.read(lambda view: list_page(view, "template", ateapi_pb2.ActorTemplate, request))
-        return ateapi_pb2.ListActorTemplatesResponse(actor_templates=page.items, next_page_token=page.token)
+        page = self.database.read(
+            lambda view: list_page(view, "template", ateapi_v1_pb2.ActorTemplate, request)
+        )
+        return ateapi_v1_pb2.ListActorTemplatesResponse(
+            actor_templates=page.items, next_page_token=page.token
+        )
 
-    def delete(self, request: ateapi_pb2.DeleteActorTemplateRequest) -> ateapi_pb2.ActorTemplate:
+    def delete(self, request: ateapi_v1_pb2.DeleteActorTemplateRequest) -> ateapi_v1_pb2.ActorTemplate:
         """Delete a template that no actor uses."""
         key = _parse_template_ref(request.actor_template)
 
-        def drop(change: Change) -> ateapi_pb2.ActorTemplate:
-            current = require_resource(change, key, ateapi_pb2.ActorTemplate)
+        def drop(change: Change) -> ateapi_v1_pb2.ActorTemplate:
+            current = require_resource(change, key, ateapi_v1_pb2.ActorTemplate)
             check_delete_options(current.metadata, request.options)
             if change.any_referring("actor", key.atespace, key.name):
                 raise ControlError("FAILED_PRECONDITION", f"actor template `{key.name}` is still in use")
@@ -176,18 +159,18 @@ def template_key(atespace: str, name: str) -> Key:
     return Key("template", atespace, name)
 
 
-def _parse_template_ref(ref: ateapi_pb2.ObjectRef) -> Key:
+def _parse_template_ref(ref: ateapi_v1_pb2.ObjectRef) -> Key:
     check_names("actor_template", ref)
     return template_key(ref.atespace, ref.name)
 
 
-def _apply_defaults(template: ateapi_pb2.ActorTemplate) -> None:
+def _apply_defaults(template: ateapi_v1_pb2.ActorTemplate) -> None:
     for container in template.containers:
         if container.HasField("wakeup_probe") and not container.wakeup_probe.timeout_seconds:
             container.wakeup_probe.timeout_seconds = DEFAULT_PROBE_SECONDS
 
 
-def _validate_template(template: ateapi_pb2.ActorTemplate) -> None:
+def _validate_template(template: ateapi_v1_pb2.ActorTemplate) -> None:
     check_names("actor_template.metadata", template.metadata)
     for violation in check_limits(template, _LOCAL_RULES):
         raise ControlError("INVALID_ARGUMENT", f"`actor_template.{violation.path}`: {violation.message}")
@@ -195,7 +178,7 @@ def _validate_template(template: ateapi_pb2.ActorTemplate) -> None:
         raise ControlError("INVALID_ARGUMENT", "a command, argument or variable contains a null character")
 
 
-def _process_strings(template: ateapi_pb2.ActorTemplate) -> list[bytes]:
+def _process_strings(template: ateapi_v1_pb2.ActorTemplate) -> list[bytes]:
     return [
         text.encode()
         for container in template.containers
@@ -209,73 +192,68 @@ class Actors:
 
     database: ResourceDatabase
 
-    def create(self, request: ateapi_pb2.CreateActorRequest) -> ateapi_pb2.Actor:
-        """Create a suspended actor with its template's default egress policy."""
+    def create(self, request: ateapi_v1_pb2.CreateActorRequest) -> ateapi_v1_pb2.Actor:
+        """Create a suspended actor."""
         created = _new_actor(request.actor)
         key = actor_key(created.metadata)
 
-        def write(change: Change) -> ateapi_pb2.Actor:
+        def write(change: Change) -> ateapi_v1_pb2.Actor:
             check_atespace(change, key.atespace)
             check_absent(change, key)
-            template = _require_template(change, created.actor_template)
+            _require_template(change, created.actor_template)
             put_actor(change, created)
-            if template.HasField("default_egress_policy"):
-                policy = new_policy(key.atespace, template.default_egress_policy)
-                change.put(policy_key(key.atespace, key.name), policy.SerializeToString())
             return created
 
         return self.database.change(write, key)
 
-    def get(self, request: ateapi_pb2.GetActorRequest) -> ateapi_pb2.Actor:
+    def get(self, request: ateapi_v1_pb2.GetActorRequest) -> ateapi_v1_pb2.Actor:
         """Return an actor."""
         key = parse_actor_ref(request.actor)
         return self.database.read(lambda view: read_actor(view, key))
 
-    def list(self, request: ateapi_pb2.ListActorsRequest) -> ateapi_pb2.ListActorsResponse:
+    def list(self, request: ateapi_v1_pb2.ListActorsRequest) -> ateapi_v1_pb2.ListActorsResponse:
         """Return a page of actors from one or all atespaces."""
-        page = self.database.read(lambda view: list_page(view, "actor", ateapi_pb2.Actor, request))
-        return ateapi_pb2.ListActorsResponse(actors=page.items, next_page_token=page.token)
+        page = self.database.read(lambda view: list_page(view, "actor", ateapi_v1_pb2.Actor, request))
+        return ateapi_v1_pb2.ListActorsResponse(actors=page.items, next_page_token=page.token)
 
 
-def actor_key(named: ateapi_pb2.ResourceMetadata | ateapi_pb2.ObjectRef) -> Key:
+def actor_key(named: ateapi_v1_pb2.ResourceMetadata | ateapi_v1_pb2.ObjectRef) -> Key:
     """Return the database key of an actor."""
     return Key("actor", named.atespace, named.name)
 
 
-def parse_actor_ref(ref: ateapi_pb2.ObjectRef) -> Key:
+def parse_actor_ref(ref: ateapi_v1_pb2.ObjectRef) -> Key:
     """Validate an actor reference from a request and return its database key."""
     check_names("actor", ref)
     return actor_key(ref)
 
 
-def read_actor(view: View, key: Key) -> ateapi_pb2.Actor:
+def read_actor(view: View, key: Key) -> ateapi_v1_pb2.Actor:
     """Return an actor, or raise NOT_FOUND."""
-    return require_resource(view, key, ateapi_pb2.Actor)
+    return require_resource(view, key, ateapi_v1_pb2.Actor)
 
 
-def put_actor(change: Change, actor: ateapi_pb2.Actor) -> None:
+def put_actor(change: Change, actor: ateapi_v1_pb2.Actor) -> None:
     """Store an actor, and record which ActorTemplate it uses to protect that one from deletion."""
     change.put(actor_key(actor.metadata), actor.SerializeToString(), actor.actor_template.name)
 
 
-def _new_actor(requested: ateapi_pb2.Actor) -> ateapi_pb2.Actor:
+def _new_actor(requested: ateapi_v1_pb2.Actor) -> ateapi_v1_pb2.Actor:
     check_names("actor.metadata", requested.metadata)
     check_names("actor.actor_template", requested.actor_template)
     if requested.actor_template.atespace != requested.metadata.atespace:
         raise ControlError("INVALID_ARGUMENT", "an actor must be in the same atespace as its template")
     if requested.HasField("source_tag"):
         raise ControlError("UNIMPLEMENTED", "the local backend does not support `source_tag`")
-    created = ateapi_pb2.Actor(actor_template=requested.actor_template)
-    if requested.HasField("worker_selector"):
-        created.worker_selector.CopyFrom(requested.worker_selector)
+    created = ateapi_v1_pb2.Actor(actor_template=requested.actor_template)
     created.metadata.atespace, created.metadata.name = requested.metadata.atespace, requested.metadata.name
     init_metadata(created.metadata)
-    created.status.state = ateapi_pb2.ACTOR_STATE_SUSPENDED
+    created.status.state = ateapi_v1_pb2.ACTOR_STATE_SUSPENDED
     return created
 
 
-def _require_template(view: View, ref: ateapi_pb2.ObjectRef) -> ateapi_pb2.ActorTemplate:
-    template = find_resource(view, template_key(ref.atespace, ref.name), ateapi_pb2.ActorTemplate)
+def _require_template(view: View, ref: ateapi_v1_pb2.ObjectRef) -> ateapi_v1_pb2.ActorTemplate:
+    template = find_resource(view, template_key(ref.atespace, ref.name), ateapi_v1_pb2.ActorTemplate)
     if template is None:
         raise ControlError("FAILED_PRECONDITION", f"actor template `{ref.atespace}/{ref.name}` not found")
     return template
@@ -289,12 +267,12 @@ class EgressPolicies:
     _valid: set[bytes] = field(default_factory=set)
     """Rule sets that passed validation. All actors of a template use the same rules."""
 
-    def create(self, request: ateapi_pb2.CreateActorEgressPolicyRequest) -> ateapi_pb2.EgressPolicy:
+    def create(self, request: ateapi_v1_pb2.CreateActorEgressPolicyRequest) -> ateapi_v1_pb2.EgressPolicy:
         """Create an actor's policy."""
         key = _parse_policy_ref(request.actor)
         created = new_policy(key.atespace, self._validate_rules(request.egress_policy))
 
-        def write(change: Change) -> ateapi_pb2.EgressPolicy:
+        def write(change: Change) -> ateapi_v1_pb2.EgressPolicy:
             _require_actor(change, key)
             check_absent(change, key)
             change.put(key, created.SerializeToString())
@@ -302,20 +280,22 @@ class EgressPolicies:
 
         return self.database.change(write, key)
 
-    def get(self, request: ateapi_pb2.GetActorEgressPolicyRequest) -> ateapi_pb2.EgressPolicy:
+    def get(self, request: ateapi_v1_pb2.GetActorEgressPolicyRequest) -> ateapi_v1_pb2.EgressPolicy:
         """Return an actor's policy."""
         key = _parse_policy_ref(request.actor)
-        return self.database.read(lambda view: require_resource(view, key, ateapi_pb2.EgressPolicy))
+        if request.name != POLICY_NAME:
+            raise ControlError("INVALID_ARGUMENT", f"an egress policy must be named `{POLICY_NAME}`")
+        return self.database.read(lambda view: require_resource(view, key, ateapi_v1_pb2.EgressPolicy))
 
-    def update(self, request: ateapi_pb2.UpdateActorEgressPolicyRequest) -> ateapi_pb2.EgressPolicy:
+    def update(self, request: ateapi_v1_pb2.UpdateActorEgressPolicyRequest) -> ateapi_v1_pb2.EgressPolicy:
         """Replace a policy's rules if its `uid` and `version` match the request."""
         key, wanted = _parse_policy_ref(request.actor), request.egress_policy.metadata
         rules = self._validate_rules(request.egress_policy)
         if not (wanted.uid and wanted.version):
             raise ControlError("INVALID_ARGUMENT", "an update requires the current `uid` and `version`")
 
-        def replace(change: Change) -> ateapi_pb2.EgressPolicy:
-            current = require_resource(change, key, ateapi_pb2.EgressPolicy)
+        def replace(change: Change) -> ateapi_v1_pb2.EgressPolicy:
+            current = require_resource(change, key, ateapi_v1_pb2.EgressPolicy)
             check_preconditions(current.metadata, wanted.uid, wanted.version)
             current.ClearField("rules")
             current.rules.extend(rules.rules)
@@ -325,22 +305,10 @@ class EgressPolicies:
 
         return self.database.change(replace)
 
-    def delete(self, request: ateapi_pb2.DeleteActorEgressPolicyRequest) -> ateapi_pb2.EgressPolicy:
-        """Delete an actor's policy."""
-        key = _parse_policy_ref(request.actor)
-
-        def drop(change: Change) -> ateapi_pb2.EgressPolicy:
-            current = require_resource(change, key, ateapi_pb2.EgressPolicy)
-            check_delete_options(current.metadata, request.options)
-            change.drop(key)
-            return current
-
-        return self.database.change(drop)
-
-    def _validate_rules(self, policy: ateapi_pb2.EgressPolicy) -> ateapi_pb2.EgressPolicyTemplate:
+    def _validate_rules(self, policy: ateapi_v1_pb2.EgressPolicy) -> ateapi_v1_pb2.EgressPolicyTemplate:
         if policy.metadata.name not in ("", POLICY_NAME):
             raise ControlError("INVALID_ARGUMENT", f"an egress policy must be named `{POLICY_NAME}`")
-        rules = ateapi_pb2.EgressPolicyTemplate(rules=policy.rules)
+        rules = ateapi_v1_pb2.EgressPolicyTemplate(rules=policy.rules)
         if (serialized := rules.SerializeToString(deterministic=True)) not in self._valid:
             for violation in check_limits(rules, RELEASED):
                 raise ControlError(
@@ -352,9 +320,9 @@ class EgressPolicies:
         return rules
 
 
-def new_policy(atespace: str, rules: ateapi_pb2.EgressPolicyTemplate) -> ateapi_pb2.EgressPolicy:
+def new_policy(atespace: str, rules: ateapi_v1_pb2.EgressPolicyTemplate) -> ateapi_v1_pb2.EgressPolicy:
     """Build an egress policy from `rules`, with a new UID, version and timestamps."""
-    created = ateapi_pb2.EgressPolicy(rules=rules.rules)
+    created = ateapi_v1_pb2.EgressPolicy(rules=rules.rules)
     created.metadata.atespace, created.metadata.name = atespace, POLICY_NAME
     init_metadata(created.metadata)
     return created
@@ -365,13 +333,13 @@ def policy_key(atespace: str, actor: str) -> Key:
     return Key("policy", atespace, actor)
 
 
-def _parse_policy_ref(ref: ateapi_pb2.ObjectRef) -> Key:
+def _parse_policy_ref(ref: ateapi_v1_pb2.ObjectRef) -> Key:
     check_names("actor", ref)
     return policy_key(ref.atespace, ref.name)
 
 
 def _require_actor(view: View, policy: Key) -> None:
-    require_resource(view, Key("actor", policy.atespace, policy.name), ateapi_pb2.Actor)
+    require_resource(view, Key("actor", policy.atespace, policy.name), ateapi_v1_pb2.Actor)
 
 
 def utc_now() -> datetime.datetime:
@@ -407,11 +375,11 @@ def bump_version(metadata: ResourceMetadata) -> None:
 
 
 def check_preconditions(metadata: ResourceMetadata, uid: str, version: int) -> None:
-    """Raise FAILED_PRECONDITION if `uid` or `version` is set and does not match."""
+    """Raise ABORTED if `uid` or `version` is set and does not match."""
     if uid and uid != metadata.uid:
-        raise ControlError("FAILED_PRECONDITION", f"`{metadata.name}` has a different `uid`")
+        raise ControlError("ABORTED", f"`{metadata.name}` has a different `uid`")
     if version and version != metadata.version:
-        raise ControlError("FAILED_PRECONDITION", f"`{metadata.name}` has a different `version`")
+        raise ControlError("ABORTED", f"`{metadata.name}` has a different `version`")
 
 
 def check_delete_options(metadata: ResourceMetadata, options: DeleteOptions) -> None:
@@ -455,9 +423,8 @@ class ResourcePage:
 
 def list_page(view: View, kind: Kind, message: type[Message], request: Any) -> ResourcePage:
     """Return the page selected by a List request."""
-    limit = _page_size(request.page_size)
-    atespace = getattr(request, "atespace", "")
-    bodies = view.page(kind, atespace, _decode_token(request.page_token), limit + 1)
+    limit = _page_size(request.options.page_size)
+    bodies = view.page(kind, request.atespace, _decode_token(request.options.page_token), limit + 1)
     items = [message.FromString(body) for body in bodies[:limit]]
     return ResourcePage(items, _encode_token(items[-1]) if len(bodies) > limit else "")
 

@@ -117,7 +117,7 @@ def delete(context: StepContext) -> Instance:
     """Drain the open tasks, verify that the actors belong to the instance, then suspend and delete them.
 
     If the instance was still being created, this first waits for any CreateActor call that may be in
-    flight. An actor that cannot be suspended within `OperationLimits.step_timeout` is deleted by force.
+    flight. An actor that cannot be suspended within `OperationLimits.step_timeout` is deleted anyway.
     """
     if context.instance.status.state is State.CREATING and _has_unconfirmed_actors(context):
         context.wait_for_earlier_calls()
@@ -417,12 +417,12 @@ def _suspend_for_deletion(
 
 
 def _delete_actor(context: StepContext, actor: Actor, stuck: DriverUnavailableError | None) -> None:
-    """Delete an actor, by force if it could not be suspended.
+    """Delete an actor, even if it could not be suspended.
 
-    `stuck` is the error from the failed suspend, if any. It is raised if the forced deletion fails too.
+    `stuck` is the error from the failed suspend, if any. It is raised if the deletion fails too.
     """
     try:
-        context.call_driver(Phase.DELETE, partial(context.driver.delete, actor, any_state=stuck is not None))
+        context.call_driver(Phase.DELETE, partial(context.driver.delete, actor))
     except (DriverUnavailableError, DriverRejectedError):
         if stuck is None:
             raise

@@ -313,7 +313,9 @@ def open_actor_driver(
         transport = GrpcTransport(settings.substrate, insecure=True, headers=outgoing_headers)
     else:
         tls = ClientTLS(settings.substrate_ca, settings.substrate_cert, settings.substrate_key)
-        transport = GrpcTransport(settings.substrate, tls, headers=outgoing_headers)
+        transport = GrpcTransport(
+            settings.substrate, tls, token_file=settings.substrate_token, headers=outgoing_headers
+        )
     router = Route(f"dns:///{settings.substrate_router}", tls) if settings.substrate_router else None
     return open_driver(settings.target, instrument(transport), router)
 

@@ -118,7 +118,13 @@ def _check_combinations(settings: Settings) -> Iterator[SettingProblem]:
             yield SettingProblem(
                 f"`{flag_name(name)}` requires `{flag_name(other)}`", f"also set `{flag_name(other)}`"
             )
-    for name in ("substrate_ca", "substrate_cert", "substrate_plaintext", "substrate_router"):
+    for name in (
+        "substrate_ca",
+        "substrate_cert",
+        "substrate_token",
+        "substrate_plaintext",
+        "substrate_router",
+    ):
         if getattr(settings, name) and settings.embedded:
             yield SettingProblem(
                 f"`{flag_name(name)}` requires an external Substrate", "set `--substrate` to its address"
@@ -130,10 +136,11 @@ def _check_combinations(settings: Settings) -> Iterator[SettingProblem]:
             )
     if settings.echo and settings.commands:
         yield SettingProblem("`--echo` cannot be used with `--commands`", "remove one of them")
-    if settings.substrate_plaintext and settings.substrate_ca:
-        yield SettingProblem(
-            "`--substrate-plaintext` cannot be used with `--substrate-ca`", "remove one of them"
-        )
+    for name in ("substrate_ca", "substrate_cert", "substrate_token"):
+        if settings.substrate_plaintext and getattr(settings, name):
+            yield SettingProblem(
+                f"`--substrate-plaintext` cannot be used with `{flag_name(name)}`", "remove one of them"
+            )
 
 
 @dataclass(frozen=True, slots=True)

@@ -148,9 +148,14 @@ class Settings(BaseModel):
     substrate_ca: Path | None = _setting(
         None, "FILE", "CA bundle for verifying Substrate. Defaults to the system trust store."
     )
-    substrate_cert: Path | None = _setting(None, "FILE", "Client certificate to present to Substrate.")
+    substrate_cert: Path | None = _setting(
+        None, "FILE", "Client certificate for Substrate and its router. Reloaded when it changes."
+    )
     substrate_key: Path | None = _setting(
         None, "FILE", "Private key for --substrate-cert, if it is in a separate file."
+    )
+    substrate_token: Path | None = _setting(
+        None, "FILE", "Bearer token for Substrate, such as a ServiceAccount token. Reloaded when it changes."
     )
     substrate_plaintext: bool = _setting(False, "", "Connect to Substrate without TLS.")
     substrate_router: OptionalListen = _setting(

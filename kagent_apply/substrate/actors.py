@@ -1,4 +1,4 @@
-"""Driver logic shared by all Substrate API versions: actor calls, state transitions and version checks."""
+"""Driver logic shared by all Substrate API versions: actor calls and state transitions."""
 
 from __future__ import annotations
 
@@ -7,6 +7,8 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from functools import partial
 from typing import Any, Final, Protocol
+
+from google.protobuf.descriptor import EnumDescriptor
 
 from kagent_apply.model.errors import ActorGoneError, DriverDeniedError, DriverError, DriverUnavailableError
 from kagent_apply.model.instance import PreparedMember
@@ -25,12 +27,8 @@ from kagent_apply.substrate.calls import (
 )
 from kagent_apply.substrate.driver import Actor, ActorName, ActorState
 from kagent_apply.substrate.transport import StatusError, Transport
-from kagent_render.target.messages import ateapi_pb2
 
 _WAIT_ONLY_STATES: Final = frozenset({ActorState.PAUSING, ActorState.REVERTING})
-
-STATES: Final[Mapping[int, ActorState]] = dict(enumerate(ActorState, 1))
-"""Actor states by enum number. Both API versions use the same numbers; v1alpha1 stops at 7."""
 
 _POOL_IS_FULL: Final = "no free workers"
 """The error text with which Substrate reports a full worker pool.
@@ -38,7 +36,9 @@ _POOL_IS_FULL: Final = "no free workers"
 The text must be matched because the gRPC status, FAILED_PRECONDITION, is used for other errors too.
 """
 
-_PROBE_ATESPACE: Final = "kagent-apply"
+PROBE_ATESPACE: Final = "kagent-apply"
+"""The atespace that the API version check reads from. It need not exist."""
+
 _IMPLEMENTED_CODES: Final = frozenset(
     {"NOT_FOUND", "PERMISSION_DENIED", "INVALID_ARGUMENT", "FAILED_PRECONDITION"}
 )
@@ -108,11 +108,10 @@ class ActorMessages(Protocol):
         """Build a ResumeActor or SuspendActor call."""
         ...
 
-    def delete_actor(self, name: ActorName, uid: str, *, any_state: bool) -> Call[Any]:
+    def delete_actor(self, name: ActorName, uid: str) -> Call[Any]:
         """Build a DeleteActor call.
 
-        `uid` prevents deleting another actor with the same name, and `any_state` allows deleting a running
-        actor. API versions without these options ignore them.
+        `uid` prevents deleting another actor with the same name. API versions without UIDs ignore it.
         """
         ...
 
@@ -137,14 +136,14 @@ def validate_actor(actor: Actor, requested: ActorName, api_name: str, *, has_uid
     return actor
 
 
-def parse_state(number: int, requested: ActorName, api_name: str) -> ActorState:
-    """Convert an enum number to an actor state. Raise DriverError if it is unset or unknown."""
+def parse_state(number: int, enum: EnumDescriptor, requested: ActorName, api_name: str) -> ActorState:
+    """Convert a value of Substrate's `enum` to an actor state. Raise DriverError if unset or unknown."""
     if not number:
         raise invalid_response_error(describe_actor(requested), api_name)
-    if number not in STATES:
+    if number not in enum.values_by_number:
         message = f"{describe_actor(requested)} is in unknown state {number}"
         raise DriverUnavailableError(message, "retry; if the error persists, upgrade kagent-apply")
-    return STATES[number]
+    return ActorState[enum.values_by_number[number].name.rpartition("_")[2]]
 
 
 def invalid_response_error(subject: str, api_name: str) -> DriverDeniedError:
@@ -163,17 +162,12 @@ class ControlDriver:
     """
 
     def __init__(
-        self,
-        transport: Transport,
-        messages: ActorMessages,
-        *,
-        has_templates: bool,
-        clock: DriverClock | None = None,
+        self, transport: Transport, messages: ActorMessages, clock: DriverClock | None = None
     ) -> None:
         self._transport = transport
         self._messages = messages
         self._clock = clock or SystemClock()
-        self._version_check = ApiVersionCheck(transport, messages, has_templates=has_templates)
+        self._version_checked = False  # No lock is needed: a race only repeats the check.
 
     def actor(self, name: ActorName, timeout: float) -> Actor | None:
         """Read an actor, or return None if it does not exist."""
@@ -200,7 +194,7 @@ class ControlDriver:
         """Suspend an actor and wait until it is SUSPENDED or CRASHED."""
         return self._transition(Goal.SUSPENDED, actor, timeout)
 
-    def delete(self, actor: Actor, timeout: float, *, any_state: bool = False) -> None:
+    def delete(self, actor: Actor, timeout: float) -> None:
         """Delete an actor, unless it is already gone or was replaced by another with the same name.
 
         Raises:
@@ -209,7 +203,7 @@ class ControlDriver:
         deadline = self._begin(timeout)
         while (found := self._get_actor(actor.name, deadline)) and _is_same(actor, found):
             actor = found  # Pin the UID so that a retry cannot delete a replacement.
-            call = self._messages.delete_actor(actor.name, actor.uid, any_state=any_state)
+            call = self._messages.delete_actor(actor.name, actor.uid)
             reply = call_once(self._transport, call, deadline)
             if not isinstance(reply, StatusError) or reply.code == "NOT_FOUND":
                 return
@@ -220,7 +214,7 @@ class ControlDriver:
 
     def ping(self, timeout: float) -> None:
         """Check that Substrate responds and serves the expected API version."""
-        self._version_check.probe(RetryBudget(self._clock, timeout))
+        self._check_version(RetryBudget(self._clock, timeout))
 
     def close(self) -> None:
         """Close the transport."""
@@ -228,8 +222,30 @@ class ControlDriver:
 
     def _begin(self, timeout: float) -> RetryBudget:
         deadline = RetryBudget(self._clock, timeout)
-        self._version_check.ensure(deadline)
+        if not self._version_checked:
+            self._check_version(deadline)
         return deadline
+
+    def _check_version(self, deadline: RetryBudget) -> None:
+        """Query the server and raise DriverDeniedError if it has the wrong API version."""
+        self._version_checked = False
+        if not self._has_expected_version(deadline):
+            raise DriverDeniedError(
+                f"the server does not implement the API of {self._messages.api_name}",
+                "connect to a Substrate server that matches the render target, or change the target",
+            )
+        self._version_checked = True
+
+    def _has_expected_version(self, deadline: RetryBudget) -> bool:
+        return self._is_implemented(self._messages.get_atespace(PROBE_ATESPACE), deadline)
+
+    def _is_implemented(self, call: Call[Any], deadline: RetryBudget) -> bool:
+        reply = call_with_retry(self._transport, call, deadline)
+        if not isinstance(reply, StatusError) or reply.code in _IMPLEMENTED_CODES:
+            return True
+        if reply.code != "UNIMPLEMENTED":
+            raise to_driver_error(call.method, call.subject, reply)
+        return False
 
     def _get_actor(self, name: ActorName, deadline: RetryBudget) -> Actor | None:
         reply = read_resource(self._transport, self._messages.get_actor(name), deadline)
@@ -350,52 +366,4 @@ class Transition:
         )
         return DriverUnavailableError(
             message, "retry; if the error persists, check Substrate's workers and logs"
-        )
-
-
-class ApiVersionCheck:
-    """Detects Substrate's API version by calling GetActorTemplate, which only v0.4 implements.
-
-    v1alpha1 and v0.4 use the same gRPC method names with different messages. Without this check, a server
-    could silently misread requests that were built for the other version.
-    """
-
-    def __init__(self, transport: Transport, messages: ActorMessages, *, has_templates: bool) -> None:
-        self._transport = transport
-        self._messages = messages
-        self._has_templates = has_templates
-        self._passed = False  # No lock is needed: a race only repeats the probe.
-
-    def ensure(self, deadline: RetryBudget) -> None:
-        """Check Substrate's API version, unless the last check already succeeded."""
-        if not self._passed:
-            self.probe(deadline)
-
-    def probe(self, deadline: RetryBudget) -> None:
-        """Query the server and raise DriverDeniedError if it has the wrong API version."""
-        self._passed = False
-        name = ateapi_pb2.ObjectRef(atespace=_PROBE_ATESPACE, name="generation")
-        request = ateapi_pb2.GetActorTemplateRequest(actor_template=name)
-        subject = f"the ActorTemplate `{name.atespace}/{name.name}`"
-        probe = Call("GetActorTemplate", subject, request, ateapi_pb2.ActorTemplate)
-        if self._is_implemented(probe, deadline) is not self._has_templates:
-            raise self._mismatch_error()
-        if not self._has_templates and not self._is_implemented(
-            self._messages.get_atespace(_PROBE_ATESPACE), deadline
-        ):
-            raise self._mismatch_error()
-        self._passed = True
-
-    def _is_implemented(self, call: Call[ateapi_pb2.ActorTemplate], deadline: RetryBudget) -> bool:
-        reply = call_with_retry(self._transport, call, deadline)
-        if not isinstance(reply, StatusError) or reply.code in _IMPLEMENTED_CODES:
-            return True
-        if reply.code != "UNIMPLEMENTED":
-            raise to_driver_error(call.method, call.subject, reply)
-        return False
-
-    def _mismatch_error(self) -> DriverDeniedError:
-        return DriverDeniedError(
-            f"the server does not implement the API of {self._messages.api_name}",
-            "connect to a Substrate server that matches the render target, or change the target",
         )

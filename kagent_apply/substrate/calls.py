@@ -51,7 +51,7 @@ _REJECTED_HINTS: Final = {
 }
 _DENIED_HINTS: Final = {
     "PERMISSION_DENIED": "grant this service a role in the atespace's access policy",
-    "UNAUTHENTICATED": "configure a client certificate that Substrate trusts",
+    "UNAUTHENTICATED": "set `--substrate-cert` or `--substrate-token` to a credential that Substrate trusts",
     "UNIMPLEMENTED": "run a Substrate release that matches the render target",
 }
 _DEFAULT_HINT: Final = "check the Substrate API server's logs"

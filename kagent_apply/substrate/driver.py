@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 
 class ActorState(StrEnum):
-    """The state of an actor. The values must stay in the same order as Substrate's protobuf enum."""
+    """The state of an actor. Only `ate.dev/v1alpha1` has PAUSING and PAUSED."""
 
     RESUMING = "resuming"
     RUNNING = "running"
@@ -36,13 +36,18 @@ class ActorName:
 
 @dataclass(frozen=True, slots=True)
 class Actor:
-    """The observed state of an actor. `uid` is empty if the API version has no UIDs."""
+    """The observed state of an actor.
+
+    `uid` is empty if the API version has no UIDs. `upload_pending` is true if the actor's newest snapshot
+    exists only on one node, and would be lost with that node.
+    """
 
     name: ActorName
     uid: str
     template_namespace: str
     actor_template: str
     state: ActorState
+    upload_pending: bool = False
 
 
 class ActorDriver(Protocol):
@@ -84,11 +89,11 @@ class ActorDriver(Protocol):
         """Suspend an actor and wait until it is SUSPENDED or CRASHED. Raise ActorGoneError if it is gone."""
         ...
 
-    def delete(self, actor: Actor, timeout: float, *, any_state: bool = False) -> None:
-        """Delete a suspended or crashed actor.
+    def delete(self, actor: Actor, timeout: float) -> None:
+        """Delete an actor.
 
-        Do nothing if the actor is already gone or was replaced by another with the same name. `any_state`
-        forces deletion in other states, such as RUNNING, if the API version supports that.
+        Do nothing if the actor is already gone or was replaced by another with the same name. Substrate
+        1.0 also deletes a running actor. Older versions raise DriverUnavailableError for one.
         """
         ...
 
@@ -116,14 +121,10 @@ class RevisionCheck(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Route:
-    """How to connect to an actor: a gRPC address and its TLS settings.
-
-    `authority` is the `:authority` header to send if Substrate's router needs it to select the actor.
-    """
+    """How to connect to an actor: a gRPC address and its TLS settings."""
 
     target: str
     tls: ClientTLS | None = None
-    authority: str = ""
 
 
 @runtime_checkable

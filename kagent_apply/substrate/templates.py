@@ -29,7 +29,7 @@ from kagent_apply.substrate.transport import StatusError, Transport
 from kagent_render.diagnostics.model import FieldPath, format_field
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.target.ateapi_validation import read_rules, read_template
-from kagent_render.target.messages import ateapi_pb2
+from kagent_render.target.messages import ateapi_v1_pb2
 
 TARGET: Final = "ateapi/v1"
 
@@ -53,22 +53,23 @@ _MAX_TEMPLATES: Final = 200_000
 _SERVER_MANAGED_FIELDS: Final = frozenset({"ActorTemplate.metadata", "ActorTemplate.status"})
 
 _SERVER_DEFAULTS: Final[Mapping[str, frozenset[Any]]] = {
-    "ContainerWakeupProbe.timeoutSeconds": frozenset({30}),
-    "HTTPGetAction.path": frozenset({"/", "/readyz"}),
-    "OnResumeConfig.fromData": frozenset({ateapi_pb2.RESUME_SOURCE_COLD_BOOT}),
-    "SnapshotConfig.onCommit": frozenset({ateapi_pb2.SNAPSHOT_CONTENT_SCOPE_FULL}),
-    "SnapshotConfig.onPause": frozenset({ateapi_pb2.SNAPSHOT_CONTENT_SCOPE_FULL}),
+    "WakeupProbe.timeoutSeconds": frozenset({30}),
+    "HttpGetAction.path": frozenset({"/"}),
+    "SnapshotConfig.preferredFidelity": frozenset({ateapi_v1_pb2.SNAPSHOT_FIDELITY_MEMORY}),
+    "GoldenSnapshotConfig.mode": frozenset({ateapi_v1_pb2.GOLDEN_SNAPSHOT_MODE_ENABLED}),
 }
-"""Default values that Substrate releases assign to unset fields."""
+"""Default values that Substrate assigns to unset fields."""
 
-_DEFAULTED_MESSAGES: Final = frozenset({"SnapshotConfig.onResume"})
+_DEFAULTED_MESSAGES: Final = frozenset(
+    {"ActorTemplate.snapshotConfig", "SnapshotConfig.goldenSnapshotConfig"}
+)
 """Nested messages that Substrate adds if they are absent."""
 
-API_NAME: Final = "Substrate v0.4.0"
+API_NAME: Final = "Substrate 1.0"
 """The name of the API version in error messages."""
 
 
-def committed_template(revision: PreparedRevision, member: PreparedMember) -> ateapi_pb2.ActorTemplate:
+def committed_template(revision: PreparedRevision, member: PreparedMember) -> ateapi_v1_pb2.ActorTemplate:
     """Parse a member's ActorTemplate and clear server-managed fields.
 
     Raises:
@@ -76,7 +77,7 @@ def committed_template(revision: PreparedRevision, member: PreparedMember) -> at
     """
     if revision.target != TARGET:
         raise DriverRejectedError(
-            f"a revision for `{revision.target}` cannot run on Substrate v0.4.0",
+            f"a revision for `{revision.target}` cannot run on Substrate 1.0",
             "render it for `ateapi/v1`, or connect to a Substrate server that matches its target",
         )
     template = read_template(committed_document(member))
@@ -87,14 +88,14 @@ def committed_template(revision: PreparedRevision, member: PreparedMember) -> at
     identity = (template.metadata.atespace, template.metadata.name)
     if identity != (revision.agent.namespace, member.actor_template):
         _reject_template(member, "its name or atespace does not match the lock")
-    template.metadata.CopyFrom(ateapi_pb2.ResourceMetadata(atespace=identity[0], name=identity[1]))
+    template.metadata.CopyFrom(ateapi_v1_pb2.ResourceMetadata(atespace=identity[0], name=identity[1]))
     template.ClearField("status")
     return template
 
 
 def committed_rules(
     rules: Sequence[Mapping[str, Any]], member: PreparedMember
-) -> ateapi_pb2.EgressPolicyTemplate:
+) -> ateapi_v1_pb2.EgressPolicyTemplate:
     """Parse a member's egress rules. Raise DriverRejectedError if they are invalid."""
     parsed = read_rules(rules)
     if isinstance(parsed, list):
@@ -143,18 +144,32 @@ def ensure_template(
     """
     template = matcher.committed
     name = ActorName(template.metadata.atespace, template.metadata.name)
-    request = ateapi_pb2.CreateActorTemplateRequest(actor_template=template)
-    create = Call("CreateActorTemplate", _describe_template(name), request, ateapi_pb2.ActorTemplate)
+    request = ateapi_v1_pb2.CreateActorTemplateRequest(actor_template=template)
+    create = Call("CreateActorTemplate", _describe_template(name), request, ateapi_v1_pb2.ActorTemplate)
     while (live := _get_template(transport, name, deadline)) is None:
         before_create()
         reply = call_once(transport, create, deadline)
         if not isinstance(reply, StatusError):
             return _is_ready(matcher, _validate_template(reply, name), name)
         if reply.code not in AMBIGUOUS_CODES and reply.code != "ALREADY_EXISTS":
-            raise to_driver_error(create.method, create.subject, reply, _env_values(template))
+            error = to_driver_error(create.method, create.subject, reply, _env_values(template))
+            raise _explain_preview_gate(template, reply) or error
         if not deadline.pause():
             raise unconfirmed_error(create.method, create.subject, reply, _env_values(template))
     return _is_ready(matcher, live, name)
+
+
+def _explain_preview_gate(
+    template: ateapi_v1_pb2.ActorTemplate, reply: StatusError
+) -> DriverRejectedError | None:
+    """Build an error that names the missing preview gate, if that is why Substrate rejected a template."""
+    if reply.code != "INVALID_ARGUMENT" or "storage_location: Forbidden" not in reply.text:
+        return None
+    subject = _describe_template(ActorName(template.metadata.atespace, template.metadata.name))
+    return DriverRejectedError(
+        f"{subject} sets a snapshot location, but the preview gate `PerTemplateSnapshotLocation` is off",
+        "add the gate to the `--preview` flag of Substrate's API server",
+    )
 
 
 def delete_template(transport: Transport, name: ActorName, deadline: RetryBudget) -> None:
@@ -165,9 +180,9 @@ def delete_template(transport: Transport, name: ActorName, deadline: RetryBudget
     uid = ""
     while (live := _get_template(transport, name, deadline)) is not None and uid in {"", live.metadata.uid}:
         uid = live.metadata.uid
-        options = ateapi_pb2.DeleteOptions(uid=uid)
-        request = ateapi_pb2.DeleteActorTemplateRequest(actor_template=object_ref(name), options=options)
-        call = Call("DeleteActorTemplate", _describe_template(name), request, ateapi_pb2.ActorTemplate)
+        options = ateapi_v1_pb2.DeleteOptions(uid=uid)
+        request = ateapi_v1_pb2.DeleteActorTemplateRequest(actor_template=object_ref(name), options=options)
+        call = Call("DeleteActorTemplate", _describe_template(name), request, ateapi_v1_pb2.ActorTemplate)
         reply = call_once(transport, call, deadline)
         if not isinstance(reply, StatusError) or reply.code == "NOT_FOUND":
             return
@@ -179,10 +194,10 @@ def list_templates(transport: Transport, atespace: str, deadline: RetryBudget) -
     """Return all ActorTemplate names in an atespace. Raise DriverError rather than return a partial list."""
     subject, names, token = f"the ActorTemplates in `{atespace}`", list[str](), ""
     for _ in range(_MAX_PAGES):
-        request = ateapi_pb2.ListActorTemplatesRequest(
-            atespace=atespace, page_size=_PAGE_SIZE, page_token=token
+        request = ateapi_v1_pb2.ListActorTemplatesRequest(
+            atespace=atespace, options=ateapi_v1_pb2.ListOptions(page_size=_PAGE_SIZE, page_token=token)
         )
-        call = Call("ListActorTemplates", subject, request, ateapi_pb2.ListActorTemplatesResponse)
+        call = Call("ListActorTemplates", subject, request, ateapi_v1_pb2.ListActorTemplatesResponse)
         page = read_resource(transport, call, deadline)
         if page is None:
             return ()
@@ -195,14 +210,14 @@ def list_templates(transport: Transport, atespace: str, deadline: RetryBudget) -
     raise invalid_response_error(subject, API_NAME)
 
 
-def _validate_list_item(template: ateapi_pb2.ActorTemplate, atespace: str, subject: str) -> str:
+def _validate_list_item(template: ateapi_v1_pb2.ActorTemplate, atespace: str, subject: str) -> str:
     name = template.metadata.name
     if template.metadata.atespace != atespace or not is_safe_name(name):
         raise invalid_response_error(subject, API_NAME)
     return name
 
 
-def _is_ready(matcher: TemplateMatcher, live: ateapi_pb2.ActorTemplate, name: ActorName) -> bool:
+def _is_ready(matcher: TemplateMatcher, live: ateapi_v1_pb2.ActorTemplate, name: ActorName) -> bool:
     if field := matcher.difference(live):
         message = f"{_describe_template(name)} differs from the committed manifest at `{field}`"
         raise DriverRejectedError(message, _DRIFT_HINT)
@@ -218,17 +233,17 @@ def _is_ready(matcher: TemplateMatcher, live: ateapi_pb2.ActorTemplate, name: Ac
 
 def _get_template(
     transport: Transport, name: ActorName, deadline: RetryBudget
-) -> ateapi_pb2.ActorTemplate | None:
-    request = ateapi_pb2.GetActorTemplateRequest(actor_template=object_ref(name))
+) -> ateapi_v1_pb2.ActorTemplate | None:
+    request = ateapi_v1_pb2.GetActorTemplateRequest(actor_template=object_ref(name))
     live = read_resource(
         transport,
-        Call("GetActorTemplate", _describe_template(name), request, ateapi_pb2.ActorTemplate),
+        Call("GetActorTemplate", _describe_template(name), request, ateapi_v1_pb2.ActorTemplate),
         deadline,
     )
     return None if live is None else _validate_template(live, name)
 
 
-def _validate_template(live: ateapi_pb2.ActorTemplate, name: ActorName) -> ateapi_pb2.ActorTemplate:
+def _validate_template(live: ateapi_v1_pb2.ActorTemplate, name: ActorName) -> ateapi_v1_pb2.ActorTemplate:
     metadata = live.metadata
     if (metadata.atespace, metadata.name) != (name.atespace, name.name) or not is_safe_name(metadata.uid):
         raise invalid_response_error(_describe_template(name), API_NAME)
@@ -239,7 +254,7 @@ def _describe_template(name: ActorName) -> str:
     return f"the ActorTemplate `{name.atespace}/{name.name}`"
 
 
-def _env_values(template: ateapi_pb2.ActorTemplate) -> list[str]:
+def _env_values(template: ateapi_v1_pb2.ActorTemplate) -> list[str]:
     """Return an ActorTemplate's environment values, so they can be redacted from Substrate's errors."""
     return [variable.value for container in template.containers for variable in container.env]
 
@@ -251,12 +266,12 @@ class TemplateMatcher:
     The last spec that matched is remembered, so that it need not be compared field by field again.
     """
 
-    committed: ateapi_pb2.ActorTemplate
+    committed: ateapi_v1_pb2.ActorTemplate
     _last_match: bytes = dataclasses.field(
         default=b"", init=False
     )  # Any match is valid, so no lock is needed.
 
-    def difference(self, live: ateapi_pb2.ActorTemplate) -> str | None:
+    def difference(self, live: ateapi_v1_pb2.ActorTemplate) -> str | None:
         """Return the path of the first field that differs, or None if the templates match."""
         spec = _serialize_spec(live)
         if spec == self._last_match:
@@ -267,9 +282,9 @@ class TemplateMatcher:
         return found
 
 
-def _serialize_spec(live: ateapi_pb2.ActorTemplate) -> bytes:
+def _serialize_spec(live: ateapi_v1_pb2.ActorTemplate) -> bytes:
     """Serialize an ActorTemplate without its metadata and status, for comparison as bytes."""
-    spec = ateapi_pb2.ActorTemplate()
+    spec = ateapi_v1_pb2.ActorTemplate()
     spec.CopyFrom(live)
     spec.ClearField("metadata")
     spec.ClearField("status")
@@ -328,6 +343,6 @@ def _item_differences(
             yield (*path, index)
 
 
-def object_ref(name: ActorName) -> ateapi_pb2.ObjectRef:
+def object_ref(name: ActorName) -> ateapi_v1_pb2.ObjectRef:
     """Build a reference to an actor or ActorTemplate."""
-    return ateapi_pb2.ObjectRef(atespace=name.atespace, name=name.name)
+    return ateapi_v1_pb2.ObjectRef(atespace=name.atespace, name=name.name)

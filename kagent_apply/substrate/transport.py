@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import re
 import threading
 from collections.abc import Callable, Sequence
@@ -15,7 +16,7 @@ from google.protobuf.message import Message
 from kagent_apply.errors import ApplyError
 from kagent_apply.model.errors import DriverRejectedError
 from kagent_apply.settings.loopback import is_loopback_host
-from kagent_render.target.messages import call_path
+from kagent_render.target.messages import ateapi_v1_pb2, call_path
 
 ReplyT = TypeVar("ReplyT", bound="Message")
 
@@ -24,7 +25,8 @@ _ADDRESS: Final = re.compile(
 )
 _MAX_PORT: Final = 65_535
 
-_MAX_PEM_BYTES: Final = 1 << 20
+_MAX_FILE_BYTES: Final = 1 << 20
+_TOKEN: Final = re.compile(rb"[A-Za-z0-9._~+/=-]{1,16384}")
 
 
 FileStamp = tuple[tuple[int, int, int], ...]
@@ -154,28 +156,54 @@ def _read_pem(path: Path) -> bytes:
 
     The format is checked here because gRPC only logs an invalid file and raises no error.
     """
+    content = _read_file(path)
+    if len(content) > _MAX_FILE_BYTES or b"-----BEGIN " not in content:
+        raise DriverRejectedError(f"`{path}` is not a PEM file", "use PEM-encoded certificates and keys")
+    return content
+
+
+def _read_token(path: Path) -> str:
+    token = _read_file(path).strip()
+    if not _TOKEN.fullmatch(token):
+        raise DriverRejectedError(
+            f"`{path}` does not contain a bearer token", "put only the token in the file, on one line"
+        )
+    return token.decode()
+
+
+def _read_file(path: Path) -> bytes:
     try:
         with path.open("rb") as file:
-            content = file.read(_MAX_PEM_BYTES + 1)
+            return file.read(_MAX_FILE_BYTES + 1)
     except OSError as error:
         raise DriverRejectedError(
             f"cannot read `{path}`: {error.strerror or 'unknown error'}",
             "check that the file exists and is readable by this service",
         ) from None
-    if len(content) > _MAX_PEM_BYTES or b"-----BEGIN " not in content:
-        raise DriverRejectedError(f"`{path}` is not a PEM file", "use PEM-encoded certificates and keys")
-    return content
+
+
+def _uses_preview_fields(request: Message) -> bool:
+    """Return whether a request sets a field that Substrate accepts only from clients that opt in."""
+    return isinstance(request, ateapi_v1_pb2.CreateActorTemplateRequest) and bool(
+        request.actor_template.snapshot_config.storage_location
+    )
 
 
 class GrpcTransport:
-    """A gRPC connection to Substrate that reloads its certificates when the files change.
+    """A gRPC connection to Substrate that reloads its certificates and bearer token when the files change.
 
     Plaintext is allowed only for loopback addresses, unless `insecure` is set. The constructor raises
     DriverRejectedError for invalid settings.
     """
 
     def __init__(
-        self, address: str, tls: ClientTLS | None = None, *, insecure: bool = False, headers: Headers = tuple
+        self,
+        address: str,
+        tls: ClientTLS | None = None,
+        *,
+        insecure: bool = False,
+        token_file: Path | None = None,
+        headers: Headers = tuple,
     ) -> None:
         self._address = parse_address(address)
         self._tls = tls
@@ -185,6 +213,8 @@ class GrpcTransport:
                 "refusing to connect to a remote Substrate server without TLS",
                 "set `--substrate-ca`, or pass `--substrate-plaintext` to connect without TLS",
             )
+        self._token_file = token_file
+        self._token = _read_token(token_file) if token_file else ""
         self._lock = threading.Lock()
         self._stamp = tls_stamp(tls)
         self._connection = _Connection(_open_channel(self._address, tls))
@@ -194,11 +224,11 @@ class GrpcTransport:
         connection = self._acquire()
         try:
             stub = connection.channel.unary_unary(
-                call_path(method),
+                call_path(method, request),
                 request_serializer=type(request).SerializeToString,
                 response_deserializer=reply_type.FromString,
             )
-            reply: ReplyT = stub(request, timeout=timeout, metadata=self._headers())
+            reply: ReplyT = stub(request, timeout=timeout, metadata=self._metadata(request))
         except grpc.RpcError as error:
             raise _to_status_error(error) from None
         except ValueError:  # grpcio raises this for a closed channel.
@@ -211,6 +241,17 @@ class GrpcTransport:
         """Close the channel and cancel in-flight calls."""
         with self._lock:
             self._connection.channel.close()
+
+    def _metadata(self, request: Message) -> list[tuple[str, str]]:
+        metadata = list(self._headers())
+        if self._token_file:
+            # Keep the previous token if the file is briefly missing or empty during rotation.
+            with contextlib.suppress(DriverRejectedError):
+                self._token = _read_token(self._token_file)
+            metadata.append(("authorization", f"Bearer {self._token}"))
+        if _uses_preview_fields(request):
+            metadata.append(("ate-preview-allowed", "true"))
+        return metadata
 
     def _acquire(self) -> _Connection:
         stamp = tls_stamp(self._tls)
@@ -258,17 +299,15 @@ def _open_channel(address: Address, tls: ClientTLS | None) -> Any:
     return grpc.secure_channel(str(address), read_credentials(tls), options=options)
 
 
-def open_async_channel(target: str, tls: ClientTLS | None, authority: str) -> grpc.aio.Channel:
+def open_async_channel(target: str, tls: ClientTLS | None) -> grpc.aio.Channel:
     """Open an asyncio gRPC channel to an actor, directly or through Substrate's router.
 
     Raise DriverRejectedError if the TLS files are invalid.
     """
-    options: dict[str, int | str] = dict(_CHANNEL_OPTIONS)
+    options: dict[str, int] = dict(_CHANNEL_OPTIONS)
     # A task can be silent for a long time, and gRPC servers drop clients that ping more often than this.
     options["grpc.keepalive_time_ms"] = 360_000
     options["grpc.max_send_message_length"] = options["grpc.max_receive_message_length"] = 64 << 20
-    if authority:
-        options["grpc.default_authority"] = authority
     if tls is None:
         return grpc.aio.insecure_channel(target, tuple(options.items()))
     return grpc.aio.secure_channel(target, read_credentials(tls), tuple(options.items()))

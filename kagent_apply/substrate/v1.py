@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable, Sequence
-from dataclasses import replace
 from functools import partial
 from typing import Any, Final, Generic, TypeVar
 
-from kagent_apply.model.errors import DriverError, DriverRejectedError
-from kagent_apply.model.instance import PreparedMember, PreparedRevision, actor_authority
+from kagent_apply.model.errors import DriverError, DriverRejectedError, DriverUnavailableError
+from kagent_apply.model.instance import PreparedMember, PreparedRevision
 from kagent_apply.substrate.actors import ControlDriver, Goal, describe_actor, parse_state, validate_actor
 from kagent_apply.substrate.calls import (
     AMBIGUOUS_CODES,
@@ -32,9 +31,9 @@ from kagent_apply.substrate.templates import (
     object_ref,
 )
 from kagent_apply.substrate.transport import StatusError, Transport
-from kagent_render.target.messages import ateapi_pb2
+from kagent_render.target.messages import ateapi_v1_pb2
 
-TemplateReader = Callable[[PreparedRevision, PreparedMember], ateapi_pb2.ActorTemplate]
+TemplateReader = Callable[[PreparedRevision, PreparedMember], ateapi_v1_pb2.ActorTemplate]
 """Returns the ActorTemplate for a member, or raises DriverRejectedError."""
 
 POLICY_NAME: Final = "default"
@@ -53,9 +52,9 @@ _MAX_CACHE_ENTRIES: Final = 256
 
 
 class V1Driver(ControlDriver):
-    """An `ActorDriver` for Substrate v0.4.
+    """An `ActorDriver` for Substrate 1.0.
 
-    `template_of` returns a member's ActorTemplate. The default accepts only revisions rendered for v0.4;
+    `template_of` returns a member's ActorTemplate. The default accepts only revisions for that version;
     the local backend passes a function that also converts those rendered for `ate.dev/v1alpha1`.
     """
 
@@ -66,11 +65,11 @@ class V1Driver(ControlDriver):
         template_of: TemplateReader = committed_template,
         router: Route | None = None,
     ) -> None:
-        super().__init__(transport, V1Messages(), has_templates=True, clock=clock)
+        super().__init__(transport, V1Messages(), clock)
         self._template_of = template_of
         self._router = router
         self._templates: IdentityCache[TemplateMatcher] = IdentityCache()
-        self._rules: IdentityCache[ateapi_pb2.EgressPolicyTemplate] = IdentityCache()
+        self._rules: IdentityCache[ateapi_v1_pb2.EgressPolicyTemplate] = IdentityCache()
         self._atespaces: set[str] = set()
 
     def prepare(self, revision: PreparedRevision, timeout: float) -> bool:
@@ -98,6 +97,23 @@ class V1Driver(ControlDriver):
         write_policy(self._transport, found.name, read_back, rules, deadline)
         return read_back()
 
+    def suspend(self, actor: Actor, timeout: float) -> Actor:
+        """Suspend an actor and wait until its snapshot is in object storage, or until it has crashed.
+
+        The driver requests a synchronous suspend, which includes the upload. If another client has already
+        suspended the actor asynchronously, Substrate uploads the snapshot later, and this method waits.
+        """
+        deadline = self._begin(timeout)
+        while (actor := super().suspend(actor, deadline.remaining())).upload_pending:
+            if actor.state is ActorState.CRASHED:
+                break
+            if not deadline.pause():
+                raise DriverUnavailableError(
+                    f"{describe_actor(actor.name)} is suspended, but its snapshot has not been uploaded yet",
+                    "retry in a few minutes; if the error persists, check Substrate's snapshot storage",
+                )
+        return actor
+
     def wake(self, actor: Actor, member: PreparedMember, timeout: float) -> tuple[Route, bool]:
         """Start an actor if needed. Return how to connect to it, and whether it lost state in a crash.
 
@@ -113,12 +129,7 @@ class V1Driver(ControlDriver):
             raise DriverRejectedError(
                 "the agent crashed while starting", "check the Actor's log in Substrate"
             )
-        # Older routers select the actor by authority. With TLS, it must match the router's certificate.
-        authority = "" if self._router.tls else actor_authority(actor.name.atespace, actor.name.name)
-        return replace(self._router, authority=authority), actor.state in {
-            ActorState.CRASHED,
-            ActorState.REVERTING,
-        }
+        return self._router, actor.state in {ActorState.CRASHED, ActorState.REVERTING}
 
     def _start(self, actor: Actor, member: PreparedMember, timeout: float) -> bool:
         """Start an actor, restoring its last snapshot first if it crashed. Return whether it is running."""
@@ -134,8 +145,8 @@ class V1Driver(ControlDriver):
         The RevertActor call is never retried. If the actor had been restarted in the meantime, a second
         call would roll it back again and discard its new state.
         """
-        request = ateapi_pb2.RevertActorRequest(actor=object_ref(actor.name))
-        call = Call("RevertActor", describe_actor(actor.name), request, ateapi_pb2.RevertActorResponse)
+        request = ateapi_v1_pb2.RevertActorRequest(actor=object_ref(actor.name))
+        call = Call("RevertActor", describe_actor(actor.name), request, ateapi_v1_pb2.RevertActorResponse)
         reply = call_once(self._transport, call, deadline)
         found = self._require_actor(actor, deadline)
         if isinstance(reply, StatusError) and found.state is ActorState.CRASHED:
@@ -172,60 +183,65 @@ class V1Messages:
 
     api_name = API_NAME
 
-    def get_atespace(self, name: str) -> Call[ateapi_pb2.Atespace]:
+    def get_atespace(self, name: str) -> Call[ateapi_v1_pb2.Atespace]:
         """Build a GetAtespace call."""
-        request = ateapi_pb2.GetAtespaceRequest(atespace=ateapi_pb2.ObjectRef(name=name))
-        return Call("GetAtespace", f"the atespace `{name}`", request, ateapi_pb2.Atespace)
+        request = ateapi_v1_pb2.GetAtespaceRequest(atespace=ateapi_v1_pb2.ObjectRef(name=name))
+        return Call("GetAtespace", f"the atespace `{name}`", request, ateapi_v1_pb2.Atespace)
 
-    def create_atespace(self, name: str) -> Call[ateapi_pb2.Atespace]:
+    def create_atespace(self, name: str) -> Call[ateapi_v1_pb2.Atespace]:
         """Build a CreateAtespace call."""
-        atespace = ateapi_pb2.Atespace(metadata=ateapi_pb2.ResourceMetadata(name=name))
-        request = ateapi_pb2.CreateAtespaceRequest(atespace=atespace)
-        return Call("CreateAtespace", f"the atespace `{name}`", request, ateapi_pb2.Atespace)
+        atespace = ateapi_v1_pb2.Atespace(metadata=ateapi_v1_pb2.ResourceMetadata(name=name))
+        request = ateapi_v1_pb2.CreateAtespaceRequest(atespace=atespace)
+        return Call("CreateAtespace", f"the atespace `{name}`", request, ateapi_v1_pb2.Atespace)
 
-    def get_actor(self, name: ActorName) -> Call[ateapi_pb2.Actor]:
+    def get_actor(self, name: ActorName) -> Call[ateapi_v1_pb2.Actor]:
         """Build a GetActor call."""
-        request = ateapi_pb2.GetActorRequest(actor=object_ref(name))
-        return Call("GetActor", describe_actor(name), request, ateapi_pb2.Actor)
+        request = ateapi_v1_pb2.GetActorRequest(actor=object_ref(name))
+        return Call("GetActor", describe_actor(name), request, ateapi_v1_pb2.Actor)
 
-    def create_actor(self, name: ActorName, actor_template: str) -> Call[ateapi_pb2.Actor]:
+    def create_actor(self, name: ActorName, actor_template: str) -> Call[ateapi_v1_pb2.Actor]:
         """Build a CreateActor call for a template in the actor's atespace."""
-        actor = ateapi_pb2.Actor(
-            metadata=ateapi_pb2.ResourceMetadata(atespace=name.atespace, name=name.name),
-            actor_template=ateapi_pb2.ObjectRef(atespace=name.atespace, name=actor_template),
+        actor = ateapi_v1_pb2.Actor(
+            metadata=ateapi_v1_pb2.ResourceMetadata(atespace=name.atespace, name=name.name),
+            actor_template=ateapi_v1_pb2.ObjectRef(atespace=name.atespace, name=actor_template),
         )
-        request = ateapi_pb2.CreateActorRequest(actor=actor)
-        return Call("CreateActor", describe_actor(name), request, ateapi_pb2.Actor)
+        request = ateapi_v1_pb2.CreateActorRequest(actor=actor)
+        return Call("CreateActor", describe_actor(name), request, ateapi_v1_pb2.Actor)
 
     def transition_actor(self, goal: Goal, name: ActorName) -> Call[Any]:
         """Build a ResumeActor or SuspendActor call."""
         ref, subject = object_ref(name), describe_actor(name)
         if goal is Goal.RUNNING:
-            resume = ateapi_pb2.ResumeActorRequest(actor=ref)
-            return Call(goal.value, subject, resume, ateapi_pb2.ResumeActorResponse)
-        suspend = ateapi_pb2.SuspendActorRequest(actor=ref)
-        return Call(goal.value, subject, suspend, ateapi_pb2.SuspendActorResponse)
+            resume = ateapi_v1_pb2.ResumeActorRequest(actor=ref)
+            return Call(goal.value, subject, resume, ateapi_v1_pb2.ResumeActorResponse)
+        options = ateapi_v1_pb2.SuspendOptions(mode=ateapi_v1_pb2.DURABILITY_MODE_SYNCHRONOUS)
+        suspend = ateapi_v1_pb2.SuspendActorRequest(actor=ref, options=options)
+        return Call(goal.value, subject, suspend, ateapi_v1_pb2.SuspendActorResponse)
 
-    def delete_actor(self, name: ActorName, uid: str, *, any_state: bool) -> Call[ateapi_pb2.Actor]:
-        """Build a DeleteActor call that applies only if the actor still has the UID `uid`.
-
-        Early Substrate releases ignore the UID and delete by name.
-        """
-        options = ateapi_pb2.DeleteOptions(uid=uid)
-        request = ateapi_pb2.DeleteActorRequest(actor=object_ref(name), any_state=any_state, options=options)
-        return Call("DeleteActor", describe_actor(name), request, ateapi_pb2.Actor)
+    def delete_actor(self, name: ActorName, uid: str) -> Call[ateapi_v1_pb2.Actor]:
+        """Build a DeleteActor call that applies only if the actor still has the UID `uid`."""
+        options = ateapi_v1_pb2.DeleteOptions(uid=uid)
+        request = ateapi_v1_pb2.DeleteActorRequest(actor=object_ref(name), options=options)
+        return Call("DeleteActor", describe_actor(name), request, ateapi_v1_pb2.Actor)
 
     def read_actor(self, reply: Any, name: ActorName) -> Actor:
         """Extract the actor from a response and check that it is the requested one."""
-        sent: ateapi_pb2.Actor = reply if isinstance(reply, ateapi_pb2.Actor) else reply.actor
+        sent: ateapi_v1_pb2.Actor = reply if isinstance(reply, ateapi_v1_pb2.Actor) else reply.actor
         actor = Actor(
             ActorName(sent.metadata.atespace, sent.metadata.name),
             sent.metadata.uid,
             sent.actor_template.atespace,
             sent.actor_template.name,
-            parse_state(sent.status.state, name, API_NAME),
+            parse_state(sent.status.state, ateapi_v1_pb2.ActorState.DESCRIPTOR, name, API_NAME),
+            _is_upload_pending(sent),
         )
         return validate_actor(actor, name, API_NAME, has_uid=True)
+
+
+def _is_upload_pending(actor: ateapi_v1_pb2.Actor) -> bool:
+    newest = max(actor.status.snapshots, key=lambda snapshot: snapshot.generation, default=None)
+    completed = ateapi_v1_pb2.SNAPSHOT_STORAGE_STATE_COMPLETED
+    return newest is not None and newest.durable_snapshot.state != completed
 
 
 class IdentityCache(Generic[Value]):
@@ -251,7 +267,7 @@ def write_policy(
     transport: Transport,
     name: ActorName,
     find: Callable[[], Actor],
-    rules: ateapi_pb2.EgressPolicyTemplate,
+    rules: ateapi_v1_pb2.EgressPolicyTemplate,
     deadline: RetryBudget,
 ) -> None:
     """Create or update an actor's egress policy until it matches `rules`.
@@ -259,7 +275,7 @@ def write_policy(
     `find` reads the actor and must raise if it no longer exists. Policy RPCs identify an actor only by
     name, so the caller must check before and after this call that the actor's UID has not changed.
     """
-    current: ateapi_pb2.EgressPolicy | None = None
+    current: ateapi_v1_pb2.EgressPolicy | None = None
     while current is None or not _has_rules(current, rules):
         call = (
             _create_policy_call(name, rules) if current is None else _update_policy_call(name, rules, current)
@@ -277,45 +293,45 @@ def write_policy(
         current = read_resource(transport, _get_policy_call(name), deadline)
 
 
-def _has_rules(current: ateapi_pb2.EgressPolicy, rules: ateapi_pb2.EgressPolicyTemplate) -> bool:
+def _has_rules(current: ateapi_v1_pb2.EgressPolicy, rules: ateapi_v1_pb2.EgressPolicyTemplate) -> bool:
     return current.rules == rules.rules or rule_set(current.rules) == rule_set(rules.rules)
 
 
 def _create_policy_call(
-    name: ActorName, rules: ateapi_pb2.EgressPolicyTemplate
-) -> Call[ateapi_pb2.EgressPolicy]:
-    metadata = ateapi_pb2.ResourceMetadata(atespace=name.atespace, name=POLICY_NAME)
-    policy = ateapi_pb2.EgressPolicy(metadata=metadata, rules=rules.rules)
-    request = ateapi_pb2.CreateActorEgressPolicyRequest(actor=object_ref(name), egress_policy=policy)
-    return Call("CreateActorEgressPolicy", describe_actor(name), request, ateapi_pb2.EgressPolicy)
+    name: ActorName, rules: ateapi_v1_pb2.EgressPolicyTemplate
+) -> Call[ateapi_v1_pb2.EgressPolicy]:
+    metadata = ateapi_v1_pb2.ResourceMetadata(atespace=name.atespace, name=POLICY_NAME)
+    policy = ateapi_v1_pb2.EgressPolicy(metadata=metadata, rules=rules.rules)
+    request = ateapi_v1_pb2.CreateActorEgressPolicyRequest(actor=object_ref(name), egress_policy=policy)
+    return Call("CreateActorEgressPolicy", describe_actor(name), request, ateapi_v1_pb2.EgressPolicy)
 
 
 def _update_policy_call(
-    name: ActorName, rules: ateapi_pb2.EgressPolicyTemplate, current: ateapi_pb2.EgressPolicy
-) -> Call[ateapi_pb2.EgressPolicy]:
+    name: ActorName, rules: ateapi_v1_pb2.EgressPolicyTemplate, current: ateapi_v1_pb2.EgressPolicy
+) -> Call[ateapi_v1_pb2.EgressPolicy]:
     """Build an update that succeeds only if the policy is still `current`."""
-    metadata = ateapi_pb2.ResourceMetadata(
+    metadata = ateapi_v1_pb2.ResourceMetadata(
         atespace=name.atespace, name=POLICY_NAME, uid=current.metadata.uid, version=current.metadata.version
     )
-    policy = ateapi_pb2.EgressPolicy(metadata=metadata, rules=rules.rules)
-    request = ateapi_pb2.UpdateActorEgressPolicyRequest(actor=object_ref(name), egress_policy=policy)
-    return Call("UpdateActorEgressPolicy", describe_actor(name), request, ateapi_pb2.EgressPolicy)
+    policy = ateapi_v1_pb2.EgressPolicy(metadata=metadata, rules=rules.rules)
+    request = ateapi_v1_pb2.UpdateActorEgressPolicyRequest(actor=object_ref(name), egress_policy=policy)
+    return Call("UpdateActorEgressPolicy", describe_actor(name), request, ateapi_v1_pb2.EgressPolicy)
 
 
 def _verify_policy(
-    stored: ateapi_pb2.EgressPolicy, rules: ateapi_pb2.EgressPolicyTemplate, name: ActorName
+    stored: ateapi_v1_pb2.EgressPolicy, rules: ateapi_v1_pb2.EgressPolicyTemplate, name: ActorName
 ) -> None:
     if not _has_rules(stored, rules):
         message = f"the stored egress policy for {describe_actor(name)} differs from the committed one"
         raise DriverRejectedError(message, "check that the render target matches the Substrate release")
 
 
-def _get_policy_call(name: ActorName) -> Call[ateapi_pb2.EgressPolicy]:
-    request = ateapi_pb2.GetActorEgressPolicyRequest(actor=object_ref(name))
-    return Call("GetActorEgressPolicy", describe_actor(name), request, ateapi_pb2.EgressPolicy)
+def _get_policy_call(name: ActorName) -> Call[ateapi_v1_pb2.EgressPolicy]:
+    request = ateapi_v1_pb2.GetActorEgressPolicyRequest(actor=object_ref(name), name=POLICY_NAME)
+    return Call("GetActorEgressPolicy", describe_actor(name), request, ateapi_v1_pb2.EgressPolicy)
 
 
-def rule_set(rules: Iterable[ateapi_pb2.EgressRule]) -> frozenset[bytes]:
+def rule_set(rules: Iterable[ateapi_v1_pb2.EgressRule]) -> frozenset[bytes]:
     """Convert egress rules to a set, so that equivalent lists of rules compare equal.
 
     The order of the rules does not matter, nor whether default ports are written out. Protobuf fields that
@@ -324,9 +340,9 @@ def rule_set(rules: Iterable[ateapi_pb2.EgressRule]) -> frozenset[bytes]:
     return frozenset(_normalize_rule(rule).SerializeToString(deterministic=True) for rule in rules)
 
 
-def _normalize_rule(rule: ateapi_pb2.EgressRule) -> ateapi_pb2.EgressRule:
+def _normalize_rule(rule: ateapi_v1_pb2.EgressRule) -> ateapi_v1_pb2.EgressRule:
     """Return a copy of an egress rule with default ports filled in and all lists sorted."""
-    normalized = ateapi_pb2.EgressRule()
+    normalized = ateapi_v1_pb2.EgressRule()
     normalized.CopyFrom(rule)
     if normalized.HasField("http"):
         _normalize_destinations(normalized.http, 80)
@@ -340,7 +356,8 @@ def _normalize_rule(rule: ateapi_pb2.EgressRule) -> ateapi_pb2.EgressRule:
 
 
 def _normalize_destinations(
-    part: ateapi_pb2.HTTPRule | ateapi_pb2.HTTPSRule | ateapi_pb2.TLSPassthroughRule, port: int | None
+    part: ateapi_v1_pb2.HttpRule | ateapi_v1_pb2.HttpsRule | ateapi_v1_pb2.TlsPassthroughRule,
+    port: int | None,
 ) -> None:
     names, numbers = sorted(part.hostnames), sorted(part.ports.numbers)
     if port is not None and not numbers and not part.ports.HasField("all"):
@@ -351,14 +368,14 @@ def _normalize_destinations(
     part.ports.numbers.extend(numbers)
 
 
-def _normalize_effects(part: ateapi_pb2.HTTPRule | ateapi_pb2.HTTPSRule) -> None:
+def _normalize_effects(part: ateapi_v1_pb2.HttpRule | ateapi_v1_pb2.HttpsRule) -> None:
     """Lowercase and sort the names of the headers that an egress rule replaces, so rules can be compared.
 
     An empty `effects` field is cleared, so that it equals an unset one.
     """
     headers = []
     for header in part.effects.replace_headers:
-        copied = ateapi_pb2.CredentialHeader()
+        copied = ateapi_v1_pb2.CredentialHeader()
         copied.CopyFrom(header)
         copied.header = header.header.lower()
         headers.append(copied)

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from typing import Any, Final
 
+from google.protobuf.empty_pb2 import Empty
+
 from kagent_apply.model.errors import DriverRejectedError
 from kagent_apply.model.instance import PreparedMember, PreparedRevision
 from kagent_apply.substrate.actors import ControlDriver, Goal, describe_actor, parse_state, validate_actor
-from kagent_apply.substrate.calls import Call, DriverClock
+from kagent_apply.substrate.calls import Call, DriverClock, RetryBudget
 from kagent_apply.substrate.driver import Actor, ActorName
 from kagent_apply.substrate.transport import Transport
 from kagent_render.target.messages import ateapi_june_pb2
@@ -22,7 +24,7 @@ class V1Alpha1Driver(ControlDriver):
     """An `ActorDriver` for `ate.dev/v1alpha1`, which has no RPCs for ActorTemplates or egress policies."""
 
     def __init__(self, transport: Transport, clock: DriverClock | None = None) -> None:
-        super().__init__(transport, V1Alpha1Messages(), has_templates=False, clock=clock)
+        super().__init__(transport, V1Alpha1Messages(), clock)
 
     def prepare(self, revision: PreparedRevision, timeout: float) -> bool:
         """Create the revision's atespace if it is missing, and return True.
@@ -44,6 +46,15 @@ class V1Alpha1Driver(ControlDriver):
 
     def delete_template(self, namespace: str, actor_template: str, timeout: float) -> None:
         """Do nothing, because ActorTemplates are deleted through Kubernetes."""
+
+    def _has_expected_version(self, deadline: RetryBudget) -> bool:
+        """Also rule out later pre-releases, which would misread requests because they renumbered fields.
+
+        They have the same service name, but can be recognized by the method GetActorTemplate. Only its
+        status matters, so any empty message will do as the request.
+        """
+        probe = Call("GetActorTemplate", "the API version check", ateapi_june_pb2.ActorRef(), Empty)
+        return not self._is_implemented(probe, deadline) and super()._has_expected_version(deadline)
 
 
 class V1Alpha1Messages:
@@ -89,10 +100,8 @@ class V1Alpha1Messages:
         self,
         name: ActorName,
         uid: str,  # noqa: ARG002
-        *,
-        any_state: bool,  # noqa: ARG002
     ) -> Call[ateapi_june_pb2.DeleteActorResponse]:
-        """Build a DeleteActor call. `uid` and `any_state` are ignored, as v1alpha1 has no such options."""
+        """Build a DeleteActor call. `uid` is ignored, because this API version has no UIDs."""
         request = ateapi_june_pb2.DeleteActorRequest(actor_ref=_ref(name))
         return Call("DeleteActor", describe_actor(name), request, ateapi_june_pb2.DeleteActorResponse)
 
@@ -104,7 +113,7 @@ class V1Alpha1Messages:
             "",
             sent.actor_template_namespace,
             sent.actor_template_name,
-            parse_state(sent.status, name, API_NAME),
+            parse_state(sent.status, ateapi_june_pb2.Actor.Status.DESCRIPTOR, name, API_NAME),
         )
         return validate_actor(actor, name, API_NAME, has_uid=False)
 

@@ -15,6 +15,7 @@ from opentelemetry.trace import NoOpTracer, SpanKind, Tracer
 from kagent_apply.substrate.transport import Transport
 from kagent_apply.telemetry.metrics import OTHER, Metrics
 from kagent_apply.telemetry.tracing import continue_trace, mark_failed, start_span
+from kagent_render.target.messages import call_path
 
 _UNTRACED: Final = ("/grpc.health.", "/grpc.reflection.")
 """Services that are counted but not traced, because probes and tools call them constantly."""
@@ -75,7 +76,7 @@ class InstrumentedTransport:
 
     def call(self, method: str, request: Message, reply_type: type[ReplyT], timeout: float) -> ReplyT:
         """Call a Substrate API method, and record its status and duration."""
-        name = f"ateapi.Control/{method}"
+        name = call_path(method, request).removeprefix("/")
         started, code = time.monotonic(), "OK"
         try:
             with start_span(

@@ -10,7 +10,7 @@ from google.protobuf.message_factory import GetMessageClass
 
 from kagent_apply.local.database import ControlError
 from kagent_apply.settings.loopback import is_loopback_address
-from kagent_render.target.messages import SERVICE, ateapi_pb2
+from kagent_render.target.messages import SERVICE, ateapi_v1_pb2
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -43,7 +43,7 @@ def serve_control(control: LocalControl, address: str) -> tuple[grpc.Server, int
 
 
 def _handlers(control: LocalControl) -> dict[str, grpc.RpcMethodHandler[Any, Any]]:
-    service = ateapi_pb2.DESCRIPTOR.services_by_name["Control"]
+    service = ateapi_v1_pb2.DESCRIPTOR.services_by_name["Control"]
     return {method.name: _handler(control, method) for method in service.methods}
 
 

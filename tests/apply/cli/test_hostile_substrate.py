@@ -18,7 +18,7 @@ import grpc
 import pytest
 import trustme
 
-from kagent_render.target.messages import ateapi_pb2 as api
+from kagent_render.target.messages import ateapi_v1_pb2 as api
 from tests.apply.cli.real_server import AGENT, V1_EXAMPLE, ServerProcess, commit, running, wait_for
 from tests.apply.cli.test_substrates import is_serving
 from tests.apply.substrate.fake_v1 import V1Control

@@ -12,9 +12,9 @@ import grpc
 
 from kagent_apply.local.database import ResourceDatabase
 from kagent_apply.local.resources import Actors
-from kagent_render.target.messages import ateapi_pb2, call_path
+from kagent_render.target.messages import ateapi_v1_pb2, call_path
 
-Page = Callable[[ateapi_pb2.ListActorsRequest], ateapi_pb2.ListActorsResponse]
+Page = Callable[[ateapi_v1_pb2.ListActorsRequest], ateapi_v1_pb2.ListActorsResponse]
 """Fetches one page of actors."""
 
 
@@ -34,7 +34,7 @@ def list_actors(page: Page) -> Mapping[str, ActorStatus]:
 def from_database(directory: Path) -> Page:
     """Read actors from the local backend's database, even while a server has it open."""
 
-    def page(request: ateapi_pb2.ListActorsRequest) -> ateapi_pb2.ListActorsResponse:
+    def page(request: ateapi_v1_pb2.ListActorsRequest) -> ateapi_v1_pb2.ListActorsResponse:
         with closing(ResourceDatabase(directory / "control.sqlite")) as records:
             return Actors(records).list(request)
 
@@ -44,9 +44,9 @@ def from_database(directory: Path) -> Page:
 def from_server(address: str) -> Page:
     """Read actors over gRPC."""
 
-    def page(request: ateapi_pb2.ListActorsRequest) -> ateapi_pb2.ListActorsResponse:
-        reply: ateapi_pb2.ListActorsResponse = call_control(
-            address, "ListActors", request, ateapi_pb2.ListActorsResponse
+    def page(request: ateapi_v1_pb2.ListActorsRequest) -> ateapi_v1_pb2.ListActorsResponse:
+        reply: ateapi_v1_pb2.ListActorsResponse = call_control(
+            address, "ListActors", request, ateapi_v1_pb2.ListActorsResponse
         )
         return reply
 
@@ -57,22 +57,22 @@ def call_control(address: str, method: str, request: Any, reply: Any) -> Any:
     """Make one call to Substrate's Control service."""
     with grpc.insecure_channel(address) as channel:
         call = channel.unary_unary(
-            call_path(method),
+            call_path(method, request),
             request_serializer=type(request).SerializeToString,
             response_deserializer=reply.FromString,
         )
         return call(request, timeout=30, wait_for_ready=True)
 
 
-def _all(page: Page) -> Iterator[ateapi_pb2.Actor]:
-    request = ateapi_pb2.ListActorsRequest(page_size=500)
+def _all(page: Page) -> Iterator[ateapi_v1_pb2.Actor]:
+    request = ateapi_v1_pb2.ListActorsRequest(options={"page_size": 500})
     while True:
         found = page(request)
         yield from found.actors
         if not found.next_page_token:
             return
-        request.page_token = found.next_page_token
+        request.options.page_token = found.next_page_token
 
 
-def _state(actor: ateapi_pb2.Actor) -> str:
-    return ateapi_pb2.ActorState.Name(actor.status.state).removeprefix("ACTOR_STATE_")
+def _state(actor: ateapi_v1_pb2.Actor) -> str:
+    return ateapi_v1_pb2.ActorState.Name(actor.status.state).removeprefix("ACTOR_STATE_")

@@ -14,7 +14,7 @@ from kagent_apply.local.control import LocalControl
 from kagent_apply.local.database import ControlError
 from kagent_apply.local.driver import open_echo
 from kagent_apply.settings.model import Settings
-from kagent_render.target.messages import ateapi_pb2
+from kagent_render.target.messages import ateapi_v1_pb2
 from tests.apply.control_server import serve_control
 from tests.apply.e2e import agents
 from tests.apply.e2e.actors import ActorStatus, list_actors
@@ -44,16 +44,16 @@ class Scene:
     def actors(self) -> dict[str, ActorStatus]:
         """Return all actors in Substrate."""
 
-        def page(request: ateapi_pb2.ListActorsRequest) -> ateapi_pb2.ListActorsResponse:
-            return self.control.control.call("ListActors", request, ateapi_pb2.ListActorsResponse, 5)
+        def page(request: ateapi_v1_pb2.ListActorsRequest) -> ateapi_v1_pb2.ListActorsResponse:
+            return self.control.control.call("ListActors", request, ateapi_v1_pb2.ListActorsResponse, 5)
 
         return dict(list_actors(page))
 
     def call_substrate(self, method: str, **fields: Any) -> Any:
         """Call Substrate directly, bypassing the server."""
-        service = ateapi_pb2.DESCRIPTOR.services_by_name["Control"]
-        reply = getattr(ateapi_pb2, service.methods_by_name[method].output_type.name)
-        request = getattr(ateapi_pb2, f"{method}Request")(**fields)
+        service = ateapi_v1_pb2.DESCRIPTOR.services_by_name["Control"]
+        reply = getattr(ateapi_v1_pb2, service.methods_by_name[method].output_type.name)
+        request = getattr(ateapi_v1_pb2, f"{method}Request")(**fields)
         return self.control.control.call(method, request, reply, 5)
 
 
@@ -234,7 +234,7 @@ def test_externally_deleted_actor_is_not_recreated(
     if verb == "Resume":
         caller.act_ok("Suspend", created.id)
     name = actor_names(created.id, 2)[index]
-    scene.call_substrate("DeleteActor", actor={"atespace": NAMESPACE, "name": name}, any_state=True)
+    scene.call_substrate("DeleteActor", actor={"atespace": NAMESPACE, "name": name})
     refused = caller.act(verb, created.id)
     assert (refused.code, refused.details["ErrorInfo"].reason) == ("FAILED_PRECONDITION", "ActorMissing")
     assert name not in scene.actors()
@@ -250,7 +250,7 @@ def test_externally_replaced_actor_is_not_touched(scene: Scene, caller: Client) 
     created = caller.create_ok("coordinator", "first")
     ref = {"atespace": NAMESPACE, "name": actor_names(created.id, 2)[1]}
     actor = scene.call_substrate("GetActor", actor=ref)
-    scene.call_substrate("DeleteActor", actor=ref, any_state=True)
+    scene.call_substrate("DeleteActor", actor=ref)
     theirs = {"metadata": ref, "actor_template": actor.actor_template}
     other = scene.call_substrate("CreateActor", actor=theirs).metadata.uid
     refused = caller.act("Suspend", created.id)
@@ -258,6 +258,6 @@ def test_externally_replaced_actor_is_not_touched(scene: Scene, caller: Client) 
     again = caller.act("Delete", created.id)
     assert (again.code, again.details["ErrorInfo"].reason) == ("FAILED_PRECONDITION", "ActorMismatch")
     assert scene.actors()[ref["name"]].uid == other
-    scene.call_substrate("DeleteActor", actor=ref, any_state=True)
+    scene.call_substrate("DeleteActor", actor=ref)
     caller.act_ok("Delete", created.id)
     assert actors_of(created.id, scene.actors()) == []

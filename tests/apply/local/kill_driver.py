@@ -23,10 +23,7 @@ def note(client: Client, directory: Path, name: str) -> None:
 
 
 def move(client: Client, directory: Path, name: str, chosen: str) -> None:
-    if chosen == "delete":
-        client.delete(name, any_state=True)
-    else:
-        getattr(client, chosen)(name)
+    getattr(client, chosen)(name)
     if chosen == "resume":
         note(client, directory, name)
 
@@ -40,7 +37,7 @@ def main(directory: Path, seed: int, behaviour: str = "serve") -> None:
     print("open", flush=True)
     while True:
         name = dice.choice(NAMES)
-        chosen = dice.choices(("create", "resume", "suspend", "pause", "delete"), (4, 6, 3, 1, 1))[0]
+        chosen = dice.choices(("create", "resume", "suspend", "delete"), (4, 6, 3, 1, 1))[0]
         try:
             move(client, directory, name, chosen)
         except ControlError as error:

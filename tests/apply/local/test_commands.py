@@ -21,7 +21,7 @@ from kagent_apply.local.commands import (
     parse_commands,
 )
 from kagent_render.target.ateapi_validation import read_template
-from kagent_render.target.messages import ateapi_pb2
+from kagent_render.target.messages import ateapi_v1_pb2
 from tests.apply.local.calls import IMAGE, template
 from tests.support import REPOSITORY
 
@@ -98,7 +98,7 @@ def test_environment_uses_local_ports() -> None:
         (REPOSITORY / "examples/substrate-v1/rendered").rglob("incident-coordinator-python-runtime-[0-9a-f]*")
     )
     sent = read_template(yaml.safe_load(path.read_text()))
-    assert isinstance(sent, ateapi_pb2.ActorTemplate)
+    assert isinstance(sent, ateapi_v1_pb2.ActorTemplate)
     got = build_environment(
         sent, _RUN, _WORKSPACE, {"PATH": "/bin", "LANG": "C", "SECRET": "s", "HOME": "/root"}
     )

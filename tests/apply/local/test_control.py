@@ -12,20 +12,10 @@ import yaml
 
 from kagent_apply.local.driver import open_echo
 from kagent_render.target.ateapi_validation import read_template
-from kagent_render.target.messages import ateapi_pb2, call_path
+from kagent_render.target.messages import SERVICE, ateapi_v1_pb2
 from tests.apply.control_server import serve_control
 from tests.apply.local.calls import IMAGE, TEAM, Client, code_of, ref, template
 from tests.support import REPOSITORY
-
-_SERVED = {
-    "RevertActor",
-    *("CreateAtespace", "GetAtespace", "ListAtespaces", "DeleteAtespace"),
-    *("CreateActorTemplate", "GetActorTemplate", "ListActorTemplates", "DeleteActorTemplate"),
-    *("CreateActor", "GetActor", "ListActors", "DeleteActor", "ResumeActor", "SuspendActor", "PauseActor"),
-    *(f"{verb}ActorEgressPolicy" for verb in ("Create", "Get", "Update", "Delete")),
-}
-_METHODS = ateapi_pb2.DESCRIPTOR.services_by_name["Control"].methods
-
 
 _INVALID_CALLS: list[tuple[str, Callable[[Client], object], str]] = [
     ("an atespace twice", lambda c: c.atespace(TEAM), "ALREADY_EXISTS"),
@@ -52,25 +42,21 @@ _INVALID_CALLS: list[tuple[str, Callable[[Client], object], str]] = [
     ("reading a missing actor", lambda c: c.get("gone"), "NOT_FOUND"),
     ("resuming a missing actor", lambda c: c.resume("gone"), "NOT_FOUND"),
     ("suspending a missing actor", lambda c: c.suspend("gone"), "NOT_FOUND"),
-    ("pausing a missing actor", lambda c: c.pause("gone"), "NOT_FOUND"),
     ("deleting a missing actor", lambda c: c.delete("gone"), "NOT_FOUND"),
-    ("deleting a running actor", lambda c: c.delete("runs"), "FAILED_PRECONDITION"),
-    ("pausing a suspended actor", lambda c: c.pause("there"), "FAILED_PRECONDITION"),
     (
         "deleting another uid",
-        lambda c: c.delete("there", options=ateapi_pb2.DeleteOptions(uid="other")),
-        "FAILED_PRECONDITION",
+        lambda c: c.delete("there", options=ateapi_v1_pb2.DeleteOptions(uid="other")),
+        "ABORTED",
     ),
     (
         "deleting another version",
-        lambda c: c.delete("there", options=ateapi_pb2.DeleteOptions(version=9)),
-        "FAILED_PRECONDITION",
+        lambda c: c.delete("there", options=ateapi_v1_pb2.DeleteOptions(version=9)),
+        "ABORTED",
     ),
     ("using a suspended actor", lambda c: c.control.endpoint(TEAM, "there", 1), "FAILED_PRECONDITION"),
     ("using a missing actor", lambda c: c.control.endpoint(TEAM, "gone", 1), "NOT_FOUND"),
     ("a policy for a missing actor", lambda c: c.policy("Create", actor=ref("gone")), "NOT_FOUND"),
     ("reading a missing policy", lambda c: c.policy("Get", actor=ref("there")), "NOT_FOUND"),
-    ("deleting a missing policy", lambda c: c.policy("Delete", actor=ref("there")), "NOT_FOUND"),
     (
         "a policy of another name",
         lambda c: c.policy("Create", actor=ref("there"), egress_policy=_policy(name="other")),
@@ -81,7 +67,7 @@ _INVALID_CALLS: list[tuple[str, Callable[[Client], object], str]] = [
         lambda c: c.policy(
             "Create",
             actor=ref("there"),
-            egress_policy=ateapi_pb2.EgressPolicy(rules=[ateapi_pb2.EgressRule()]),
+            egress_policy=ateapi_v1_pb2.EgressPolicy(rules=[ateapi_v1_pb2.EgressRule()]),
         ),
         "INVALID_ARGUMENT",
     ),
@@ -93,53 +79,42 @@ _INVALID_CALLS: list[tuple[str, Callable[[Client], object], str]] = [
     (
         "updating another policy",
         lambda c: c.policy("Update", actor=ref("runs"), egress_policy=_policy(uid="u", version=1)),
-        "FAILED_PRECONDITION",
+        "ABORTED",
     ),
     ("a policy twice", lambda c: c.policy("Create", actor=ref("runs")), "ALREADY_EXISTS"),
     (
-        "an atespace with actors",
-        lambda c: c.call("DeleteAtespace", ateapi_pb2.DeleteAtespaceRequest(atespace=ref(TEAM, ""))),
-        "FAILED_PRECONDITION",
-    ),
-    (
         "a template with actors",
         lambda c: c.call(
-            "DeleteActorTemplate", ateapi_pb2.DeleteActorTemplateRequest(actor_template=ref("agent"))
+            "DeleteActorTemplate", ateapi_v1_pb2.DeleteActorTemplateRequest(actor_template=ref("agent"))
         ),
         "FAILED_PRECONDITION",
     ),
     (
         "a negative page size",
-        lambda c: c.call("ListActors", ateapi_pb2.ListActorsRequest(page_size=-1)),
+        lambda c: c.call("ListActors", ateapi_v1_pb2.ListActorsRequest(options={"page_size": -1})),
         "INVALID_ARGUMENT",
     ),
     (
         "an invalid token",
-        lambda c: c.call("ListActors", ateapi_pb2.ListActorsRequest(page_token="é")),
+        lambda c: c.call("ListActors", ateapi_v1_pb2.ListActorsRequest(options={"page_token": "é"})),
         "INVALID_ARGUMENT",
     ),
 ]
 
 
-def _rule(host: str) -> ateapi_pb2.EgressRule:
-    return ateapi_pb2.EgressRule(https=ateapi_pb2.HTTPSRule(hostnames=[host]))
+def _rule(host: str) -> ateapi_v1_pb2.EgressRule:
+    return ateapi_v1_pb2.EgressRule(https=ateapi_v1_pb2.HttpsRule(hostnames=[host]))
 
 
-def _policy(**metadata: Any) -> ateapi_pb2.EgressPolicy:
-    return ateapi_pb2.EgressPolicy(
-        metadata=ateapi_pb2.ResourceMetadata(**metadata), rules=[_rule("api.example.com")]
+def _policy(**metadata: Any) -> ateapi_v1_pb2.EgressPolicy:
+    return ateapi_v1_pb2.EgressPolicy(
+        metadata=ateapi_v1_pb2.ResourceMetadata(**metadata), rules=[_rule("api.example.com")]
     )
 
 
-@pytest.mark.parametrize("method", [method.name for method in _METHODS if method.name not in _SERVED])
-def test_unused_rpcs_are_unimplemented(echo: Client, method: str) -> None:
-    request = getattr(ateapi_pb2, f"{method}Request")()
-    assert code_of(lambda: echo.call(method, request)) == "UNIMPLEMENTED"
-
-
 def test_unknown_method_is_unimplemented(echo: Client) -> None:
-    get = ateapi_pb2.GetActorRequest()
-    assert code_of(lambda: echo.control.call("__init__", get, ateapi_pb2.Actor, 1)) == "UNIMPLEMENTED"
+    get = ateapi_v1_pb2.GetActorRequest()
+    assert code_of(lambda: echo.control.call("__init__", get, ateapi_v1_pb2.Actor, 1)) == "UNIMPLEMENTED"
 
 
 @pytest.mark.parametrize(
@@ -161,14 +136,14 @@ def test_invalid_call_returns_status_and_changes_nothing(
 @pytest.mark.parametrize("fields", [{"source_tag": ref("tag")}, {"actor_template": ref("agent", "other")}])
 def test_actor_requires_template_in_same_atespace(echo: Client, fields: dict[str, Any]) -> None:
     echo.begin()
-    actor = ateapi_pb2.Actor(
+    actor = ateapi_v1_pb2.Actor(
         **{
-            "metadata": ateapi_pb2.ResourceMetadata(atespace=TEAM, name="a"),
+            "metadata": ateapi_v1_pb2.ResourceMetadata(atespace=TEAM, name="a"),
             "actor_template": ref("agent"),
             **fields,
         }
     )
-    code = code_of(lambda: echo.call("CreateActor", ateapi_pb2.CreateActorRequest(actor=actor)))
+    code = code_of(lambda: echo.call("CreateActor", ateapi_v1_pb2.CreateActorRequest(actor=actor)))
     assert code in ("UNIMPLEMENTED", "INVALID_ARGUMENT")
 
 
@@ -180,11 +155,11 @@ def test_overwrites_server_managed_fields(echo: Client) -> None:
     created = echo.template(sent)
     assert len(created.metadata.uid) == 36
     assert (created.metadata.version, created.metadata.create_time) == (1, created.metadata.update_time)
-    assert created.status.golden_snapshot_status.golden_tag == ref(created.metadata.uid, "ate-golden")
+    assert created.status.golden_snapshot_status.golden_tag == ref(created.metadata.uid)
     assert not created.status.golden_snapshot_status.error_message
     assert created.containers[0].wakeup_probe.timeout_seconds == 30
     assert (
-        echo.call("GetActorTemplate", ateapi_pb2.GetActorTemplateRequest(actor_template=ref("agent")))
+        echo.call("GetActorTemplate", ateapi_v1_pb2.GetActorTemplateRequest(actor_template=ref("agent")))
         == created
     )
 
@@ -192,13 +167,13 @@ def test_overwrites_server_managed_fields(echo: Client) -> None:
 def test_actor_keeps_uid_and_increments_version(echo: Client) -> None:
     echo.begin()
     created = echo.create("a")
-    assert created.status.state == ateapi_pb2.ACTOR_STATE_SUSPENDED
+    assert created.status.state == ateapi_v1_pb2.ACTOR_STATE_SUSPENDED
     resumed = echo.resume("a")
     again = echo.resume("a")
     assert (resumed.resumed, again.resumed) == (True, False)
     assert resumed.actor == again.actor == echo.get("a")
     suspended = echo.suspend("a")
-    assert suspended.status.external_snapshot.content_scope == ateapi_pb2.SNAPSHOT_CONTENT_SCOPE_DATA
+    assert suspended.status.snapshots[0].fidelity == ateapi_v1_pb2.SNAPSHOT_FIDELITY_VOLUMES
     assert echo.suspend("a") == suspended
     uids = {actor.metadata.uid for actor in (created, resumed.actor, suspended)}
     assert len(uids) == 1
@@ -208,17 +183,17 @@ def test_actor_keeps_uid_and_increments_version(echo: Client) -> None:
 def test_recreated_actor_has_new_uid(echo: Client) -> None:
     echo.begin()
     first = echo.create("a")
-    echo.delete("a", options=ateapi_pb2.DeleteOptions(uid=first.metadata.uid, version=1))
+    echo.delete("a", options=ateapi_v1_pb2.DeleteOptions(uid=first.metadata.uid, version=1))
     assert code_of(lambda: echo.get("a")) == "NOT_FOUND"
     assert echo.create("a").metadata.uid != first.metadata.uid
 
 
-def test_forced_deletion_removes_running_actor_and_policy(echo: Client) -> None:
+def test_deletion_removes_running_actor_and_policy(echo: Client) -> None:
     echo.begin()
     echo.create("a")
     echo.resume("a")
     echo.policy("Create", actor=ref("a"), egress_policy=_policy())
-    assert echo.delete("a", any_state=True).status.state == ateapi_pb2.ACTOR_STATE_DELETING
+    assert echo.delete("a").status.state == ateapi_v1_pb2.ACTOR_STATE_DELETING
     echo.create("a")
     assert code_of(lambda: echo.policy("Get", actor=ref("a"))) == "NOT_FOUND"
 
@@ -228,20 +203,11 @@ def test_policy_update_requires_current_version(echo: Client) -> None:
     echo.create("a")
     created = echo.policy("Create", actor=ref("a"), egress_policy=_policy())
     assert (created.metadata.atespace, created.metadata.name) == (TEAM, "default")
-    wanted = ateapi_pb2.EgressPolicy(metadata=created.metadata, rules=[_rule("other.example.com")])
+    wanted = ateapi_v1_pb2.EgressPolicy(metadata=created.metadata, rules=[_rule("other.example.com")])
     updated = echo.policy("Update", actor=ref("a"), egress_policy=wanted)
     assert (updated.metadata.uid, updated.metadata.version) == (created.metadata.uid, 2)
-    assert (
-        code_of(lambda: echo.policy("Update", actor=ref("a"), egress_policy=wanted)) == "FAILED_PRECONDITION"
-    )
+    assert code_of(lambda: echo.policy("Update", actor=ref("a"), egress_policy=wanted)) == "ABORTED"
     assert echo.policy("Get", actor=ref("a")).rules == [_rule("other.example.com")]
-
-
-def test_actor_inherits_default_policy(echo: Client) -> None:
-    created = template()
-    created.default_egress_policy.rules.append(_rule("api.example.com"))
-    echo.begin(created).create("a")
-    assert echo.policy("Get", actor=ref("a")).rules == [_rule("api.example.com")]
 
 
 def test_lists_are_sorted_and_paginated(echo: Client) -> None:
@@ -253,23 +219,17 @@ def test_lists_are_sorted_and_paginated(echo: Client) -> None:
     echo.create("z", atespace="aaa")
     found, token = [], ""
     while True:
-        page = echo.call("ListActors", ateapi_pb2.ListActorsRequest(page_size=2, page_token=token))
+        page = echo.call(
+            "ListActors", ateapi_v1_pb2.ListActorsRequest(options={"page_size": 2, "page_token": token})
+        )
         found += [(actor.metadata.atespace, actor.metadata.name) for actor in page.actors]
         if not (token := page.next_page_token):
             break
     assert found == [("aaa", "z"), (TEAM, "a"), (TEAM, "b"), (TEAM, "c")]
-    of_one = echo.call("ListActors", ateapi_pb2.ListActorsRequest(atespace="aaa"))
+    of_one = echo.call("ListActors", ateapi_v1_pb2.ListActorsRequest(atespace="aaa"))
     assert [actor.metadata.name for actor in of_one.actors] == ["z"]
-    spaces = echo.call("ListAtespaces", ateapi_pb2.ListAtespacesRequest(page_size=1))
-    assert (spaces.atespaces[0].metadata.name, bool(spaces.next_page_token)) == ("aaa", True)
-    templates = echo.call("ListActorTemplates", ateapi_pb2.ListActorTemplatesRequest(atespace=TEAM))
+    templates = echo.call("ListActorTemplates", ateapi_v1_pb2.ListActorTemplatesRequest(atespace=TEAM))
     assert len(templates.actor_templates) == 1
-
-
-def test_deleting_atespace_deletes_templates(echo: Client) -> None:
-    echo.begin()
-    echo.call("DeleteAtespace", ateapi_pb2.DeleteAtespaceRequest(atespace=ref(TEAM, "")))
-    echo.begin()
 
 
 def test_state_survives_reopening(tmp_path: Path) -> None:
@@ -308,12 +268,12 @@ def _committed() -> list[Path]:
 @pytest.mark.parametrize("path", _committed(), ids=lambda path: path.stem)
 def test_accepts_rendered_template(echo: Client, path: Path) -> None:
     sent = read_template(yaml.safe_load(path.read_text()))
-    assert isinstance(sent, ateapi_pb2.ActorTemplate)
+    assert isinstance(sent, ateapi_v1_pb2.ActorTemplate)
     echo.atespace(sent.metadata.atespace)
     created = echo.template(sent)
     assert created.containers == sent.containers
     echo.create("a", sent.metadata.name)
-    assert echo.resume("a").actor.status.state == ateapi_pb2.ACTOR_STATE_RUNNING
+    assert echo.resume("a").actor.status.state == ateapi_v1_pb2.ACTOR_STATE_RUNNING
 
 
 def test_concurrent_creates_succeed_once_per_name(echo: Client) -> None:
@@ -370,24 +330,24 @@ def test_serves_calls_and_errors_over_grpc(tmp_path: Path) -> None:
     assert code_of(lambda: serve_control(client.control, f"127.0.0.1:{port}")) == "UNAVAILABLE"
     with grpc.insecure_channel(f"127.0.0.1:{port}") as channel:
         get = channel.unary_unary(
-            call_path("GetActor"),
-            request_serializer=ateapi_pb2.GetActorRequest.SerializeToString,
-            response_deserializer=ateapi_pb2.Actor.FromString,
+            f"/{SERVICE}/GetActor",
+            request_serializer=ateapi_v1_pb2.GetActorRequest.SerializeToString,
+            response_deserializer=ateapi_v1_pb2.Actor.FromString,
         )
-        assert get(ateapi_pb2.GetActorRequest(actor=ref("a")), timeout=10) == created
+        assert get(ateapi_v1_pb2.GetActorRequest(actor=ref("a")), timeout=10) == created
         with pytest.raises(grpc.RpcError) as missing:
-            get(ateapi_pb2.GetActorRequest(actor=ref("gone")), timeout=10)
+            get(ateapi_v1_pb2.GetActorRequest(actor=ref("gone")), timeout=10)
         assert missing.value.code() == grpc.StatusCode.NOT_FOUND
         assert missing.value.details() == f"actor `{TEAM}/gone` not found"
         resume = channel.unary_unary(
-            call_path("ResumeActor"),
-            request_serializer=ateapi_pb2.ResumeActorRequest.SerializeToString,
-            response_deserializer=ateapi_pb2.ResumeActorResponse.FromString,
+            f"/{SERVICE}/ResumeActor",
+            request_serializer=ateapi_v1_pb2.ResumeActorRequest.SerializeToString,
+            response_deserializer=ateapi_v1_pb2.ResumeActorResponse.FromString,
         )
-        assert resume(ateapi_pb2.ResumeActorRequest(actor=ref("a"))).resumed  # This call has no deadline.
-        for method in ateapi_pb2.DESCRIPTOR.services_by_name["Control"].methods:
+        assert resume(ateapi_v1_pb2.ResumeActorRequest(actor=ref("a"))).resumed  # This call has no deadline.
+        for method in ateapi_v1_pb2.DESCRIPTOR.services_by_name["Control"].methods:
             with pytest.raises(grpc.RpcError) as raised:
-                channel.unary_unary(call_path(method.name))(b"\xff", timeout=10)
+                channel.unary_unary(f"/{SERVICE}/{method.name}")(b"\xff", timeout=10)
             assert raised.value.code() == grpc.StatusCode.INTERNAL  # The request cannot be decoded.
     server.stop(None).wait()
     client.control.close()

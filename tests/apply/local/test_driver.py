@@ -11,7 +11,7 @@ import yaml
 
 from kagent_apply.local.driver import from_custom_resource
 from kagent_render.target.ateapi_validation import read_template
-from kagent_render.target.messages import ateapi_pb2
+from kagent_render.target.messages import ateapi_v1_pb2
 from tests.apply.local.calls import Client, code_of
 from tests.support import REPOSITORY
 
@@ -30,7 +30,7 @@ _V1ALPHA1 = _manifest("incident", f"{_ROOT}[0-9a-f]")
 def test_conversion_matches_v1_rendering_on_shared_fields(echo: Client) -> None:
     got = from_custom_resource(_V1ALPHA1)
     wanted = read_template(_manifest("substrate-v1", f"{_ROOT}[0-9a-f]"))
-    assert isinstance(wanted, ateapi_pb2.ActorTemplate)
+    assert isinstance(wanted, ateapi_v1_pb2.ActorTemplate)
     echo.atespace(got.metadata.atespace)
     created = echo.template(got)
     names = {entry.name for entry in created.containers[0].env}

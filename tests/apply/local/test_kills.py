@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.target.messages import ateapi_pb2
+from kagent_render.target.messages import ateapi_v1_pb2
 from tests.apply.local.calls import TEAM, Client
 from tests.apply.local.processes import living, open_program, until
 from tests.support import REPOSITORY
@@ -78,13 +78,13 @@ def test_each_running_actor_has_exactly_one_process(tmp_path: Path, seed: int) -
         _drive_and_kill(tmp_path, dice)
         client = Client(open_program(tmp_path, "serve"))
         assert until(lambda: not living(tmp_path)), "an actor outlived its Control"
-        actors = client.call("ListActors", ateapi_pb2.ListActorsRequest(atespace=TEAM)).actors
+        actors = client.call("ListActors", ateapi_v1_pb2.ListActorsRequest(atespace=TEAM)).actors
         assert len({actor.metadata.name for actor in actors}) == len(actors)
         expected: Counter[str] = Counter()
         for actor in actors:
-            state = ateapi_pb2.ActorState.Name(actor.status.state).removeprefix("ACTOR_STATE_")
+            state = ateapi_v1_pb2.ActorState.Name(actor.status.state).removeprefix("ACTOR_STATE_")
             states[state] += 1
-            assert state in ("RESUMING", "RUNNING", "SUSPENDED", "PAUSED")
+            assert state in ("RESUMING", "RUNNING", "SUSPENDED")
             noted = (tmp_path / "noted" / actor.metadata.uid).exists()
             if state in ("RUNNING", "RESUMING") or noted:
                 again = client.resume(actor.metadata.name).actor

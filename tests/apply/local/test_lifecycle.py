@@ -18,7 +18,7 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 from kagent_apply.local.database import Change, ControlError, Key
 from kagent_apply.local.driver import open_echo
 from kagent_apply.local.resources import put_actor
-from kagent_render.target.messages import ateapi_pb2
+from kagent_render.target.messages import ateapi_v1_pb2
 from tests.apply.local.calls import STATE, TEAM, Client, code_of
 
 _KEY = Key("actor", TEAM, "a")
@@ -29,9 +29,8 @@ _NOTE = "note"
 
 
 _MOVES = {
-    "resume": ({"SUSPENDED", "PAUSED"}, "RUNNING", {"RUNNING"}),
-    "suspend": ({"RUNNING", "PAUSED"}, "SUSPENDED", {"SUSPENDED"}),
-    "pause": ({"RUNNING"}, "PAUSED", {"PAUSED"}),
+    "resume": ({"SUSPENDED"}, "RUNNING", {"RUNNING"}),
+    "suspend": ({"RUNNING"}, "SUSPENDED", {"SUSPENDED"}),
 }
 """For each call: its start states, its end state, and the states in which it does nothing."""
 
@@ -59,7 +58,7 @@ def _leave_in_state(client: Client, state: str) -> str:
 
 @pytest.mark.parametrize(
     ("left", "found"),
-    [("SUSPENDING", "SUSPENDED"), ("PAUSING", "PAUSED"), ("RESUMING", "RESUMING"), ("RUNNING", "RUNNING")],
+    [("SUSPENDING", "SUSPENDED"), ("RESUMING", "RESUMING"), ("RUNNING", "RUNNING")],
 )
 def test_interrupted_transition_keeps_data(tmp_path: Path, left: str, found: str) -> None:
     uid = _leave_in_state(_opened(tmp_path), left)
@@ -80,7 +79,7 @@ def test_interrupted_deletion_is_completed(tmp_path: Path) -> None:
 
 
 def test_removes_only_orphaned_actor_directories(tmp_path: Path) -> None:
-    kept = _leave_in_state(_opened(tmp_path), "PAUSED")
+    kept = _leave_in_state(_opened(tmp_path), "RUNNING")
     (tmp_path / "actors" / _ANOTHER / "live").mkdir(parents=True)
     (tmp_path / "actors" / "notes").mkdir()
     _opened(tmp_path).control.close()
@@ -123,9 +122,9 @@ def test_crash_applies_only_to_running_actor_with_same_uid(echo: Client) -> None
     assert echo.state("a") == "RUNNING"
     crashed(_KEY, created.metadata.uid, "this")
     found = echo.get("a")
-    assert (found.status.state, found.status.crash.message) == (ateapi_pb2.ACTOR_STATE_CRASHED, "this")
+    assert (found.status.state, found.status.crash.message) == (ateapi_v1_pb2.ACTOR_STATE_CRASHED, "this")
     assert found.metadata.version == version + 1
-    for raised in (echo.resume, echo.suspend, echo.pause):
+    for raised in (echo.resume, echo.suspend):
         assert code_of(partial(raised, "a")) == "FAILED_PRECONDITION"
     echo.delete("a")
 
@@ -184,16 +183,16 @@ class ActorStates(RuleBasedStateMachine):
             (data / _NOTE).write_text(text)
             self.model[name] = replace(actor, note=text)
 
-    @rule(name=_NAMES, any_state=st.booleans(), uid=st.sampled_from(["own", "other", ""]))
-    def delete(self, name: str, any_state: bool, uid: str) -> None:
+    @rule(name=_NAMES, uid=st.sampled_from(["own", "other", ""]))
+    def delete(self, name: str, uid: str) -> None:
         actor = self.model.get(name)
         fields = {"own": actor.uid if actor else "none", "other": "other", "": ""}[uid]
-        options = ateapi_pb2.DeleteOptions(uid=fields)
-        _, code = self._try(lambda: self.client.delete(name, any_state=any_state, options=options))
+        options = ateapi_v1_pb2.DeleteOptions(uid=fields)
+        _, code = self._try(lambda: self.client.delete(name, options=options))
         if actor is None:
             assert code == "NOT_FOUND"
-        elif uid == "other" or (actor.state != "SUSPENDED" and not any_state):
-            assert code == "FAILED_PRECONDITION"
+        elif uid == "other":
+            assert code == "ABORTED"
         else:
             assert code == ""
             del self.model[name]
@@ -205,11 +204,11 @@ class ActorStates(RuleBasedStateMachine):
 
     @invariant()
     def state_matches_model(self) -> None:
-        listed = self.client.call("ListActors", ateapi_pb2.ListActorsRequest(atespace=TEAM)).actors
+        listed = self.client.call("ListActors", ateapi_v1_pb2.ListActorsRequest(atespace=TEAM)).actors
         found = {
             actor.metadata.name: _Actor(
                 actor.metadata.uid,
-                ateapi_pb2.ActorState.Name(actor.status.state).removeprefix("ACTOR_STATE_"),
+                ateapi_v1_pb2.ActorState.Name(actor.status.state).removeprefix("ACTOR_STATE_"),
                 actor.metadata.version,
                 self._note(actor.metadata.uid),
             )

@@ -16,7 +16,7 @@ from kagent_apply.local.commands import parse_commands
 from kagent_apply.local.database import ControlError
 from kagent_apply.local.driver import open_processes
 from kagent_apply.local.processes import Crash
-from kagent_render.target.messages import ateapi_pb2
+from kagent_render.target.messages import ateapi_v1_pb2
 from tests.apply.local.calls import IMAGE, TEAM, Client, code_of, template
 from tests.apply.local.processes import daemons, is_alive, living, open_program, recorded_pids, until
 
@@ -25,7 +25,11 @@ pytestmark = pytest.mark.server
 
 class _Opening(Protocol):
     def __call__(
-        self, *behaviour: str, created: ateapi_pb2.ActorTemplate | None = None, grace: float = 5.0, **env: str
+        self,
+        *behaviour: str,
+        created: ateapi_v1_pb2.ActorTemplate | None = None,
+        grace: float = 5.0,
+        **env: str,
     ) -> Client: ...
 
 
@@ -34,7 +38,7 @@ def opened(tmp_path: Path) -> Iterator[_Opening]:
     clients: list[Client] = []
 
     def open_it(
-        *behaviour: str, created: ateapi_pb2.ActorTemplate | None = None, grace: float = 5.0, **env: str
+        *behaviour: str, created: ateapi_v1_pb2.ActorTemplate | None = None, grace: float = 5.0, **env: str
     ) -> Client:
         created = created or template()
         created.containers[0].env.add(name="KAGENT_NAME", value="agent")
@@ -49,7 +53,7 @@ def opened(tmp_path: Path) -> Iterator[_Opening]:
     assert until(lambda: not living(tmp_path)), "processes were left behind"
 
 
-def _quick(seconds: int) -> ateapi_pb2.ActorTemplate:
+def _quick(seconds: int) -> ateapi_v1_pb2.ActorTemplate:
     created = template()
     created.containers[0].wakeup_probe.timeout_seconds = seconds
     return created
@@ -68,7 +72,7 @@ def test_process_runs_between_resume_and_suspend(opened: _Opening, tmp_path: Pat
     assert living(tmp_path) == []
     client.resume("a")
     assert len(living(tmp_path)) == 1
-    client.delete("a", any_state=True)
+    client.delete("a")
     assert living(tmp_path) == []
     assert list((tmp_path / "control" / "actors").iterdir()) == []
 
@@ -76,8 +80,8 @@ def test_process_runs_between_resume_and_suspend(opened: _Opening, tmp_path: Pat
 @pytest.mark.parametrize("everything", [False, True])
 def test_snapshot_follows_scope(opened: _Opening, everything: bool) -> None:
     created = template()
-    scope = ateapi_pb2.SNAPSHOT_CONTENT_SCOPE_FULL if everything else ateapi_pb2.SNAPSHOT_CONTENT_SCOPE_DATA
-    created.snapshot_config.on_commit = scope
+    scope = ateapi_v1_pb2.SNAPSHOT_FIDELITY_MEMORY if everything else ateapi_v1_pb2.SNAPSHOT_FIDELITY_VOLUMES
+    created.snapshot_config.preferred_fidelity = scope
     client = opened("serve", created=created)
     uid = client.resume("a").actor.metadata.uid
     directories = client.control.directories
@@ -105,7 +109,7 @@ def test_exit_marks_actor_crashed_with_redacted_output(opened: _Opening, tmp_pat
     assert code_of(lambda: client.control.endpoint(TEAM, "a", 1)) == "FAILED_PRECONDITION"
     client.delete("a")
     client.create("a")
-    assert client.resume("a").actor.status.state == ateapi_pb2.ACTOR_STATE_RUNNING
+    assert client.resume("a").actor.status.state == ateapi_v1_pb2.ACTOR_STATE_RUNNING
 
 
 def test_kill_marks_actor_crashed(opened: _Opening, tmp_path: Path) -> None:
@@ -129,7 +133,7 @@ def test_unready_process_marks_actor_crashed(
 ) -> None:
     client = opened(*behaviour, created=_quick(1), grace=5)
     crashed = client.resume("a").actor
-    assert crashed.status.state == ateapi_pb2.ACTOR_STATE_CRASHED
+    assert crashed.status.state == ateapi_v1_pb2.ACTOR_STATE_CRASHED
     assert crashed.status.crash.message == reported
     assert living(tmp_path) == []
     client.delete("a")
@@ -188,7 +192,7 @@ def test_resume_can_be_repeated_after_timeout(opened: _Opening, tmp_path: Path) 
     assert code_of(lambda: client.resume("a")) == "DEADLINE_EXCEEDED"
     client.timeout = 30.0
     assert client.state("a") == "RESUMING"
-    assert client.resume("a").actor.status.state == ateapi_pb2.ACTOR_STATE_RUNNING
+    assert client.resume("a").actor.status.state == ateapi_v1_pb2.ACTOR_STATE_RUNNING
     assert len(recorded_pids(tmp_path)) == 1
 
 
@@ -198,7 +202,7 @@ def test_process_that_ignores_sigterm_is_killed(opened: _Opening, tmp_path: Path
     client.timeout = 0.0
     assert code_of(lambda: client.suspend("a")) == "DEADLINE_EXCEEDED"
     client.timeout = 30.0
-    assert client.suspend("a").status.state == ateapi_pb2.ACTOR_STATE_SUSPENDED
+    assert client.suspend("a").status.state == ateapi_v1_pb2.ACTOR_STATE_SUSPENDED
     assert living(tmp_path) == []
 
 
@@ -307,7 +311,7 @@ def test_shutdown_during_start_is_not_crash(opened: _Opening, tmp_path: Path) ->
         assert resuming.result(30) == "UNAVAILABLE"
     again = Client(open_program(tmp_path, "serve"))
     assert again.state("a") == "RESUMING"
-    assert again.resume("a").actor.status.state == ateapi_pb2.ACTOR_STATE_RUNNING
+    assert again.resume("a").actor.status.state == ateapi_v1_pb2.ACTOR_STATE_RUNNING
     again.control.close()
 
 
@@ -336,7 +340,7 @@ def test_killing_supervisor_crashes_its_actors(opened: _Opening, tmp_path: Path)
     assert until(lambda: client.state("a") == "CRASHED")
     assert until(lambda: not living(tmp_path))
     client.create("b")
-    assert client.resume("b").actor.status.state == ateapi_pb2.ACTOR_STATE_RUNNING
+    assert client.resume("b").actor.status.state == ateapi_v1_pb2.ACTOR_STATE_RUNNING
 
 
 def test_runs_fifty_actors(opened: _Opening, tmp_path: Path) -> None:
@@ -346,7 +350,7 @@ def test_runs_fifty_actors(opened: _Opening, tmp_path: Path) -> None:
         client.create(name)
     with ThreadPoolExecutor(8) as pool:
         states = [reply.actor.status.state for reply in pool.map(client.resume, names)]
-    assert states == [ateapi_pb2.ACTOR_STATE_RUNNING] * 50
+    assert states == [ateapi_v1_pb2.ACTOR_STATE_RUNNING] * 50
     assert len(living(tmp_path)) == 50
     assert len({client.control.endpoint(TEAM, name, 1).target for name in names}) == 50
     started = time.monotonic()
@@ -367,4 +371,4 @@ def test_missing_directory_returns_unavailable(opened: _Opening, tmp_path: Path)
     (tmp_path / "control" / "actors").rename(tmp_path / "away")
     assert code_of(lambda: client.resume("a")) == "UNAVAILABLE"
     (tmp_path / "away").rename(tmp_path / "control" / "actors")
-    assert client.resume("a").actor.status.state == ateapi_pb2.ACTOR_STATE_RUNNING
+    assert client.resume("a").actor.status.state == ateapi_v1_pb2.ACTOR_STATE_RUNNING

@@ -83,8 +83,8 @@ class MemoryDriver:
     def suspend(self, actor: Actor, timeout: float) -> Actor:
         return self._call(actor.name, "suspend", timeout, lambda: self._suspend(actor))
 
-    def delete(self, actor: Actor, timeout: float, *, any_state: bool = False) -> None:
-        self._call(actor.name, "delete", timeout, lambda: self._delete(actor, any_state=any_state))
+    def delete(self, actor: Actor, timeout: float) -> None:
+        self._call(actor.name, "delete", timeout, lambda: self._delete(actor))
 
     def delete_template(self, namespace: str, actor_template: str, timeout: float) -> None:
         raise NotImplementedError
@@ -130,12 +130,13 @@ class MemoryDriver:
         self._assert_fenced(actor)
         return self._move(actor, ActorState.SUSPENDED)
 
-    def _delete(self, actor: Actor, *, any_state: bool) -> None:
+    def _delete(self, actor: Actor) -> None:
         self._assert_fenced(actor)
         assert self._owner(actor.name).status.state is State.DELETING
         now = self.actors.get(actor.name)
         if now is not None and now.uid == actor.uid:
-            assert any_state or now.state in STOPPED_STATES, "it is deleted while it runs"
+            tried = ("suspend", actor.name.name) in self.calls
+            assert tried or now.state in STOPPED_STATES, "it is deleted without an attempt to suspend it"
             del self.actors[actor.name]
 
     def _assert_fenced(self, actor: Actor) -> None:

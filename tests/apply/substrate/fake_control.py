@@ -10,6 +10,7 @@ from typing import Any
 from google.protobuf.message import Message
 
 from kagent_apply.substrate.transport import ReplyT, StatusError
+from kagent_render.target.messages import call_path
 
 FULL_POOL = "no free workers available"
 
@@ -43,6 +44,9 @@ class FakeClock:
 class FakeControl:
     """Dispatches calls to `handlers`, injects `faults` and lets `changed` modify responses."""
 
+    service = ""
+    """The gRPC service name. Calls to another service fail with UNIMPLEMENTED."""
+
     def __init__(self) -> None:
         self.calls: list[str] = []
         self.faults: dict[str, Iterator[Fault | None]] = {}
@@ -53,13 +57,14 @@ class FakeControl:
         """Script the next calls of a method. None lets a call succeed."""
         self.faults[method] = itertools.cycle(faults) if forever else iter(faults)
 
-    def answer(self, method: str, request: bytes) -> bytes:
+    def answer(self, path: str, request: bytes) -> bytes:
         """Handle one serialized request, or raise StatusError."""
+        _, service, method = path.split("/")
         self.calls.append(method)
         fault = next(self.faults.get(method, iter(())), None)
         if fault is not None and not fault.late:
             raise StatusError(fault.code, fault.text)
-        if method not in self.handlers:
+        if service != self.service or method not in self.handlers:
             raise StatusError("UNIMPLEMENTED", f"unknown method {method}")
         message, handler = self.handlers[method]
         reply = handler(message.FromString(request))
@@ -88,7 +93,9 @@ class FakeTransport:
 
     def call(self, method: str, request: Message, reply_type: type[ReplyT], timeout: float) -> ReplyT:
         try:
-            return reply_type.FromString(self.control.answer(method, request.SerializeToString()))
+            return reply_type.FromString(
+                self.control.answer(call_path(method, request), request.SerializeToString())
+            )
         except StatusError as error:
             if error.code == HANG.code:
                 self.clock.wait(timeout)

@@ -9,13 +9,12 @@ from typing import Any, TypeVar
 from google.protobuf.message import Message
 
 from kagent_apply.substrate.transport import StatusError
-from kagent_render.target.messages import ateapi_pb2 as api
+from kagent_render.target.messages import ateapi_v1_pb2 as api
 from tests.apply.substrate.fake_control import FakeControl
 
 Key = tuple[str, str]
 Resource = TypeVar("Resource", bound=Message)
-RUNNING, SUSPENDED, PAUSED = api.ACTOR_STATE_RUNNING, api.ACTOR_STATE_SUSPENDED, api.ACTOR_STATE_PAUSED
-DELETING = api.ACTOR_STATE_DELETING
+RUNNING, SUSPENDED = api.ACTOR_STATE_RUNNING, api.ACTOR_STATE_SUSPENDED
 SUSPENDING, RESUMING, CRASHED = (
     api.ACTOR_STATE_SUSPENDING,
     api.ACTOR_STATE_RESUMING,
@@ -25,6 +24,8 @@ SUSPENDING, RESUMING, CRASHED = (
 
 class V1Control(FakeControl):
     """`ends` sets the state after a suspend or resume. `next_state` advances the state on each read."""
+
+    service = "substrate.ateapi.v1.Control"
 
     def __init__(self) -> None:
         super().__init__()
@@ -81,8 +82,9 @@ class V1Control(FakeControl):
         for container in template.containers:
             if container.HasField("wakeup_probe") and not container.wakeup_probe.timeout_seconds:
                 container.wakeup_probe.timeout_seconds = 30
-        if not template.snapshot_config.on_commit:
-            template.snapshot_config.on_commit = api.SNAPSHOT_CONTENT_SCOPE_FULL
+        if not template.snapshot_config.preferred_fidelity:
+            template.snapshot_config.preferred_fidelity = api.SNAPSHOT_FIDELITY_MEMORY
+        template.snapshot_config.golden_snapshot_config.mode = api.GOLDEN_SNAPSHOT_MODE_ENABLED
         template.status.SetInParent()
         self.templates[key] = template
         return template
@@ -96,7 +98,7 @@ class V1Control(FakeControl):
     def _list_templates(self, request: api.ListActorTemplatesRequest) -> api.ListActorTemplatesResponse:
         """Return two templates per page, regardless of the requested size."""
         found = [found for key, found in sorted(self.templates.items()) if key[0] == request.atespace]
-        begin = int(request.page_token or 0)
+        begin = int(request.options.page_token or 0)
         token = str(begin + 2) if len(found) > begin + 2 else ""
         return api.ListActorTemplatesResponse(actor_templates=found[begin : begin + 2], next_page_token=token)
 
@@ -123,11 +125,18 @@ class V1Control(FakeControl):
         return actor
 
     def _resume(self, request: api.ResumeActorRequest) -> api.ResumeActorResponse:
-        actor = self._move(request.actor, "ResumeActor", {SUSPENDED, PAUSED, RESUMING, RUNNING})
+        actor = self._move(request.actor, "ResumeActor", {SUSPENDED, RESUMING, RUNNING})
         return api.ResumeActorResponse(actor=actor, resumed=True)
 
     def _suspend(self, request: api.SuspendActorRequest) -> api.SuspendActorResponse:
-        actor = self._move(request.actor, "SuspendActor", {RUNNING, PAUSED, SUSPENDING, SUSPENDED})
+        was_suspended = _require(self.actors, _key(request.actor)).status.state == SUSPENDED
+        actor = self._move(request.actor, "SuspendActor", {RUNNING, SUSPENDING, SUSPENDED})
+        if not was_suspended:
+            storage = actor.status.snapshots.add(generation=next(self._numbers)).durable_snapshot
+            is_uploaded = request.options.mode == api.DURABILITY_MODE_SYNCHRONOUS
+            storage.state = (
+                api.SNAPSHOT_STORAGE_STATE_COMPLETED if is_uploaded else api.SNAPSHOT_STORAGE_STATE_PENDING
+            )
         return api.SuspendActorResponse(actor=actor)
 
     def _move(self, ref: api.ObjectRef, method: str, allowed: set[int]) -> api.Actor:
@@ -140,8 +149,6 @@ class V1Control(FakeControl):
     def _delete_actor(self, request: api.DeleteActorRequest) -> api.Actor:
         actor = _require(self.actors, _key(request.actor))
         _check_uid(request.options, actor.metadata)
-        if not request.any_state and actor.status.state not in {SUSPENDED, CRASHED, DELETING}:
-            raise StatusError("FAILED_PRECONDITION", "Actor is not in a deletable state")
         self.policies.pop(_key(request.actor), None)
         return self.actors.pop(_key(request.actor))
 
@@ -156,6 +163,8 @@ class V1Control(FakeControl):
         return self._keep_policy(key, request.egress_policy)
 
     def _get_policy(self, request: api.GetActorEgressPolicyRequest) -> api.EgressPolicy:
+        if request.name != "default":
+            raise StatusError("INVALID_ARGUMENT", "the policy has to be called default")
         return _require(self.policies, _key(request.actor))
 
     def _update_policy(self, request: api.UpdateActorEgressPolicyRequest) -> api.EgressPolicy:

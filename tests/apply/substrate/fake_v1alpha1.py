@@ -13,6 +13,8 @@ RUNNING, SUSPENDED = v1alpha1.Actor.STATUS_RUNNING, v1alpha1.Actor.STATUS_SUSPEN
 class V1Alpha1Control(FakeControl):
     """Stores actors and atespaces. This API has no templates, policies or UIDs."""
 
+    service = "ateapi.Control"
+
     def __init__(self) -> None:
         super().__init__()
         self.atespaces: set[str] = set()

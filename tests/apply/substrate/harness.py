@@ -13,6 +13,7 @@ from kagent_apply.substrate.driver import Actor, ActorDriver, ActorName, ActorSt
 from kagent_apply.substrate.v1 import V1Driver
 from kagent_apply.substrate.v1alpha1 import V1Alpha1Driver
 from kagent_render.formats.yaml_writer import dump_yaml
+from kagent_render.target.messages import ateapi_v1_pb2
 from tests.apply.substrate.fake_control import FakeClock, FakeControl, FakeTransport
 from tests.apply.substrate.fake_v1 import V1Control
 from tests.apply.substrate.fake_v1alpha1 import V1Alpha1Control
@@ -43,7 +44,7 @@ DOCUMENT: Mapping[str, Any] = {
         }
     ],
     "snapshotConfig": {"storageLocation": "s3://snapshots/team"},
-    "sandboxConfig": {"sandboxClass": "SANDBOX_CLASS_GVISOR", "configName": "gvisor-default"},
+    "resources": {"limits": {"cpuMillicores": "1000", "memoryBytes": "1073741824"}},
 }
 
 
@@ -121,7 +122,8 @@ def each_api(request: pytest.FixtureRequest) -> DriverHarness:
 
 
 def state_number(state: ActorState) -> int:
-    return list(ActorState).index(state) + 1
+    """Return the enum number in Substrate 1.0. The first four are the same in `ate.dev/v1alpha1`."""
+    return ateapi_v1_pb2.ActorState.Value(f"ACTOR_STATE_{state.name}")
 
 
 METHODS: dict[str, tuple[str, Callable[[ActorDriver, Actor], Any]]] = {
@@ -140,5 +142,5 @@ METHODS: dict[str, tuple[str, Callable[[ActorDriver, Actor], Any]]] = {
         "DeleteActorTemplate",
         lambda driver, _: driver.delete_template("team", TEMPLATE, TIMEOUT),
     ),
-    "ping": ("GetActorTemplate", lambda driver, _: driver.ping(TIMEOUT)),
+    "ping": ("GetAtespace", lambda driver, _: driver.ping(TIMEOUT)),
 }

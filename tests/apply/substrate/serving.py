@@ -13,10 +13,7 @@ import grpc
 from google.protobuf.message import DecodeError
 
 from kagent_apply.substrate.transport import StatusError
-from kagent_render.target.messages import call_path
 from tests.apply.substrate.fake_control import HANG, FakeControl
-
-PREFIX = call_path("")
 
 
 class Served(grpc.GenericRpcHandler):  # type: ignore[misc] # grpcio has no types
@@ -30,25 +27,27 @@ class Served(grpc.GenericRpcHandler):  # type: ignore[misc] # grpcio has no type
         self.raw: dict[str, bytes] = {}
         self.packed = False
         self.peers: list[str] = []
+        self.metadata: list[dict[str, str]] = []
         self.hanging = threading.Semaphore(0)
         self.release = threading.Event()
 
     def service(self, handler_call_details: Any) -> Any:
-        method = handler_call_details.method.removeprefix(PREFIX)
+        path = handler_call_details.method
         return grpc.unary_unary_rpc_method_handler(
-            lambda request, context: self._answer(method, request, context)
+            lambda request, context: self._answer(path, request, context)
         )
 
-    def _answer(self, method: str, request: bytes, context: Any) -> bytes:
+    def _answer(self, path: str, request: bytes, context: Any) -> bytes:
         names = context.auth_context().get("x509_subject_alternative_name", [b""])
         self.peers.append(names[0].decode())
+        self.metadata.append(dict(context.invocation_metadata()))
         if self.packed:
             context.set_compression(grpc.Compression.Gzip)
-        return self._reply(method, request, context)
+        return self._reply(path, request, context)
 
-    def _reply(self, method: str, request: bytes, context: Any) -> bytes:
+    def _reply(self, path: str, request: bytes, context: Any) -> bytes:
         try:
-            return self.raw.get(method, self.control.answer(method, request))
+            return self.raw.get(path.rpartition("/")[2], self.control.answer(path, request))
         except DecodeError:
             context.abort(grpc.StatusCode.INTERNAL, "grpc: error unmarshalling request")
         except StatusError as error:
@@ -56,7 +55,7 @@ class Served(grpc.GenericRpcHandler):  # type: ignore[misc] # grpcio has no type
                 context.abort(getattr(grpc.StatusCode, error.code), error.text)
         self.hanging.release()
         self.release.wait(30)
-        return self._reply(method, request, context)
+        return self._reply(path, request, context)
 
 
 @contextlib.contextmanager

@@ -18,10 +18,8 @@ __all__ = ["each_api", "v1"]
     ("action", "stuck"),
     [
         ("resume", ActorState.RESUMING),
-        ("resume", ActorState.PAUSING),
         ("resume", ActorState.REVERTING),
         ("suspend", ActorState.SUSPENDING),
-        ("suspend", ActorState.PAUSING),
         ("suspend", ActorState.REVERTING),
     ],
 )
@@ -39,11 +37,11 @@ def test_stuck_actor_times_out_without_flooding_server(
     assert calls.count(GET) < 40
 
 
-@pytest.mark.parametrize("passing", [ActorState.PAUSING, ActorState.REVERTING])
 @pytest.mark.parametrize("action", ["resume", "suspend"])
-def test_waits_for_transitional_state(v1: DriverHarness, action: str, passing: ActorState) -> None:
+def test_waits_for_transitional_state(v1: DriverHarness, action: str) -> None:
+    passing = ActorState.REVERTING
     actor = v1.create_actor(state_number(passing))
-    turn = map(state_number, [passing, passing, ActorState.PAUSED])
+    turn = map(state_number, [passing, passing, ActorState.SUSPENDED])
     v1.control.next_state = states_in_turn(turn)
     v1.control.ends = {"ResumeActor": 2, "SuspendActor": 4}
     moved = getattr(v1.driver, action)(actor, TIMEOUT)

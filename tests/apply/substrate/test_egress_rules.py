@@ -11,7 +11,7 @@ from hypothesis import strategies as some
 
 from kagent_apply.model.errors import DriverRejectedError
 from kagent_apply.substrate.v1 import rule_set
-from kagent_render.target.messages import ateapi_pb2 as api
+from kagent_render.target.messages import ateapi_v1_pb2 as api
 from tests.apply.substrate.harness import KEY, RULES, DriverHarness, member, v1
 from tests.target.wire import number
 
@@ -28,9 +28,9 @@ HEADERS = some.lists(some.sampled_from(["authorization", "x-api-key"]), max_size
 def rules(draw: Any) -> api.EgressRule:
     hosts, ports = draw(HOSTS), api.Ports(numbers=draw(PORTS) or [443])
     if draw(some.booleans()):
-        return api.EgressRule(tls_passthrough=api.TLSPassthroughRule(hostnames=hosts, ports=ports))
+        return api.EgressRule(tls_passthrough=api.TlsPassthroughRule(hostnames=hosts, ports=ports))
     effects = api.HttpRuleEffects(replace_headers=draw(HEADERS))
-    return api.EgressRule(https=api.HTTPSRule(hostnames=hosts, ports=ports, effects=effects))
+    return api.EgressRule(https=api.HttpsRule(hostnames=hosts, ports=ports, effects=effects))
 
 
 def shuffled(rule: api.EgressRule, draw: Any) -> api.EgressRule:
@@ -60,7 +60,7 @@ def test_normalization_does_not_mutate_rules(rule: api.EgressRule) -> None:
 
 
 def _https(*hosts: str, **fields: Any) -> api.EgressRule:
-    return api.EgressRule(https=api.HTTPSRule(hostnames=hosts, **fields))
+    return api.EgressRule(https=api.HttpsRule(hostnames=hosts, **fields))
 
 
 def _header(name: str, **fields: Any) -> api.HttpRuleEffects:
@@ -74,8 +74,8 @@ def _header(name: str, **fields: Any) -> api.HttpRuleEffects:
         (_https("a"), _https("a", effects=api.HttpRuleEffects())),
         (_https("a", effects=_header("X-Key")), _https("a", effects=_header("x-key"))),
         (
-            api.EgressRule(http=api.HTTPRule(hostnames=["a"])),
-            api.EgressRule(http=api.HTTPRule(hostnames=["a"], ports=api.Ports(numbers=[80]))),
+            api.EgressRule(http=api.HttpRule(hostnames=["a"])),
+            api.EgressRule(http=api.HttpRule(hostnames=["a"], ports=api.Ports(numbers=[80]))),
         ),
     ],
 )
@@ -93,7 +93,7 @@ def _unknown(rule: api.EgressRule) -> api.EgressRule:
     [
         (_https("a"), _https("b")),
         (_https("a"), _https("a", "b")),
-        (_https("a"), api.EgressRule(http=api.HTTPRule(hostnames=["a"], ports=api.Ports(numbers=[443])))),
+        (_https("a"), api.EgressRule(http=api.HttpRule(hostnames=["a"], ports=api.Ports(numbers=[443])))),
         (_https("a"), _https("a", ports=api.Ports(all=api.AllPorts()))),
         (_https("a"), _https("a", ports=api.Ports(numbers=[80]))),
         (

@@ -136,11 +136,11 @@ def test_running_actor_is_not_deleted(each_api: DriverHarness) -> None:
 def test_forced_deletion_requires_v1(each_api: DriverHarness, state: ActorState) -> None:
     actor = each_api.create_actor(state_number(state))
     if isinstance(each_api.control, V1Control):
-        each_api.driver.delete(actor, TIMEOUT, any_state=True)
+        each_api.driver.delete(actor, TIMEOUT)
         assert not each_api.control.actors
     else:
         with pytest.raises(DriverUnavailableError, match="cannot delete"):
-            each_api.driver.delete(actor, TIMEOUT, any_state=True)
+            each_api.driver.delete(actor, TIMEOUT)
 
 
 @pytest.mark.parametrize("action", ["restrict", "resume", "suspend, reading"])

@@ -15,7 +15,7 @@ from kagent_apply.substrate.driver import Actor, ActorDriver, ActorState
 from kagent_apply.substrate.transport import MAX_MESSAGE_BYTES, GrpcTransport, StatusError
 from kagent_apply.substrate.v1 import V1Driver
 from kagent_apply.substrate.v1alpha1 import V1Alpha1Driver
-from kagent_render.target.messages import ateapi_pb2
+from kagent_render.target.messages import ateapi_v1_pb2
 from tests.apply.substrate.fake_control import HANG, FakeControl, Fault
 from tests.apply.substrate.fake_v1 import V1Control
 from tests.apply.substrate.fake_v1alpha1 import V1Alpha1Control
@@ -197,9 +197,11 @@ def test_oversized_request_is_not_sent() -> None:
     control = V1Control()
     with serve(control) as (_, port):
         transport = GrpcTransport(f"127.0.0.1:{port}")
-        request = ateapi_pb2.GetActorRequest(actor=ateapi_pb2.ObjectRef(name="a" * (MAX_MESSAGE_BYTES + 1)))
+        request = ateapi_v1_pb2.GetActorRequest(
+            actor=ateapi_v1_pb2.ObjectRef(name="a" * (MAX_MESSAGE_BYTES + 1))
+        )
         with pytest.raises(StatusError) as caught:
-            transport.call("GetActor", request, ateapi_pb2.Actor, TIMEOUT)
+            transport.call("GetActor", request, ateapi_v1_pb2.Actor, TIMEOUT)
         assert caught.value.code == "RESOURCE_EXHAUSTED"
         assert not control.calls
         transport.close()
@@ -232,5 +234,5 @@ def test_call_after_close_is_cancelled() -> None:
         transport = GrpcTransport(f"127.0.0.1:{port}")
         transport.close()
         with pytest.raises(StatusError) as caught:
-            transport.call("GetActor", ateapi_pb2.GetActorRequest(), ateapi_pb2.Actor, TIMEOUT)
+            transport.call("GetActor", ateapi_v1_pb2.GetActorRequest(), ateapi_v1_pb2.Actor, TIMEOUT)
         assert caught.value.code == "CANCELLED"

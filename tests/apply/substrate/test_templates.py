@@ -12,7 +12,7 @@ from kagent_apply.model.errors import DriverDeniedError, DriverRejectedError, Dr
 from kagent_apply.substrate.templates import committed_template, first_difference
 from kagent_apply.substrate.v1 import V1Driver
 from kagent_render.formats.yaml_writer import dump_yaml
-from kagent_render.target.messages import ateapi_pb2 as api
+from kagent_render.target.messages import ateapi_v1_pb2 as api
 from tests.apply.substrate.fake_control import Fault
 from tests.apply.substrate.harness import DOCUMENT, EXAMPLE, TEMPLATE, DriverHarness, member, revision, v1
 from tests.target.wire import inner, number, text
@@ -132,8 +132,8 @@ DIFFERENCES: list[tuple[str, Callable[[Any], None]]] = [
     ),
     ("containers", lambda live: live.containers.add(name="sidecar")),
     ("volumes", lambda live: live.volumes.add(name="data").durable_dir.SetInParent()),
-    ("snapshotConfig.onCommit", _set("snapshot_config.on_commit", api.SNAPSHOT_CONTENT_SCOPE_DATA)),
-    ("snapshotConfig.onPause", _set("snapshot_config.on_pause", api.SNAPSHOT_CONTENT_SCOPE_DATA)),
+    ("snapshotConfig.onCommit", _set("snapshot_config.preferred_fidelity", api.SNAPSHOT_FIDELITY_VOLUMES)),
+    ("snapshotConfig.onPause", _set("snapshot_config.on_pause", api.SNAPSHOT_FIDELITY_VOLUMES)),
     (
         "snapshotConfig.onResume.fromData",
         _set("snapshot_config.on_resume.from_data", api.RESUME_SOURCE_GOLDEN),
@@ -181,8 +181,8 @@ def test_detects_drift_after_cached_match(v1: DriverHarness) -> None:
 
 FILLED_IN: list[Callable[[Any], None]] = [
     _set("containers.0.wakeup_probe.timeout_seconds", 30),
-    _set("snapshot_config.on_pause", api.SNAPSHOT_CONTENT_SCOPE_FULL),
-    _set("snapshot_config.on_commit", api.SNAPSHOT_CONTENT_SCOPE_FULL),
+    _set("snapshot_config.on_pause", api.SNAPSHOT_FIDELITY_MEMORY),
+    _set("snapshot_config.preferred_fidelity", api.SNAPSHOT_FIDELITY_MEMORY),
     lambda live: live.snapshot_config.on_resume.SetInParent(),
     _set("snapshot_config.on_resume.from_data", api.RESUME_SOURCE_COLD_BOOT),
     _set("metadata.uid", "other"),
@@ -239,7 +239,7 @@ def test_invalid_manifest_is_rejected_before_any_call(v1: DriverHarness, wrong: 
 
 
 def test_rejects_field_removed_in_v1(v1: DriverHarness) -> None:
-    snapshots = {"onPause": "SNAPSHOT_CONTENT_SCOPE_FULL", "storageLocation": "s3://snapshots/team"}
+    snapshots = {"onPause": "SNAPSHOT_FIDELITY_MEMORY", "storageLocation": "s3://snapshots/team"}
     early = member({**DOCUMENT, "snapshotConfig": snapshots})
     with pytest.raises(DriverRejectedError, match=r"`snapshotConfig\.onPause`"):
         v1.driver.prepare(revision(early), 1)

@@ -9,16 +9,24 @@ from kagent_apply.server.components import open_driver
 from kagent_apply.substrate.driver import ActorDriver
 from kagent_apply.substrate.v1 import V1Driver
 from kagent_apply.substrate.v1alpha1 import V1Alpha1Driver
-from kagent_render.source.config import TARGETS
 from tests.apply.substrate.fake_control import FakeClock, FakeControl, FakeTransport, Fault
 from tests.apply.substrate.fake_v1 import V1Control
 from tests.apply.substrate.fake_v1alpha1 import V1Alpha1Control
 from tests.apply.substrate.harness import NAME, make_harness, member, revision
 
+
+class PreReleaseControl(V1Control):
+    """A Substrate from between July 2026 and version 1.0: the old service name, but different messages."""
+
+    service = V1Alpha1Control.service
+
+
 DRIVERS = {"v1": V1Driver, "v1alpha1": V1Alpha1Driver}
 WRONG: list[tuple[str, type[FakeControl]]] = [
     ("v1", V1Alpha1Control),
     ("v1", FakeControl),
+    ("v1", PreReleaseControl),
+    ("v1alpha1", PreReleaseControl),
     ("v1alpha1", V1Control),
     ("v1alpha1", FakeControl),
 ]
@@ -51,20 +59,20 @@ def test_wrong_version_is_rejected_before_any_mutation(version: str, server: typ
 @pytest.mark.parametrize("code", ["PERMISSION_DENIED", "INVALID_ARGUMENT", "NOT_FOUND"])
 def test_error_status_shows_that_probe_is_implemented(server: type[FakeControl], code: str) -> None:
     control = server()
-    control.fail("GetAtespace" if server is V1Alpha1Control else "GetActorTemplate", Fault(code))
+    control.fail("GetAtespace", Fault(code))
     make_harness(control, probed=False).driver.ping(1)
 
 
 def test_probe_is_retried_until_server_responds() -> None:
     control = V1Control()
     harness = make_harness(control, probed=False)
-    control.fail("GetActorTemplate", Fault("UNAVAILABLE"), forever=True)
+    control.fail("GetAtespace", Fault("UNAVAILABLE"), forever=True)
     with pytest.raises(DriverUnavailableError):
         harness.driver.actor(NAME, 1)
-    assert set(control.take_calls()) == {"GetActorTemplate"}
-    control.fail("GetActorTemplate", Fault("UNAVAILABLE"))
+    assert set(control.take_calls()) == {"GetAtespace"}
+    control.fail("GetAtespace", Fault("UNAVAILABLE"))
     assert harness.driver.actor(NAME, 1) is None
-    assert control.take_calls() == ["GetActorTemplate", "GetActorTemplate", "GetActor"]
+    assert control.take_calls() == ["GetAtespace", "GetAtespace", "GetActor"]
 
 
 def test_ping_detects_replaced_server() -> None:
@@ -81,16 +89,17 @@ def test_response_of_other_version_is_rejected() -> None:
     harness, v1alpha1 = make_harness(V1Control()), make_harness(V1Alpha1Control())
     v1alpha1.create_actor()
     harness.transport.control = v1alpha1.control
-    with pytest.raises(DriverDeniedError, match="is not valid for Substrate"):
+    with pytest.raises(DriverDeniedError, match="UNIMPLEMENTED"):
         harness.driver.actor(NAME, 1)
     v1 = make_harness(V1Control())
     v1.create_actor()
+    v1.control.service = V1Alpha1Control.service
     v1alpha1.transport.control = v1.control
     with pytest.raises(DriverDeniedError, match="is not valid for Substrate `ate"):
         v1alpha1.driver.actor(NAME, 1)
 
 
-@pytest.mark.parametrize("target", TARGETS)
+@pytest.mark.parametrize("target", ["ateapi/v1", "ate.dev/v1alpha1"])
 def test_every_target_has_driver(target: str) -> None:
     control = V1Alpha1Control() if target == "ate.dev/v1alpha1" else V1Control()
     open_driver(target, FakeTransport(control, FakeClock())).ping(1)

@@ -126,7 +126,7 @@ class Control:
     def call(self, method: str, request: Message, reply_type: type[ReplyT], timeout: float) -> ReplyT:
         if method == "GetActor":
             raise StatusError
-        send = self._channel.unary_unary("/ateapi.Control/CreateActor")
+        send = self._channel.unary_unary("/substrate.ateapi.v1.Control/CreateActor")
         send(b"", timeout=timeout, metadata=outgoing_headers())
         return reply_type()
 
@@ -200,7 +200,7 @@ def collected(monkeypatch: pytest.MonkeyPatch) -> Collector:
             sent.extend(text for name, text in context.invocation_metadata() if name == "traceparent")
             return b""
 
-        substrate = {"/ateapi.Control/CreateActor": control}
+        substrate = {"/substrate.ateapi.v1.Control/CreateActor": control}
         with serving(substrate, new_metrics(), NoOpTracer()) as channel:
             transport = InstrumentedTransport(Control(channel), metrics, tracer)
             driver = trace_methods(Driver(transport), "step", tracer)
@@ -224,7 +224,7 @@ def collected(monkeypatch: pytest.MonkeyPatch) -> Collector:
     assert value(found, "compute_calls_total", method="GetActor", code="UNAVAILABLE") == 1
     assert value(found, "store_errors_total", call="ping") == 1
     assert value(found, "store_call_seconds_count", call="reserve") == 1
-    (call,) = [span for span in collector.spans if span.name == "ateapi.Control/CreateActor"]
+    (call,) = [span for span in collector.spans if span.name == "substrate.ateapi.v1.Control/CreateActor"]
     assert sent == [f"00-{'ab' * 16}-{call.span_id.hex()}-01"]
     return collector
 
@@ -237,8 +237,8 @@ def test_spans_have_the_right_parents_across_threads_and_services(collected: Col
         "store reserve": "operation create",
         "store ping": "operation create",
         "step create": "operation create",
-        "ateapi.Control/CreateActor": "step create",
-        "ateapi.Control/GetActor": "step create",
+        "substrate.ateapi.v1.Control/CreateActor": "step create",
+        "substrate.ateapi.v1.Control/GetActor": "step create",
     }
     assert {span.trace_id.hex() for span in collected.spans} == {"ab" * 16}
 
@@ -248,11 +248,11 @@ def test_failed_spans_omit_error_text(collected: Collector) -> None:
     assert {name for name, wrong in failed.items() if wrong} == {
         _PATH.lstrip("/"),
         "store ping",
-        "ateapi.Control/GetActor",
+        "substrate.ateapi.v1.Control/GetActor",
     }
     assert collected.attributes("store ping")["error.type"] == "OSError"
     assert collected.attributes(_PATH.lstrip("/"))["rpc.response.status_code"] == "UNAVAILABLE"
-    assert collected.attributes("ateapi.Control/GetActor")["error.type"] == "UNAVAILABLE"
+    assert collected.attributes("substrate.ateapi.v1.Control/GetActor")["error.type"] == "UNAVAILABLE"
     assert "hunter2" not in str(collected.spans)
     assert not [event for span in collected.spans for event in span.events]
 
