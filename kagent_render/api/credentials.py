@@ -5,8 +5,9 @@ from __future__ import annotations
 import itertools
 import math
 import re
+import shlex
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 from urllib.parse import parse_qsl
 
@@ -226,3 +227,15 @@ def _is_safe_to_show(line: str) -> bool:
     name, _, value = line.partition(":")
     private = _URL_CREDENTIALS.search(line) is not None
     return not private and not looks_like_credential(name.strip(" \t-{\"'"), value.strip(" \"',}"))
+
+
+def format_command(words: Sequence[str]) -> str:
+    """Format a command line for display, hiding each argument that could be a credential."""
+    shown = []
+    for previous, word in zip(("", *words), words, strict=False):
+        option, _, value = word.partition("=")
+        hidden = may_be_credential(previous if previous.startswith("-") else "", word) or (
+            bool(value) and may_be_credential(option, value)
+        )
+        shown.append("(not shown)" if hidden else shlex.quote(word))
+    return " ".join(shown)

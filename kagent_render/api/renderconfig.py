@@ -7,12 +7,13 @@ that running instances still need.
 from __future__ import annotations
 
 import re
+from decimal import Decimal
 from typing import Annotated, Any, Final, Literal
 from urllib.parse import urlsplit
 
-from pydantic import Field
+from pydantic import AfterValidator, Field
 
-from kagent_render.api.base import NoUserinfo, OpenModel, StrictModel, StringCheck
+from kagent_render.api.base import CustomMessage, IntOrString, NoUserinfo, OpenModel, StrictModel, StringCheck
 from kagent_render.api.shape import apply_defaults
 from kagent_render.api.syntax import DNS_LABEL
 from kagent_render.api.validation import SPEC, FieldProblem, validate_spec
@@ -38,6 +39,9 @@ from kagent_render.source.config import (
 _MAX_ENTRIES: Final = 1000
 _MAX_GLOB_LENGTH: Final = 1000
 _HOST: Final = r"[A-Za-z0-9.-]+(:[0-9]{1,5})?"
+_CPU: Final = r"^([0-9]{1,6}m|[0-9]{1,3}(\.[0-9]{1,3})?)$"
+_MEMORY: Final = r"^([0-9]{1,6}(?:\.[0-9]{1,3})?)([MGT]i?)$"
+_MEMORY_UNITS: Final = {"M": 10**6, "G": 10**9, "T": 10**12, "Mi": 1 << 20, "Gi": 1 << 30, "Ti": 1 << 40}
 
 
 def is_valid_output(path: str) -> bool:
@@ -66,6 +70,19 @@ def _is_plain_url(text: str) -> bool:
     if "@" in url.netloc or url.query or url.fragment:
         return False
     return url.scheme in ("http", "https") and bool(host) and text.isprintable() and " " not in text
+
+
+def _parse_millicores(value: object) -> int:
+    text = str(value)
+    if not re.fullmatch(_CPU, text) or not (number := Decimal(text.removesuffix("m"))):
+        raise ValueError("not a positive CPU quantity")
+    return int(number if text.endswith("m") else number * 1000)
+
+
+def _parse_bytes(text: str) -> int:
+    """Convert a quantity such as `512Mi` to bytes. Return 0 if it is invalid."""
+    match = re.fullmatch(_MEMORY, text)
+    return int(Decimal(match[1]) * _MEMORY_UNITS[match[2]]) if match else 0
 
 
 def _require_pattern(pattern: str, message: str, hint: str) -> StringCheck:
@@ -99,11 +116,31 @@ PinnedImage = Annotated[
         "append `@sha256:` and the 64 hex digits of the image's digest",
     ),
 ]
+Cpu = Annotated[
+    Any,
+    AfterValidator(_parse_millicores),
+    IntOrString(_CPU),
+    CustomMessage("the CPU limit must be from `1m` to `999999m`", "use a quantity such as `500m` or `2`"),
+]
+Memory = Annotated[
+    str,
+    StringCheck(
+        "the memory limit must be a positive number with the unit `Mi`, `Gi`, `Ti`, `M`, `G` or `T`",
+        lambda text: _parse_bytes(text) > 0,
+        "use a quantity such as `512Mi` or `2Gi`",
+        schema={"pattern": _MEMORY},
+    ),
+]
 Target = Annotated[
     str,
     StringCheck(
+        "the targets for pre-releases of Substrate were replaced by `ateapi/v1`",
+        lambda text: not text.startswith("ateapi/v0."),
+        "upgrade to Substrate 1.0, set `target: ateapi/v1` and run `kagent-render render`",
+    ),
+    StringCheck(
         "unknown target",
-        lambda text: text in TARGETS,
+        lambda text: text in TARGETS or text.startswith("ateapi/v0."),
         f"use {format_choices(TARGETS)}",
         schema={"enum": [*TARGETS]},
     ),
@@ -169,6 +206,15 @@ class ToolsSpec(StrictModel):
     """URL through which an agent calls its Dedicated sub-agents."""
 
 
+class ResourcesSpec(StrictModel):
+    """Resource limits of each actor on `ateapi/v1`."""
+
+    cpu: Cpu | None = None
+    """CPU limit, such as `500m` or `2`. Defaults to 1."""
+    memory: Memory | None = None
+    """Memory limit, such as `512Mi`. Defaults to `1Gi`."""
+
+
 class SubstrateSpec(StrictModel):
     """Project-wide Substrate settings."""
 
@@ -177,7 +223,12 @@ class SubstrateSpec(StrictModel):
     snapshot_location: Location | None = None
     """Snapshot location for Harnesses that do not specify one."""
     pause_image: PinnedImage | None = None
-    """Pause container image, pinned by digest."""
+    """Pause container image for `ate.dev/v1alpha1`, pinned by digest."""
+    worker_pool_namespace: DnsLabel | None = None
+    """Namespace of the WorkerPools on `ateapi/v1`. Defaults to each agent's namespace."""
+    resources: ResourcesSpec | None = None
+    preview_gates: list[Literal["PerTemplateSnapshotLocation"]] | None = None
+    """Preview gates that `ateapi/v1` may use. With `[]`, Substrate chooses the snapshot location."""
 
 
 class ImagesSpec(StrictModel):
@@ -316,11 +367,24 @@ def _convert_spec(document: Document, spec: RenderConfigSpec) -> RenderConfig:
         output=spec.output.removeprefix("./").rstrip("/"),
         controller=ControllerConfig(**dict(spec.controller or ())),
         tools_url=spec.tools.url.rstrip("/") if spec.tools else DEFAULT_TOOLS_URL,
-        substrate=SubstrateConfig(**dict(spec.substrate or ())),
+        substrate=_convert_substrate(spec.substrate or SubstrateSpec.model_construct()),
         images={variant: image for variant, image in spec.images or () if image is not None},
         s3=S3Config(**dict(artifacts.s3 or ())),
         oci=OciConfig(oci.platform, oci.mirrors or {}, tuple(oci.insecure or ())),
         retention=RetentionConfig(**dict(spec.retention or ())),
         kube_version=spec.kube_version,
         capabilities=tuple(spec.capabilities or ()),
+    )
+
+
+def _convert_substrate(spec: SubstrateSpec) -> SubstrateConfig:
+    defaults, resources = SubstrateConfig(), spec.resources or ResourcesSpec.model_construct()
+    return SubstrateConfig(
+        worker_pool=spec.worker_pool,
+        snapshot_location=spec.snapshot_location,
+        pause_image=spec.pause_image,
+        worker_pool_namespace=spec.worker_pool_namespace,
+        cpu_millicores=resources.cpu or defaults.cpu_millicores,
+        memory_bytes=_parse_bytes(resources.memory) if resources.memory else defaults.memory_bytes,
+        preview_gates=defaults.preview_gates if spec.preview_gates is None else tuple(spec.preview_gates),
     )

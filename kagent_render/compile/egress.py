@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import Final
@@ -11,6 +12,7 @@ from kagent_render.compile.adapters.base import Adapter
 from kagent_render.compile.bundle import AgentConfiguration, Bundle, DedicatedTool, ResolvedSkill
 from kagent_render.compile.env import Provenance
 from kagent_render.compile.origins import (
+    SERVICE_SUFFIX,
     Destination,
     artifact_origin,
     host_problem,
@@ -19,11 +21,13 @@ from kagent_render.compile.origins import (
 )
 from kagent_render.compile.policy import Policy
 from kagent_render.compile.providers import Provider, endpoint_field
-from kagent_render.diagnostics.model import Diagnostic, FieldPath, deduplicate
+from kagent_render.diagnostics.model import Diagnostic, FieldPath, Severity, deduplicate
 from kagent_render.diagnostics.reasons import Reason
 
 MAX_RULES: Final = 256
 """The maximum number of rules in a Substrate egress policy."""
+
+_TOP_LEVEL_DOMAIN: Final = re.compile(r"\.(com|net|org|io|example|test|internal|local|localhost|lan)$")
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,7 +125,9 @@ def _url_uses(
 def check_egress(bundle: Bundle, adapter: Adapter, policy: Policy) -> Iterator[Diagnostic]:
     """Report connections that a boundary needs but that a Substrate egress policy cannot allow."""
     uses = list(egress_uses(bundle, adapter, policy))
-    yield from deduplicate([*_check_hosts(uses), *_check_schemes(uses), *_check_rule_count(uses)])
+    found = [*_check_hosts(uses), *_check_schemes(uses), *_check_rule_count(uses)]
+    # Errors go first, so that a warning at the same field cannot replace one.
+    yield from deduplicate(sorted(found, key=lambda diagnostic: not diagnostic.is_error))
 
 
 def config_egress_problem(url: str) -> str | None:
@@ -150,8 +156,34 @@ def _check_hosts(uses: Iterable[EgressUse]) -> Iterator[Diagnostic]:
     for use in uses:
         problem = host_problem(use.destination.host)
         if problem is not None and use.host_field is not None:
-            hint = "use a DNS name, such as a Service name"
+            hint = "use a DNS name, such as a Service's full name, or `localhost` for a local test"
             yield _egress_error(use.host_field, problem, hint)
+        elif use.host_field is not None:
+            yield from check_full_name(use.destination, use.host_field)
+
+
+def check_full_name(destination: Destination, origin: Provenance) -> Iterator[Diagnostic]:
+    """Warn about a host that looks like the short name of a Service, which an actor cannot resolve.
+
+    `SERVICE.NAMESPACE` has the same form as a public domain, so it is accepted on port 443 and if it ends in
+    a common top-level domain.
+    """
+    host = destination.host
+    if host.endswith(".svc"):
+        service = host.removesuffix(".svc")
+    elif "." not in host and host != "localhost":
+        service = f"{host}.{origin.document.ref.namespace or 'NAMESPACE'}"
+    elif host.count(".") == 1 and destination.port != 443 and not _TOP_LEVEL_DOMAIN.search(host):
+        service = host
+    else:
+        return
+    yield origin.document.diagnostic(
+        Reason.EGRESS_UNSUPPORTED,
+        origin.field,
+        f"`{host}` looks like the short name of a Service, but Substrate 1.0 resolves only full DNS names",
+        hint=f"write `{service}{SERVICE_SUFFIX}`",
+        severity=Severity.WARNING,
+    )
 
 
 def _check_schemes(uses: Iterable[EgressUse]) -> Iterator[Diagnostic]:

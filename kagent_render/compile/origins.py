@@ -14,6 +14,7 @@ from kagent_render.artifacts.oci.reference import registry_host
 _HOST = re.compile(r"[a-z0-9_](?:[a-z0-9_.-]*[a-z0-9_])?\.?|[0-9a-f:.]*:[0-9a-f:.]*(?:%[a-z0-9.]+)?")
 _CONTROL_CHARACTER = re.compile(r"[\0-\x1f\x7f]")
 DEFAULT_PORTS = {"http": 80, "https": 443}
+SERVICE_SUFFIX = ".svc.cluster.local"
 DEFAULT_S3_REGION = "us-east-1"
 
 _MAX_HOST_LENGTH = 253
@@ -38,6 +39,12 @@ def url_origin(url: str) -> str | None:
         return None
     host = f"[{name}]" if ":" in name else name
     return f"{parts.scheme}://{host}:{port or DEFAULT_PORTS[parts.scheme]}"
+
+
+def append_to_host(url: str, suffix: str) -> str:
+    """Append text to the host name of a URL that has an explicit port."""
+    before, _, after = url.rpartition(":")
+    return f"{before}{suffix}:{after}"
 
 
 def s3_endpoint(source: S3Source, endpoint: str | None, region: str | None) -> str:

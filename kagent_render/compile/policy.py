@@ -21,11 +21,17 @@ class Policy:
     s3_endpoint: str | None = None
     s3_region: str | None = None
     insecure_registries: tuple[str, ...] = ()
+    worker_pool_namespace: str | None = None
+    cpu_millicores: int = 1000
+    memory_bytes: int = 1 << 30
+    omit_snapshot_location: bool = False
+    service_suffix: str = ""
+    """The text to append to `SERVICE.NAMESPACE` so that an actor can resolve the name."""
 
     @property
     def controller_host(self) -> str:
         """The DNS name of the kagent controller's Service."""
-        return f"{self.controller_name}.{self.controller_namespace}"
+        return f"{self.controller_name}.{self.controller_namespace}{self.service_suffix}"
 
     @property
     def controller_url(self) -> str:

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from kagent_render.api.credentials import looks_like_credential
+from kagent_render.api.credentials import format_command, looks_like_credential
 from kagent_render.api.hub import ConfigMapKeyRef, Harness, Inventory, McpServer, SecretKeyRef
 from kagent_render.compile.adapters import get_adapter
 from kagent_render.compile.adapters.base import (
@@ -39,7 +39,7 @@ from kagent_render.source.config import RenderConfig
 from kagent_render.target.ate_v1alpha1 import BINDING_PATH
 from kagent_render.target.ateapi_v1 import PLACEHOLDER
 from kagent_render.target.base import NO_SUBSTITUTION, Manifest, Setting
-from kagent_render.target.boundary import CompiledBoundary
+from kagent_render.target.boundary import CompiledBoundary, container_command
 from kagent_render.target.registry import get_target
 
 _ENV_INDEX = re.compile(r"env\[(\d+)\]")
@@ -53,8 +53,6 @@ _MAX_VALUE_LENGTH = 100
 _SETTINGS: Mapping[str, FieldPath] = {
     "KAGENT_URL": ("spec", "controller"),
     "KAGENT_GRPC_URL": ("spec", "controller"),
-    "KAGENT_API_URL": ("spec", "controller"),
-    "KAGENT_GATEWAY_URL": ("spec", "controller"),
     TOOLS_URL: ("spec", "tools", "url"),
 }
 _HIDDEN_CREDENTIAL = "the value looks like a credential, so it is not shown"
@@ -216,11 +214,40 @@ class _BoundaryExplainer:
             yield self._entry(field, policy.pause_image or "", source, untruncated=True)
         for setting, (value, harness_field, configured) in chosen.items():
             source = self._harness_or_config(harness, ("spec", *harness_field), ("spec", *configured))
-            yield self._entry(fields[setting], value, source, untruncated=True)
+            if value:
+                yield self._entry(fields[setting], value, source, untruncated=True)
+        yield from self._command_line(harness)
+        if field := fields.get(Setting.RESOURCES):
+            settings = ("spec", "substrate")
+            yield self._config_entry(
+                f"{field}.cpuMillicores", str(policy.cpu_millicores), (*settings, "resources", "cpu")
+            )
+            yield self._config_entry(
+                f"{field}.memoryBytes", str(policy.memory_bytes), (*settings, "resources", "memory")
+            )
+            yield self._config_entry(
+                f"{fields[Setting.WORKER_POOL]}[kagent.dev/worker-pool-namespace]",
+                policy.worker_pool_namespace or harness.namespace,
+                (*settings, "workerPoolNamespace"),
+            )
         for field, value in self._target.FIXED.items():
             yield self._entry(
                 field, value if isinstance(value, str) else compact_json(value), note=_FIXED_NOTE
             )
+
+    def _command_line(self, harness: Harness) -> Iterator[Explanation]:
+        command_field = self._target.SETTINGS[Setting.COMMAND]
+        if not harness.command and (default := container_command(self._bundle)):
+            note = "starts kagent-runtime, because the Harness sets no `workload.command`"
+            yield self._entry(command_field, " ".join(default), note=note)
+        for field, name, words in (
+            (command_field, "command", harness.command),
+            (self._target.SETTINGS.get(Setting.ARGS, command_field), "args", harness.args),
+        ):
+            if words:
+                yield self._entry(
+                    field, format_command(words), Provenance(harness.document, ("spec", "workload", name))
+                )
 
     def _metadata(self) -> Iterator[Explanation]:
         template = self._compiled.nodes[0].template
@@ -285,7 +312,7 @@ class _BoundaryExplainer:
         if variable.name in _SETTINGS:
             return self._config_entry(field, text, _SETTINGS[variable.name])
         if variable.origin is None:
-            from_target = variable in self._target.variables(self._policy)
+            from_target = variable in self._target.VARIABLES
             return self._entry(field, text, note=_FIXED_NOTE if from_target else "set for every runtime")
         if self._target.INJECTS_CREDENTIALS and not isinstance(value, str):
             note = placeholder_note(self._boundary, self._adapter, variable.name, value)

@@ -34,6 +34,7 @@ from kagent_render.lock.model import (
     LockedSkill,
     LockedTemplate,
 )
+from kagent_render.source.config import SNAPSHOT_LOCATION_GATE
 from kagent_render.target.base import Manifest, Setting
 from kagent_render.target.boundary import CompiledBoundary
 from kagent_render.target.registry import get_target
@@ -131,6 +132,10 @@ def used_settings(bundle: Bundle, policy: Policy) -> Iterator[tuple[str, str | N
     yield "spec.controller.namespace", policy.controller_namespace
     if Setting.PAUSE_IMAGE in get_target(policy.target).SETTINGS:
         yield "spec.substrate.pauseImage", policy.pause_image
+    if Setting.RESOURCES in get_target(policy.target).SETTINGS:
+        yield "spec.substrate.resources", f"{policy.cpu_millicores}m {policy.memory_bytes}"
+        yield "spec.substrate.workerPoolNamespace", policy.worker_pool_namespace
+        yield "spec.substrate.previewGates", "" if policy.omit_snapshot_location else SNAPSHOT_LOCATION_GATE
     if harness.worker_pool is None:
         yield "spec.substrate.workerPool", policy.worker_pool
     if harness.snapshot_location is None:

@@ -2,26 +2,32 @@
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Iterator
 
-from kagent_render.api.hub import Harness
+from kagent_render.api.hub import Harness, Inventory
+from kagent_render.compile.env import Provenance
+from kagent_render.compile.origins import SERVICE_SUFFIX, append_to_host, parse_destination, url_origin
 from kagent_render.compile.policy import Policy
 from kagent_render.diagnostics.model import Diagnostic, FieldPath
 from kagent_render.diagnostics.reasons import Reason
-from kagent_render.source.config import TARGETS, RenderConfig
+from kagent_render.diagnostics.wording import format_choices
+from kagent_render.source.config import DEFAULT_TOOLS_URL, SNAPSHOT_LOCATION_GATE, TARGETS, RenderConfig
+from kagent_render.target import ateapi_v1
 from kagent_render.target.base import Setting
 from kagent_render.target.registry import get_target
-
-_INVALID_VALUE_HINT = "use a value that the target accepts"
 
 
 def build_policy(config: RenderConfig) -> Policy:
     """Extract the settings that the compiler needs from a RenderConfig."""
+    # Behind the egress gateway, DNS answers only for full names.
+    suffix = SERVICE_SUFFIX if get_target(config.target or "").INJECTS_CREDENTIALS else ""
+    tools_url, gates = config.tools_url, config.substrate.preview_gates
     return Policy(
         target=config.target or "",
         controller_name=config.controller.name,
         controller_namespace=config.controller.namespace,
-        tools_url=config.tools_url,
+        tools_url=append_to_host(tools_url, suffix) if tools_url == DEFAULT_TOOLS_URL else tools_url,
         worker_pool=config.substrate.worker_pool,
         snapshot_location=config.substrate.snapshot_location,
         pause_image=config.substrate.pause_image,
@@ -29,18 +35,32 @@ def build_policy(config: RenderConfig) -> Policy:
         s3_endpoint=config.s3.endpoint,
         s3_region=config.s3.region,
         insecure_registries=config.oci.insecure,
+        worker_pool_namespace=config.substrate.worker_pool_namespace,
+        cpu_millicores=config.substrate.cpu_millicores,
+        memory_bytes=config.substrate.memory_bytes,
+        omit_snapshot_location=config.target == ateapi_v1.TARGET and SNAPSHOT_LOCATION_GATE not in gates,
+        service_suffix=suffix,
     )
+
+
+def qualify_service_names(inventory: Inventory, policy: Policy) -> Inventory:
+    """Complete the host names of MCPServers, whose URLs are derived from their names and namespaces."""
+    servers = {
+        key: dataclasses.replace(server, url=append_to_host(server.url, policy.service_suffix))
+        for key, server in inventory.mcp_servers.items()
+        if server.ref.kind == "MCPServer"
+    }
+    return dataclasses.replace(inventory, mcp_servers={**inventory.mcp_servers, **servers})
 
 
 def check_config(config: RenderConfig) -> Iterator[Diagnostic]:
     """Report RenderConfig settings that are required to compile a pair but are missing or invalid."""
     if config.target is None:
-        known = " or ".join(f"`{target}`" for target in TARGETS)
         yield _config_error(
             config,
             "target",
-            "rendering a Harness requires a target, which selects the Substrate API version",
-            f"set `spec.target` to {known}",
+            "rendering a Harness requires a target, which selects what runs the agents",
+            f"set `spec.target` to {format_choices(TARGETS)}",
         )
         return
     target_api, substrate = get_target(config.target), config.substrate
@@ -57,21 +77,28 @@ def check_config(config: RenderConfig) -> Iterator[Diagnostic]:
         *((Setting.IMAGE, f"images.{variant}", image) for variant, image in config.images.items()),
     ):
         if text and (problem := target_api.setting_problem(setting, text)):
-            yield _config_error(config, field, problem, _INVALID_VALUE_HINT)
+            yield _config_error(config, field, *problem)
     if target_api.INJECTS_CREDENTIALS:
         yield from _check_addresses(config)
+    written = config.document.value["spec"].get("substrate") or {}
+    for field in ("workerPoolNamespace", "resources", "previewGates"):
+        if written.get(field) is not None and config.target != ateapi_v1.TARGET:
+            message = f"`{field}` has no effect on the target `{config.target}`"
+            hint = f"remove it, or set `target: {ateapi_v1.TARGET}`"
+            yield _config_error(config, f"substrate.{field}", message, hint)
 
 
 def _check_addresses(config: RenderConfig) -> Iterator[Diagnostic]:
-    """Report controller and tool URLs in RenderConfig that Substrate's egress gateway cannot allow."""
-    from kagent_render.compile.egress import config_egress_problem, config_schemes_problem
+    """Report a tools URL in RenderConfig that Substrate's egress gateway cannot allow."""
+    from kagent_render.compile.egress import check_full_name, config_egress_problem, config_schemes_problem
 
     policy = build_policy(config)
     if problem := config_egress_problem(policy.tools_url):
         yield _config_error(config, "tools.url", problem, "use the DNS name of a Service in the URL")
-    if problem := config_egress_problem(policy.controller_url):
-        hint = "run the controller in a namespace whose name is not a number"
-        yield _config_error(config, "controller.namespace", problem, hint)
+    elif origin := url_origin(policy.tools_url):
+        yield from check_full_name(
+            parse_destination(origin), Provenance(config.document, ("spec", "tools", "url"))
+        )
     if problem := config_schemes_problem(policy):
         yield _config_error(config, "tools.url", problem, "use `http` or a different port")
 
@@ -94,7 +121,7 @@ def check_harness(harness: Harness, policy: Policy) -> Iterator[Diagnostic]:
             "the Harness has no worker pool",
             "substrate.workerPool",
         )
-    if not effective_snapshot_location(harness, policy):
+    if not effective_snapshot_location(harness, policy) and not policy.omit_snapshot_location:
         yield _missing_setting_error(
             harness,
             ("substrate", "snapshotPolicy", "location"),
@@ -111,10 +138,12 @@ def _check_settings(harness: Harness, policy: Policy) -> Iterator[Diagnostic]:
         (Setting.IMAGE, harness.image, ("workload", "image")),
         (Setting.WORKER_POOL, harness.worker_pool, ("substrate", "workerPoolRef", "name")),
         (Setting.SNAPSHOT_LOCATION, harness.snapshot_location, ("substrate", "snapshotPolicy", "location")),
+        *((Setting.COMMAND, word, ("workload", "command", i)) for i, word in enumerate(harness.command)),
+        *((Setting.ARGS, word, ("workload", "args", i)) for i, word in enumerate(harness.args)),
     ):
         if text and (problem := target_api.setting_problem(setting, text)):
             yield harness.document.diagnostic(
-                Reason.INVALID_SPEC, ("spec", *field), problem, hint=_INVALID_VALUE_HINT
+                Reason.INVALID_SPEC, ("spec", *field), problem.message, hint=problem.hint
             )
 
 
@@ -130,6 +159,8 @@ def effective_worker_pool(harness: Harness, policy: Policy) -> str:
 
 def effective_snapshot_location(harness: Harness, policy: Policy) -> str:
     """Return the snapshot location of a Harness, the configured default, or an empty string."""
+    if policy.omit_snapshot_location:
+        return ""
     return harness.snapshot_location or policy.snapshot_location or ""
 
 

@@ -45,6 +45,7 @@ from kagent_render.pipeline.policy import (
     effective_image,
     effective_snapshot_location,
     effective_worker_pool,
+    qualify_service_names,
 )
 from kagent_render.pipeline.records import RecordSet, check_records_used
 from kagent_render.pipeline.usage import (
@@ -55,7 +56,7 @@ from kagent_render.pipeline.usage import (
 )
 from kagent_render.source.config import RenderConfig
 from kagent_render.target.base import ActorTemplate, Manifest
-from kagent_render.target.boundary import CompiledBoundary, compile_boundary
+from kagent_render.target.boundary import CompiledBoundary, compile_boundary, container_command
 from kagent_render.target.registry import get_target
 
 if TYPE_CHECKING:
@@ -144,8 +145,9 @@ def prepare(
         decode_one: Validates one document. Callers can pass a caching version.
     """
     decoded, diagnostics = decode_documents(documents, decode_one)
-    digested, errors = digest_specs(decoded)
-    inventory, policy = digested.inventory, build_policy(config)
+    policy = build_policy(config)
+    digested, errors = digest_specs(qualify_service_names(decoded, policy))
+    inventory = digested.inventory
     graphs = resolve_pairs(
         inventory, find_invalid_templates(documents, inventory), find_invalid_harnesses(documents, inventory)
     )
@@ -375,6 +377,11 @@ def _build_actor_template(compiled: CompiledBoundary, policy: Policy) -> ActorTe
         pause_image=policy.pause_image or "",
         worker_pool=effective_worker_pool(bundle.harness, policy),
         snapshot_location=effective_snapshot_location(bundle.harness, policy),
+        command=container_command(bundle),
+        args=bundle.harness.args,
+        worker_pool_namespace=policy.worker_pool_namespace or bundle.namespace,
+        cpu_millicores=policy.cpu_millicores,
+        memory_bytes=policy.memory_bytes,
     )
 
 

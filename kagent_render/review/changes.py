@@ -63,7 +63,14 @@ _INPUT_TOPICS: Final[TopicsByField] = {
     "MCPServer": _SERVER_TOPICS,
     "ConfigMap": (topics.PROMPT, topics.HEADER, topics.ENDPOINT),
     **dict.fromkeys(("Secret", "SealedSecret", "ExternalSecret"), (topics.CREDENTIAL,)),
-    "RenderConfig": (topics.ADDRESS, topics.SUBSTRATE, topics.IMAGE, topics.HOST, topics.S3_ENDPOINT),
+    "RenderConfig": (
+        topics.ADDRESS,
+        topics.SUBSTRATE,
+        topics.IMAGE,
+        topics.HOST,
+        topics.S3_ENDPOINT,
+        topics.LIMIT,
+    ),
 }
 _AGENT_TOPICS: Final = (topics.SETTING, topics.LIMIT)
 _PLUGIN_TOPICS: Final[TopicsByField] = {

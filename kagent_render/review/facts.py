@@ -101,10 +101,10 @@ FIXED_FIELD_GROUPS: Final[Mapping[str, str]] = {
     "name": "container",
     "onCommit": "snapshots",
     "onPause": "snapshots",
-    "onResume": "snapshots",
+    "preferredFidelity": "snapshots",
+    "goldenSnapshotConfig": "snapshots",
     "readyz": "readiness",
     "sandboxClass": "sandbox",
-    "sandboxConfig": "sandbox",
     "volumeMounts": "mounts",
     "volumes": "volumes",
     "wakeupProbe": "readiness",
@@ -309,12 +309,17 @@ def pair_facts(compiled: CompiledPair, policy: Policy) -> Iterator[Fact]:
     yield Fact(topics.SUBSTRATE, "", "snapshot location", effective_snapshot_location(harness, policy))
     if Setting.PAUSE_IMAGE in target.SETTINGS:
         yield Fact(topics.SUBSTRATE, "", "pause image", policy.pause_image or "")
+    if Setting.RESOURCES in target.SETTINGS:
+        pool_namespace = policy.worker_pool_namespace or harness.namespace
+        yield Fact(topics.SUBSTRATE, "", "worker pool namespace", pool_namespace)
+        yield Fact(topics.LIMIT, "", "CPU in millicores", str(policy.cpu_millicores))
+        yield Fact(topics.LIMIT, "", "memory in bytes", str(policy.memory_bytes))
     yield _url_fact(topics.ADDRESS, "", "controller", policy.controller_url)
     for boundary, _ in compiled.boundaries:
         if boundary.bundle.dedicated:
             parent = _boundary_scope(boundary.bundle.path)
             yield _url_fact(topics.ADDRESS, boundary.bundle.path, "tools", policy.tools_url, parent)
-        yield from _env_facts(boundary, frozenset(variable.name for variable in target.variables(policy)))
+        yield from _env_facts(boundary, frozenset(variable.name for variable in target.VARIABLES))
         for agent in boundary.bundle.agent.members():
             yield from _member_facts(agent, policy)
 
@@ -563,7 +568,7 @@ def target_facts(policy: Policy) -> Iterator[Fact]:
         yield _target_fact(part, ", ".join(texts))
     fields = (f"{setting} = {field}" for setting, field in target.SETTINGS.items())
     yield _target_fact("settings", ", ".join(fields))
-    if variables := _format_builtin_env(target, policy):
+    if variables := _format_builtin_env(target):
         yield _target_fact("variables", variables)
 
 
@@ -583,13 +588,9 @@ def _describe_target(target: Target) -> Iterable[tuple[str, str]]:
     )
 
 
-def _format_builtin_env(target: Target, policy: Policy) -> str:
-    """Describe the environment variables that every ActorTemplate gets for this Substrate API version.
-
-    The URL from `spec.controller` is shown as "the controller", so that a change to it is not reported twice.
-    """
+def _format_builtin_env(target: Target) -> str:
+    """Describe the environment variables that every ActorTemplate gets for this Substrate API version."""
     names: defaultdict[str, list[str]] = defaultdict(list)
-    for variable in target.variables(policy):
-        value = "the controller" if variable.value == policy.controller_url else str(variable.value)
-        names[value].append(variable.name)
+    for variable in target.VARIABLES:
+        names[str(variable.value)].append(variable.name)
     return "; ".join(f"{', '.join(group)} = {value}" for value, group in names.items())

@@ -25,8 +25,11 @@ _NOTHING = re.compile(r"(?!)")
 DEFAULT_OUTPUT: Final = "rendered"
 DEFAULT_TOOLS_URL: Final = "https://kagent-apply.kagent:8085"
 
-TARGETS: Final = ("ate.dev/v1alpha1", "ateapi/v1")
+TARGETS: Final = ("ateapi/v1", "ate.dev/v1alpha1")
 """Valid values of `spec.target`."""
+
+SNAPSHOT_LOCATION_GATE: Final = "PerTemplateSnapshotLocation"
+"""The preview gate without which Substrate 1.0 rejects a snapshot location in an ActorTemplate."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -145,6 +148,10 @@ class SubstrateConfig:
     worker_pool: str | None = None
     snapshot_location: str | None = None
     pause_image: str | None = None
+    worker_pool_namespace: str | None = None
+    cpu_millicores: int = 1000
+    memory_bytes: int = 1 << 30
+    preview_gates: tuple[str, ...] = (SNAPSHOT_LOCATION_GATE,)
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,7 +11,6 @@ from typing import Any, Final
 from kagent_render.api.hub import AgentTemplate, Harness
 from kagent_render.api.syntax import is_dns_label, is_label_key, is_label_value
 from kagent_render.compile.env import EnvVar
-from kagent_render.compile.policy import Policy
 from kagent_render.diagnostics.model import Diagnostic, FieldPath
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.json import canonical_json
@@ -22,7 +21,9 @@ from kagent_render.target.base import (
     EnvLimits,
     SchemaViolation,
     Setting,
+    SettingProblem,
     actor_template_name,
+    argument_problem,
     check_env_limits,
     flux_annotations,
     identity_hash,
@@ -35,8 +36,10 @@ TARGET = "ate.dev/v1alpha1"
 IS_RESOURCE = True
 INJECTS_CREDENTIALS = False
 RESERVED: Mapping[str, str] = {}
+VARIABLES: tuple[EnvVar, ...] = ()
 
 MAX_LABEL = 63
+MAX_COMMAND = 64
 MAX_ENV_BYTES = 131_071
 """The Linux limit for one `NAME=value` string: MAX_ARG_STRLEN minus the trailing NUL."""
 
@@ -67,6 +70,7 @@ _MOUNT_PATH: Final = re.compile(r"(?:/(?!\.{1,2}(?:/|$))[^/:\x00]+)+")
 SETTINGS: Mapping[Setting, str] = {
     Setting.PAUSE_IMAGE: "spec.pauseImage",
     Setting.IMAGE: f"{CONTAINER}.image",
+    Setting.COMMAND: f"{CONTAINER}.command",
     Setting.WORKER_POOL: "spec.workerSelector.matchLabels",
     Setting.SNAPSHOT_LOCATION: "spec.snapshotsConfig.location",
 }
@@ -81,11 +85,6 @@ FIXED: Mapping[str, Any] = {
 }
 
 _LIMITS = EnvLimits(TARGET, lambda variable: variable.size, MAX_ENV_BYTES, "bytes")
-
-
-def variables(policy: Policy) -> tuple[EnvVar, ...]:  # noqa: ARG001 - Target protocol
-    """Return no environment variables, because this target adds none of its own to containers."""
-    return ()
 
 
 def build_manifest(actor: ActorTemplate, *, protect: bool) -> BuiltManifest:
@@ -126,6 +125,8 @@ def _build_spec(actor: ActorTemplate) -> dict[str, Any]:
             {
                 "name": FIXED[f"{CONTAINER}.name"],
                 "image": actor.image,
+                # This API has no `args`, and Substrate ignores the image's entrypoint.
+                "command": [*actor.command, *actor.args],
                 "env": [_env_entry(variable) for variable in actor.env],
                 "readyz": FIXED[f"{CONTAINER}.readyz"],
                 "volumeMounts": FIXED[f"{CONTAINER}.volumeMounts"],
@@ -229,9 +230,9 @@ def check_environment(env: tuple[EnvVar, ...], documents: tuple[EnvVar, ...]) ->
     return check_env_limits(_LIMITS, env, documents)
 
 
-def setting_problem(setting: Setting, text: str) -> str | None:  # noqa: ARG001 - Target protocol
-    """Return None, because this target has no rules of its own for settings such as the image name."""
-    return None
+def setting_problem(setting: Setting, text: str) -> SettingProblem | None:
+    """Explain why this target rejects a value for a setting such as the command, or return None."""
+    return argument_problem(setting, text)
 
 
 def validate_resource(value: Mapping[str, Any]) -> list[SchemaViolation]:
@@ -337,8 +338,12 @@ _scope = _one_of("Full", "Data")
 
 
 def _command(value: Any, path: FieldPath) -> Iterator[SchemaViolation]:
-    if not isinstance(value, list) or len(value) > 64 or not all(isinstance(word, str) for word in value):
-        yield _violation(path, "the field must be a list of at most 64 strings")
+    if (
+        not isinstance(value, list)
+        or len(value) > MAX_COMMAND
+        or not all(isinstance(word, str) for word in value)
+    ):
+        yield _violation(path, f"the field must be a list of at most {MAX_COMMAND} strings")
 
 
 _reference = _fields({"name": _non_empty, "key": _non_empty}, {"optional": _boolean})

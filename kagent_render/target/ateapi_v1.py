@@ -1,4 +1,4 @@
-"""Build ActorTemplates for the target `ateapi/v1`, as protojson for the gRPC API of Substrate v0.4.0."""
+"""Build ActorTemplates for the target `ateapi/v1`, as protojson for the gRPC API of Substrate 1.0."""
 
 from __future__ import annotations
 
@@ -10,19 +10,20 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from kagent_render.api.hub import AgentTemplate, Harness
-from kagent_render.api.syntax import has_userinfo, is_dns_label, is_label_value
+from kagent_render.api.syntax import is_dns_label, is_label_value
 from kagent_render.compile.env import EnvVar
-from kagent_render.compile.policy import Policy
 from kagent_render.diagnostics.model import Diagnostic
 from kagent_render.formats.json import canonical_json
 from kagent_render.formats.yaml_writer import dump_yaml
-from kagent_render.target.ateapi_rules import is_pinned_image
+from kagent_render.target.ateapi_rules import RULES
 from kagent_render.target.base import (
     ActorTemplate,
     BuiltManifest,
     EnvLimits,
     Setting,
+    SettingProblem,
     actor_template_name,
+    argument_problem,
     check_env_limits,
     identity_hash,
 )
@@ -41,7 +42,6 @@ _TRUST_VARIABLES = (
     "CURL_CA_BUNDLE",
     "GIT_SSL_CAINFO",
 )
-_API_VARIABLES = ("KAGENT_API_URL", "KAGENT_GATEWAY_URL", "KAGENT_PORT")
 _TRUSTED = "is reserved because the runtime must trust the egress gateway's certificate"
 
 IS_RESOURCE = False
@@ -57,51 +57,47 @@ MAX_NAME = 256
 CONTAINER = "containers[0]"
 SETTINGS: Mapping[Setting, str] = {
     Setting.IMAGE: f"{CONTAINER}.image",
+    Setting.COMMAND: f"{CONTAINER}.command",
+    Setting.ARGS: f"{CONTAINER}.args",
+    Setting.RESOURCES: "resources.limits",
     Setting.WORKER_POOL: "workerSelector.matchLabels",
     Setting.SNAPSHOT_LOCATION: "snapshotConfig.storageLocation",
 }
 
-_SNAPSHOTS = "snapshotConfig."
-_MAX_SETTING_LENGTHS = {Setting.SNAPSHOT_LOCATION: 1024, Setting.IMAGE: 512}
-_HEADING = "# binding path: "
-_LOCATION = re.compile(r"[a-z][a-z0-9+.-]*://[!-.0-~][!-~]*")
-
-RESERVED: Mapping[str, str] = {
-    **dict.fromkeys(_API_VARIABLES, "is set for every runtime and cannot be set by a Harness"),
-    # SSL_CERT_DIR stays unset, because it would hide the image's certificates (Substrate #2044).
-    **dict.fromkeys((*_TRUST_VARIABLES, "SSL_CERT_DIR"), _TRUSTED),
+_SETTING_RULES = {
+    Setting.IMAGE: RULES["Container.image"],
+    Setting.COMMAND: RULES["Container.command"],
+    Setting.ARGS: RULES["Container.args"],
+    Setting.SNAPSHOT_LOCATION: RULES["SnapshotConfig.storageLocation"],
 }
+_HEADING = "# binding path: "
+
+_STOCK_IMAGE = re.compile(
+    r"(^|/)kagent-dev/kagent/(golang-adk|kagent-adk|claude-harness|codex-harness)(-full)?[:@]"
+    # The digests of kagent 1.0.0's images also identify copies under other names.
+    "|@sha256:f62e9f2820d3325ca147a5d39802dc3e9c914bee97b3e021bd38f6f5df10e3bf"
+    "|@sha256:54629b4e47ad08ab931ae815492d2533f4a3dd6ce007eda06863675afb4f99d2"
+    "|@sha256:7da600c1bc342b31bccb281dd9a48c6bdbf33d80a20f89e69128f052858fe9f3"
+)
+
+# SSL_CERT_DIR stays unset, because it would hide the image's certificates (Substrate #2044).
+RESERVED: Mapping[str, str] = dict.fromkeys((*_TRUST_VARIABLES, "SSL_CERT_DIR"), _TRUSTED)
 
 FIXED: Mapping[str, Any] = {
-    "sandboxConfig": {"sandboxClass": "SANDBOX_CLASS_GVISOR", "configName": "gvisor-default"},
     "volumes": [
         {"name": "data", "durableDir": {}},
-        {
-            "name": "egress-trust",
-            "systemInfo": {
-                "dataSources": [
-                    {
-                        "trustBundle": {
-                            "path": TRUST_FILE,
-                            "names": ["egress-mitm.ate.dev", "system-roots.ate.dev"],
-                        }
-                    }
-                ]
-            },
-        },
         {
             "name": "actor-identity",
             "systemInfo": {
                 "dataSources": [
-                    {
-                        "actorMetadata": {
-                            "items": [
-                                {"field": f"ACTOR_METADATA_FIELD_{field.upper()}", "path": field}
-                                for field in ("name", "atespace", "uid")
-                            ]
-                        }
-                    }
+                    {"actorMetadata": {"items": [{"field": "ACTOR_METADATA_FIELD_NAME", "path": "name"}]}}
                 ]
+            },
+        },
+        {
+            "name": "egress-trust",
+            "systemInfo": {
+                "dataSources": [{"trustBundle": {"names": ["egress-mitm.ate.dev"], "path": TRUST_FILE}}]
             },
         },
     ],
@@ -112,20 +108,15 @@ FIXED: Mapping[str, Any] = {
         {"name": "egress-trust", "mountPath": TRUST_MOUNT},
         {"name": "actor-identity", "mountPath": "/run/kagent/identity"},
     ],
-    "snapshotConfig.onCommit": "SNAPSHOT_CONTENT_SCOPE_DATA",
+    "snapshotConfig.preferredFidelity": "SNAPSHOT_FIDELITY_VOLUMES",
+    "snapshotConfig.goldenSnapshotConfig": {"mode": "GOLDEN_SNAPSHOT_MODE_ENABLED"},
 }
 
 
-def variables(policy: Policy) -> tuple[EnvVar, ...]:
-    """Return the environment variables that this target adds to every container.
-
-    They give the addresses of kagent's controller, and make TLS clients trust the egress gateway.
-    """
-    addresses = (policy.controller_url, policy.controller_url, "80")
-    return (
-        *(EnvVar(name, value) for name, value in zip(_API_VARIABLES, addresses, strict=True)),
-        *(EnvVar(name, f"{TRUST_MOUNT}/{TRUST_FILE}") for name in _TRUST_VARIABLES),
-    )
+VARIABLES: tuple[EnvVar, ...] = tuple(
+    EnvVar(name, f"{TRUST_MOUNT}/{TRUST_FILE}") for name in _TRUST_VARIABLES
+)
+"""The environment variables that make TLS clients trust the egress gateway."""
 
 
 def build_manifest(actor: ActorTemplate, *, protect: bool) -> BuiltManifest:  # noqa: ARG001 - Target protocol
@@ -150,18 +141,32 @@ def check_environment(env: tuple[EnvVar, ...], documents: tuple[EnvVar, ...]) ->
     return check_env_limits(EnvLimits(TARGET, _characters, MAX_VALUE, "characters", MAX_NAME), env, documents)
 
 
-def setting_problem(setting: Setting, text: str) -> str | None:
+def setting_problem(setting: Setting, text: str) -> SettingProblem | None:
     """Explain why this target rejects `text` as an image, worker pool or similar setting, or return None."""
-    what, max_length = f"the {setting}", _MAX_SETTING_LENGTHS.get(setting)
-    if max_length is not None and len(text) > max_length:
-        return f"{what} has {len(text)} characters, but `{TARGET}` allows {max_length}"
-    if setting is Setting.IMAGE and not is_pinned_image(text):
-        return f"`{TARGET}` requires {what} name to contain only letters, digits and `-._:/`"
-    if setting is Setting.SNAPSHOT_LOCATION and not _is_location(text):
-        return f"`{TARGET}` requires {what} to be a URI without credentials, such as `gs://bucket/agents`"
-    if setting is Setting.WORKER_POOL and not is_label_value(text):
-        return f"`{TARGET}` requires {what} to be a valid label value"
-    return None
+    if setting is Setting.IMAGE and _STOCK_IMAGE.search(text):
+        return SettingProblem(
+            "this is one of kagent's stock images, which cannot start without kagent's controller",
+            "set `target: kagent/v1` in `kagent-render.yaml`, or use a kagent-runtime image",
+        )
+    return substrate_problem(setting, text)
+
+
+def substrate_problem(setting: Setting, text: str) -> SettingProblem | None:
+    """Explain why Substrate 1.0 rejects `text` as the value of a setting, or return None."""
+    if setting is Setting.WORKER_POOL:
+        message = "Substrate selects the worker pool by label, but this name is not a valid label value"
+        return (
+            None
+            if is_label_value(text)
+            else SettingProblem(message, "use at most 63 letters, digits, `-` and `.`")
+        )
+    rule = _SETTING_RULES[setting]
+    if rule.max_length is not None and len(text) > rule.max_length:
+        message = f"the {setting} has {len(text)} characters, but Substrate 1.0 allows {rule.max_length}"
+        return SettingProblem(message, "shorten it")
+    if rule.form and not rule.form.matches(text):
+        return SettingProblem(f"Substrate 1.0 does not accept this {setting}", f"use {rule.form.description}")
+    return argument_problem(setting, text)
 
 
 def _characters(variable: EnvVar) -> int:
@@ -207,22 +212,34 @@ def _heading(path: str) -> str:
 
 
 def _spec(actor: ActorTemplate) -> dict[str, Any]:
-    scopes = {field: value for field, value in FIXED.items() if field.startswith(_SNAPSHOTS)}
-    snapshots = {field.removeprefix(_SNAPSHOTS): value for field, value in scopes.items()}
     return {
-        "workerSelector": {"matchLabels": {"kagent.dev/worker-pool": actor.worker_pool}},
+        "workerSelector": {
+            "matchLabels": {
+                "kagent.dev/worker-pool-name": actor.worker_pool,
+                "kagent.dev/worker-pool-namespace": actor.worker_pool_namespace,
+            }
+        },
         "containers": [
             {
                 "name": FIXED[f"{CONTAINER}.name"],
                 "image": actor.image,
+                **({"command": list(actor.command)} if actor.command else {}),
+                **({"args": list(actor.args)} if actor.args else {}),
                 "env": [_env_entry(variable) for variable in actor.env],
                 "wakeupProbe": FIXED[f"{CONTAINER}.wakeupProbe"],
                 "volumeMounts": FIXED[f"{CONTAINER}.volumeMounts"],
             }
         ],
         "volumes": FIXED["volumes"],
-        "snapshotConfig": {**snapshots, "storageLocation": actor.snapshot_location},
-        "sandboxConfig": FIXED["sandboxConfig"],
+        "snapshotConfig": {
+            **({"storageLocation": actor.snapshot_location} if actor.snapshot_location else {}),
+            "preferredFidelity": FIXED["snapshotConfig.preferredFidelity"],
+            "goldenSnapshotConfig": FIXED["snapshotConfig.goldenSnapshotConfig"],
+        },
+        # protojson writes 64-bit integers as strings.
+        "resources": {
+            "limits": {"cpuMillicores": str(actor.cpu_millicores), "memoryBytes": str(actor.memory_bytes)}
+        },
     }
 
 
@@ -262,7 +279,3 @@ def toggle_protection(value: dict[str, Any]) -> None:
 def check_names(template: AgentTemplate, harness: Harness) -> Iterator[Diagnostic]:  # noqa: ARG001 - Target protocol
     """Accept any AgentTemplate and Harness name, because this target does not put them in labels."""
     return iter(())
-
-
-def _is_location(text: str) -> bool:
-    return _LOCATION.fullmatch(text) is not None and not has_userinfo(text)

@@ -20,10 +20,11 @@ from google.protobuf.timestamp_pb2 import Timestamp
 from kagent_render.api.syntax import is_label_key, is_label_value
 from kagent_render.diagnostics.model import FieldPath
 from kagent_render.diagnostics.wording import suggest_field
-from kagent_render.target.ateapi_rules import RELEASED, UNCONSTRAINED, FieldRule, Release, check_count
+from kagent_render.target.ateapi_rules import RULES, UNCONSTRAINED, FieldRule, check_count
 from kagent_render.target.base import SchemaViolation, is_safe_field_name
-from kagent_render.target.messages import ateapi_pb2
+from kagent_render.target.messages import ateapi_v1_pb2
 
+Rules = Mapping[str, FieldRule]
 _Read = TypeVar("_Read", bound="Message")
 
 _WORD_BREAK: Final = re.compile("_([a-z])")
@@ -37,7 +38,7 @@ _TYPE_NAMES: Final = {3: "an integer", 5: "an integer", 8: "`true` or `false`", 
 _SNAKE: Final = {"mountPath": "mount_path"}
 
 _ONE_OF: Final = {
-    "Volume": ("durableDir", "externalVolumeTemplate", "systemInfo", "image"),
+    "Volume": ("durableDir", "systemInfo"),
     "SystemInfoDataSource": ("actorMetadata", "trustBundle"),
     "EgressRule": ("http", "https", "tlsPassthrough"),
     "Ports": ("all", "numbers"),
@@ -48,47 +49,30 @@ _ONE_OF: Final = {
 _PORTS = {"http": 80, "https": 443}
 
 
-def read_template(
-    value: Mapping[str, Any], release: Release = RELEASED
-) -> ateapi_pb2.ActorTemplate | list[SchemaViolation]:
+def read_template(value: Mapping[str, Any]) -> ateapi_v1_pb2.ActorTemplate | list[SchemaViolation]:
     """Parse an ActorTemplate, or return all validation errors."""
     if isinstance(value, Mapping) and "spec" in value:
-        return [_kubernetes_object_error(value)]
-    return _read(value, ateapi_pb2.ActorTemplate(), release)
+        message = "this is a Kubernetes object, not an `ateapi` resource"
+        return [SchemaViolation(("spec",), message, "render the project with target `ateapi/v1`")]
+    return _read(value, ateapi_v1_pb2.ActorTemplate())
 
 
-def read_rules(value: Sequence[Any]) -> ateapi_pb2.EgressPolicyTemplate | list[SchemaViolation]:
+def read_rules(value: Sequence[Any]) -> ateapi_v1_pb2.EgressPolicyTemplate | list[SchemaViolation]:
     """Parse a list of egress rules, or return all validation errors.
 
     Error paths are relative to the list, such as `[0].https.hostnames[1]`.
     """
-    read = _read({"rules": value}, ateapi_pb2.EgressPolicyTemplate(), RELEASED)
+    read = _read({"rules": value}, ateapi_v1_pb2.EgressPolicyTemplate())
     if isinstance(read, list):
         return [dataclasses.replace(violation, field=violation.field[1:]) for violation in read]
     return read
 
 
-def _read(value: Mapping[str, Any], message: _Read, release: Release) -> _Read | list[SchemaViolation]:
-    if violations := list(check_shape(value, cast("Descriptor", message.DESCRIPTOR), release)):
+def _read(value: Mapping[str, Any], message: _Read) -> _Read | list[SchemaViolation]:
+    if violations := list(check_shape(value, cast("Descriptor", message.DESCRIPTOR))):
         return violations
     json_format.ParseDict(_to_builtin_types(value), message)
-    return list(check_limits(message, release)) or message
-
-
-def _kubernetes_object_error(value: Mapping[str, Any]) -> SchemaViolation:
-    """Build the error for a file that holds a Kubernetes object instead of a Substrate gRPC message.
-
-    For a Substrate custom resource, the message names the CRD version: June 2026 if the spec has
-    `pauseImage`, and August 2026 otherwise.
-    """
-    kind, spec = "a Kubernetes object", value["spec"]
-    if str(value.get("apiVersion")).startswith("ate.dev/") and isinstance(spec, Mapping):
-        kind = f"the custom resource of {'June' if 'pauseImage' in spec else 'August'} 2026"
-    return SchemaViolation(
-        ("spec",),
-        f"this is {kind}, not an `ateapi` resource",
-        "render the project with target `ateapi/v1`",
-    )
+    return list(check_limits(message)) or message
 
 
 def _to_builtin_types(value: Any) -> Any:
@@ -97,9 +81,7 @@ def _to_builtin_types(value: Any) -> Any:
     return [_to_builtin_types(inner) for inner in value] if isinstance(value, list | tuple) else value
 
 
-def check_shape(
-    value: object, message: Descriptor, release: Release, path: FieldPath = ()
-) -> Iterator[SchemaViolation]:
+def check_shape(value: object, message: Descriptor, path: FieldPath = ()) -> Iterator[SchemaViolation]:
     """Report unknown fields and values of the wrong type."""
     if message.full_name == _TIME:
         yield from _check_timestamp(value, path)
@@ -109,24 +91,18 @@ def check_shape(
         fields = {field.json_name: field for field in message.fields}
         for key, inner in value.items():
             known = fields.get(key) if isinstance(key, str) else None
-            if known is None or f"{message.name}.{key}" in release.obsolete:
-                yield _unknown_field(key, message, release, path)
+            if known is None:
+                yield _unknown_field(key, message, path)
             else:
-                yield from _check_field_shape(inner, known, release, (*path, key))
+                yield from _check_field_shape(inner, known, (*path, key))
 
 
-def _unknown_field(key: object, message: Descriptor, release: Release, path: FieldPath) -> SchemaViolation:
+def _unknown_field(key: object, message: Descriptor, path: FieldPath) -> SchemaViolation:
     if not isinstance(key, str) or not is_safe_field_name(key):
         return SchemaViolation(path, f"invalid field name in `{message.name}`", "remove it")
     at = (*path, key)
     name = _WORD_BREAK.sub(lambda letter: letter[1].upper(), key)
-    if former := release.obsolete.get(f"{message.name}.{name}"):
-        return SchemaViolation(at, f"unknown field `{key}` in `{message.name}`: {former[0]}", former[1])
-    current = [
-        field.json_name
-        for field in message.fields
-        if f"{message.name}.{field.json_name}" not in release.obsolete
-    ]
+    current = [field.json_name for field in message.fields]
     if name in current:
         return SchemaViolation(at, f"`{key}` must be written in camelCase", f"write `{name}`")
     near = suggest_field(key, current)
@@ -134,28 +110,26 @@ def _unknown_field(key: object, message: Descriptor, release: Release, path: Fie
     return SchemaViolation(at, f"unknown field `{key}` in `{message.name}`", hint)
 
 
-def _check_field_shape(
-    value: object, field: FieldDescriptor, release: Release, path: FieldPath
-) -> Iterator[SchemaViolation]:
+def _check_field_shape(value: object, field: FieldDescriptor, path: FieldPath) -> Iterator[SchemaViolation]:
     if field.message_type and field.message_type.GetOptions().map_entry:
         yield from _check_map(value, path)
     elif not field.is_repeated:
-        yield from _check_value_type(value, field, release, path)
+        yield from _check_value_type(value, field, path)
     elif not isinstance(value, list | tuple):
         yield _wrong_type(value, path, "a list")
-    elif violations := list(_check_list_length(value, field, release, path)):
+    elif violations := list(_check_list_length(value, field, path)):
         yield from violations
     else:
         for index, inner in enumerate(value):
-            yield from _check_value_type(inner, field, release, (*path, index))
+            yield from _check_value_type(inner, field, (*path, index))
 
 
 def _check_list_length(
-    value: Sequence[object], field: FieldDescriptor, release: Release, path: FieldPath
+    value: Sequence[object], field: FieldDescriptor, path: FieldPath
 ) -> Iterator[SchemaViolation]:
     """Reject an oversized list early, to avoid reporting an error for every item."""
     message = cast("Descriptor", field.containing_type)
-    rule = release.rules.get(f"{message.name}.{field.json_name}", UNCONSTRAINED)
+    rule = RULES.get(f"{message.name}.{field.json_name}", UNCONSTRAINED)
     if value:
         yield from check_count(len(value), rule, path)
 
@@ -167,11 +141,9 @@ def _check_map(value: object, path: FieldPath) -> Iterator[SchemaViolation]:
         yield SchemaViolation(path, "keys and values must be strings", "quote them")
 
 
-def _check_value_type(
-    value: object, field: FieldDescriptor, release: Release, path: FieldPath
-) -> Iterator[SchemaViolation]:
+def _check_value_type(value: object, field: FieldDescriptor, path: FieldPath) -> Iterator[SchemaViolation]:
     if field.message_type:
-        yield from check_shape(value, field.message_type, release, path)
+        yield from check_shape(value, field.message_type, path)
     elif field.enum_type:
         yield from _check_enum(value, field.enum_type, path)
     elif not _TYPE_CHECKS[field.type](value):
@@ -227,37 +199,37 @@ _TYPE_CHECKS: Final = {
 """Predicates keyed by `google.protobuf.FieldDescriptorProto.Type`."""
 
 
-def check_limits(message: Message, release: Release, path: FieldPath = ()) -> Iterator[SchemaViolation]:
+def check_limits(message: Message, rules: Rules = RULES, path: FieldPath = ()) -> Iterator[SchemaViolation]:
     """Report missing fields and invalid values in a protobuf message and the messages nested in it."""
     for field in cast("Descriptor", message.DESCRIPTOR).fields:
-        yield from _check_field_limits(message, field, release, (*path, field.json_name))
+        yield from _check_field_limits(message, field, rules, (*path, field.json_name))
     yield from _check_cross_field(message, path)
 
 
 def _check_field_limits(
-    message: Message, field: FieldDescriptor, release: Release, path: FieldPath
+    message: Message, field: FieldDescriptor, rules: Rules, path: FieldPath
 ) -> Iterator[SchemaViolation]:
-    rule = release.rules.get(f"{message.DESCRIPTOR.name}.{field.json_name}", UNCONSTRAINED)
+    rule = rules.get(f"{message.DESCRIPTOR.name}.{field.json_name}", UNCONSTRAINED)
     value = getattr(message, field.name)
     if field.is_repeated:
-        yield from _check_list(value, field, rule, release, path)
+        yield from _check_list(value, field, rule, rules, path)
     elif not (message.HasField(field.name) if field.has_presence else value):
         if rule.required:
             yield SchemaViolation(path, f"`{field.json_name}` is required", f"set `{field.json_name}`")
     elif field.message_type:
-        yield from _check_nested(value, release, path)
+        yield from _check_nested(value, rules, path)
     else:
         yield from _check_value_limits(value, rule, path)
 
 
-def _check_nested(value: Message, release: Release, path: FieldPath) -> Iterator[SchemaViolation]:
+def _check_nested(value: Message, rules: Rules, path: FieldPath) -> Iterator[SchemaViolation]:
     # The server sets the status and timestamps.
     if value.DESCRIPTOR.name not in ("ActorTemplateStatus", "Timestamp"):
-        yield from check_limits(value, release, path)
+        yield from check_limits(value, rules, path)
 
 
 def _check_list(
-    value: Any, field: FieldDescriptor, rule: FieldRule, release: Release, path: FieldPath
+    value: Any, field: FieldDescriptor, rule: FieldRule, rules: Rules, path: FieldPath
 ) -> Iterator[SchemaViolation]:
     if violations := list(check_count(len(value), rule, path)):
         yield from violations
@@ -267,7 +239,7 @@ def _check_list(
         for index, item in enumerate(value):
             at = (*path, index)
             yield from (
-                check_limits(item, release, at) if field.message_type else _check_value_limits(item, rule, at)
+                check_limits(item, rules, at) if field.message_type else _check_value_limits(item, rule, at)
             )
         if rule.unique is not None:
             yield from _check_unique(value, rule.unique, path)

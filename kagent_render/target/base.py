@@ -9,13 +9,12 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 from functools import cached_property
-from typing import Any, Final, Protocol
+from typing import Any, Final, NamedTuple, Protocol
 
 from kagent_render.api.credentials import looks_like_credential
 from kagent_render.api.hub import AgentTemplate, Harness
 from kagent_render.api.syntax import is_dns_subdomain
 from kagent_render.compile.env import EnvVar, Provenance
-from kagent_render.compile.policy import Policy
 from kagent_render.diagnostics.model import Diagnostic, FieldPath, format_field
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.json import canonical_json
@@ -45,6 +44,16 @@ class Setting(StrEnum):
     IMAGE = "image"
     WORKER_POOL = "worker pool"
     SNAPSHOT_LOCATION = "snapshot location"
+    COMMAND = "command"
+    ARGS = "argument"
+    RESOURCES = "resource limits"
+
+
+class SettingProblem(NamedTuple):
+    """Why a target rejects a value, and how to correct it."""
+
+    message: str
+    hint: str
 
 
 class Target(Protocol):
@@ -69,9 +78,8 @@ class Target(Protocol):
     RESERVED: Mapping[str, str]
     """Additional variables that a Harness cannot set, each with an explanation."""
 
-    def variables(self, policy: Policy) -> tuple[EnvVar, ...]:
-        """Return the environment variables that this target adds to every container."""
-        ...
+    VARIABLES: tuple[EnvVar, ...]
+    """The environment variables that this target adds to every container."""
 
     def build_manifest(self, actor: ActorTemplate, *, protect: bool) -> BuiltManifest:
         """Build a boundary's manifest. `protect` prevents GitOps tools from pruning it."""
@@ -111,7 +119,7 @@ class Target(Protocol):
         """
         ...
 
-    def setting_problem(self, setting: Setting, text: str) -> str | None:
+    def setting_problem(self, setting: Setting, text: str) -> SettingProblem | None:
         """Explain why this target rejects a value for a setting such as the image, or return None."""
         ...
 
@@ -134,6 +142,11 @@ class ActorTemplate:
     pause_image: str
     worker_pool: str
     snapshot_location: str
+    command: tuple[str, ...]
+    args: tuple[str, ...]
+    worker_pool_namespace: str
+    cpu_millicores: int
+    memory_bytes: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -286,6 +299,13 @@ def _env_error(variable: EnvVar, reason: Reason, message: str, hint: str) -> Dia
     return document.diagnostic(
         reason, field, message, hint=hint, sensitive=not _SENSITIVE_FIELDS.isdisjoint(field)
     )
+
+
+def argument_problem(setting: Setting, text: str) -> SettingProblem | None:
+    """Reject an item of a command line that cannot be written to a manifest or passed to a process."""
+    if setting in (Setting.COMMAND, Setting.ARGS) and _FORBIDDEN_CHARACTER.search(text):
+        return SettingProblem(f"the {setting} contains a control character", "remove the character")
+    return None
 
 
 def flux_annotations(texts: Iterable[str]) -> dict[str, str]:

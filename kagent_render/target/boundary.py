@@ -22,10 +22,14 @@ from kagent_render.compile.env import EnvVar
 from kagent_render.compile.placeholders import check_placeholders
 from kagent_render.compile.policy import Policy
 from kagent_render.compile.requirements import check_requirements
-from kagent_render.diagnostics.model import Diagnostic
+from kagent_render.diagnostics.model import Diagnostic, Severity
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.target import ate_v1alpha1
 from kagent_render.target.base import base_name
 from kagent_render.target.registry import get_target
+
+RUNTIME_PROGRAM = "/opt/kagent-runtime/bin/kagent-runtime"
+"""The path of kagent-runtime in this project's images. It is absolute, because an actor may have no PATH."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,6 +51,13 @@ class CompiledBoundary:
         return tuple(variable for variable in self.env if not isinstance(variable.value, str))
 
 
+def container_command(bundle: Bundle) -> tuple[str, ...]:
+    """Return the Harness's command, else kagent-runtime's. For other runtimes, the default is empty."""
+    if bundle.harness.command or (not bundle.on_kagent_runtime and bundle.harness.variant == "python"):
+        return bundle.harness.command
+    return (RUNTIME_PROGRAM,)
+
+
 def compile_boundary(
     bundle: Bundle, record: CapabilityRecord, policy: Policy
 ) -> tuple[CompiledBoundary, list[Diagnostic]]:
@@ -58,7 +69,7 @@ def compile_boundary(
     target = get_target(policy.target)
     fixed = (
         *fixed_variables(name, bundle.namespace, policy, tools=bool(bundle.dedicated)),
-        *target.variables(policy),
+        *target.VARIABLES,
     )
     env = (*order_environment(output.env, harness_env, fixed), *output.documents)
     bindings, gateway_diagnostics = (
@@ -71,9 +82,32 @@ def compile_boundary(
         *check_harness_env(output.env, harness_env, adapter, target.RESERVED),
         *check_collisions(output.models, frozenset(variable.name for variable in harness_env)),
         *_check_skills(bundle),
+        *(_check_v1alpha1_command(bundle, record) if policy.target == ate_v1alpha1.TARGET else ()),
         *gateway_diagnostics,
     ]
     return CompiledBoundary(bundle, output, env, bindings), diagnostics
+
+
+def _check_v1alpha1_command(bundle: Bundle, record: CapabilityRecord) -> Iterator[Diagnostic]:
+    """Report a command line that is missing or too long for the single `command` field of this target."""
+    command, harness = container_command(bundle), bundle.harness
+    if not command:
+        yield harness.document.diagnostic(
+            Reason.INVALID_SPEC,
+            ("spec", "workload", "command"),
+            f"{record.runtime_name} needs a command, because `{ate_v1alpha1.TARGET}` ignores the image's"
+            " entrypoint",
+            hint="set `spec.workload.command` to the absolute path of the runtime's program",
+            severity=Severity.WARNING,
+        )
+    elif (count := len(command) + len(harness.args)) > ate_v1alpha1.MAX_COMMAND:
+        yield harness.document.diagnostic(
+            Reason.INVALID_SPEC,
+            ("spec", "workload", "args"),
+            f"the command and its arguments have {count} items, but `{ate_v1alpha1.TARGET}` allows"
+            f" {ate_v1alpha1.MAX_COMMAND}",
+            hint="pass fewer arguments",
+        )
 
 
 def _bind_and_check_egress(

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:5510e7a7518e0e27928c05b17123c917f057698db2686e16cf8060af2ccefd3a
+  revision: sha256:f0c0a69d932fb0162ffd6275e5a1fcc8c441f9660ea086eb79bcf33d9cd35a94
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -101,7 +101,7 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: incident-researcher-python-runtime-4e2e80835ead
-    specDigest: sha256:79d6d89db6125ec9d15f9ba7f6ef4eb7daba4d2fb3a4a2637e164f7b130a8384
-    manifest: actortemplates/incident-researcher-python-runtime-4e2e80835ead.yaml
+    actorTemplate: incident-researcher-python-runtime-3eec6fb99179
+    specDigest: sha256:61a8b71b211fcfab9cb97711ed56f10f48c24c3d71588bdcfda494ca0d01d2a5
+    manifest: actortemplates/incident-researcher-python-runtime-3eec6fb99179.yaml
   retained: []

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:0f2445d6f03c1e5c354746de25e1203f80449ff747ffc968c0c3f884f9c49e93
+  revision: sha256:dc0ad10ee5150cfc53f2e7f7c31a2aa5aaf2a654ff07ff2568c6b599f978befb
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -101,7 +101,7 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: incident-reviewer-python-runtime-86c5492f96fd
-    specDigest: sha256:d5c01bc11918c06eae16939712d025431624de96c5f5135e8e8ad7fcbb0d9cce
-    manifest: actortemplates/incident-reviewer-python-runtime-86c5492f96fd.yaml
+    actorTemplate: incident-reviewer-python-runtime-cfcb7d1d1d82
+    specDigest: sha256:0af846d99d114a51522b2d1f1907b94f703a54f8f941d92b4592f3f22bdb7811
+    manifest: actortemplates/incident-reviewer-python-runtime-cfcb7d1d1d82.yaml
   retained: []

@@ -15,6 +15,6 @@ configMapGenerator:
       argocd.argoproj.io/sync-options: ServerSideApply=true
       render.kagent.dev/pair: agent-team/python-runtime/incident-coordinator
   files:
-  - actortemplates/incident-coordinator-python-runtime-ac1ade1761cd.yaml
-  - actortemplates/incident-coordinator-python-runtime-reviewer-d145266c8d61.yaml
+  - actortemplates/incident-coordinator-python-runtime-02a12ed6159f.yaml
+  - actortemplates/incident-coordinator-python-runtime-reviewer-f3adc8d9de54.yaml
   - revision.lock.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:962061f9ffdb1a48acc075b439a23c827fce069f6e7181a8f6df21016ee284e4
+  revision: sha256:c190ad06f3ba87f7bb899844e683b0df2785382fb7d99e0e33730741b1cb7a5f
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -118,6 +118,22 @@ spec:
   - apiVersion: render.kagent.dev/v1alpha1
     kind: RenderConfig
     name: kagent-render
+    key: spec.substrate.previewGates
+    digest: sha256:506f192817afe27616789d38832f1247b439b6b9602b6b8f871d5807993112fb
+    usedBy:
+    - ""
+    - reviewer
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.resources
+    digest: sha256:9df94852e5ab0d1e0d9a3703249e64f2a25150c4470d688f05c81cf898e2d2ad
+    usedBy:
+    - ""
+    - reviewer
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
     key: spec.substrate.snapshotLocation
     digest: sha256:2c9516f45f2602edbb835066f47bfdef3da03848ac46b1eb5b340a19d5767699
     usedBy:
@@ -134,8 +150,16 @@ spec:
   - apiVersion: render.kagent.dev/v1alpha1
     kind: RenderConfig
     name: kagent-render
+    key: spec.substrate.workerPoolNamespace
+    digest: sha256:74234e98afe7498fb5daf1f36ac2d78acc339464f950703b8c019892f982b90b
+    usedBy:
+    - ""
+    - reviewer
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
     key: spec.tools.url
-    digest: sha256:08abb32d04d567c112b05d356727080efeaaad5c8d532a6202cbb4ed2a2bbcdd
+    digest: sha256:5bddde7cadc491e48195c7e012babf5244d1030666f8231631d8589bade3d1b5
     usedBy:
     - ""
   artifacts:
@@ -173,7 +197,7 @@ spec:
   - boundary: ""
     origins:
     - https://api.openai.com:443
-    - https://kagent-apply.kagent:8085
+    - https://kagent-apply.kagent.svc.cluster.local:8085
     rules:
     - https:
         hostnames:
@@ -188,7 +212,7 @@ spec:
             credentialUri: ate-secret://k8s.io/default/agent-team/model-credentials/token
     - https:
         hostnames:
-        - kagent-apply.kagent
+        - kagent-apply.kagent.svc.cluster.local
         ports:
           numbers:
           - 8085
@@ -227,9 +251,9 @@ spec:
     - outputModalities=text
     - privateDedicatedTools
     - skills
-    actorTemplate: incident-coordinator-python-runtime-ac1ade1761cd
-    specDigest: sha256:438b54925928d5420f91699d0c19c0dc033e562ff2f9f0cd99e0b98a96e37a99
-    manifest: actortemplates/incident-coordinator-python-runtime-ac1ade1761cd.yaml
+    actorTemplate: incident-coordinator-python-runtime-02a12ed6159f
+    specDigest: sha256:ad3f7e46f2305620a536e8d4a8e48eb6400a9eccb951cca7eb30681a6de9632f
+    manifest: actortemplates/incident-coordinator-python-runtime-02a12ed6159f.yaml
   - path: reviewer
     adapter:
       name: python
@@ -238,7 +262,7 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: incident-coordinator-python-runtime-reviewer-d145266c8d61
-    specDigest: sha256:41b880fc9aa6957d6e6bc91b41cd94b50f44fd381496da426576177af5c3ff0f
-    manifest: actortemplates/incident-coordinator-python-runtime-reviewer-d145266c8d61.yaml
+    actorTemplate: incident-coordinator-python-runtime-reviewer-f3adc8d9de54
+    specDigest: sha256:3e53d76bda95538730f837fc16fddd5d8c6b78e919ad55d660aefb3a1c02fa0b
+    manifest: actortemplates/incident-coordinator-python-runtime-reviewer-f3adc8d9de54.yaml
   retained: []

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:e842232874098bef64d72f781598ca9abf2d3f7cd6fe4d238ac4ad616e5cf632
+  revision: sha256:1a650ea1f35c8ad459e4772c5583fa0280c57a3526e22edb8a0761e2bed34e79
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -60,6 +60,20 @@ spec:
   - apiVersion: render.kagent.dev/v1alpha1
     kind: RenderConfig
     name: kagent-render
+    key: spec.substrate.previewGates
+    digest: sha256:506f192817afe27616789d38832f1247b439b6b9602b6b8f871d5807993112fb
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.resources
+    digest: sha256:9df94852e5ab0d1e0d9a3703249e64f2a25150c4470d688f05c81cf898e2d2ad
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
     key: spec.substrate.snapshotLocation
     digest: sha256:2c9516f45f2602edbb835066f47bfdef3da03848ac46b1eb5b340a19d5767699
     usedBy:
@@ -69,6 +83,13 @@ spec:
     name: kagent-render
     key: spec.substrate.workerPool
     digest: sha256:3e6d29dd1ef16d4d5c22fbb3a2c732240bc52386f2b674f925466b9e70d8b6da
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.workerPoolNamespace
+    digest: sha256:74234e98afe7498fb5daf1f36ac2d78acc339464f950703b8c019892f982b90b
     usedBy:
     - ""
   artifacts: []
@@ -110,7 +131,7 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: incident-researcher-python-runtime-5d106275c5ff
-    specDigest: sha256:0d11942bd0e47648138ca4064c78b42b52ce8a80e0c6fa96a2c436a069905235
-    manifest: actortemplates/incident-researcher-python-runtime-5d106275c5ff.yaml
+    actorTemplate: incident-researcher-python-runtime-a43dff0fb851
+    specDigest: sha256:e4b9df2a27098ae109bc00723f65388223097819f1d870616c6f9b4942e5a8f4
+    manifest: actortemplates/incident-researcher-python-runtime-a43dff0fb851.yaml
   retained: []

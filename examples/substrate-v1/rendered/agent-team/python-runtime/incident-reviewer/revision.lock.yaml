@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:9c72d1be0b09df80ecb28613d90e408254673f4827a0e6c497428b168ad3405c
+  revision: sha256:18a459cae78c1c2fdfa56ad00727c7102c8cae883dfc128354d8d5cd45a19d84
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -60,6 +60,20 @@ spec:
   - apiVersion: render.kagent.dev/v1alpha1
     kind: RenderConfig
     name: kagent-render
+    key: spec.substrate.previewGates
+    digest: sha256:506f192817afe27616789d38832f1247b439b6b9602b6b8f871d5807993112fb
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.resources
+    digest: sha256:9df94852e5ab0d1e0d9a3703249e64f2a25150c4470d688f05c81cf898e2d2ad
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
     key: spec.substrate.snapshotLocation
     digest: sha256:2c9516f45f2602edbb835066f47bfdef3da03848ac46b1eb5b340a19d5767699
     usedBy:
@@ -69,6 +83,13 @@ spec:
     name: kagent-render
     key: spec.substrate.workerPool
     digest: sha256:3e6d29dd1ef16d4d5c22fbb3a2c732240bc52386f2b674f925466b9e70d8b6da
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.workerPoolNamespace
+    digest: sha256:74234e98afe7498fb5daf1f36ac2d78acc339464f950703b8c019892f982b90b
     usedBy:
     - ""
   artifacts: []
@@ -110,7 +131,7 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: incident-reviewer-python-runtime-3991221810f0
-    specDigest: sha256:712d614e7df0cf0fc143e0787fab92d3a568efecea74eb9fb7b317eebee3e092
-    manifest: actortemplates/incident-reviewer-python-runtime-3991221810f0.yaml
+    actorTemplate: incident-reviewer-python-runtime-1e2a13508931
+    specDigest: sha256:ed9756aafcfe31ae74c4fbf12731aa6b99125fc54b8cc4c91c76ef346d1afd8a
+    manifest: actortemplates/incident-reviewer-python-runtime-1e2a13508931.yaml
   retained: []

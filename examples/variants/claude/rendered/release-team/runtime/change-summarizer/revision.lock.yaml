@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:cd5d90b6cdc869b2988e5658039472399871ef3b7169947634a36fd11048df3e
+  revision: sha256:f86e0960b1ba96b53c3a73358fffd5031f074c64f3afe32c49386a44970ba8e9
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -116,7 +116,7 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=Anthropic
     - outputModalities=text
-    actorTemplate: change-summarizer-runtime-db875570dbf1
-    specDigest: sha256:b94bc567fc2e362382a03dd80f7c40745095f61f8e0cb9e92b3737002ddc9ef7
-    manifest: actortemplates/change-summarizer-runtime-db875570dbf1.yaml
+    actorTemplate: change-summarizer-runtime-6b954116a79a
+    specDigest: sha256:d910d1ceab4ab69b8a9bc4004fbea0b02bc1ad1aa974c1da296119bb6e815dfe
+    manifest: actortemplates/change-summarizer-runtime-6b954116a79a.yaml
   retained: []

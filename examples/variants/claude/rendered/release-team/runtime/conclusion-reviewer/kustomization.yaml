@@ -2,4 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/conclusion-reviewer-runtime-fe7faed1a6a4.yaml
+- actortemplates/conclusion-reviewer-runtime-b742d59e4f9c.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:1933a55a3e55753d51e9131b0e8d9b0ad4d589246b246c194968cbdf28c150c1
+  revision: sha256:9560e4d4b72d887d4ad5155e4c8e2260a33f129e67fe7feaa521af805b36b672
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -101,7 +101,7 @@ spec:
     - inputModalities=text
     - modelProviders=Anthropic
     - outputModalities=text
-    actorTemplate: conclusion-reviewer-runtime-fe7faed1a6a4
-    specDigest: sha256:e3c294aeeae1c858d32da4c62a038657b55f05c41252556ea9025aff14c8bfef
-    manifest: actortemplates/conclusion-reviewer-runtime-fe7faed1a6a4.yaml
+    actorTemplate: conclusion-reviewer-runtime-b742d59e4f9c
+    specDigest: sha256:d15c254b4432a892bb09bb5a74a851a0eb23cfa4536687f5bac6cf534b6d922b
+    manifest: actortemplates/conclusion-reviewer-runtime-b742d59e4f9c.yaml
   retained: []

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:bfc56f09434c1293f1081ac7062620b48c34c3a6988893886725b6906adafd07
+  revision: sha256:4e613423772d4200a59c3f50e1661443e9010d70096bd48868708fe55660ef26
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -203,9 +203,9 @@ spec:
     - nativeAgentTools
     - outputModalities=text
     - privateDedicatedTools
-    actorTemplate: release-manager-runtime-7e0795181c86
-    specDigest: sha256:cff1427b7b36dc13772532e6e40c5c2e50d859d2beca79bc0d8d25175200bf97
-    manifest: actortemplates/release-manager-runtime-7e0795181c86.yaml
+    actorTemplate: release-manager-runtime-a1df4961e7e9
+    specDigest: sha256:ce930f8011722795100a38323745ea565c7b8219f120c15b00a5ea10eeb7e2fc
+    manifest: actortemplates/release-manager-runtime-a1df4961e7e9.yaml
   - path: reviewer
     adapter:
       name: claude
@@ -214,7 +214,7 @@ spec:
     - inputModalities=text
     - modelProviders=Anthropic
     - outputModalities=text
-    actorTemplate: release-manager-runtime-reviewer-8aaa4d2773fe
-    specDigest: sha256:71a3c04c51c19c393eecbb0575eabb5c2a5e28eefef8d61f49e23395f4de2093
-    manifest: actortemplates/release-manager-runtime-reviewer-8aaa4d2773fe.yaml
+    actorTemplate: release-manager-runtime-reviewer-45c68654f1e6
+    specDigest: sha256:0575ac92dc7c5c46bef49457be60a006d29d5902614deac12cb2eeb122878c5d
+    manifest: actortemplates/release-manager-runtime-reviewer-45c68654f1e6.yaml
   retained: []

@@ -2,4 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/risk-assessor-runtime-be94922658a3.yaml
+- actortemplates/risk-assessor-runtime-4a3428fd90fd.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:c884d51cdee7bea86b09bbd2c99a87d0ab0445c89b1dfed983f44bfe9f81d615
+  revision: sha256:3255a73212cc04f1486393046e169cc7734150b4f177fd5ee884ab3ba4dd9956
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -116,7 +116,7 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=Anthropic
     - outputModalities=text
-    actorTemplate: risk-assessor-runtime-be94922658a3
-    specDigest: sha256:6329f8c70fc69acd89c15a8ad254f65d0ee95e0cb37515a90138e99f103d4790
-    manifest: actortemplates/risk-assessor-runtime-be94922658a3.yaml
+    actorTemplate: risk-assessor-runtime-4a3428fd90fd
+    specDigest: sha256:f48a1243f07b0ee52ad23333c2bbac86990e06e1675302325ebb2696e8076b7b
+    manifest: actortemplates/risk-assessor-runtime-4a3428fd90fd.yaml
   retained: []

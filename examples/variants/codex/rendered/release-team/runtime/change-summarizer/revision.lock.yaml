@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:4b88c2e3b21879b38b357e4f8de645ad49b4ead50b58331f432f56bc7348fb63
+  revision: sha256:cd0de8e3aacca9924d7229c1b80451083bb5def620b70ef5678643db0524aa13
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -116,7 +116,7 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: change-summarizer-runtime-2b59550e4a5f
-    specDigest: sha256:4d7c0d3676ec6788c997b7c06db7456465a800be3276f901d845ba45c4731ff5
-    manifest: actortemplates/change-summarizer-runtime-2b59550e4a5f.yaml
+    actorTemplate: change-summarizer-runtime-80b61ee19c8c
+    specDigest: sha256:97a38c65c3554add35ce56f763de94e302213251082251df01aabf5c44e27b4d
+    manifest: actortemplates/change-summarizer-runtime-80b61ee19c8c.yaml
   retained: []

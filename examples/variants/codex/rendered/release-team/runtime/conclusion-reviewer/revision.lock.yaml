@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:f48b9c1e5275daffac61cb041f3e5cac247dd1f94e4a698ca9671496556bb421
+  revision: sha256:1196d945fab43485cf1fc28a0bafb84bc957d1a7a4fed4a7fe6562b5683b0063
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -101,7 +101,7 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: conclusion-reviewer-runtime-781460646469
-    specDigest: sha256:019551ac753cd2de25334b496d9d45a436e41a8af07232c6ad5314f75ab53f58
-    manifest: actortemplates/conclusion-reviewer-runtime-781460646469.yaml
+    actorTemplate: conclusion-reviewer-runtime-2f4d3f791b5b
+    specDigest: sha256:457fd8e98004bfcfb928d7eb301a8e353d92c758b83117b88df1815c1c875115
+    manifest: actortemplates/conclusion-reviewer-runtime-2f4d3f791b5b.yaml
   retained: []

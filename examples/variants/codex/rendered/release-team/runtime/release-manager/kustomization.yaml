@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/release-manager-runtime-032cc8fe7524.yaml
-- actortemplates/release-manager-runtime-reviewer-44a54d250bbb.yaml
+- actortemplates/release-manager-runtime-e97569804143.yaml
+- actortemplates/release-manager-runtime-reviewer-c173d1aa1e81.yaml

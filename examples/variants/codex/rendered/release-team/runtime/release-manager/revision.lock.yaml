@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:b07cc821ff261f0840a61a6882bbaddf5bb01e8fe07112092fcfa2f4651fb9f9
+  revision: sha256:805206393f44895d1e6e68dba5f8e428ef7d0a5f5f304e109563cae073616f93
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -203,9 +203,9 @@ spec:
     - nativeAgentTools
     - outputModalities=text
     - privateDedicatedTools
-    actorTemplate: release-manager-runtime-032cc8fe7524
-    specDigest: sha256:899c6f3837175917f6dea50c005754b67244e7f62e9c33590361cac32048484e
-    manifest: actortemplates/release-manager-runtime-032cc8fe7524.yaml
+    actorTemplate: release-manager-runtime-e97569804143
+    specDigest: sha256:0ff739ef4f01e5b889fec49baf6b4c01f65cc4e7c1bffa3a391d8d91f81d18c9
+    manifest: actortemplates/release-manager-runtime-e97569804143.yaml
   - path: reviewer
     adapter:
       name: codex
@@ -214,7 +214,7 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: release-manager-runtime-reviewer-44a54d250bbb
-    specDigest: sha256:dc7835fab473d3d8c7fb3e238ad33b3f4db50a3205b668218aa623e4c490a344
-    manifest: actortemplates/release-manager-runtime-reviewer-44a54d250bbb.yaml
+    actorTemplate: release-manager-runtime-reviewer-c173d1aa1e81
+    specDigest: sha256:861480d77d652cd05f8c030da9a4cfea94e5aae6f3c750d427d850f82a584fd6
+    manifest: actortemplates/release-manager-runtime-reviewer-c173d1aa1e81.yaml
   retained: []

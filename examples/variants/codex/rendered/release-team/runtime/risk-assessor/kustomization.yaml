@@ -2,4 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/risk-assessor-runtime-383e70e358fb.yaml
+- actortemplates/risk-assessor-runtime-1dc378243381.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:cf77307321e1ef0ad0d1c816dcf6a95381587821a987f4959d29d41c6dc3060e
+  revision: sha256:9efb91fdbbdd9c7f728d701cae6e42261c100e2d22ecbb0b39cf4f2a50011401
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -116,7 +116,7 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: risk-assessor-runtime-383e70e358fb
-    specDigest: sha256:25d8c462cfdfa8c2d05468ef56d139ade556e68e3da57b803f02978d7bcd9b77
-    manifest: actortemplates/risk-assessor-runtime-383e70e358fb.yaml
+    actorTemplate: risk-assessor-runtime-1dc378243381
+    specDigest: sha256:c8724330188245a046b76434b3ff1e00a21fdfabc112feee50eac4659a46116a
+    manifest: actortemplates/risk-assessor-runtime-1dc378243381.yaml
   retained: []

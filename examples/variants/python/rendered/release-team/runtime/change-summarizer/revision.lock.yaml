@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:7cd966107ca03dca2c3cac521ca8a92983680c9f743590a40b103a5796bef895
+  revision: sha256:add177d125780b5a5eae9981f286801ca811f2beca81839c4d503da36ebb9954
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -114,7 +114,7 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: change-summarizer-runtime-4dba5ebe2bae
-    specDigest: sha256:be0241fc41691263bac5f49ed45e01d88c39b9c8827d478e6604b3447e88f64c
-    manifest: actortemplates/change-summarizer-runtime-4dba5ebe2bae.yaml
+    actorTemplate: change-summarizer-runtime-5e8052be76ee
+    specDigest: sha256:fea6049b7e4bbb542900805ac6cf0ae33bbe19782adfe34f9587946dd8bbcbb6
+    manifest: actortemplates/change-summarizer-runtime-5e8052be76ee.yaml
   retained: []

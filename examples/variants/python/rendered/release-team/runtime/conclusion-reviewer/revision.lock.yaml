@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:3de983a289d28b34348b2d0af5837434bf156fee561bd3c1e1a8dabb8b2d4a8d
+  revision: sha256:2491208cd7e285f6de926db9fb1159158599f4357e31572b81c534ecf424e2ab
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -99,7 +99,7 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: conclusion-reviewer-runtime-e76bdbb8e1d8
-    specDigest: sha256:82a026573cabdd758a4cf676f7ce08eec5c75524e4e14768fb91f45d8423b742
-    manifest: actortemplates/conclusion-reviewer-runtime-e76bdbb8e1d8.yaml
+    actorTemplate: conclusion-reviewer-runtime-dd5f14a00340
+    specDigest: sha256:6b576020fe947733752dd53cbb990516829d995bf8f3af0453027232fe96f21a
+    manifest: actortemplates/conclusion-reviewer-runtime-dd5f14a00340.yaml
   retained: []

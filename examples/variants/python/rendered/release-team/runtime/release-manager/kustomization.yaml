@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/release-manager-runtime-cfaf48ccb4b4.yaml
-- actortemplates/release-manager-runtime-reviewer-b425345e7655.yaml
+- actortemplates/release-manager-runtime-8f3e2c76d039.yaml
+- actortemplates/release-manager-runtime-reviewer-12937254423a.yaml

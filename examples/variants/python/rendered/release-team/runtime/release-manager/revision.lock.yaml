@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:c0b1e297bb2737961ec2b7575d5d8522189dfa8edb5fe2604258afd93c25ed1d
+  revision: sha256:4c72bc3fc5b2ce0a46cd016367dd2a4f3ba20c5dc5068338f02cb84ad45b9902
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -199,9 +199,9 @@ spec:
     - nativeAgentTools
     - outputModalities=text
     - privateDedicatedTools
-    actorTemplate: release-manager-runtime-cfaf48ccb4b4
-    specDigest: sha256:bd9bc286ad727d68c5431262dbf3672542e43a47b45a1135d964213b0e82a3ad
-    manifest: actortemplates/release-manager-runtime-cfaf48ccb4b4.yaml
+    actorTemplate: release-manager-runtime-8f3e2c76d039
+    specDigest: sha256:8e445522d94b941f32c2056ff6ccc4dd2f37341cd295b5e472ec99ea6a9d7d3d
+    manifest: actortemplates/release-manager-runtime-8f3e2c76d039.yaml
   - path: reviewer
     adapter:
       name: python
@@ -210,7 +210,7 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: release-manager-runtime-reviewer-b425345e7655
-    specDigest: sha256:262fb47d4d4becc8073e854b6f209a5f7ba9c1888f005a84ea14a2ef8403ace4
-    manifest: actortemplates/release-manager-runtime-reviewer-b425345e7655.yaml
+    actorTemplate: release-manager-runtime-reviewer-12937254423a
+    specDigest: sha256:6e5b2e4881ba8cc25c60445fdf3ca3cb448deb8c57e17bbd5b7940b1b0558b6d
+    manifest: actortemplates/release-manager-runtime-reviewer-12937254423a.yaml
   retained: []

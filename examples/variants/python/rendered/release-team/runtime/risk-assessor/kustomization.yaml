@@ -2,4 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/risk-assessor-runtime-3c1db10fa268.yaml
+- actortemplates/risk-assessor-runtime-485f76357f4d.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:f1727949866a50e19d87259f7a7f44ecf2ac9762a6f72697325c1fca564afd59
+  revision: sha256:636e1528c9f6fa42731c5eae859221bbf2671304389c83ee3ff8f2e1e1a33dc3
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -114,7 +114,7 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: risk-assessor-runtime-3c1db10fa268
-    specDigest: sha256:a76ea44d00035cd626391c9691957e82620ef3dd3d9acd643ef59304a09e2f39
-    manifest: actortemplates/risk-assessor-runtime-3c1db10fa268.yaml
+    actorTemplate: risk-assessor-runtime-485f76357f4d
+    specDigest: sha256:4d5b445be4ae84d55b066accadb86cbbfb4d96b358b441010d34264d4786febd
+    manifest: actortemplates/risk-assessor-runtime-485f76357f4d.yaml
   retained: []

@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/incident-coordinator-python-runtime-0dd58d4fa043.yaml
-- actortemplates/incident-coordinator-python-runtime-reviewer-2cfc9cdefd6a.yaml
+- actortemplates/incident-coordinator-python-runtime-e77c8d2f991e.yaml
+- actortemplates/incident-coordinator-python-runtime-reviewer-4b062893f12f.yaml

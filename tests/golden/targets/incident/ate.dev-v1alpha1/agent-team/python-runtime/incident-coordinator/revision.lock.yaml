@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:b18a93c925345561f826102eb3f117f2e2a9a872acd434540bd91884b7c9008d
+  revision: sha256:a26eb56230d138ad6c5bdbe655252417e349963fa8b5a4dbd58fc12959f9e4c3
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -197,9 +197,9 @@ spec:
     - outputModalities=text
     - privateDedicatedTools
     - skills
-    actorTemplate: incident-coordinator-python-runtime-0dd58d4fa043
-    specDigest: sha256:3931a16b270683d3ec97541f91be92159ca907b7bcf465691d898b3ac72a978c
-    manifest: actortemplates/incident-coordinator-python-runtime-0dd58d4fa043.yaml
+    actorTemplate: incident-coordinator-python-runtime-e77c8d2f991e
+    specDigest: sha256:156a51c5e170ccacc534d48dc3d3bebf2b70b9ba7e3e470ba0ff287676ebcaba
+    manifest: actortemplates/incident-coordinator-python-runtime-e77c8d2f991e.yaml
   - path: reviewer
     adapter:
       name: python
@@ -208,7 +208,7 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: incident-coordinator-python-runtime-reviewer-2cfc9cdefd6a
-    specDigest: sha256:e6bcea32a21c20a97a09625c8c7d2bdcf65034d883b178e3f1b8d4ea21bcfeff
-    manifest: actortemplates/incident-coordinator-python-runtime-reviewer-2cfc9cdefd6a.yaml
+    actorTemplate: incident-coordinator-python-runtime-reviewer-4b062893f12f
+    specDigest: sha256:638c209bedf0b3c6bd269139127297665d28be8baee72be9f3654a7cc33c5356
+    manifest: actortemplates/incident-coordinator-python-runtime-reviewer-4b062893f12f.yaml
   retained: []

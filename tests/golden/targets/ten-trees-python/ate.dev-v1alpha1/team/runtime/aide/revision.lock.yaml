@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:811c270823cfaa447dff8d396277d6749dd7a99039f06b703ba690a1afc8d570
+  revision: sha256:85794742825a4d1ea42bdf0cd244dcc2fcbef3ae4e7e083ceb3b23638dd8255f
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -149,9 +149,9 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: aide-runtime-fcf8eff2d753
-    specDigest: sha256:b34f659e83affa9ca8067470d7bfc5198edddc6b514fa787b569deef08ba3f01
-    manifest: actortemplates/aide-runtime-fcf8eff2d753.yaml
+    actorTemplate: aide-runtime-0c5f3358ccfc
+    specDigest: sha256:cfa6c7e6afa92d75f3e0badeba701ff855e7c78e78aed05c8b42da56066df338
+    manifest: actortemplates/aide-runtime-0c5f3358ccfc.yaml
   - path: judge
     adapter:
       name: python
@@ -162,7 +162,7 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: aide-runtime-judge-4620e74c8f0c
-    specDigest: sha256:deb4144da4fbdb62d1e100b217248430e16eb5bb1684f83b55f3fe30b5594134
-    manifest: actortemplates/aide-runtime-judge-4620e74c8f0c.yaml
+    actorTemplate: aide-runtime-judge-929994662582
+    specDigest: sha256:172a22be672ecfed25c151c4784a1360d0a17e6e45fedcce23df0cb6b7062f3a
+    manifest: actortemplates/aide-runtime-judge-929994662582.yaml
   retained: []

@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/caller-runtime-6620f9a702d7.yaml
-- actortemplates/caller-runtime-judge-0abe65c53e00.yaml
+- actortemplates/caller-runtime-50d6611c3d8e.yaml
+- actortemplates/caller-runtime-judge-4c5db01b200c.yaml

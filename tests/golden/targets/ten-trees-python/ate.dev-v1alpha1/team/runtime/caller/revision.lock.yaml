@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:d6990dbd1c082b4e421965966a7cd6528028f181f3c65bbdefc7f8ce48a863ec
+  revision: sha256:a3583634c9af2acbad67e1318eccafee4c6c62f0dd1d384e835434b59484148d
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -149,9 +149,9 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: caller-runtime-6620f9a702d7
-    specDigest: sha256:e180aaaa91772503ab4a886213eb6030b32e8d5089f26626e77deb74e8622d21
-    manifest: actortemplates/caller-runtime-6620f9a702d7.yaml
+    actorTemplate: caller-runtime-50d6611c3d8e
+    specDigest: sha256:69bb517d81a33be836c732460377b6bdf912dfffce05bb05a50367cb383760e3
+    manifest: actortemplates/caller-runtime-50d6611c3d8e.yaml
   - path: judge
     adapter:
       name: python
@@ -162,7 +162,7 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: caller-runtime-judge-0abe65c53e00
-    specDigest: sha256:6d00c7288ff0ee567e7d9be666481993a8ac292f825d463b4d5322cbcddf59f5
-    manifest: actortemplates/caller-runtime-judge-0abe65c53e00.yaml
+    actorTemplate: caller-runtime-judge-4c5db01b200c
+    specDigest: sha256:8e0f24d4c32dd79aacfa38f0648e85efc35a72579f9fad710471d6132755a868
+    manifest: actortemplates/caller-runtime-judge-4c5db01b200c.yaml
   retained: []

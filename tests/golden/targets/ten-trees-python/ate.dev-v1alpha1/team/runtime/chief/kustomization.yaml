@@ -2,6 +2,6 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/chief-runtime-7e6b12e5b68f.yaml
-- actortemplates/chief-runtime-aide-judge-0f7bb3d0683d.yaml
-- actortemplates/chief-runtime-team-d8a05c6e36a8.yaml
+- actortemplates/chief-runtime-4813b202acae.yaml
+- actortemplates/chief-runtime-aide-judge-17dd90f61214.yaml
+- actortemplates/chief-runtime-team-8af0e0eb74d8.yaml

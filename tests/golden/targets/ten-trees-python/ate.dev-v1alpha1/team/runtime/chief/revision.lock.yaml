@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:9298bc6c5bd787743cace497575f48d560efa711bc68cf6114c536bd1f77c8fc
+  revision: sha256:6b7527c2d30ab3ca5de9d27dd862911f756db1058d36a9efe84e4afb567e03aa
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -222,9 +222,9 @@ spec:
     - nativeAgentTools
     - outputModalities=text
     - privateDedicatedTools
-    actorTemplate: chief-runtime-7e6b12e5b68f
-    specDigest: sha256:1b52ac1722ebd8d34f07d93bf0e59087d7a118c10e6d918de21f63d5d8fbdf5e
-    manifest: actortemplates/chief-runtime-7e6b12e5b68f.yaml
+    actorTemplate: chief-runtime-4813b202acae
+    specDigest: sha256:1b6e8885eabce48e1f5038e6f4f0c61db557fad1ce0da95b5edf0f0c069b68ba
+    manifest: actortemplates/chief-runtime-4813b202acae.yaml
   - path: aide/judge
     adapter:
       name: python
@@ -235,9 +235,9 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: chief-runtime-aide-judge-0f7bb3d0683d
-    specDigest: sha256:b57bfebf3024e301f613c135ab27f2b468042e003c443a35b27b4cc3393f3f68
-    manifest: actortemplates/chief-runtime-aide-judge-0f7bb3d0683d.yaml
+    actorTemplate: chief-runtime-aide-judge-17dd90f61214
+    specDigest: sha256:a6df2ee0510e705c094967a9e307ab417d87aad4c2239737fc20fef7524384fa
+    manifest: actortemplates/chief-runtime-aide-judge-17dd90f61214.yaml
   - path: team
     adapter:
       name: python
@@ -251,7 +251,7 @@ spec:
     - modelProviders=OpenAI
     - nativeAgentTools
     - outputModalities=text
-    actorTemplate: chief-runtime-team-d8a05c6e36a8
-    specDigest: sha256:74f1d1d5856dbccfbbe32cc70735730b7ffeff0008a68734832b61028f6f022a
-    manifest: actortemplates/chief-runtime-team-d8a05c6e36a8.yaml
+    actorTemplate: chief-runtime-team-8af0e0eb74d8
+    specDigest: sha256:03da5d3831ddb204ed2797922e4b4e1764c24ab4ed6459d13fad03577741481f
+    manifest: actortemplates/chief-runtime-team-8af0e0eb74d8.yaml
   retained: []

@@ -2,4 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/crew-runtime-fb593705db94.yaml
+- actortemplates/crew-runtime-e774c357b0d4.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:5556d14afc538947052a5927549db83fcca820151be26a71211e0c5720d51ffb
+  revision: sha256:2efa2e806d1e087112fca77e63db8402552391839c9a4fd17dac9efc76b05f3f
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -132,7 +132,7 @@ spec:
     - modelProviders=OpenAI
     - nativeAgentTools
     - outputModalities=text
-    actorTemplate: crew-runtime-fb593705db94
-    specDigest: sha256:c660a2eeea2be010de051c6cf04acfb879a92d49b8b717b47729ce64c97f8c63
-    manifest: actortemplates/crew-runtime-fb593705db94.yaml
+    actorTemplate: crew-runtime-e774c357b0d4
+    specDigest: sha256:3c3a403fcca19a21458305b0ae2288928f1df8a2a560e140eb8eb912b4be7d16
+    manifest: actortemplates/crew-runtime-e774c357b0d4.yaml
   retained: []

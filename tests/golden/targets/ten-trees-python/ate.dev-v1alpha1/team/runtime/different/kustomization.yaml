@@ -2,4 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/different-runtime-787cbef69575.yaml
+- actortemplates/different-runtime-cdc344551748.yaml

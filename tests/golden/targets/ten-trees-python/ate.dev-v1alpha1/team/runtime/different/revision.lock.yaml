@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:00c40f46f499f748c0994fbc0b65cc2e361384401f160098b8ed223d9e45d610
+  revision: sha256:5bd683933042a6ef3fdb27d6b14102952993777dbc39d95f37f3c7efebcb526e
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -171,7 +171,7 @@ spec:
     - modelProviders=OpenAI
     - nativeAgentTools
     - outputModalities=text
-    actorTemplate: different-runtime-787cbef69575
-    specDigest: sha256:d41278f635906fd8e47dca7ffb81d57830d09244b65ed0062c0c6e991cfe12b7
-    manifest: actortemplates/different-runtime-787cbef69575.yaml
+    actorTemplate: different-runtime-cdc344551748
+    specDigest: sha256:ee958ecb1cb3f76f182c5c03946da88bf9720cb274af17f5d0a39ab1796865b0
+    manifest: actortemplates/different-runtime-cdc344551748.yaml
   retained: []

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:d16078657b82b2000e54325041af497e1e0d8447fa492c85283144cb9f4060e4
+  revision: sha256:d126698b65f8cb7e7109350b72bdfeba06f3d6c15270daa2c0641218bcc95108
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -122,7 +122,7 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: headers-runtime-003b9b1f1413
-    specDigest: sha256:70612a686bdd3d74360fa97533c824bd78ed89c1b978aea3678141cb902f9819
-    manifest: actortemplates/headers-runtime-003b9b1f1413.yaml
+    actorTemplate: headers-runtime-c94f03b290a0
+    specDigest: sha256:08a944f937bf1e973adb86bcc863839e30fcba08e09f66537d8017fe98dd0bd5
+    manifest: actortemplates/headers-runtime-c94f03b290a0.yaml
   retained: []

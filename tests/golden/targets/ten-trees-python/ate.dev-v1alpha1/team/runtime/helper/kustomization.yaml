@@ -2,4 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/helper-runtime-3890ac2113bc.yaml
+- actortemplates/helper-runtime-cadea5d33753.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:2cff819cb6fe7014c71802be4d00d5c528013286b2624d2ae8763047ef790334
+  revision: sha256:d080d8742127bc45994f897b6d5c1c7c4cca3566e891ba2bc0aa498a2883f2f9
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -102,7 +102,7 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: helper-runtime-3890ac2113bc
-    specDigest: sha256:2dbab13b54f0e326d2eceafcfdb98129cbfd44207d31e26aa58b63fbcb9e92d1
-    manifest: actortemplates/helper-runtime-3890ac2113bc.yaml
+    actorTemplate: helper-runtime-cadea5d33753
+    specDigest: sha256:761098d470ef3dfb303cc666daaacbf97f30442b94ca4f9429464501ff5b540c
+    manifest: actortemplates/helper-runtime-cadea5d33753.yaml
   retained: []

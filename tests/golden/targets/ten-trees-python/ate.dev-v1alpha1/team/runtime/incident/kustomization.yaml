@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/incident-runtime-fbeab2a30b58.yaml
-- actortemplates/incident-runtime-reviewer-e43ca851bc69.yaml
+- actortemplates/incident-runtime-fb2dc8eaf725.yaml
+- actortemplates/incident-runtime-reviewer-9f57e4aa6322.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:4bfab17b76431f1a680ef7d1a48d318def74dcb2024dd43272ee82cc43398f74
+  revision: sha256:e4a0188c93dd971a852862124f0037bdff826bf7abfb13c2c7911615ad2482c9
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -213,9 +213,9 @@ spec:
     - nativeAgentTools
     - outputModalities=text
     - privateDedicatedTools
-    actorTemplate: incident-runtime-fbeab2a30b58
-    specDigest: sha256:a1d7f857b25c149eafcb2aae5d9c129b188e440eec4da28e2d8aab8ada5d0751
-    manifest: actortemplates/incident-runtime-fbeab2a30b58.yaml
+    actorTemplate: incident-runtime-fb2dc8eaf725
+    specDigest: sha256:c82ec27bc5efb7374f3b716daee492abc79d4caf2048f19579d0f203873f023e
+    manifest: actortemplates/incident-runtime-fb2dc8eaf725.yaml
   - path: reviewer
     adapter:
       name: python
@@ -226,7 +226,7 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: incident-runtime-reviewer-e43ca851bc69
-    specDigest: sha256:4501c681f57e0d6a3f12dfc1c88eeb2fef371ce76198926f30191dd556ebcf80
-    manifest: actortemplates/incident-runtime-reviewer-e43ca851bc69.yaml
+    actorTemplate: incident-runtime-reviewer-9f57e4aa6322
+    specDigest: sha256:e093f03e4c921ab18bfa89db207fb9b13f147c496bf1e1d6706c1040e6185f1b
+    manifest: actortemplates/incident-runtime-reviewer-9f57e4aa6322.yaml
   retained: []

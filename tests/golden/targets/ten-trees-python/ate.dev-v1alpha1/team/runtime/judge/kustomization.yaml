@@ -2,4 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/judge-runtime-3998d1e86c9c.yaml
+- actortemplates/judge-runtime-edc9c7a78d77.yaml

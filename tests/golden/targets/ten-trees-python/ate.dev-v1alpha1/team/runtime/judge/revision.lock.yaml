@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:ec2a0e54a0de1832070135858e7e3706b3e83a31ac349ad4d3975f4c1a9cdccd
+  revision: sha256:f3338df90d2f43d6af3a28b8519f44d16dd937bca2abd556f7425ab1bed51f39
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -110,7 +110,7 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: judge-runtime-3998d1e86c9c
-    specDigest: sha256:f77c2fe91e5453cb0def1fed07e2829e8542f3d22bd2878542c52acf9d4f5605
-    manifest: actortemplates/judge-runtime-3998d1e86c9c.yaml
+    actorTemplate: judge-runtime-edc9c7a78d77
+    specDigest: sha256:794d2eab7bf5578f723d75c349be6d2af196b56f4ec651164ada6e0c75dfb8a8
+    manifest: actortemplates/judge-runtime-edc9c7a78d77.yaml
   retained: []

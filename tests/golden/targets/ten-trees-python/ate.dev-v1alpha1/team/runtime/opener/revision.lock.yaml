@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:4aee17f56d93cd5c354cbd37f8bf8658ac6ae5b343aa1589fedcf161b245a572
+  revision: sha256:659aed697775d5372a358b933eda5e0eb4806575bebbac6228a348cff84cd60f
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -118,7 +118,7 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: opener-runtime-2a041a836321
-    specDigest: sha256:9bd0b7732c3335f6ee318a85fd601539c5a38261d6e8ca3479343c0bf3fb8e44
-    manifest: actortemplates/opener-runtime-2a041a836321.yaml
+    actorTemplate: opener-runtime-158d38575742
+    specDigest: sha256:db2390e5ef86f322b3d6333fe3dc603706a03380885091bebe50c0c6fb6e23ec
+    manifest: actortemplates/opener-runtime-158d38575742.yaml
   retained: []

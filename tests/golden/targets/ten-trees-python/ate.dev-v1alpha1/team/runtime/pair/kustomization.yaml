@@ -2,4 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/pair-runtime-75d33b31c739.yaml
+- actortemplates/pair-runtime-9c14c8d3d886.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:a281470268887c4c62c714e80dbf42d8167948116e67920befb249afb8091083
+  revision: sha256:a76b8aa239653caa31d76acfadeb9ba350df7a1ea114ca95ffde280de7bd59f1
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -141,7 +141,7 @@ spec:
     - modelProviders=OpenAI
     - nativeAgentTools
     - outputModalities=text
-    actorTemplate: pair-runtime-75d33b31c739
-    specDigest: sha256:56ae5f7a451bf7d221d52b632a3250d5fa41251b25f3f29e7c960ccfbcc61feb
-    manifest: actortemplates/pair-runtime-75d33b31c739.yaml
+    actorTemplate: pair-runtime-9c14c8d3d886
+    specDigest: sha256:710d231aaf7c02514701f6b7145d8659ca8df4a05459150111eacb32bbbaf4b2
+    manifest: actortemplates/pair-runtime-9c14c8d3d886.yaml
   retained: []

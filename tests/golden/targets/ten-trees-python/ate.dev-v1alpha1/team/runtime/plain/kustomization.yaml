@@ -2,4 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/plain-runtime-ac4c92ddaf33.yaml
+- actortemplates/plain-runtime-578865b9bc21.yaml

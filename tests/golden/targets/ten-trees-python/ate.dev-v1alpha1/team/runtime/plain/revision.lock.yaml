@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:dcf842f728909df0b069adeca0b52bb902450636f7384e1d7411747b3ea4c89d
+  revision: sha256:58862096763e64336b59be86abde47fbac4d7b96d57cabd382bc398494be358f
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -102,7 +102,7 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: plain-runtime-ac4c92ddaf33
-    specDigest: sha256:85e3f47d6881373169569328160de61f5b5ba28dbd6d1cc7091732c2f9d27d70
-    manifest: actortemplates/plain-runtime-ac4c92ddaf33.yaml
+    actorTemplate: plain-runtime-578865b9bc21
+    specDigest: sha256:240ed8b09d246074b5e11dd94463a6f5cd34b1346c7744b3f81b2b87e3c14e65
+    manifest: actortemplates/plain-runtime-578865b9bc21.yaml
   retained: []

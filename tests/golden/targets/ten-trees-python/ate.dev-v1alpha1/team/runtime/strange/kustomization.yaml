@@ -2,4 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/strange-runtime-3d45c1636e56.yaml
+- actortemplates/strange-runtime-792297b59ed8.yaml

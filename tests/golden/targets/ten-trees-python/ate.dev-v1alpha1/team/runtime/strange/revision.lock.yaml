@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:6fd3f61c388bc5b312c9dd3ad7cb16813e0a9149e2d1ad92189f98e57e7f10d0
+  revision: sha256:0480fe106760ee6c4599d833fec13cc2a64d8d4056e26b0b1a5087d498a38e60
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -103,7 +103,7 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: strange-runtime-3d45c1636e56
-    specDigest: sha256:2f1cc3f8e2d652e43f8547ab07cb2da43ddf3985bc7a2b3eeb19289a9091e890
-    manifest: actortemplates/strange-runtime-3d45c1636e56.yaml
+    actorTemplate: strange-runtime-792297b59ed8
+    specDigest: sha256:dd7e8fd5405316fef455ce0ecc3ab81139ad9adf571bbc832ae76725165a8824
+    manifest: actortemplates/strange-runtime-792297b59ed8.yaml
   retained: []

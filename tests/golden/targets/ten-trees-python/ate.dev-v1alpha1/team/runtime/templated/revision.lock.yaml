@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:3e95ad8db2e61d27673250000e4a79bd3a6e89ef8f5c23c8eddfe3729724c40d
+  revision: sha256:360180516d664b112413e6b66faafbf8ffc3c90272817fc139f9bfafaa76d678
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -118,7 +118,7 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: templated-runtime-dc6e1ff517fd
-    specDigest: sha256:f526ac7258425063093f8ba8ca1a995b9d8f98aa7505f5028da3b655b9454477
-    manifest: actortemplates/templated-runtime-dc6e1ff517fd.yaml
+    actorTemplate: templated-runtime-c55dd2686e83
+    specDigest: sha256:835d017f26202500c2e8d2d45a332842d738f3c5b84b462adce69c798b562a52
+    manifest: actortemplates/templated-runtime-c55dd2686e83.yaml
   retained: []

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:6d7e315bcc672d42f5be6d4aca1bba1b53bfd6c10646073f81c6199c7290689c
+  revision: sha256:100fc7395551d4389d18b2b22f76bf15331a564eefd0d7672c316ac7f6e571a0
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -101,7 +101,7 @@ spec:
     - modelOptions=Anthropic.maxTokens
     - modelProviders=Anthropic
     - outputModalities=text
-    actorTemplate: thinker-runtime-93c52815736d
-    specDigest: sha256:fa0bf24d7239099440e3cac6b723e81a67786b0231eb059afda6c435c315770c
-    manifest: actortemplates/thinker-runtime-93c52815736d.yaml
+    actorTemplate: thinker-runtime-5807d5ab0b60
+    specDigest: sha256:c362b946bfcec488d197470624fa3fd8e4f13231d40d68884756c1797c2e3b62
+    manifest: actortemplates/thinker-runtime-5807d5ab0b60.yaml
   retained: []

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:6d400717b7418d149bbf10386413ac0e3201ba97188e5cb118371f062ed82f99
+  revision: sha256:5cc917ab2f695e0cfaf34c4a7fa000df724aa6c41f1069d814ce191cd5bec238
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -129,7 +129,7 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: twice-runtime-f196dfd2ed9b
-    specDigest: sha256:2545a41fbf309f4d7817e810bfc0298bc7f9280c5d241bc4a2cdcf3c3b3af676
-    manifest: actortemplates/twice-runtime-f196dfd2ed9b.yaml
+    actorTemplate: twice-runtime-f39b04d65ac9
+    specDigest: sha256:01c7e04119b72341aa289a4a20ae3e9b254463fadde59c01ef9362e5ac753d3b
+    manifest: actortemplates/twice-runtime-f39b04d65ac9.yaml
   retained: []

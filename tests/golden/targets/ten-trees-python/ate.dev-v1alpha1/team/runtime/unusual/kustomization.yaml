@@ -2,4 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/unusual-runtime-b34a464f25d3.yaml
+- actortemplates/unusual-runtime-7351a4281fed.yaml

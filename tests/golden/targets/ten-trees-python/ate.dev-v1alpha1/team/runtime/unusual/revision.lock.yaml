@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:3da313a590cb145d4a33110e2b262bd82d26a29aa0d724eaa7d6db8f1e7c1074
+  revision: sha256:af60a41c0d9ecae223219c21688da730b0900ca126b177cabb3adb19d14e733c
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -126,7 +126,7 @@ spec:
     - modelProviders=OpenAI
     - nativeAgentTools
     - outputModalities=text
-    actorTemplate: unusual-runtime-b34a464f25d3
-    specDigest: sha256:65de98988438de520f7867f24619962f334c12d49e1b38c27b28089d0c8ee1fe
-    manifest: actortemplates/unusual-runtime-b34a464f25d3.yaml
+    actorTemplate: unusual-runtime-7351a4281fed
+    specDigest: sha256:8e33db0afb7dd185f36f1f75f3b918d2ae6943b8edc86bb290cd8aec20639479
+    manifest: actortemplates/unusual-runtime-7351a4281fed.yaml
   retained: []

@@ -15,6 +15,6 @@ configMapGenerator:
       argocd.argoproj.io/sync-options: ServerSideApply=true
       render.kagent.dev/pair: team/runtime/aide
   files:
-  - actortemplates/aide-runtime-05604a686a82.yaml
-  - actortemplates/aide-runtime-judge-2fcd763dd4f8.yaml
+  - actortemplates/aide-runtime-785598e263e7.yaml
+  - actortemplates/aide-runtime-judge-b5c0d5434771.yaml
   - revision.lock.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:23c5c01ae0595bded2b672a4e596c571836fa25af2e54adc8e641905f415b440
+  revision: sha256:b5bbf68997428324b14221ffa33aa105179e69d3ccece2886bf91f84877860c6
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -86,6 +86,22 @@ spec:
   - apiVersion: render.kagent.dev/v1alpha1
     kind: RenderConfig
     name: kagent-render
+    key: spec.substrate.previewGates
+    digest: sha256:506f192817afe27616789d38832f1247b439b6b9602b6b8f871d5807993112fb
+    usedBy:
+    - ""
+    - judge
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.resources
+    digest: sha256:9df94852e5ab0d1e0d9a3703249e64f2a25150c4470d688f05c81cf898e2d2ad
+    usedBy:
+    - ""
+    - judge
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
     key: spec.substrate.snapshotLocation
     digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
     usedBy:
@@ -102,8 +118,16 @@ spec:
   - apiVersion: render.kagent.dev/v1alpha1
     kind: RenderConfig
     name: kagent-render
+    key: spec.substrate.workerPoolNamespace
+    digest: sha256:74234e98afe7498fb5daf1f36ac2d78acc339464f950703b8c019892f982b90b
+    usedBy:
+    - ""
+    - judge
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
     key: spec.tools.url
-    digest: sha256:08abb32d04d567c112b05d356727080efeaaad5c8d532a6202cbb4ed2a2bbcdd
+    digest: sha256:5bddde7cadc491e48195c7e012babf5244d1030666f8231631d8589bade3d1b5
     usedBy:
     - ""
   artifacts: []
@@ -128,7 +152,7 @@ spec:
   - boundary: ""
     origins:
     - https://api.openai.com:443
-    - https://kagent-apply.kagent:8085
+    - https://kagent-apply.kagent.svc.cluster.local:8085
     rules:
     - https:
         hostnames:
@@ -143,7 +167,7 @@ spec:
             credentialUri: ate-secret://k8s.io/default/team/llm/token
     - https:
         hostnames:
-        - kagent-apply.kagent
+        - kagent-apply.kagent.svc.cluster.local
         ports:
           numbers:
           - 8085
@@ -185,9 +209,9 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: aide-runtime-05604a686a82
-    specDigest: sha256:7fb5c7716ec357ae3dc08302d6f7b4fb1349b6e4d5c905da086e9824ff4daca3
-    manifest: actortemplates/aide-runtime-05604a686a82.yaml
+    actorTemplate: aide-runtime-785598e263e7
+    specDigest: sha256:d1bc0612610619d085c2b2777ace7bb1dc543a2399a65091401e2f5c4bc2b747
+    manifest: actortemplates/aide-runtime-785598e263e7.yaml
   - path: judge
     adapter:
       name: python
@@ -198,7 +222,7 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: aide-runtime-judge-2fcd763dd4f8
-    specDigest: sha256:efa8d7c8792a181f521568dad78d993358d6ea20a965735519dc4746e201eb88
-    manifest: actortemplates/aide-runtime-judge-2fcd763dd4f8.yaml
+    actorTemplate: aide-runtime-judge-b5c0d5434771
+    specDigest: sha256:e6b93ce67d265e116e78305de491ed8dd2912474984327a4b918ad2773f62e8f
+    manifest: actortemplates/aide-runtime-judge-b5c0d5434771.yaml
   retained: []

@@ -15,6 +15,6 @@ configMapGenerator:
       argocd.argoproj.io/sync-options: ServerSideApply=true
       render.kagent.dev/pair: team/runtime/caller
   files:
-  - actortemplates/caller-runtime-0668e81d4a0c.yaml
-  - actortemplates/caller-runtime-judge-9272ceb232d6.yaml
+  - actortemplates/caller-runtime-5300ed9e1ed1.yaml
+  - actortemplates/caller-runtime-judge-603060664bf6.yaml
   - revision.lock.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:616b0dc8c58c2e7b499e38b92f6a9fefeeba49ce3b024e0b45109cf0ed02d9f9
+  revision: sha256:365e30c615e74b013f5894f66f5208c3f1d1f23c48a9174e745d058ed2fbd55d
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -86,6 +86,22 @@ spec:
   - apiVersion: render.kagent.dev/v1alpha1
     kind: RenderConfig
     name: kagent-render
+    key: spec.substrate.previewGates
+    digest: sha256:506f192817afe27616789d38832f1247b439b6b9602b6b8f871d5807993112fb
+    usedBy:
+    - ""
+    - judge
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.resources
+    digest: sha256:9df94852e5ab0d1e0d9a3703249e64f2a25150c4470d688f05c81cf898e2d2ad
+    usedBy:
+    - ""
+    - judge
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
     key: spec.substrate.snapshotLocation
     digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
     usedBy:
@@ -102,8 +118,16 @@ spec:
   - apiVersion: render.kagent.dev/v1alpha1
     kind: RenderConfig
     name: kagent-render
+    key: spec.substrate.workerPoolNamespace
+    digest: sha256:74234e98afe7498fb5daf1f36ac2d78acc339464f950703b8c019892f982b90b
+    usedBy:
+    - ""
+    - judge
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
     key: spec.tools.url
-    digest: sha256:08abb32d04d567c112b05d356727080efeaaad5c8d532a6202cbb4ed2a2bbcdd
+    digest: sha256:5bddde7cadc491e48195c7e012babf5244d1030666f8231631d8589bade3d1b5
     usedBy:
     - ""
   artifacts: []
@@ -128,7 +152,7 @@ spec:
   - boundary: ""
     origins:
     - https://api.openai.com:443
-    - https://kagent-apply.kagent:8085
+    - https://kagent-apply.kagent.svc.cluster.local:8085
     rules:
     - https:
         hostnames:
@@ -143,7 +167,7 @@ spec:
             credentialUri: ate-secret://k8s.io/default/team/llm/token
     - https:
         hostnames:
-        - kagent-apply.kagent
+        - kagent-apply.kagent.svc.cluster.local
         ports:
           numbers:
           - 8085
@@ -185,9 +209,9 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: caller-runtime-0668e81d4a0c
-    specDigest: sha256:eb2331017aa4c0e3d2f08ebf74695c583099984a920b5ca874126c2866d0d373
-    manifest: actortemplates/caller-runtime-0668e81d4a0c.yaml
+    actorTemplate: caller-runtime-5300ed9e1ed1
+    specDigest: sha256:3f3fb9a8810e5efb5cd9c8e47a6b2f4f252539dc69e675b3ad162da7d0f17dec
+    manifest: actortemplates/caller-runtime-5300ed9e1ed1.yaml
   - path: judge
     adapter:
       name: python
@@ -198,7 +222,7 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: caller-runtime-judge-9272ceb232d6
-    specDigest: sha256:44867f6aada3b7143bf37e6ce2d56e81c9ad888063d8e3bda82f2d64e400578e
-    manifest: actortemplates/caller-runtime-judge-9272ceb232d6.yaml
+    actorTemplate: caller-runtime-judge-603060664bf6
+    specDigest: sha256:77ee95492f82f0890a988462000df1d48efc145fb0a763f860806906d1144b47
+    manifest: actortemplates/caller-runtime-judge-603060664bf6.yaml
   retained: []

@@ -15,7 +15,7 @@ configMapGenerator:
       argocd.argoproj.io/sync-options: ServerSideApply=true
       render.kagent.dev/pair: team/runtime/chief
   files:
-  - actortemplates/chief-runtime-aide-judge-18707c541aa9.yaml
-  - actortemplates/chief-runtime-cfacfee6f2d5.yaml
-  - actortemplates/chief-runtime-team-76860ffd8a37.yaml
+  - actortemplates/chief-runtime-aide-judge-d3a333aa7476.yaml
+  - actortemplates/chief-runtime-dbe9c2854268.yaml
+  - actortemplates/chief-runtime-team-d5abae2abbce.yaml
   - revision.lock.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:2e601ac9d5a981220064dd4dfabbee500336837805d62f2a4f717b7e2442a6a4
+  revision: sha256:cf7394919e5b9abaea19cea8f81f679faa53c60e3b654ea838d9da41c6106e8d
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -144,6 +144,24 @@ spec:
   - apiVersion: render.kagent.dev/v1alpha1
     kind: RenderConfig
     name: kagent-render
+    key: spec.substrate.previewGates
+    digest: sha256:506f192817afe27616789d38832f1247b439b6b9602b6b8f871d5807993112fb
+    usedBy:
+    - ""
+    - aide/judge
+    - team
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.resources
+    digest: sha256:9df94852e5ab0d1e0d9a3703249e64f2a25150c4470d688f05c81cf898e2d2ad
+    usedBy:
+    - ""
+    - aide/judge
+    - team
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
     key: spec.substrate.snapshotLocation
     digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
     usedBy:
@@ -162,8 +180,17 @@ spec:
   - apiVersion: render.kagent.dev/v1alpha1
     kind: RenderConfig
     name: kagent-render
+    key: spec.substrate.workerPoolNamespace
+    digest: sha256:74234e98afe7498fb5daf1f36ac2d78acc339464f950703b8c019892f982b90b
+    usedBy:
+    - ""
+    - aide/judge
+    - team
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
     key: spec.tools.url
-    digest: sha256:08abb32d04d567c112b05d356727080efeaaad5c8d532a6202cbb4ed2a2bbcdd
+    digest: sha256:5bddde7cadc491e48195c7e012babf5244d1030666f8231631d8589bade3d1b5
     usedBy:
     - ""
   artifacts: []
@@ -196,7 +223,7 @@ spec:
   - boundary: ""
     origins:
     - https://api.openai.com:443
-    - https://kagent-apply.kagent:8085
+    - https://kagent-apply.kagent.svc.cluster.local:8085
     rules:
     - https:
         hostnames:
@@ -211,7 +238,7 @@ spec:
             credentialUri: ate-secret://k8s.io/default/team/llm/token
     - https:
         hostnames:
-        - kagent-apply.kagent
+        - kagent-apply.kagent.svc.cluster.local
         ports:
           numbers:
           - 8085
@@ -279,9 +306,9 @@ spec:
     - nativeAgentTools
     - outputModalities=text
     - privateDedicatedTools
-    actorTemplate: chief-runtime-cfacfee6f2d5
-    specDigest: sha256:bf195c13518406a24af33fdeea6571280aa9524f04b89b55eb3fd8c4a72fd521
-    manifest: actortemplates/chief-runtime-cfacfee6f2d5.yaml
+    actorTemplate: chief-runtime-dbe9c2854268
+    specDigest: sha256:544e9cbaf5fa91173ea20895ebb95caca894df33aa3b449233177cac3435653d
+    manifest: actortemplates/chief-runtime-dbe9c2854268.yaml
   - path: aide/judge
     adapter:
       name: python
@@ -292,9 +319,9 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: chief-runtime-aide-judge-18707c541aa9
-    specDigest: sha256:423743bd59045b206f04ebedaef4733034e25c8a35ea0434904d5e92200b3cb7
-    manifest: actortemplates/chief-runtime-aide-judge-18707c541aa9.yaml
+    actorTemplate: chief-runtime-aide-judge-d3a333aa7476
+    specDigest: sha256:244d9f63d6749e686bd7e4b6e0e61e80924d5f1fff044e3827ce62c7dd83695e
+    manifest: actortemplates/chief-runtime-aide-judge-d3a333aa7476.yaml
   - path: team
     adapter:
       name: python
@@ -308,7 +335,7 @@ spec:
     - modelProviders=OpenAI
     - nativeAgentTools
     - outputModalities=text
-    actorTemplate: chief-runtime-team-76860ffd8a37
-    specDigest: sha256:bc3743e5815e17cda7b23eb84beae7285439bf32540c60ca9e1a4eaa353340f0
-    manifest: actortemplates/chief-runtime-team-76860ffd8a37.yaml
+    actorTemplate: chief-runtime-team-d5abae2abbce
+    specDigest: sha256:7add6bdd8d4ee63e81bf356bb7e62d879f6aaa5a3e2ea69e52d41bef1fa03617
+    manifest: actortemplates/chief-runtime-team-d5abae2abbce.yaml
   retained: []

@@ -15,5 +15,5 @@ configMapGenerator:
       argocd.argoproj.io/sync-options: ServerSideApply=true
       render.kagent.dev/pair: team/runtime/crew
   files:
-  - actortemplates/crew-runtime-38dba48104e0.yaml
+  - actortemplates/crew-runtime-d0222c355b0a.yaml
   - revision.lock.yaml

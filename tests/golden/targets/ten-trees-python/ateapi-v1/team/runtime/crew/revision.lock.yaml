@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:cdfbf78c10ef2166b816c104e19d0374364147c19f994c1c83bedd55264a9cea
+  revision: sha256:4011f89b4ea0cfe36d6e94517596fe3ffdca63af47bfe2b6bd343d1df8035e62
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -85,6 +85,20 @@ spec:
   - apiVersion: render.kagent.dev/v1alpha1
     kind: RenderConfig
     name: kagent-render
+    key: spec.substrate.previewGates
+    digest: sha256:506f192817afe27616789d38832f1247b439b6b9602b6b8f871d5807993112fb
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.resources
+    digest: sha256:9df94852e5ab0d1e0d9a3703249e64f2a25150c4470d688f05c81cf898e2d2ad
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
     key: spec.substrate.snapshotLocation
     digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
     usedBy:
@@ -94,6 +108,13 @@ spec:
     name: kagent-render
     key: spec.substrate.workerPool
     digest: sha256:cb73c0b07e8ce2644fe897b10b11b088c87bf9650ea6ad800c2f9975032a2ecf
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.workerPoolNamespace
+    digest: sha256:74234e98afe7498fb5daf1f36ac2d78acc339464f950703b8c019892f982b90b
     usedBy:
     - ""
   artifacts: []
@@ -147,7 +168,7 @@ spec:
     - modelProviders=OpenAI
     - nativeAgentTools
     - outputModalities=text
-    actorTemplate: crew-runtime-38dba48104e0
-    specDigest: sha256:76f746d717b58674765866ec3b4815ba0c8a8042684e98f832b100ce71949442
-    manifest: actortemplates/crew-runtime-38dba48104e0.yaml
+    actorTemplate: crew-runtime-d0222c355b0a
+    specDigest: sha256:5d1d188e2cae8df27046b9be8dfd0fa76fff96d238ab8fd0533ba69ca6102971
+    manifest: actortemplates/crew-runtime-d0222c355b0a.yaml
   retained: []

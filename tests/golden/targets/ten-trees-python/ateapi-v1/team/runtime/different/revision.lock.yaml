@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:90cc7f58fd22cc0c8400dca86f4034e1ef2901c63b94692ecb92ad0f32ff82c0
+  revision: sha256:de469655dd912e3d3c5ed941e853196118ad3594f8f67ee535e54e6a0a5eb2c7
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -113,6 +113,20 @@ spec:
   - apiVersion: render.kagent.dev/v1alpha1
     kind: RenderConfig
     name: kagent-render
+    key: spec.substrate.previewGates
+    digest: sha256:506f192817afe27616789d38832f1247b439b6b9602b6b8f871d5807993112fb
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.resources
+    digest: sha256:9df94852e5ab0d1e0d9a3703249e64f2a25150c4470d688f05c81cf898e2d2ad
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
     key: spec.substrate.snapshotLocation
     digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
     usedBy:
@@ -122,6 +136,13 @@ spec:
     name: kagent-render
     key: spec.substrate.workerPool
     digest: sha256:cb73c0b07e8ce2644fe897b10b11b088c87bf9650ea6ad800c2f9975032a2ecf
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.workerPoolNamespace
+    digest: sha256:74234e98afe7498fb5daf1f36ac2d78acc339464f950703b8c019892f982b90b
     usedBy:
     - ""
   artifacts: []
@@ -211,7 +232,7 @@ spec:
     - modelProviders=OpenAI
     - nativeAgentTools
     - outputModalities=text
-    actorTemplate: different-runtime-27091fe0af8b
-    specDigest: sha256:8d655eb39cc74e4faada83384832043bf4297460fbb0bddf13ed5bf883a37fe8
-    manifest: actortemplates/different-runtime-27091fe0af8b.yaml
+    actorTemplate: different-runtime-6c0c6f792256
+    specDigest: sha256:966d0537c2e39045a4ff531fcf44626ba65c81ebf603806a616547fa05f66282
+    manifest: actortemplates/different-runtime-6c0c6f792256.yaml
   retained: []

@@ -15,5 +15,5 @@ configMapGenerator:
       argocd.argoproj.io/sync-options: ServerSideApply=true
       render.kagent.dev/pair: team/runtime/headers
   files:
-  - actortemplates/headers-runtime-1e92d9f47adf.yaml
+  - actortemplates/headers-runtime-e0d7d668c1ba.yaml
   - revision.lock.yaml

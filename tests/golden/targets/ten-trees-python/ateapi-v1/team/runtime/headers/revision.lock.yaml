@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:85c38cbc7bfa025c20b3addfdb79520e069ee183644d5d4e20f742e106f39013
+  revision: sha256:cfdf472d6b6823e4a1ac600843cdd9e61e06f7d80ce42e94d9180013d98a0d93
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -73,6 +73,20 @@ spec:
   - apiVersion: render.kagent.dev/v1alpha1
     kind: RenderConfig
     name: kagent-render
+    key: spec.substrate.previewGates
+    digest: sha256:506f192817afe27616789d38832f1247b439b6b9602b6b8f871d5807993112fb
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.resources
+    digest: sha256:9df94852e5ab0d1e0d9a3703249e64f2a25150c4470d688f05c81cf898e2d2ad
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
     key: spec.substrate.snapshotLocation
     digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
     usedBy:
@@ -82,6 +96,13 @@ spec:
     name: kagent-render
     key: spec.substrate.workerPool
     digest: sha256:cb73c0b07e8ce2644fe897b10b11b088c87bf9650ea6ad800c2f9975032a2ecf
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.workerPoolNamespace
+    digest: sha256:74234e98afe7498fb5daf1f36ac2d78acc339464f950703b8c019892f982b90b
     usedBy:
     - ""
   artifacts: []
@@ -144,7 +165,7 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: headers-runtime-1e92d9f47adf
-    specDigest: sha256:b705f24ba65c552c1cd53213d30054bf8e524cdc0c21fdd1850a63bd31a7993f
-    manifest: actortemplates/headers-runtime-1e92d9f47adf.yaml
+    actorTemplate: headers-runtime-e0d7d668c1ba
+    specDigest: sha256:bf4ca40ad9e946442153448bff316f92fc759b8cb6b307fec633757481b90f37
+    manifest: actortemplates/headers-runtime-e0d7d668c1ba.yaml
   retained: []

@@ -15,5 +15,5 @@ configMapGenerator:
       argocd.argoproj.io/sync-options: ServerSideApply=true
       render.kagent.dev/pair: team/runtime/helper
   files:
-  - actortemplates/helper-runtime-c59e30ad40de.yaml
+  - actortemplates/helper-runtime-3a8bebaea648.yaml
   - revision.lock.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:1f4de960c68c6287b1558abb6976619da5484d506c98eaee16e16326b73b148e
+  revision: sha256:cb17f0cb444f9256e5157f6aabec670f7441e42136ecdef5ae56d09f4f56d5c5
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -61,6 +61,20 @@ spec:
   - apiVersion: render.kagent.dev/v1alpha1
     kind: RenderConfig
     name: kagent-render
+    key: spec.substrate.previewGates
+    digest: sha256:506f192817afe27616789d38832f1247b439b6b9602b6b8f871d5807993112fb
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.resources
+    digest: sha256:9df94852e5ab0d1e0d9a3703249e64f2a25150c4470d688f05c81cf898e2d2ad
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
     key: spec.substrate.snapshotLocation
     digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
     usedBy:
@@ -70,6 +84,13 @@ spec:
     name: kagent-render
     key: spec.substrate.workerPool
     digest: sha256:cb73c0b07e8ce2644fe897b10b11b088c87bf9650ea6ad800c2f9975032a2ecf
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.workerPoolNamespace
+    digest: sha256:74234e98afe7498fb5daf1f36ac2d78acc339464f950703b8c019892f982b90b
     usedBy:
     - ""
   artifacts: []
@@ -111,7 +132,7 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: helper-runtime-c59e30ad40de
-    specDigest: sha256:94fe2c2bdcadf924bfcb3dcc078eefbb0bf39c7047b1ca3416d0956c4f4852bb
-    manifest: actortemplates/helper-runtime-c59e30ad40de.yaml
+    actorTemplate: helper-runtime-3a8bebaea648
+    specDigest: sha256:2f9385cf1911bfd0c167f1f2054b20162495aebc19a2c90b279bd17fef514288
+    manifest: actortemplates/helper-runtime-3a8bebaea648.yaml
   retained: []

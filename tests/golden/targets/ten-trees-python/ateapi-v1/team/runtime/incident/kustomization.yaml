@@ -15,6 +15,6 @@ configMapGenerator:
       argocd.argoproj.io/sync-options: ServerSideApply=true
       render.kagent.dev/pair: team/runtime/incident
   files:
-  - actortemplates/incident-runtime-ea0ddbbe2efd.yaml
-  - actortemplates/incident-runtime-reviewer-bc9e8227b0e0.yaml
+  - actortemplates/incident-runtime-07fad13dba63.yaml
+  - actortemplates/incident-runtime-reviewer-e307b7e2becc.yaml
   - revision.lock.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:4a4313b517d0eedf4967cdb7bb532f9560f0c56328a1b823690c0bd807d4e715
+  revision: sha256:60007ffb5fdfbc2154ca8cb17fc10eef85db20bc5cb684aa90ab0e1ec343109c
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -134,6 +134,22 @@ spec:
   - apiVersion: render.kagent.dev/v1alpha1
     kind: RenderConfig
     name: kagent-render
+    key: spec.substrate.previewGates
+    digest: sha256:506f192817afe27616789d38832f1247b439b6b9602b6b8f871d5807993112fb
+    usedBy:
+    - ""
+    - reviewer
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.resources
+    digest: sha256:9df94852e5ab0d1e0d9a3703249e64f2a25150c4470d688f05c81cf898e2d2ad
+    usedBy:
+    - ""
+    - reviewer
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
     key: spec.substrate.snapshotLocation
     digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
     usedBy:
@@ -150,8 +166,16 @@ spec:
   - apiVersion: render.kagent.dev/v1alpha1
     kind: RenderConfig
     name: kagent-render
+    key: spec.substrate.workerPoolNamespace
+    digest: sha256:74234e98afe7498fb5daf1f36ac2d78acc339464f950703b8c019892f982b90b
+    usedBy:
+    - ""
+    - reviewer
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
     key: spec.tools.url
-    digest: sha256:08abb32d04d567c112b05d356727080efeaaad5c8d532a6202cbb4ed2a2bbcdd
+    digest: sha256:5bddde7cadc491e48195c7e012babf5244d1030666f8231631d8589bade3d1b5
     usedBy:
     - ""
   artifacts: []
@@ -188,7 +212,7 @@ spec:
     - https://api.anthropic.com:443
     - https://api.openai.com:443
     - https://events.example.com:443
-    - https://kagent-apply.kagent:8085
+    - https://kagent-apply.kagent.svc.cluster.local:8085
     - https://search.example.com:443
     rules:
     - https:
@@ -223,7 +247,7 @@ spec:
           - 443
     - https:
         hostnames:
-        - kagent-apply.kagent
+        - kagent-apply.kagent.svc.cluster.local
         ports:
           numbers:
           - 8085
@@ -280,9 +304,9 @@ spec:
     - nativeAgentTools
     - outputModalities=text
     - privateDedicatedTools
-    actorTemplate: incident-runtime-ea0ddbbe2efd
-    specDigest: sha256:4215c5d215851cb3320aa1bb80e575c248f455ef04d11e464e2e24dec89740cc
-    manifest: actortemplates/incident-runtime-ea0ddbbe2efd.yaml
+    actorTemplate: incident-runtime-07fad13dba63
+    specDigest: sha256:777cd04e5f0ec62830521f7aadea68ba9ce912c685aa49a7f3a4a3e4e6742a6d
+    manifest: actortemplates/incident-runtime-07fad13dba63.yaml
   - path: reviewer
     adapter:
       name: python
@@ -293,7 +317,7 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: incident-runtime-reviewer-bc9e8227b0e0
-    specDigest: sha256:aa8dd3a17614e9e5c82d62795f2d7244a69b55711d28cf0471d1a1f53f28e102
-    manifest: actortemplates/incident-runtime-reviewer-bc9e8227b0e0.yaml
+    actorTemplate: incident-runtime-reviewer-e307b7e2becc
+    specDigest: sha256:02c7022d1913168f57f9d0085a7e88005057b3a336fa9c76e4345a87dca24c84
+    manifest: actortemplates/incident-runtime-reviewer-e307b7e2becc.yaml
   retained: []

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:c8f659b2ca45f3aafe1072dd469730a2714aef7b579388997c65d0a66deb5013
+  revision: sha256:ea8efb1be52b80b61bd666f9f9eda5e7d74db7138a49c0bf8f10de400f19a986
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -66,6 +66,20 @@ spec:
   - apiVersion: render.kagent.dev/v1alpha1
     kind: RenderConfig
     name: kagent-render
+    key: spec.substrate.previewGates
+    digest: sha256:506f192817afe27616789d38832f1247b439b6b9602b6b8f871d5807993112fb
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.resources
+    digest: sha256:9df94852e5ab0d1e0d9a3703249e64f2a25150c4470d688f05c81cf898e2d2ad
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
     key: spec.substrate.snapshotLocation
     digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
     usedBy:
@@ -75,6 +89,13 @@ spec:
     name: kagent-render
     key: spec.substrate.workerPool
     digest: sha256:cb73c0b07e8ce2644fe897b10b11b088c87bf9650ea6ad800c2f9975032a2ecf
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.workerPoolNamespace
+    digest: sha256:74234e98afe7498fb5daf1f36ac2d78acc339464f950703b8c019892f982b90b
     usedBy:
     - ""
   artifacts: []
@@ -125,7 +146,7 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: judge-runtime-3b886bee561e
-    specDigest: sha256:5ea77a6fae13382c2281ba22297061817c0772e632bd049bd542df65925b9416
-    manifest: actortemplates/judge-runtime-3b886bee561e.yaml
+    actorTemplate: judge-runtime-53db0b408d6e
+    specDigest: sha256:3cbfeb5c30b1137181e6a05b277e7ff8d44e397e22ed006ecd4c2b9045d13bd0
+    manifest: actortemplates/judge-runtime-53db0b408d6e.yaml
   retained: []

@@ -15,5 +15,5 @@ configMapGenerator:
       argocd.argoproj.io/sync-options: ServerSideApply=true
       render.kagent.dev/pair: team/runtime/opener
   files:
-  - actortemplates/opener-runtime-a171682f02a0.yaml
+  - actortemplates/opener-runtime-32edafc47860.yaml
   - revision.lock.yaml

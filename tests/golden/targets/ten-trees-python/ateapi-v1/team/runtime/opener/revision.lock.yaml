@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:4b67a2fb65b3d9ee0b29d5d99e7de9457c4b65095b475dcea0fb6cac8777851c
+  revision: sha256:a973177844708dd4bfea81ebb50ad3e16164ceb47743f03f60695f83c2777a0c
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -72,6 +72,20 @@ spec:
   - apiVersion: render.kagent.dev/v1alpha1
     kind: RenderConfig
     name: kagent-render
+    key: spec.substrate.previewGates
+    digest: sha256:506f192817afe27616789d38832f1247b439b6b9602b6b8f871d5807993112fb
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.resources
+    digest: sha256:9df94852e5ab0d1e0d9a3703249e64f2a25150c4470d688f05c81cf898e2d2ad
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
     key: spec.substrate.snapshotLocation
     digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
     usedBy:
@@ -81,6 +95,13 @@ spec:
     name: kagent-render
     key: spec.substrate.workerPool
     digest: sha256:cb73c0b07e8ce2644fe897b10b11b088c87bf9650ea6ad800c2f9975032a2ecf
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.workerPoolNamespace
+    digest: sha256:74234e98afe7498fb5daf1f36ac2d78acc339464f950703b8c019892f982b90b
     usedBy:
     - ""
   artifacts: []
@@ -139,7 +160,7 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: opener-runtime-a171682f02a0
-    specDigest: sha256:2bb8197fcb036ed5c632e75cb33c9273c3b2baa1be7c5e43dc5c3f76949d0ab4
-    manifest: actortemplates/opener-runtime-a171682f02a0.yaml
+    actorTemplate: opener-runtime-32edafc47860
+    specDigest: sha256:a8b839c468a4efbc7a10b7125a19e2324b1d3fd80a1db64284612ed7bea5c59c
+    manifest: actortemplates/opener-runtime-32edafc47860.yaml
   retained: []

@@ -15,5 +15,5 @@ configMapGenerator:
       argocd.argoproj.io/sync-options: ServerSideApply=true
       render.kagent.dev/pair: team/runtime/pair
   files:
-  - actortemplates/pair-runtime-fb774d42b5c4.yaml
+  - actortemplates/pair-runtime-4255802ddb98.yaml
   - revision.lock.yaml

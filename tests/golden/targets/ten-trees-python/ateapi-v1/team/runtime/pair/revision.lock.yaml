@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:760bd7b1cb81891ba6d91be2bd2807e8c74b7fdfa7f0c76a55572981a3b9d29b
+  revision: sha256:2d3899fadad1dc76a5647dcea39f446e26eb9fecd0adb305ed93261cf578a8d0
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -98,6 +98,20 @@ spec:
   - apiVersion: render.kagent.dev/v1alpha1
     kind: RenderConfig
     name: kagent-render
+    key: spec.substrate.previewGates
+    digest: sha256:506f192817afe27616789d38832f1247b439b6b9602b6b8f871d5807993112fb
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.resources
+    digest: sha256:9df94852e5ab0d1e0d9a3703249e64f2a25150c4470d688f05c81cf898e2d2ad
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
     key: spec.substrate.snapshotLocation
     digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
     usedBy:
@@ -107,6 +121,13 @@ spec:
     name: kagent-render
     key: spec.substrate.workerPool
     digest: sha256:cb73c0b07e8ce2644fe897b10b11b088c87bf9650ea6ad800c2f9975032a2ecf
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.workerPoolNamespace
+    digest: sha256:74234e98afe7498fb5daf1f36ac2d78acc339464f950703b8c019892f982b90b
     usedBy:
     - ""
   artifacts: []
@@ -150,7 +171,7 @@ spec:
     - modelProviders=OpenAI
     - nativeAgentTools
     - outputModalities=text
-    actorTemplate: pair-runtime-fb774d42b5c4
-    specDigest: sha256:43de04e3c47ca15c4bc5bd446fca82d7cb338ae95830adb0d20bbe024ad31f16
-    manifest: actortemplates/pair-runtime-fb774d42b5c4.yaml
+    actorTemplate: pair-runtime-4255802ddb98
+    specDigest: sha256:7ac31a9eebb07093c43099e55b3ef67b4f5fd6da6caf8c59ed42798c85db5aca
+    manifest: actortemplates/pair-runtime-4255802ddb98.yaml
   retained: []

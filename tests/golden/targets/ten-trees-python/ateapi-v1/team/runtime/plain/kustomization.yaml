@@ -15,5 +15,5 @@ configMapGenerator:
       argocd.argoproj.io/sync-options: ServerSideApply=true
       render.kagent.dev/pair: team/runtime/plain
   files:
-  - actortemplates/plain-runtime-4450315125d8.yaml
+  - actortemplates/plain-runtime-fd62d12b15a4.yaml
   - revision.lock.yaml

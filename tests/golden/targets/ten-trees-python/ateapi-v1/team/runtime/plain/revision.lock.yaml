@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:233df1fe255386f9aa68263561ed2822f8073ff7aefd8aee6a6413c6e8fdf413
+  revision: sha256:dd2f5ed601d54b6d48f37d5d3071c137825117c92a18a5393e6dd74b5d2cbeac
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -61,6 +61,20 @@ spec:
   - apiVersion: render.kagent.dev/v1alpha1
     kind: RenderConfig
     name: kagent-render
+    key: spec.substrate.previewGates
+    digest: sha256:506f192817afe27616789d38832f1247b439b6b9602b6b8f871d5807993112fb
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.resources
+    digest: sha256:9df94852e5ab0d1e0d9a3703249e64f2a25150c4470d688f05c81cf898e2d2ad
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
     key: spec.substrate.snapshotLocation
     digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
     usedBy:
@@ -70,6 +84,13 @@ spec:
     name: kagent-render
     key: spec.substrate.workerPool
     digest: sha256:cb73c0b07e8ce2644fe897b10b11b088c87bf9650ea6ad800c2f9975032a2ecf
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.workerPoolNamespace
+    digest: sha256:74234e98afe7498fb5daf1f36ac2d78acc339464f950703b8c019892f982b90b
     usedBy:
     - ""
   artifacts: []
@@ -111,7 +132,7 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: plain-runtime-4450315125d8
-    specDigest: sha256:ace1cf5d7a59d8574a3a32463d58f299707f82cc7d1c9e0c748f3b0a80d30fe4
-    manifest: actortemplates/plain-runtime-4450315125d8.yaml
+    actorTemplate: plain-runtime-fd62d12b15a4
+    specDigest: sha256:c51437c06cfad0366c717df5a4165906f88f79c51539d840b41a39b8a8c5dcc5
+    manifest: actortemplates/plain-runtime-fd62d12b15a4.yaml
   retained: []

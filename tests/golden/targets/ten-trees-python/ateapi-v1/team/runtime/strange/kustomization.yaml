@@ -16,5 +16,5 @@ configMapGenerator:
       render.kagent.dev/pair: team/runtime/strange
       kustomize.toolkit.fluxcd.io/substitute: disabled
   files:
-  - actortemplates/strange-runtime-7094c54144d2.yaml
+  - actortemplates/strange-runtime-d049dcb9b9d7.yaml
   - revision.lock.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:885cd2432f94fc352c868608a30a4ec124874d502979f5b2a9558182c546f225
+  revision: sha256:ca269b0d9ff4b150f3353e16847628318bea1d9f65a5d47da790882eb4b00e63
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -62,6 +62,20 @@ spec:
   - apiVersion: render.kagent.dev/v1alpha1
     kind: RenderConfig
     name: kagent-render
+    key: spec.substrate.previewGates
+    digest: sha256:506f192817afe27616789d38832f1247b439b6b9602b6b8f871d5807993112fb
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.resources
+    digest: sha256:9df94852e5ab0d1e0d9a3703249e64f2a25150c4470d688f05c81cf898e2d2ad
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
     key: spec.substrate.snapshotLocation
     digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
     usedBy:
@@ -71,6 +85,13 @@ spec:
     name: kagent-render
     key: spec.substrate.workerPool
     digest: sha256:cb73c0b07e8ce2644fe897b10b11b088c87bf9650ea6ad800c2f9975032a2ecf
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.workerPoolNamespace
+    digest: sha256:74234e98afe7498fb5daf1f36ac2d78acc339464f950703b8c019892f982b90b
     usedBy:
     - ""
   artifacts: []
@@ -112,7 +133,7 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: strange-runtime-7094c54144d2
-    specDigest: sha256:103c8988be20ef80903535cc94d835455da9d179dcc4ff53b17da768cdbfd1a7
-    manifest: actortemplates/strange-runtime-7094c54144d2.yaml
+    actorTemplate: strange-runtime-d049dcb9b9d7
+    specDigest: sha256:6c6582670ccd3ffaaebc022db5462ab5a38489c5ecb30b79af6e20d7ad315e38
+    manifest: actortemplates/strange-runtime-d049dcb9b9d7.yaml
   retained: []

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:082b65d5e3e30bd9ea00999bdf40b28286547966f4200b95b4c9c6470e116f95
+  revision: sha256:9ebb943aec287c1233a4ee8d2353fbcc93ea35619b9169ccb06170a135add7c9
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -74,6 +74,20 @@ spec:
   - apiVersion: render.kagent.dev/v1alpha1
     kind: RenderConfig
     name: kagent-render
+    key: spec.substrate.previewGates
+    digest: sha256:506f192817afe27616789d38832f1247b439b6b9602b6b8f871d5807993112fb
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.resources
+    digest: sha256:9df94852e5ab0d1e0d9a3703249e64f2a25150c4470d688f05c81cf898e2d2ad
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
     key: spec.substrate.snapshotLocation
     digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
     usedBy:
@@ -83,6 +97,13 @@ spec:
     name: kagent-render
     key: spec.substrate.workerPool
     digest: sha256:cb73c0b07e8ce2644fe897b10b11b088c87bf9650ea6ad800c2f9975032a2ecf
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.workerPoolNamespace
+    digest: sha256:74234e98afe7498fb5daf1f36ac2d78acc339464f950703b8c019892f982b90b
     usedBy:
     - ""
   artifacts: []
@@ -133,7 +154,7 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: templated-runtime-d7632fed185b
-    specDigest: sha256:e58056acc568f6ddee3e08ee26442435c23d7f3b6ad70dba992441ec7a72090a
-    manifest: actortemplates/templated-runtime-d7632fed185b.yaml
+    actorTemplate: templated-runtime-003948d7e3a7
+    specDigest: sha256:fb3c72294542d3970b6e2272b33530373199978c531f9b4d3637b132e630078e
+    manifest: actortemplates/templated-runtime-003948d7e3a7.yaml
   retained: []

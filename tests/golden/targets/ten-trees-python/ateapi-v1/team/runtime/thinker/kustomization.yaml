@@ -15,5 +15,5 @@ configMapGenerator:
       argocd.argoproj.io/sync-options: ServerSideApply=true
       render.kagent.dev/pair: team/runtime/thinker
   files:
-  - actortemplates/thinker-runtime-36a4b8f0e05e.yaml
+  - actortemplates/thinker-runtime-24fa2e622deb.yaml
   - revision.lock.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:28dd6cb4d16a2383454e70a891d685610fc3f23c3582fb95ac7b7c3cdaf72339
+  revision: sha256:4f26d3a0d25358f5bf4c46c92371afb5a4777f8f28dab0febeedbcea97471d2c
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -59,6 +59,20 @@ spec:
   - apiVersion: render.kagent.dev/v1alpha1
     kind: RenderConfig
     name: kagent-render
+    key: spec.substrate.previewGates
+    digest: sha256:506f192817afe27616789d38832f1247b439b6b9602b6b8f871d5807993112fb
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.resources
+    digest: sha256:9df94852e5ab0d1e0d9a3703249e64f2a25150c4470d688f05c81cf898e2d2ad
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
     key: spec.substrate.snapshotLocation
     digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
     usedBy:
@@ -68,6 +82,13 @@ spec:
     name: kagent-render
     key: spec.substrate.workerPool
     digest: sha256:cb73c0b07e8ce2644fe897b10b11b088c87bf9650ea6ad800c2f9975032a2ecf
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.workerPoolNamespace
+    digest: sha256:74234e98afe7498fb5daf1f36ac2d78acc339464f950703b8c019892f982b90b
     usedBy:
     - ""
   artifacts: []
@@ -114,7 +135,7 @@ spec:
     - modelOptions=Anthropic.maxTokens
     - modelProviders=Anthropic
     - outputModalities=text
-    actorTemplate: thinker-runtime-36a4b8f0e05e
-    specDigest: sha256:327c6c8993d76fa133017f487560ae6869af437cff041cc3d8f7fbc02308e46f
-    manifest: actortemplates/thinker-runtime-36a4b8f0e05e.yaml
+    actorTemplate: thinker-runtime-24fa2e622deb
+    specDigest: sha256:87dbf180818bfe77b126b23aea2ea14a8995db89782b7b950859256c92a4571d
+    manifest: actortemplates/thinker-runtime-24fa2e622deb.yaml
   retained: []

@@ -15,5 +15,5 @@ configMapGenerator:
       argocd.argoproj.io/sync-options: ServerSideApply=true
       render.kagent.dev/pair: team/runtime/twice
   files:
-  - actortemplates/twice-runtime-f8c89674b5b3.yaml
+  - actortemplates/twice-runtime-ce2a52de505d.yaml
   - revision.lock.yaml

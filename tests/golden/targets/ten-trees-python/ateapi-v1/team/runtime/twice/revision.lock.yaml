@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:f82ad5266fd1c72b591b4ec0948e3ef1bc2e6895cdb868719a662a3360afa399
+  revision: sha256:199f2cf9a147a383523e33601003644cbf34ea8284731464b9583ace222469e8
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -79,6 +79,20 @@ spec:
   - apiVersion: render.kagent.dev/v1alpha1
     kind: RenderConfig
     name: kagent-render
+    key: spec.substrate.previewGates
+    digest: sha256:506f192817afe27616789d38832f1247b439b6b9602b6b8f871d5807993112fb
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.resources
+    digest: sha256:9df94852e5ab0d1e0d9a3703249e64f2a25150c4470d688f05c81cf898e2d2ad
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
     key: spec.substrate.snapshotLocation
     digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
     usedBy:
@@ -88,6 +102,13 @@ spec:
     name: kagent-render
     key: spec.substrate.workerPool
     digest: sha256:cb73c0b07e8ce2644fe897b10b11b088c87bf9650ea6ad800c2f9975032a2ecf
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.workerPoolNamespace
+    digest: sha256:74234e98afe7498fb5daf1f36ac2d78acc339464f950703b8c019892f982b90b
     usedBy:
     - ""
   artifacts: []
@@ -157,7 +178,7 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: twice-runtime-f8c89674b5b3
-    specDigest: sha256:53f6930c2870b02c15d66d8412e1e0106cbee818452c8ec252f3e1959cf6d5b1
-    manifest: actortemplates/twice-runtime-f8c89674b5b3.yaml
+    actorTemplate: twice-runtime-ce2a52de505d
+    specDigest: sha256:377b48f878386c0c8e8521a12f5cc20cc7cbc4285894f73ea22a3844981eba91
+    manifest: actortemplates/twice-runtime-ce2a52de505d.yaml
   retained: []

@@ -16,5 +16,5 @@ configMapGenerator:
       render.kagent.dev/pair: team/runtime/unusual
       kustomize.toolkit.fluxcd.io/substitute: disabled
   files:
-  - actortemplates/unusual-runtime-13e67fbc7f62.yaml
+  - actortemplates/unusual-runtime-c6c410a1fbf0.yaml
   - revision.lock.yaml

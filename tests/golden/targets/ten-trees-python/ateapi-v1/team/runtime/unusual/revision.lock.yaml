@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:40b32c0ebf6f5dc69c11ce7d0cc31c855ac974622c672504918b621a01a9b04b
+  revision: sha256:46b7de3b39d95578e96e76c01a711cfb635923bd1b712dbf722ebcfa0cbefb8f
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -83,6 +83,20 @@ spec:
   - apiVersion: render.kagent.dev/v1alpha1
     kind: RenderConfig
     name: kagent-render
+    key: spec.substrate.previewGates
+    digest: sha256:506f192817afe27616789d38832f1247b439b6b9602b6b8f871d5807993112fb
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.resources
+    digest: sha256:9df94852e5ab0d1e0d9a3703249e64f2a25150c4470d688f05c81cf898e2d2ad
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
     key: spec.substrate.snapshotLocation
     digest: sha256:a2892a618541c22b7fa7d01a61096c4a8c04776e78f6b9b493f9ed9f9be4517f
     usedBy:
@@ -92,6 +106,13 @@ spec:
     name: kagent-render
     key: spec.substrate.workerPool
     digest: sha256:cb73c0b07e8ce2644fe897b10b11b088c87bf9650ea6ad800c2f9975032a2ecf
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.workerPoolNamespace
+    digest: sha256:74234e98afe7498fb5daf1f36ac2d78acc339464f950703b8c019892f982b90b
     usedBy:
     - ""
   artifacts: []
@@ -135,7 +156,7 @@ spec:
     - modelProviders=OpenAI
     - nativeAgentTools
     - outputModalities=text
-    actorTemplate: unusual-runtime-13e67fbc7f62
-    specDigest: sha256:e0be07c7c26a81304d1ccabaa6ae6bfe1d6006d2b68b251ca52c1b1c3cf07ff6
-    manifest: actortemplates/unusual-runtime-13e67fbc7f62.yaml
+    actorTemplate: unusual-runtime-c6c410a1fbf0
+    specDigest: sha256:98b145b09573e1a4e4b9a43dac879378c0a3d384ad56a3129e150e6b4c73a766
+    manifest: actortemplates/unusual-runtime-c6c410a1fbf0.yaml
   retained: []
