@@ -14,7 +14,7 @@ from google.protobuf.message import Message
 
 from kagent_apply.local.database import Change, ControlError, Key, Kind, ResourceDatabase, View
 from kagent_render.api.syntax import is_dns_label
-from kagent_render.target.ateapi_rules import RELEASED, RULES, UNCONSTRAINED, FieldRule, Release
+from kagent_render.target.ateapi_rules import RULES, FieldRule
 from kagent_render.target.ateapi_validation import check_limits
 from kagent_render.target.messages import ateapi_v1_pb2
 from kagent_render.target.messages.ateapi_v1_pb2 import DeleteOptions, ObjectRef, ResourceMetadata
@@ -85,15 +85,7 @@ def _atespace_key(name: str) -> Key:
     return Key("atespace", "", name)
 
 
-_LOCAL_RULES: Final = Release(
-    "embedded",
-    {},
-    {
-        **RULES,
-        "EnvVar.value": FieldRule(max_length=_MAX_ENV_VALUE_LENGTH),
-        "TrustBundleDataSource.names": UNCONSTRAINED,
-    },
-)
+_LOCAL_RULES: Final = {**RULES, "EnvVar.value": FieldRule(max_length=_MAX_ENV_VALUE_LENGTH)}
 """Substrate's ActorTemplate validation rules, relaxed to accept every supported API version."""
 
 
@@ -310,7 +302,7 @@ class EgressPolicies:
             raise ControlError("INVALID_ARGUMENT", f"an egress policy must be named `{POLICY_NAME}`")
         rules = ateapi_v1_pb2.EgressPolicyTemplate(rules=policy.rules)
         if (serialized := rules.SerializeToString(deterministic=True)) not in self._valid:
-            for violation in check_limits(rules, RELEASED):
+            for violation in check_limits(rules):
                 raise ControlError(
                     "INVALID_ARGUMENT", f"`egress_policy.{violation.path}`: {violation.message}"
                 )
