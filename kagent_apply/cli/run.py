@@ -90,8 +90,8 @@ def command(
     AGENT is a template's name or NAMESPACE/HARNESS/TEMPLATE. Omit it if the project has one top-level agent.
     The agent runs in local processes, without a sandbox. Nothing is written to the project.
 
-    Keys come from --secrets, or from OPENAI_API_KEY, ANTHROPIC_API_KEY or GOOGLE_API_KEY. These variables are
-    sent only to their provider's own host.
+    Keys come from --secrets, or from OPENAI_API_KEY, ANTHROPIC_API_KEY, GOOGLE_API_KEY or MISTRAL_API_KEY.
+    These variables are sent only to their provider's own host.
 
     \b
     Examples:

@@ -23,11 +23,14 @@ _CONFIG: Final = "KAGENT_CONFIG_JSON"
 _PROVIDERS: Final = {
     "openai": ("api.openai.com", ("OPENAI_API_KEY",)),
     "anthropic": ("api.anthropic.com", ("ANTHROPIC_API_KEY",)),
+    "mistral": ("api.mistral.ai", ("MISTRAL_API_KEY",)),
     "gemini": ("generativelanguage.googleapis.com", ("GOOGLE_API_KEY", "GEMINI_API_KEY")),
 }
 """The host and key variables of each provider with a fixed host. The runtime reads the first variable."""
 
-_MODEL_CREDENTIALS: Final = re.compile(r"(OPENAI|ANTHROPIC|GOOGLE|AZURE_OPENAI|FOUNDRY)_API_KEY|AWS_.*")
+_MODEL_CREDENTIALS: Final = re.compile(
+    r"(OPENAI|ANTHROPIC|GOOGLE|AZURE_OPENAI|FOUNDRY|MISTRAL)_API_KEY|AWS_.*"
+)
 _PORTABLE_OPTIONS: Final = frozenset(
     {
         "model",

@@ -4,21 +4,38 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import copy
 from collections.abc import AsyncIterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from importlib import import_module
 from pathlib import Path
 from typing import Any, Final
 
 import pydantic_ai
 from pydantic import ValidationError
-from pydantic_ai import Agent, UsageLimits, messages
+from pydantic_ai import (
+    Agent,
+    DeferredToolRequests,
+    DeferredToolResults,
+    RunContext,
+    Tool,
+    UsageLimits,
+    exceptions,
+    messages,
+)
 from pydantic_ai.models import Model
 
-from kagent_apply.runtime.engine import Turn, TurnError, root_cause, write_durably
-from kagent_apply.runtime.python.config import AgentConfig
+from kagent_apply.runtime.approvals import Decision, ToolCall
+from kagent_apply.runtime.engine import ApprovalRequiredError, Turn, TurnError, root_cause, write_durably
+from kagent_apply.runtime.python.config import AgentConfig, OutputConfig
 from kagent_apply.runtime.python.models import create_model, explain_error, import_provider
-from kagent_apply.runtime.python.tools import TASK_SCHEMA, AgentTool, skill_tool, task_argument
+from kagent_apply.runtime.python.tools import (
+    TASK_SCHEMA,
+    AgentTool,
+    require_unique_names,
+    skill_tool,
+    task_argument,
+)
 
 MAX_MODEL_REQUESTS: Final = 50
 """The most model requests allowed for answering one message, including those of Shared sub-agents."""
@@ -35,17 +52,28 @@ class PythonEngine:
             skill.digest: skill.name for member in config.members() for skill in member.agent_plugins.skills
         }
         self._main = _Agent(config, binding="")
+        self._replies_with_json = config.output is not None
 
     async def run(self, turn: Turn) -> None:
         """Answer a message."""
-        await self._main.answer(turn.text, _Progress(turn))
+        reply = await self._main.answer(turn.text, _Progress(turn, list(turn.decisions)))
+        if self._replies_with_json:
+            turn.media_type = "application/json"
+            turn.write(reply)
 
 
 @dataclass(slots=True)
 class _Progress:
-    """The state that an agent and its Shared sub-agents have in common while they answer one message."""
+    """The state that an agent and its Shared sub-agents have in common while they answer one message.
+
+    Attributes:
+        decisions: The user's approvals and denials that no agent has used yet.
+        waiting: The tool calls that need approval before the turn can continue.
+    """
 
     turn: Turn
+    decisions: list[Decision]
+    waiting: list[ToolCall] = field(default_factory=list)
     requests: int = 0
     has_text: bool = False
 
@@ -72,7 +100,10 @@ class _Agent:
         self._model: Model | None = None
         self._busy = asyncio.Lock()  # a model can call one Shared agent twice in parallel
         self._uses_mcp = bool(config.http_tools or config.sse_tools)
+        self._streams = not binding and config.output is None
         import_provider(config.model)
+        if config.output:
+            import_module("kagent_apply.runtime.output")
         if self._uses_mcp:
             import_module("kagent_apply.runtime.python.mcp")
 
@@ -81,31 +112,47 @@ class _Agent:
         name = f"shared/{self._binding}.json" if self._binding else "main.json"
         history = _History(progress.turn.directory / "history" / name)
         async with self._busy, contextlib.AsyncExitStack() as stack:
-            tools = [tool.bind(progress.turn, self._binding) for tool in await self._tools(progress, stack)]
-            agent = Agent(
-                model, name=self._config.name, instructions=self._config.instruction, tools=tools, retries=3
+            if self._binding and any(map(self._made, progress.waiting)):
+                raise exceptions.ToolFailed("The agent is busy with another call. Call it again afterwards.")
+            tools = [self._bind(tool, progress) for tool in await self._tools(progress, stack)]
+            output = self._config.output
+            agent: Agent[None, Any] = Agent(
+                model,
+                name=self._config.name,
+                instructions=self._config.instruction,
+                tools=tools,
+                output_type=[_output_type(output, model, has_tools=bool(tools)), DeferredToolRequests],
+                retries=3,
             )
+            if output:
+                agent.output_validator(lambda value: _validate_output(output, value))
             try:
                 return await self._converse(agent, prompt, history, progress)
             except Exception as error:
-                if isinstance(root_cause(error), TurnError | OSError):
+                if isinstance(root_cause(error), TurnError | ApprovalRequiredError | OSError):
                     raise
+                if self._config.output and isinstance(error, exceptions.OutputRetriesExceeded):
+                    raise _invalid_output(error.__cause__) from None
                 explained = explain_error(root_cause(error), model)
                 if explained.failure.reason in _REJECTED_INPUT:
                     history.drop_unanswered()
                 raise explained from None
 
     async def _converse(
-        self, agent: Agent[None, str], prompt: str, history: _History, progress: _Progress
+        self, agent: Agent[None, Any], prompt: str, history: _History, progress: _Progress
     ) -> str:
         """Run the model and its tools, saving the conversation before and after each round of tool calls.
 
         `prompt` is saved only after the model has responded. If a prompt that the provider rejects were
         saved, it would be sent again as history and make every later turn fail.
         """
-        responded = False
+        decisions = self._take_decisions(history, progress)
+        responded = decisions is not None
         async with agent.iter(
-            prompt, message_history=history.load(), usage_limits=UsageLimits(request_limit=None)
+            None if responded else prompt,
+            message_history=history.read() if responded else history.load(),
+            deferred_tool_results=decisions,
+            usage_limits=UsageLimits(request_limit=None),
         ) as run:
             async for node in run:
                 if Agent.is_model_request_node(node):
@@ -125,12 +172,16 @@ class _Agent:
                     responded = True
                     history.save(run.all_messages())
         assert run.result is not None
-        return run.result.output
+        if isinstance(run.result.output, DeferredToolRequests):
+            history.save(run.result.all_messages())
+            raise ApprovalRequiredError(progress.waiting)
+        return str(run.result.output)
 
     async def _forward_text(self, events: AsyncIterable[object], progress: _Progress) -> None:
         """Append the model's streamed text to the reply that the user sees.
 
-        A blank line separates successive model responses. Text from Shared sub-agents is not shown.
+        A blank line separates successive model responses. Text from Shared sub-agents is not shown, and an
+        answer that must match a schema is held back until it has been validated.
         """
         separator = "\n\n" if progress.has_text else ""
         async for event in events:
@@ -138,7 +189,7 @@ class _Agent:
                 case (
                     messages.PartStartEvent(part=messages.TextPart(content=text))
                     | messages.PartDeltaEvent(delta=messages.TextPartDelta(content_delta=text))
-                ) if text and not self._binding:
+                ) if text and self._streams:
                     progress.turn.write(separator + text)
                     separator, progress.has_text = "", True
 
@@ -150,13 +201,82 @@ class _Agent:
             from kagent_apply.runtime.python.mcp import open_tools
 
             tools += await open_tools(self._config, progress.turn, stack)
+        require_unique_names(tools)
         return tools
+
+    def _bind(self, tool: AgentTool, progress: _Progress) -> Tool[None]:
+        """Wrap a tool for pydantic-ai, deferring the calls that need the user's approval."""
+
+        async def call(context: RunContext[None], /, **arguments: Any) -> str:
+            if tool.needs_approval and not context.tool_call_approved:
+                progress.waiting.append(
+                    ToolCall(context.tool_call_id or "", tool.name, arguments, self._binding)
+                )
+                raise exceptions.ApprovalRequired
+            try:
+                return await tool.invoke(arguments, progress.turn, self._binding)
+            except ApprovalRequiredError:  # A Shared sub-agent has paused, so its caller must pause too.
+                raise exceptions.ApprovalRequired from None
+
+        return Tool.from_schema(call, tool.name, tool.description, tool.schema, takes_ctx=True)
+
+    def _made(self, call: ToolCall) -> bool:
+        """Return whether this agent or one of its Shared sub-agents made a tool call."""
+        return call.agent == self._binding or any(child._made(call) for child in self._children)
+
+    def _take_decisions(self, history: _History, progress: _Progress) -> DeferredToolResults | None:
+        """Return what to do with this agent's deferred tool calls, or None if it is starting a new turn."""
+        if not any(self._made(decision.call) for decision in progress.decisions):
+            return None
+        results = DeferredToolResults()
+        for call in history.unanswered_calls():
+            if any(child._binding == call.tool_name for child in self._children):
+                results.approvals[call.tool_call_id] = True  # The sub-agent then takes its own decisions.
+        for decision in [each for each in progress.decisions if each.call.agent == self._binding]:
+            progress.decisions.remove(decision)
+            results.approvals[decision.call.call_id] = decision.approved or pydantic_ai.ToolDenied(
+                decision.denial
+            )
+        return results
 
     def as_tool(self, progress: _Progress) -> AgentTool:
         async def call(arguments: dict[str, Any]) -> str:
             return await self.answer(task_argument(arguments), progress)
 
         return AgentTool("shared", self._binding, self._config.description, TASK_SCHEMA, call)
+
+
+def _output_type(output: OutputConfig | None, model: Model, *, has_tools: bool) -> Any:
+    """Choose how to tell the model its output schema: in the provider's own field, or else in the prompt."""
+    if output is None:
+        return str
+    schema = pydantic_ai.StructuredDict(copy.deepcopy(output.json_schema), name="answer", validate=False)
+    profile = model.profile
+    if profile.get("supports_json_schema_output") and (
+        not has_tools or profile.get("google_supports_tool_combination", True)
+    ):
+        return pydantic_ai.NativeOutput(schema, strict=output.strict or None)
+    return pydantic_ai.PromptedOutput(schema)
+
+
+def _validate_output(output: OutputConfig, value: object) -> str:
+    from kagent_apply.runtime.output import serialize_output
+
+    try:
+        return serialize_output(value, output.json_schema)
+    except ValueError as error:
+        raise exceptions.ModelRetry(str(error)) from None
+
+
+def _invalid_output(cause: BaseException | None) -> TurnError:
+    while cause is not None and not isinstance(cause, exceptions.ModelRetry):
+        cause = cause.__cause__
+    problem = cause.message if cause else "it is not a JSON object"
+    return TurnError(
+        "OUTPUT_SCHEMA_MISMATCH",
+        f"the model's answer does not match the output schema: {problem}",
+        "check that the prompt agrees with `outputSchema`, or use a model that supports structured output",
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -171,7 +291,7 @@ class _History:
         A tool call that has no result, for example after a crash, is marked as interrupted and is not run
         again.
         """
-        return messages.repair_messages(self._read())
+        return messages.repair_messages(self.read())
 
     def save(self, history: Sequence[messages.ModelMessage]) -> None:
         write_durably(self.path, messages.ModelMessagesTypeAdapter.dump_json(list(history)))
@@ -181,11 +301,22 @@ class _History:
 
         For example, a result that exceeds the context window would otherwise make every later turn fail too.
         """
-        history = self._read()
+        history = self.read()
         if history and isinstance(history[-1], messages.ModelRequest):
             self.save(history[:-1])
 
-    def _read(self) -> list[messages.ModelMessage]:
+    def unanswered_calls(self) -> list[messages.ToolCallPart]:
+        """Return the tool calls in the model's last response that have no result yet."""
+        calls: dict[str, messages.ToolCallPart] = {}
+        for message in self.read():
+            if isinstance(message, messages.ModelResponse):
+                calls = {call.tool_call_id: call for call in message.tool_calls}
+            else:
+                for part in message.parts:
+                    calls.pop(getattr(part, "tool_call_id", ""), None)
+        return list(calls.values())
+
+    def read(self) -> list[messages.ModelMessage]:
         try:
             return messages.ModelMessagesTypeAdapter.validate_json(self.path.read_bytes())
         except FileNotFoundError:

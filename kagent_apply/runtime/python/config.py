@@ -49,6 +49,7 @@ class ModelConfig(_Connection):
         "gemini",
         "gemini_vertex_ai",
         "bedrock",
+        "mistral",
     ]
     model: str
     base_url: str = ""
@@ -86,10 +87,18 @@ class ServerParams(_Connection):
 
 
 class ServerConfig(_Strict):
-    """An MCP server and the tools that an agent may call on it."""
+    """An MCP server and the tools that an agent may call on it. An empty `tools` allows all of them."""
 
     params: ServerParams
-    tools: list[str]
+    tools: list[str] = []
+    require_approval: bool = False
+
+
+class OutputConfig(_Strict):
+    """The JSON Schema that the agent's answers must match. `strict` asks the provider to enforce it too."""
+
+    json_schema: dict[str, Any]
+    strict: bool = False
 
 
 class SkillConfig(_Strict):
@@ -127,6 +136,7 @@ class AgentConfig(_Strict):
     sse_tools: list[ServerConfig] = []
     agent_plugins: _Plugins = _Plugins()
     sub_agents: list[AgentConfig] = []
+    output: OutputConfig | None = None
     stream: Literal[True] = True
     session_db_url: str = ""
 

@@ -44,26 +44,29 @@ async def open_tools(agent: AgentConfig, turn: Turn, stack: contextlib.AsyncExit
 
     The connections stay open until `stack` is closed.
     """
-    tools = []
+    tools: dict[tuple[str, str], AgentTool] = {}
     for servers, sse in ((agent.http_tools, False), (agent.sse_tools, True)):
         for server in servers:
-            if server.params.url.startswith(_DEDICATED_PREFIX):
-                tools.append(await _DedicatedAgent(server.params, turn).tool())
+            url = server.params.url
+            if url.startswith(_DEDICATED_PREFIX):
+                tools[url, "invoke"] = await _DedicatedAgent(server.params, turn).tool()
                 continue
             headers = {name: _expand(value) for name, value in server.params.headers.items()}
             session = _Session(server.params, headers, sse=sse)
             await stack.enter_async_context(session.connect())
-            tools += [
-                AgentTool(
-                    "tool",
-                    tool.name,
-                    tool.description or "",
-                    tool.input_schema,
-                    partial(session.call, tool.name),
-                )
-                for tool in await session.select(server.tools)
-            ]
-    return tools
+            for tool in await session.select(server.tools):
+                # If two bindings of a server include the same tool, the one that requires approval wins.
+                if server.require_approval or (url, tool.name) not in tools:
+                    call = partial(session.call, tool.name)
+                    tools[url, tool.name] = AgentTool(
+                        "tool",
+                        tool.name,
+                        tool.description or "",
+                        tool.input_schema,
+                        call,
+                        server.require_approval,
+                    )
+    return list(tools.values())
 
 
 def _expand(header: str) -> str:
@@ -136,7 +139,7 @@ class _Session:
                 f"{self._name} has no tool `{missing[0]}`",
                 "correct the tool list in the AgentTemplate",
             )
-        return [offered[name] for name in names]
+        return [offered[name] for name in names or offered]
 
     async def call(self, name: str, arguments: dict[str, Any], meta: Any = None) -> str:
         try:

@@ -101,6 +101,20 @@ def _openai(config: ModelConfig) -> Model:
     return OpenAIChatModel(config.model, provider=provider, settings=settings, profile=profile)
 
 
+def _mistral(config: ModelConfig) -> Model:
+    from pydantic_ai.providers.openai import OpenAIProvider
+
+    from kagent_apply.runtime.python.mistral import PROFILE, MistralModel
+
+    provider = OpenAIProvider(
+        base_url=config.base_url or "https://api.mistral.ai/v1",
+        api_key=_key(config, "MISTRAL_API_KEY"),
+        http_client=_http_client(config),
+    )
+    settings = _settings(config, extra_body=_sampling(config))
+    return MistralModel(config.model, provider=provider, settings=settings, profile=PROFILE)
+
+
 def _azure(config: ModelConfig) -> Model:
     from openai import AsyncAzureOpenAI
     from pydantic_ai.models.openai import OpenAIChatModel
@@ -211,6 +225,7 @@ _PROVIDERS: Final[Mapping[str, tuple[str, Callable[[ModelConfig], Model]]]] = {
     "openai": ("openai", _openai),
     "azure_openai": ("openai", _azure),
     "foundry": ("openai", _azure),
+    "mistral": ("openai", _mistral),
     "ollama": ("openai", _ollama),
     "anthropic": ("anthropic", _anthropic),
     "gemini_anthropic": ("anthropic", _anthropic_vertex),

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import posixpath
 import re
+from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -12,7 +13,6 @@ from typing import Any, Final, Literal
 from uuid import uuid4
 
 import yaml
-from pydantic_ai import Tool
 from pydantic_ai.exceptions import ToolFailed
 
 from kagent_apply.runtime.engine import Turn, TurnError, redact
@@ -43,24 +43,24 @@ class AgentTool:
     description: str
     schema: dict[str, Any]
     call: Callable[[dict[str, Any]], Awaitable[str]]
+    needs_approval: bool = False
 
-    def bind(self, turn: Turn, agent: str) -> Tool[None]:
-        """Wrap this tool for pydantic-ai, recording the start and end of each call as task events."""
+    async def invoke(self, arguments: dict[str, Any], turn: Turn, agent: str) -> str:
+        """Run the tool, recording the start and end of the call as task events.
 
-        async def call(**arguments: Any) -> str:
-            name, detail = self._describe_call(arguments)
-            activity = Activity(str(uuid4()), self.kind, name, "started", detail, agent)
-            turn.report(activity)
-            try:
-                result = redact(await self.call(arguments))
-            except (ToolFailed, TurnError) as error:
-                error.message = redact(error.message)
-                turn.report(replace(activity, phase="failed", detail=error.message))
-                raise
-            turn.report(replace(activity, phase="completed", detail=result))
-            return result
-
-        return Tool.from_schema(call, self.name, self.description, self.schema)
+        If `needs_approval` is set, the caller must have obtained the user's approval.
+        """
+        name, detail = self._describe_call(arguments)
+        activity = Activity(str(uuid4()), self.kind, name, "started", detail, agent)
+        turn.report(activity)
+        try:
+            result = redact(await self.call(arguments))
+        except (ToolFailed, TurnError) as error:
+            error.message = redact(error.message)
+            turn.report(replace(activity, phase="failed", detail=error.message))
+            raise
+        turn.report(replace(activity, phase="completed", detail=result))
+        return result
 
     def _describe_call(self, arguments: Mapping[str, Any]) -> tuple[str, str]:
         if self.kind == "tool":
@@ -68,6 +68,20 @@ class AgentTool:
         if self.kind == "skill":
             return str(arguments.get("name")), str(arguments.get("path") or "")
         return self.name, str(arguments.get("task", ""))
+
+
+def require_unique_names(tools: Sequence[AgentTool]) -> None:
+    """Raise TurnError if two tools have the same name.
+
+    kagent-render cannot check this for a binding that allows all of a server's tools.
+    """
+    for name, count in Counter(tool.name for tool in tools).items():
+        if count > 1:
+            raise TurnError(
+                "TOOL_NAME_CONFLICT",
+                f"the agent has more than one tool named `{name}`",
+                "list the tools of each MCP server in the AgentTemplate, so that each name occurs once",
+            )
 
 
 def task_argument(arguments: Mapping[str, Any]) -> str:

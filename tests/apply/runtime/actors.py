@@ -33,7 +33,7 @@ class Outcome:
             return [event async for event in stream]
 
         self.events = run_on_loop(read())
-        task = a2a_pb2.Task()
+        task = self.task = a2a_pb2.Task()
         for event in self.events:
             protocol.apply_event(task, event)
         self.text = protocol.reply_text(task)

@@ -1,0 +1,26 @@
+"""Check an agent's answer against the JSON Schema in its template's `outputSchema`."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from typing import Any
+
+from jsonschema import Draft202012Validator
+from jsonschema.exceptions import best_match
+from referencing import Registry
+
+
+def serialize_output(value: object, schema: Mapping[str, Any]) -> str:
+    """Return `value` as JSON text.
+
+    Raises:
+        ValueError: The value does not match `schema`. The message tells the model what to correct.
+    """
+    # The empty registry stops the validator from downloading a remote `$ref`.
+    validator = Draft202012Validator(
+        schema, registry=Registry(), format_checker=Draft202012Validator.FORMAT_CHECKER
+    )
+    if error := best_match(validator.iter_errors(value)):
+        raise ValueError(f"{error.json_path}: {error.message}")
+    return json.dumps(value, ensure_ascii=False, allow_nan=False)

@@ -1,0 +1,169 @@
+"""Test approvals, all-tools bindings and output schemas in the python engine."""
+
+from __future__ import annotations
+
+import json
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import grpc
+import pytest
+from syrupy.assertion import SnapshotAssertion
+
+from kagent_apply.conformance.model import Call, ModelRequest, Reply, ScriptedModel, scripted_model
+from kagent_apply.runtime.approvals import Decision, answer_message, pending_calls
+from tests.apply.runtime.actors import Caller, Outcome, running
+from tests.runtimes.mcp_server import McpServer, serving_mcp
+
+SCHEMA = {
+    "type": "object",
+    "properties": {"count": {"$ref": "#/$defs/number"}},
+    "required": ["count"],
+    "$defs": {"number": {"type": "integer"}},
+}
+
+
+def obey(request: ModelRequest) -> Reply:
+    """Call the tools that a message lists as `NAME:TASK`, then repeat their results."""
+    if request.results or ":" not in request.prompt:
+        return " ".join(request.results) or "Nothing to do."
+    calls = (word.partition(":") for word in request.prompt.split())
+    return [Call(name, {"task": task}) for name, _, task in calls]
+
+
+@pytest.fixture
+def model() -> Iterator[ScriptedModel]:
+    with scripted_model(obey) as served:
+        yield served
+
+
+@pytest.fixture
+def server() -> Iterator[McpServer]:
+    with serving_mcp(["read", "delete"]) as served:
+        yield served
+
+
+def environment(model: ScriptedModel, server: McpServer, /, **changes: Any) -> dict[str, str]:
+    everything = {"params": {"url": server.url}}
+    agent = {
+        "model": {"type": "openai", "model": "test", "base_url": model.url},
+        "http_tools": [everything, {**everything, "tools": ["delete"], "require_approval": True}, everything],
+    }
+    config = {**agent, "name": "main", "sub_agents": [{**agent, "name": "helper"}], **changes}
+    return {"KAGENT_CONFIG_JSON": json.dumps(config)}
+
+
+def answer(caller: Caller, waiting: Outcome, *approved: str) -> Outcome:
+    """Approve the calls whose `task` argument is in `approved`, and deny the others."""
+    calls = pending_calls(waiting.task.status)
+    message = answer_message([Decision(it, it.arguments["task"] in approved, "Too risky.") for it in calls])
+    message.task_id = waiting.task.id
+    return Outcome(caller.send(message, after=len(waiting.events)))
+
+
+def tasks_run(server: McpServer) -> list[str]:
+    return sorted(call.arguments["task"] for call in server.calls)
+
+
+def test_each_call_runs_once_across_a_restart(
+    model: ScriptedModel, server: McpServer, tmp_path: Path
+) -> None:
+    env = environment(model, server)
+    with running(env, tmp_path) as caller:
+        waiting = caller.ask("read:a delete:b delete:c helper:delete:d helper:delete:e")
+    calls = pending_calls(waiting.task.status)
+    assert [(it.agent, it.arguments["task"]) for it in calls] == [("", "b"), ("", "c"), ("helper", "d")]
+    assert tasks_run(server) == ["a"]
+
+    with running(env, tmp_path) as caller:
+        done = answer(caller, waiting, "b", "d")
+        with pytest.raises(grpc.aio.AioRpcError, match="FAILED_PRECONDITION"):
+            answer(caller, waiting, "b", "c", "d")
+
+    assert tasks_run(server) == ["a", "b", "d"], done.failure
+    assert len(model.requests[-1].results) == 5
+    assert "denied this tool call. Too risky." in done.text
+
+
+def test_approval_covers_one_call(model: ScriptedModel, server: McpServer, tmp_path: Path) -> None:
+    model.script = lambda _: Call("delete", {"task": "a"})
+    with running(environment(model, server), tmp_path) as caller:
+        first = caller.ask()
+        assert pending_calls(answer(caller, first, "a").task.status)
+        with pytest.raises(grpc.aio.AioRpcError, match="INVALID_ARGUMENT"):
+            answer(caller, first, "a")
+    assert server.called == ["delete"]
+
+
+def test_new_task_discards_waiting_calls(model: ScriptedModel, server: McpServer, tmp_path: Path) -> None:
+    with running(environment(model, server), tmp_path) as caller:
+        caller.ask("read:a delete:b helper:delete:c")
+        caller.reply("helper:read:d")
+    assert tasks_run(server) == ["a", "d"]
+    assert len(model.requests[-1].texts("tool")) == 4  # providers reject a call that has no result
+
+
+def test_crash_after_approval_does_not_repeat_the_call(
+    model: ScriptedModel, server: McpServer, tmp_path: Path
+) -> None:
+    env = environment(model, server)
+    with running(env, tmp_path / "live") as caller:
+        waiting = caller.ask("delete:a")
+        model.script = lambda _: str(shutil.copytree(tmp_path / "live", tmp_path / "crashed"))
+        answer(caller, waiting, "a")
+    model.script = obey
+    with running(env, tmp_path / "crashed") as caller:
+        assert Outcome(caller.subscribe(waiting.task.id)).failure.reason == "ACTOR_RESTARTED"
+        caller.reply()
+    assert server.called == ["delete"]
+
+
+def test_duplicate_tool_name_fails_the_task(model: ScriptedModel, server: McpServer, tmp_path: Path) -> None:
+    servers = [{"params": {"url": url}} for url in (server.url, f"{server.url}?other")]
+    with running(environment(model, server, http_tools=servers), tmp_path) as caller:
+        assert caller.ask().failure.reason == "TOOL_NAME_CONFLICT"
+
+
+@pytest.mark.parametrize("provider", ["openai", "mistral", "anthropic"])
+def test_reply_is_only_the_valid_json(
+    provider: str, model: ScriptedModel, server: McpServer, tmp_path: Path
+) -> None:
+    valid = '{"count": 9007199254740993}'
+    replies: list[Reply] = [["First this.", Call("delete", {"task": "a"})], '{"count": "x"}', valid]
+    model.script = lambda _: replies.pop(0)
+    config = {"type": provider, "model": "claude-sonnet-5-5", "base_url": model.url}
+    with running(
+        environment(model, server, model=config, output={"json_schema": SCHEMA}), tmp_path
+    ) as caller:
+        done = answer(caller, caller.ask(), "a")
+
+    assert done.text == valid, done.failure
+    assert done.task.artifacts[0].parts[0].media_type == "application/json"
+    assert '"required": ["count"]' in json.dumps(model.requests[0].body)
+    assert "$.count" in json.dumps(model.requests[-1].body)
+
+
+@pytest.mark.parametrize("reply", ["Three.", "{}"])
+def test_invalid_output_fails_the_task(
+    reply: str, model: ScriptedModel, server: McpServer, tmp_path: Path, snapshot: SnapshotAssertion
+) -> None:
+    model.script = lambda _: reply
+    with running(
+        environment(model, server, output={"json_schema": SCHEMA, "strict": True}), tmp_path
+    ) as caller:
+        outcome = caller.ask()
+    assert (outcome.failure.reason, outcome.text) == ("OUTPUT_SCHEMA_MISMATCH", "")
+    assert outcome.failure == snapshot
+    assert model.requests[0].body["response_format"]["json_schema"]["strict"] is True
+
+
+def test_mistral_gets_only_what_it_accepts(model: ScriptedModel, server: McpServer, tmp_path: Path) -> None:
+    config = {"type": "mistral", "model": "mistral-large-latest", "base_url": model.url, "max_tokens": 9}
+    with running(environment(model, server, model=config), tmp_path) as caller:
+        caller.ask("delete:a")
+        caller.reply()
+    body = model.requests[-1].body
+    assert body.keys() == {"model", "messages", "max_tokens", "stream", "tools", "tool_choice"}
+    assert [message["role"] for message in body["messages"]][-3:] == ["tool", "assistant", "user"]
