@@ -9,19 +9,25 @@ COMPILE := $(BIN)/uv pip compile --quiet --universal --generate-hashes --no-anno
 # Many tests start Python processes. Without cached bytecode, each one would compile its imports again.
 unexport PYTHONDONTWRITEBYTECODE
 
+# .ci/install puts kube-apiserver, etcd, kustomize and helm here.
+export PATH := $(CURDIR)/build/tools/bin:$(PATH)
+
 .PHONY: help demo test lint unit test-integration fuzz upstream-crds docs generate golden bench lock proto clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "%-18s%s\n", $$1, $$2}' Makefile
 
-.venv/.ready: requirements.lock pyproject.toml
+# The demo skips the development tools and the Claude and Codex SDKs, which are large.
+.venv/.ready: LOCK := requirements.lock
+.venv/.demo: LOCK := kustomize/apply/requirements.lock
+.venv/.ready .venv/.demo: requirements.lock pyproject.toml
 	@echo "Installing dependencies into .venv"
 	$(PYTHON) -m venv .venv
-	$(PIP) --no-compile --no-deps --require-hashes --requirement requirements.lock
+	$(PIP) --no-compile --no-deps --require-hashes --requirement $(LOCK)
 	$(PIP) --no-deps --no-build-isolation --editable .
 	touch $@
 
-demo: .venv/.ready ## Render an example, review a change and talk to an agent
+demo: .venv/.demo ## Render an example, review a change and talk to an agent
 	@examples/demo.sh $(BIN)
 
 test: lint unit ## Run the linters and the tests that need only Python packages and git

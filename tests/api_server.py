@@ -1,30 +1,15 @@
-"""A real Kubernetes API server that serves custom resources and ConfigMaps.
-
-    with ApiServer() as server:
-        server.define(definition)             # creates a CRD and waits for it
-        response = server.create(manifest)    # a dry run with strict validation
-        server.kubectl("apply", "--server-side", "-f", path)
-
-ConfigMaps use kube-apiserver's validation. No other core resource is served, so namespaces need not exist.
-"""
+"""Validate and apply manifests with a real Kubernetes API server."""
 
 from __future__ import annotations
 
-import base64
 import json
-import os
-import ssl
 import subprocess
-import tempfile
 import time
 from dataclasses import dataclass
-from pathlib import Path
-from typing import TYPE_CHECKING, Any, Self
+from typing import TYPE_CHECKING, Any
 
-import urllib3
-import yaml
-
-from tests.support import find_program, go_program
+from tests.control_plane import CommandResult, ControlPlane
+from tests.support import go_program
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -57,44 +42,18 @@ class ApiResponse:
         return str(self.value.get("message", ""))
 
 
-@dataclass(frozen=True)
-class CommandResult:
-    """The exit code and output of a command."""
-
-    status: int
-    out: str
-    err: str
-
-
-class ApiServer:
-    """A context manager that runs `tests/oracles/apiserver` in a temporary directory."""
+class ApiServer(ControlPlane):
+    """An API server with methods for defining CRDs and validating objects."""
 
     def __init__(self) -> None:
-        self._directory = tempfile.TemporaryDirectory(prefix="apiserver-")
-        self._log = (Path(self._directory.name) / "log").open("wb")
-        self._process = subprocess.Popen(
-            [str(go_program("apiserver")), self._directory.name],
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            stderr=self._log,
-            text=True,
-        )
-        assert self._process.stdout is not None
-        if self._process.stdout.readline().strip() != "ready":
-            raise RuntimeError(Path(self._log.name).read_text()[-4000:])
-        self._pool, self._headers = _connect(self.kubeconfig)
+        super().__init__()
         self._paths: dict[tuple[str, str], tuple[str, str]] = {}
-
-    @property
-    def kubeconfig(self) -> Path:
-        """The path of the kubeconfig for this server."""
-        return Path(self._directory.name) / "kubeconfig"
 
     def request(self, method: str, path: str, body: object = None, **parameters: str) -> ApiResponse:
         """Send one request."""
         query = "&".join(f"{key}={value}" for key, value in parameters.items())
         data = None if body is None else json.dumps(body).encode()
-        reply = self._pool.request(method, f"{path}?{query}", body=data, headers=self._headers)
+        reply = self.pool.request(method, f"{path}?{query}", body=data)
         try:
             value = json.loads(reply.data)
         except ValueError:  # unknown paths return plain text
@@ -125,32 +84,11 @@ class ApiServer:
         dry = {} if keep else {"dryRun": "All"}
         return self.request("POST", path, manifest, fieldValidation="Strict", **dry)
 
-    def kubectl(self, *args: str) -> CommandResult:
-        """Run kubectl against this server."""
-        environment = {**os.environ, "HOME": self._directory.name, "KUBECONFIG": str(self.kubeconfig)}
-        result = subprocess.run(
-            [find_program("kubectl"), *args], capture_output=True, text=True, env=environment, check=False
-        )
-        return CommandResult(result.returncode, result.stdout, result.stderr)
-
     def flux(self, manifests: str) -> CommandResult:
         """Apply manifests with Flux's library. The output has one result line per object."""
         command = [str(go_program("fluxapply")), str(self.kubeconfig)]
         result = subprocess.run(command, input=manifests, capture_output=True, text=True, check=False)
         return CommandResult(result.returncode, result.stdout, result.stderr)
-
-    def close(self) -> None:
-        """Stop the server and delete its state."""
-        self._process.kill()
-        self._process.communicate()
-        self._log.close()
-        self._directory.cleanup()
-
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self.close()
 
     def _await(
         self, path: str, is_ready: Callable[[ApiResponse], bool] = lambda response: not response.refused
@@ -165,19 +103,3 @@ class ApiServer:
 def _is_established(response: ApiResponse) -> bool:
     conditions = response.value.get("status", {}).get("conditions", [])
     return any(found["type"] == "Established" and found["status"] == "True" for found in conditions)
-
-
-def _connect(kubeconfig: Path) -> tuple[urllib3.HTTPSConnectionPool, dict[str, str]]:
-    config = yaml.safe_load(kubeconfig.read_text())
-    cluster, user = config["clusters"][0]["cluster"], config["users"][0]["user"]
-    authority = base64.b64decode(cluster["certificate-authority-data"]).decode()
-    name = cluster["tls-server-name"]
-    where = urllib3.util.parse_url(cluster["server"])
-    pool = urllib3.HTTPSConnectionPool(
-        where.host or "",
-        where.port,
-        ssl_context=ssl.create_default_context(cadata=authority),
-        server_hostname=name,
-        assert_hostname=name,
-    )
-    return pool, {"Authorization": f"Bearer {user['token']}", "Content-Type": "application/json"}

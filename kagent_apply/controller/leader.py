@@ -8,11 +8,12 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any, Final, Protocol
 
-from kagent_apply.controller.client import KubernetesApi
+from kagent_apply.controller.client import ApiResponse, KubernetesApi, KubernetesError
 from kagent_apply.controller.events import ControllerEvent, EventHandler, EventKind
 
 _API: Final = "/apis/coordination.k8s.io/v1"
 _NOT_FOUND: Final = 404
+_CONFLICT: Final = 409
 _WRITE_WINDOW_FRACTION: Final = 2.0 / 3.0
 """The fraction of the lease duration for which the leader may start writes after a renewal.
 
@@ -26,7 +27,7 @@ class LeaderElector(Protocol):
     def acquire(self) -> bool:
         """Try to become or remain the leader, and return whether that succeeded.
 
-        Raise KubernetesError if the API server is unreachable.
+        Raise KubernetesError if the API server is unreachable or rejects the request.
         """
         ...
 
@@ -37,7 +38,7 @@ class LeaderElector(Protocol):
     def release(self) -> None:
         """Give up leadership, so that another replica can take over immediately.
 
-        Raise KubernetesError if the API server is unreachable.
+        Raise KubernetesError if the API server is unreachable or rejects the request.
         """
         ...
 
@@ -126,8 +127,9 @@ class LeaseElector:
     def _try_acquire(self) -> bool:
         response = self._api.request("GET", self._path, {})
         if response.status == _NOT_FOUND:
-            return not self._api.request("POST", self._collection, {}, self._build_lease({}, {})).failed
-        if response.failed:
+            created = self._api.request("POST", self._collection, {}, self._build_lease({}, {}))
+            return self._succeeded("create", created)
+        if not self._succeeded("get", response):
             return False
         return self._is_free(response.value) and self._put(response.value, self._lease.holder)
 
@@ -144,9 +146,19 @@ class LeaseElector:
         return now - self._last_observed[1] > duration
 
     def _put(self, lease: Mapping[str, Any], holder: str) -> bool:
-        """Set the Lease's holder. Return False on failure, such as when another replica wrote first."""
+        """Set the Lease's holder. Return False if another replica wrote first."""
         body = self._build_lease(_metadata(lease), _spec(lease), holder)
-        return not self._api.request("PUT", self._path, {}, body).failed
+        return self._succeeded("update", self._api.request("PUT", self._path, {}, body))
+
+    def _succeeded(self, verb: str, response: ApiResponse) -> bool:
+        """Return False if another replica wrote first. Raise KubernetesError for any other failure."""
+        if response.failed and response.status != _CONFLICT:
+            raise KubernetesError(
+                f"cannot {verb} Lease `{self._lease.namespace}/{self._lease.name}` (HTTP {response.status}),"
+                " so this replica cannot write to the cluster; check that the namespace exists and that the"
+                " service account may get, create and update this Lease"
+            )
+        return not response.failed
 
     def _build_lease(
         self, metadata: Mapping[str, Any], spec: Mapping[str, Any], holder: str | None = None

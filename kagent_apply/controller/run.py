@@ -41,7 +41,7 @@ from kagent_apply.substrate.v1 import V1Driver
 from kagent_render.target.ate_v1alpha1 import TARGET
 
 _SERVICE_ACCOUNT: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount")
-_DEFAULT_LEASE_NAME: Final = "kagent-apply"
+_DEFAULT_LEASE_NAME: Final = "kagent-apply-leader"
 _RESYNC_SECONDS: Final = 10.0
 """The longest interval between reconciliation passes."""
 
@@ -125,6 +125,10 @@ class Controller:
         shutdown.join(seconds)
         return not shutdown.is_alive()
 
+    def problem(self) -> str:
+        """Return why the latest reconciliation failed, or "" if it succeeded."""
+        return self._problem
+
     def _shut_down(self) -> None:
         if self._thread.is_alive():
             self._thread.join()  # wait for it first, because it can start more informers
@@ -175,9 +179,8 @@ class Controller:
     def _report_failure(self, problem: str) -> None:
         if self._options.gc is not None:
             self._collector.pause(problem)
-        if problem != self._problem:
-            self._problem = problem
-            self._on_event(ControllerEvent(EventKind.FAILED, problem))
+        self._problem = problem
+        self._on_event(ControllerEvent(EventKind.FAILED, problem))
 
     def _start_informers(self) -> None:
         """Start informers for the namespaces that are not watched yet.
@@ -378,8 +381,8 @@ def resolve_access(
 def resolve_lease(settings: Settings, pod_namespace: str) -> LeaseConfig | None:
     """Choose the Kubernetes Lease for leader election, or return None to run without an election.
 
-    Without `--cluster-lease`, a server in a Pod uses `kagent-apply` in the Pod's namespace, and other
-    servers use no Lease. A controller that never writes to the cluster needs none either.
+    Without `--cluster-lease`, a server in a Pod uses `kagent-apply-leader` in the Pod's namespace, and
+    other servers use no Lease. A controller that never writes to the cluster needs none either.
     """
     reference = settings.cluster_lease or (f"{pod_namespace}/{_DEFAULT_LEASE_NAME}" if pod_namespace else "")
     if not reference or settings.cluster_writes == "nothing":

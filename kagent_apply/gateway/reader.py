@@ -20,6 +20,7 @@ from a2a.types.a2a_pb2 import StreamResponse
 from grpc import StatusCode
 from grpc.aio import AioRpcError
 
+from kagent_apply.background import FailureLog
 from kagent_apply.gateway.actors import Actors
 from kagent_apply.gateway.log import Appender, EventLog
 from kagent_apply.model.errors import DriverError, DriverUnavailableError
@@ -32,6 +33,7 @@ from kagent_apply.store.tasks import Stop, StoredTask
 from kagent_render.net import Backoff
 
 _LOGGER: Final = logging.getLogger(__name__)
+_STORE_FAILURES: Final = FailureLog("cannot store the events of a task; retrying")
 
 _READ_AHEAD_EVENTS: Final = 256
 _LOG_HINT: Final = "check the Actor's log, then send the message again"
@@ -150,8 +152,10 @@ class TaskReader:
                 final = self._failed(_INTERNAL)
             protocol.set_event_number(final, self._appender.last + 1)
             await self._log.finish(self._appender, final)
-        except (StoreError, LeaseLostError):
-            pass  # The task stays open, and gets a new reader when its lease is renewed or taken over.
+        except LeaseLostError:
+            pass  # Another replica has taken over the task.
+        except StoreError as error:  # The task stays open, and gets a new reader when its lease is renewed.
+            _STORE_FAILURES.report(error)
         finally:
             self._appender.closed = True
 

@@ -9,6 +9,7 @@ from contextlib import suppress
 from contextvars import Context
 from typing import Final
 
+from kagent_apply.background import FailureLog
 from kagent_apply.gateway.actors import Actors
 from kagent_apply.gateway.log import EventLog
 from kagent_apply.gateway.reader import OpenTask, TaskLimits, TaskReader
@@ -72,15 +73,13 @@ class Scheduler:
             reader.running.add_done_callback(lambda _: self._readers.pop(key))
 
     async def _repeat(self, job: Callable[[], Awaitable[None]], seconds: float) -> None:
+        failures = FailureLog("background job of the gateway failed; tasks may be delayed")
         while True:
             try:
                 await job()
-            except StoreError as error:
-                if self._readers:
-                    _LOGGER.warning("store error; tasks are delayed", extra={"error": error.message})
+            except Exception as error:
+                failures.report(error)
                 await asyncio.sleep(self._limits.lease_seconds / _CHECKS_PER_TIMEOUT)
-            except Exception:
-                _LOGGER.exception("unexpected error in the gateway")
             await asyncio.sleep(seconds)
 
     async def _poll(self) -> None:

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import contextlib
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
 from threading import Event, Lock, Thread
 from typing import Final
 
+from kagent_apply.background import FailureLog
 from kagent_apply.model.errors import DriverError, DriverRejectedError
 from kagent_apply.model.instance import (
     Failure,
@@ -450,12 +450,13 @@ class BackgroundLoops:
         return self._executor.take_over(instance, recovered=True) is not None
 
     def _start_loop(self, name: str, action: Callable[[], object], seconds: float) -> None:
-        thread = Thread(target=self._repeat, args=(action, seconds), name=name, daemon=True)
+        thread = Thread(target=self._repeat, args=(name, action, seconds), name=name, daemon=True)
         self._threads.append(thread)
         thread.start()
 
-    def _repeat(self, action: Callable[[], object], seconds: float) -> None:
+    def _repeat(self, name: str, action: Callable[[], object], seconds: float) -> None:
+        failures = FailureLog(f"background job `{name}` failed; retrying")
         while not self._stopped.is_set():
-            with contextlib.suppress(Exception):  # One failed iteration must not stop the loop.
+            with failures.catch():
                 action()
             self._executor.clock.wait(self._stopped, seconds * (1 + self._executor.clock.jitter()) / 2)

@@ -158,15 +158,20 @@ def _build_components(
     metrics.registry.register(InstanceMetrics(store.counts))
     metrics.registry.register(PairMetrics(revisions))
     metrics.registry.register(AuditMetrics(lambda: access.audit.lost))
-    if settings.metrics_listen:
-        checks = readiness_checks(store, driver, index, operations, cluster)
-        routes = probe_pages(metrics.registry, checks, revisions)
-        stack.callback(_open_probe_server(settings.metrics_listen, routes).close)
 
     workers: list[Controller | TemplateNotifier] = []
+    cluster_checks = []
     if cluster is not None:
-        workers.append(cluster.create_controller(settings, directory, index, store, driver))
-        workers.append(cluster.create_notifier(index))
+        controller = cluster.create_controller(settings, directory, index, store, driver)
+        workers += [controller, cluster.create_notifier(index)]
+        cluster_checks = [
+            ReadinessCheck("cluster", cluster.problem, required=False),
+            ReadinessCheck("controller", controller.problem, required=False),
+        ]
+    if settings.metrics_listen:
+        checks = readiness_checks(store, driver, index, operations, *cluster_checks)
+        routes = probe_pages(metrics.registry, checks, revisions)
+        stack.callback(_open_probe_server(settings.metrics_listen, routes).close)
     stack.callback(index.stop)
 
     async def start_gateway() -> None:
@@ -385,7 +390,7 @@ def readiness_checks(
     driver: ActorDriver,
     index: RevisionIndex,
     operations: Operations,
-    cluster: Cluster | None = None,
+    *extra: ReadinessCheck,
 ) -> ReadinessChecker:
     """Build the checks for `/readyz`. See docs/design/decisions/readiness-ignores-shared-outages.md."""
     checks = [
@@ -395,9 +400,7 @@ def readiness_checks(
         ReadinessCheck("ref", index.problem, required=False),
         ReadinessCheck("substrate", partial(_check_substrate, driver), required=False),
     ]
-    if cluster is not None:
-        checks.append(ReadinessCheck("cluster", cluster.problem, required=False))
-    return ReadinessChecker(checks)
+    return ReadinessChecker([*checks, *extra])
 
 
 def _check_store(store: Store) -> str:

@@ -7,15 +7,17 @@ the middle of a rotation, the last valid versions stay in use.
 from __future__ import annotations
 
 import ssl
-from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 import grpc
 
+from kagent_apply.background import FailureLog
 from kagent_apply.errors import ConfigError, describe_os_error
 from kagent_apply.settings.model import Settings
+
+_RELOAD_FAILED = "cannot reload the TLS files; still using the previous certificate"
 
 
 class CertificateError(ConfigError):
@@ -39,9 +41,10 @@ class ServerTls:
 
     def grpc_credentials(self) -> grpc.ServerCredentials:
         """Return TLS credentials for a gRPC server. Raise `CertificateError` if the files are invalid."""
+        failures = FailureLog(_RELOAD_FAILED)
 
         def reload() -> grpc.ServerCertificateConfiguration | None:
-            with suppress(CertificateError):
+            with failures.catch():
                 return self._load_for_grpc()
             return None
 
@@ -52,10 +55,11 @@ class ServerTls:
     def ssl_context(self) -> ssl.SSLContext:
         """Return a TLS context for an HTTP server. Raise `CertificateError` if the files are invalid."""
         contents, current = self._read(), self._load()
+        failures = FailureLog(_RELOAD_FAILED)
 
         def reload(connection: Any, _name: str | None, _context: Any) -> None:
             nonlocal contents, current
-            with suppress(CertificateError):
+            with failures.catch():
                 if (latest := self._read()) != contents:
                     contents, current = latest, self._load()
             connection.context = current

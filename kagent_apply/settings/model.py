@@ -195,7 +195,7 @@ class Settings(BaseModel):
     cluster_lease: Annotated[str, AfterValidator(_validate_lease)] = _setting(
         "",
         "NAMESPACE/NAME",
-        "Lease for leader election. In a Pod, defaults to `kagent-apply` in the Pod's namespace.",
+        "Lease for leader election. In a Pod, defaults to `kagent-apply-leader` in the Pod's namespace.",
     )
 
     # Access control

@@ -233,7 +233,7 @@ def test_component_grants_only_the_documented_permissions(cluster: list[Any]) ->
     assert {group for group, *_ in _rules(_one(cluster, "Role")["rules"])} == {"coordination.k8s.io"}
     assert "coordination.k8s.io" not in {group for group, *_ in _rules(_one(cluster, "ClusterRole")["rules"])}
     leases = [rule for rule in _one(cluster, "Role")["rules"] if rule["verbs"] != ["create"]]
-    assert [rule["resourceNames"] for rule in leases] == [["kagent-apply"]]
+    assert [rule["resourceNames"] for rule in leases] == [["kagent-apply-leader"]]
     assert "*" not in json.dumps([item["rules"] for item in cluster if "rules" in item])
     for kind in ("ClusterRoleBinding", "RoleBinding"):
         binding = _one(cluster, kind)

@@ -41,7 +41,8 @@ rules:
   verbs: [create]
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
-  resourceNames: [kagent-apply]
+  # This name must differ from that of the generated ConfigMap, or kustomize appends the ConfigMap's hash to it.
+  resourceNames: [kagent-apply-leader]
   verbs: [get, update]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -54,7 +54,6 @@ def _start_remotes(root: Path, control: FakeControl, target: str) -> Iterator[Re
     ):
         for definition in (*generated_crds("v1alpha2"), upstream("ate.dev_actortemplates")):
             cluster.define(definition)
-        cluster.define_leases()
         settings = (
             *("--repo", f"{git.url}/agents", "--ref", "main", "--poll", "3600"),
             *("--substrate", f"dns:///localhost:{port}", "--target", target, *files),

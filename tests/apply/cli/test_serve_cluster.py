@@ -15,13 +15,17 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import urllib3
 import yaml
 
+from kagent_apply.controller.run import resolve_lease
+from kagent_apply.settings.model import Settings
 from tests.apply.cli.calling import call
 from tests.apply.controller.api_server import RestartableApiServer, eventually
 from tests.apply.controller.objects import NAMESPACE
 from tests.apply.controller.test_commit_check import commit
 from tests.cluster.definitions import generated_crds, upstream
+from tests.ports import free_port
 from tests.running import Run, copy_example
 from tests.support import REPOSITORY
 
@@ -31,15 +35,32 @@ PAIRS = f"rendered/{NAMESPACE}/python-runtime"
 TIMEOUT = 60
 
 
-@pytest.fixture
-def cluster() -> Iterator[RestartableApiServer]:
-    """Prepare an API server with the CRDs installed, and leave it stopped."""
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RestartableApiServer]:
+    """Start an API server, and apply the CRDs and our kustomization with its `cluster` component."""
+    overlay = tmp_path_factory.mktemp("overlay")
+    shutil.copytree(REPOSITORY / "kustomize/apply", overlay / "base")
+    (overlay / "kustomization.yaml").write_text(
+        "namespace: kagent\nresources: [base]\ncomponents: [base/cluster]\n"
+    )
     with RestartableApiServer() as running:
         for definition in (*generated_crds("v1alpha2"), upstream("ate.dev_actortemplates")):
             running.define(definition)
-        running.define_leases()
-        running.kill()
+        assert running.kubectl("create", "namespace", "kagent").status == 0
+        running.kubectl("label", "namespace", "kagent", "pod-security.kubernetes.io/warn=restricted")
+        applied = running.kubectl("apply", "--kustomize", str(overlay), "--warnings-as-errors")
+        assert applied.status == 0, applied.err
         yield running
+
+
+@pytest.fixture(scope="module")
+def as_pod(cluster: RestartableApiServer) -> list[str]:
+    """Return the flags that give `serve` the service account and the Lease that it has in a Pod."""
+    token = cluster.kubectl("create", "token", "kagent-apply", "--namespace", "kagent").out.strip()
+    lease = resolve_lease(Settings(), "kagent")
+    assert lease is not None
+    kubeconfig = cluster.write_kubeconfig("pod", token)
+    return ["--cluster", "--kubeconfig", str(kubeconfig), "--cluster-lease", f"kagent/{lease.name}"]
 
 
 class Served:
@@ -105,7 +126,7 @@ def _conditions(server: RestartableApiServer, value: dict[str, Any]) -> list[str
 
 
 def test_controller_gates_creation_writes_status_and_collects_garbage(
-    cluster: RestartableApiServer, tmp_path: Path
+    cluster: RestartableApiServer, as_pod: list[str], tmp_path: Path
 ) -> None:
     directory = copy_example(tmp_path / "incident")
     commit(directory)
@@ -113,12 +134,8 @@ def test_controller_gates_creation_writes_status_and_collects_garbage(
     template = yaml.safe_load((directory / "agents" / "incident-coordinator.yaml").read_text())
     workdir = tmp_path / "place"
     workdir.mkdir()
-    with _serving(
-        directory,
-        workdir,
-        *("--cluster", "--kubeconfig", str(cluster.kubeconfig), "--cluster-grace", "1"),
-        *("--cluster-lease", f"{NAMESPACE}/kagent-apply"),
-    ) as served:
+    cluster.kill()
+    with _serving(directory, workdir, *as_pod, "--cluster-grace", "1") as served:
         assert "deleting unused ActorTemplates" in served.log_text
         eventually(lambda: "cannot watch resource" in served.log_text)
         assert served.run("list", "-n", NAMESPACE).status == 0
@@ -142,19 +159,29 @@ def test_controller_gates_creation_writes_status_and_collects_garbage(
         eventually(lambda: not any(cluster.exists("actortemplates", value) for value in unused))
         assert all(cluster.exists("actortemplates", value) for value in kept)
         assert served.end() == 0
-        lease = {"apiVersion": "coordination.k8s.io/v1", "metadata": {"namespace": NAMESPACE}}
-        lease["metadata"]["name"] = "kagent-apply"  # type: ignore[index]
-        assert not cluster.get("leases", lease)["spec"].get("holderIdentity")
+    leases = yaml.safe_load(cluster.kubectl("get", "leases", "-n", "kagent", "-o", "yaml").out)["items"]
+    assert [lease["spec"]["holderIdentity"] for lease in leases] == [""]
 
 
-def test_hanging_api_server_does_not_delay_shutdown(cluster: RestartableApiServer, tmp_path: Path) -> None:
+def test_forbidden_lease_is_logged_and_shown_in_readiness(as_pod: list[str], tmp_path: Path) -> None:
+    directory = copy_example(tmp_path / "incident")
+    commit(directory)
+    address = f"127.0.0.1:{free_port()}"
+    flags = ("--cluster-lease", "kagent/other", "--metrics-listen", address)
+    with _serving(directory, tmp_path, *as_pod, *flags) as served:
+        eventually(lambda: "Lease `kagent/other` (HTTP 403)" in served.log_text)
+        readiness = urllib3.request("GET", f"http://{address}/readyz?verbose")
+        assert readiness.status == 200
+        assert b"Lease `kagent/other` (HTTP 403)" in readiness.data
+
+
+def test_hanging_api_server_does_not_delay_shutdown(
+    cluster: RestartableApiServer, as_pod: list[str], tmp_path: Path
+) -> None:
     """The server is the leader, so it tries to release its Lease during shutdown."""
     directory = copy_example(tmp_path / "incident")
     commit(directory)
-    cluster.start()
-    reached = ("--cluster", "--kubeconfig", str(cluster.kubeconfig), "--drain", "1")
-    lease = ("--cluster-lease", f"{NAMESPACE}/kagent-apply")
-    with _serving(directory, tmp_path, *reached, *lease) as served:
+    with _serving(directory, tmp_path, *as_pod, "--drain", "1") as served:
         eventually(lambda: served.log_text.count("watching resource") >= 3)
         eventually(lambda: "kind=leading" in served.log_text)
         with cluster.stopped():

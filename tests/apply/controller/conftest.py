@@ -10,11 +10,10 @@ from tests.cluster.definitions import upstream
 
 @pytest.fixture(scope="package")
 def server() -> Iterator[RestartableApiServer]:
-    """Start an API server with the upstream CRDs and Leases."""
+    """Start an API server with the upstream CRDs."""
     with RestartableApiServer() as running:
         for name in ("ate.dev_actortemplates", "kagent.dev_harnesses", "kagent.dev_agenttemplates"):
             running.define(upstream(name))
-        running.define_leases()
         yield running
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from kagent_apply.controller.client import KubernetesError
 from kagent_apply.controller.events import ControllerEvent, EventKind
 from kagent_apply.controller.leader import LeaseConfig, LeaseElector, SingleReplica
 from tests.apply.controller.api_server import RestartableApiServer
@@ -105,7 +106,8 @@ def test_concurrent_updates_elect_one_leader(
 
 def test_rejected_request_does_not_grant_leadership(server: RestartableApiServer, namespace: str) -> None:
     replica = Replica(server, f"{namespace}/../x", "a")
-    assert not replica.acquire()
+    with pytest.raises(KubernetesError, match="Lease"):
+        replica.acquire()
     assert not replica.elector.is_leader()
 
 

@@ -68,7 +68,6 @@ def cluster() -> Iterator[RestartableApiServer]:
             running.define(definition)
         running.define(upstream("ate.dev_actortemplates"))
         running.define(_WORKER_POOL_CRD)
-        running.define_leases()
         yield running
 
 

@@ -70,7 +70,7 @@ def test_pod_without_token_uses_kubeconfig(tmp_path: Path) -> None:
     ("given", "own_namespace", "expected"),
     [
         ({}, "", None),
-        ({}, "kagent", ("kagent", "kagent-apply")),
+        ({}, "kagent", ("kagent", "kagent-apply-leader")),
         ({"cluster_lease": "ops/one"}, "", ("ops", "one")),
         ({"cluster_lease": "ops/one"}, "kagent", ("ops", "one")),
         ({"cluster_lease": "ops/one", "cluster_writes": "nothing"}, "kagent", None),

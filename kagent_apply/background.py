@@ -1,0 +1,42 @@
+"""Error reporting for background work, which has no caller to return an error to."""
+
+from __future__ import annotations
+
+import logging
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from typing import Final
+
+from kagent_apply.errors import ApplyError
+
+_LOGGER: Final = logging.getLogger(__name__)
+_REPEAT_SECONDS: Final = 60.0
+
+
+class FailureLog:
+    """Logs the failures of one recurring job: the first immediately, and then one each minute."""
+
+    def __init__(self, message: str, clock: Callable[[], float] = time.monotonic) -> None:
+        self._message = message
+        self._clock = clock
+        self._quiet_until = clock()
+
+    def report(self, error: Exception) -> None:
+        """Log a failure unless one was logged in the last minute. Unexpected errors are logged as bugs."""
+        if self._clock() < self._quiet_until:
+            return
+        self._quiet_until = self._clock() + _REPEAT_SECONDS
+        if isinstance(error, ApplyError):
+            hint = {"hint": error.hint} if error.hint else {}
+            _LOGGER.warning(self._message, extra={"error": error.message, **hint})
+        else:
+            _LOGGER.error(self._message, exc_info=error)
+
+    @contextmanager
+    def catch(self) -> Iterator[None]:
+        """Report any exception that the block raises, and continue after the block."""
+        try:
+            yield
+        except Exception as error:
+            self.report(error)
