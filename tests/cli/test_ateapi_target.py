@@ -195,7 +195,10 @@ AWS = ("CredentialUnsupported", "ModelConfig/aws", "spec.apiKeySecret")
             [("ConfigInvalid", "RenderConfig/None", "spec.substrate.snapshotLocation")],
         ),
         (
-            {"kagent-render": NEW + "  tools: {url: 'https://Kagent-Controller.kagent:8084'}\n"},
+            {
+                "kagent-render": NEW
+                + "  tools: {url: 'https://Kagent-Controller.kagent.svc.cluster.local:8084'}\n"
+            },
             [("ConfigInvalid", "RenderConfig/None", "spec.tools.url")],
         ),
         (
@@ -205,14 +208,6 @@ AWS = ("CredentialUnsupported", "ModelConfig/aws", "spec.apiKeySecret")
         (
             {"kagent-render": NEW + "  tools: {url: 'https://10.0.0.1:8085'}\n"},
             [("ConfigInvalid", "RenderConfig/None", "spec.tools.url")],
-        ),
-        (
-            {
-                "kagent-render": NEW.replace(
-                    "kagent-controller\n", "kagent-controller\n    namespace: '123'\n"
-                )
-            },
-            [("ConfigInvalid", "RenderConfig/None", "spec.controller.namespace")],
         ),
         (
             {
@@ -229,10 +224,6 @@ AWS = ("CredentialUnsupported", "ModelConfig/aws", "spec.apiKeySecret")
         ),
         (
             {"harness": HARNESS.replace("LEVEL", "SSL_CERT_DIR")},
-            [("ReservedEnvName", "Harness/runtime", "spec.env[0].name")],
-        ),
-        (
-            {"harness": HARNESS.replace("LEVEL", "KAGENT_API_URL")},
             [("ReservedEnvName", "Harness/runtime", "spec.env[0].name")],
         ),
         (
@@ -262,15 +253,76 @@ def test_rejects_unsupported_configuration(
     assert done.status == (2 if expected[0][0] == "ConfigInvalid" else 1)
 
 
-@pytest.mark.parametrize("name", ["SSL_CERT_FILE", "SSL_CERT_DIR", "KAGENT_API_URL"])
+@pytest.mark.parametrize("name", ["SSL_CERT_FILE", "SSL_CERT_DIR"])
 def test_v1alpha1_allows_variables_reserved_by_v1(name: str, tmp_path: Path) -> None:
     texts = {"kagent-render": CONFIG, "harness": HARNESS.replace("LEVEL", name)}
     done = run("render", "--offline", cwd=write_root(tmp_path / "root", **texts))
     assert done.status == 0, done.err
 
 
-def test_rejects_alpha_target(root: Path) -> None:
-    edit(root / "kagent-render.yaml", "ateapi/v1", "ateapi/v0.4.0-alpha1")
+@pytest.mark.parametrize("target", ["ateapi/v0.4", "ateapi/v0.4.0-alpha1"])
+def test_removed_target_names_its_replacement(root: Path, target: str) -> None:
+    edit(root / "kagent-render.yaml", "ateapi/v1", target)
     done = run("check", "-o", "json", cwd=root)
     assert done.status == 2
     assert [(error["reason"], error["field"]) for error in done.errors] == [("ConfigInvalid", "spec.target")]
+    assert "`ateapi/v1`" in done.errors[0]["message"]
+
+
+def with_substrate(directory: Path, *lines: str, config: str = NEW) -> Path:
+    """Write the test project with additional lines in `spec.substrate`."""
+    added = "".join(f"    {line}\n" for line in lines)
+    return write_root(
+        directory, **{"kagent-render": config.replace("  substrate:\n", f"  substrate:\n{added}")}
+    )
+
+
+def test_defaults_to_one_cpu_and_the_pool_in_the_agents_namespace(rendered: Path) -> None:
+    manifest = manifests(rendered)[0]
+    assert manifest["resources"] == {"limits": {"cpuMillicores": "1000", "memoryBytes": "1073741824"}}
+    assert manifest["workerSelector"]["matchLabels"]["kagent.dev/worker-pool-namespace"] == "team"
+
+
+@pytest.mark.parametrize(("cpu", "millicores"), [("250m", "250"), ("2", "2000"), ("0.5", "500")])
+def test_substrate_settings_reach_the_template(tmp_path: Path, cpu: str, millicores: str) -> None:
+    settings = f"resources: {{cpu: {cpu}, memory: 1.5Gi}}", "workerPoolNamespace: pools", "previewGates: []"
+    root = with_substrate(tmp_path / "root", *settings)
+    assert run("render", "--offline", cwd=root).status == 0
+    manifest = manifests(root)[0]
+    assert manifest["resources"] == {"limits": {"cpuMillicores": millicores, "memoryBytes": "1610612736"}}
+    assert manifest["workerSelector"]["matchLabels"]["kagent.dev/worker-pool-namespace"] == "pools"
+    assert "storageLocation" not in manifest["snapshotConfig"]
+
+
+@pytest.mark.parametrize(
+    "limit", ["cpu: 0", "cpu: 1000", "cpu: true", "cpu: 1Gi", "memory: 512m", "memory: 0Gi"]
+)
+def test_rejects_invalid_limit(tmp_path: Path, limit: str) -> None:
+    done = run("check", "-o", "json", cwd=with_substrate(tmp_path / "root", f"resources: {{{limit}}}"))
+    field = f"spec.substrate.resources.{limit.partition(':')[0]}"
+    assert [(error["reason"], error["field"]) for error in done.errors] == [("ConfigInvalid", field)]
+
+
+def test_rejects_limits_on_a_target_that_would_ignore_them(tmp_path: Path) -> None:
+    done = run(
+        "check", "-o", "json", cwd=with_substrate(tmp_path / "root", "resources: {cpu: 2}", config=CONFIG)
+    )
+    assert [error["field"] for error in done.errors] == ["spec.substrate.resources"]
+
+
+@pytest.mark.parametrize(
+    ("address", "suggestion"),
+    [
+        ("http://search:8080", "search.team.svc.cluster.local"),
+        ("http://search.tools:8080", "search.tools.svc.cluster.local"),
+        ("https://search.tools.svc", "search.tools.svc.cluster.local"),
+        ("http://search.tools.svc.cluster.local", None),
+        ("https://search.dev", None),
+        ("http://localhost:8080", None),
+    ],
+)
+def test_warns_about_short_service_names(tmp_path: Path, address: str, suggestion: str | None) -> None:
+    root = write_root(tmp_path / "root", inputs=BEARER.replace("https://search.example.com", address))
+    done = run("render", "--offline", cwd=root)
+    assert done.status == 0
+    assert suggestion in done.err if suggestion else "EgressUnsupported" not in done.err

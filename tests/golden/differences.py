@@ -5,6 +5,7 @@ The table in `docs/reference/targets.md` is generated from these rows.
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
@@ -34,15 +35,18 @@ MANIFEST = (
     Row("labels", "metadata.labels", ""),
     Row("annotations", "metadata.annotations", "", notes=("", "a Dedicated boundary has a comment instead")),
     Row("pause image", "spec.pauseImage", ""),
-    Row("worker pool", "spec.workerSelector", "workerSelector", moved=True),
-    Row("sandbox", "spec.sandboxClass", "sandboxConfig"),
+    Row("worker pool", "spec.workerSelector", "workerSelector", notes=("by name", "by name and namespace")),
+    Row("sandbox", "spec.sandboxClass", "", notes=("", "chosen by the worker pool")),
+    Row("resource limits", "", "resources.limits"),
     Row("container", f"spec.{CONTAINER}.name", f"{CONTAINER}.name", moved=True),
     Row("image", f"spec.{CONTAINER}.image", f"{CONTAINER}.image", moved=True),
+    Row("command", f"spec.{CONTAINER}.command", f"{CONTAINER}.command", moved=True),
     Row("readiness", f"spec.{CONTAINER}.readyz", f"{CONTAINER}.wakeupProbe"),
     Row("mounts", f"spec.{CONTAINER}.volumeMounts", f"{CONTAINER}.volumeMounts"),
     Row("volumes", "spec.volumes", "volumes"),
     Row("snapshot location", "spec.snapshotsConfig.location", "snapshotConfig.storageLocation", moved=True),
-    Row("content of snapshots", "spec.snapshotsConfig.onCommit", "snapshotConfig.onCommit"),
+    Row("content of snapshots", "spec.snapshotsConfig.onCommit", "snapshotConfig.preferredFidelity"),
+    Row("golden snapshot", "", "snapshotConfig.goldenSnapshotConfig"),
     Row("content while paused", "spec.snapshotsConfig.onPause", ""),
 )
 """The fields of an ActorTemplate besides its environment."""
@@ -56,6 +60,13 @@ LOCK = (
     Row("target", "target", "target"),
     Row("revision", "revision", "revision", notes=("differs by target", "differs by target")),
     Row("pause image", "inputs[spec.substrate.pauseImage]", ""),
+    Row("resource limits", "", "inputs[spec.substrate.resources]"),
+    Row("namespace of the worker pool", "", "inputs[spec.substrate.workerPoolNamespace]"),
+    Row("preview gates", "", "inputs[spec.substrate.previewGates]"),
+    Row(
+        "default tools URL", "inputs[spec.tools.url]", "inputs[spec.tools.url]", notes=("", "a full DNS name")
+    ),
+    Row("Service names", "egress[].origins", "egress[].origins", notes=("", "end in `.svc.cluster.local`")),
     Row(
         "credential bindings",
         "",
@@ -117,11 +128,17 @@ def environment(container: Mapping[str, Any]) -> dict[str, Any]:
     }
 
 
+def shorten_service_names(text: str) -> str:
+    """Remove the suffix that `ateapi/v1` adds to the names of Services."""
+    return text.replace(".svc.cluster.local", "")
+
+
 def strip_target_fields(lock: Any) -> Any:
     """Return a copy of a lock without the fields that depend on the target."""
-    spec = dict(lock["spec"])
+    spec = json.loads(shorten_service_names(json.dumps(lock["spec"])))
+    documented = {field for row in LOCK for field in (row.old, row.new)}
     del spec["target"], spec["revision"]
-    spec["inputs"] = [found for found in spec["inputs"] if found.get("key") != "spec.substrate.pauseImage"]
+    spec["inputs"] = [found for found in spec["inputs"] if f"inputs[{found.get('key')}]" not in documented]
     spec["credentials"] = [_omit(found, "bindings") for found in spec["credentials"]]
     spec["egress"] = [_omit(found, "rules") for found in spec["egress"]]
     named = ("actorTemplate", "specDigest", "manifest")

@@ -8,10 +8,17 @@ from typing import Any
 
 import pytest
 
-from kagent_render.compile.policy import Policy
 from kagent_render.target import ateapi_v1
 from tests.golden.both_targets import SOURCES, directory, pairs, read_lock, read_manifests
-from tests.golden.differences import MANIFEST, environment, is_below, leaves, strip_target_fields, value_at
+from tests.golden.differences import (
+    MANIFEST,
+    environment,
+    is_below,
+    leaves,
+    shorten_service_names,
+    strip_target_fields,
+    value_at,
+)
 from tests.golden.test_golden import NEW, OLD, REPOSITORIES, set_target
 from tests.running import run, tree
 
@@ -78,7 +85,7 @@ def check_fields(outputs: Outputs, pair: str) -> None:
 
 def check_environment(outputs: Outputs, pair: str) -> None:
     """Check that variables are identical, except credentials and those that the target adds."""
-    given = {variable.name: variable.value for variable in ateapi_v1.variables(Policy(NEW))}
+    given = {variable.name: variable.value for variable in ateapi_v1.VARIABLES}
     for old, new in boundaries(outputs, pair):
         before = environment(old["spec"]["containers"][0])
         after = environment(new["containers"][0])
@@ -86,7 +93,7 @@ def check_environment(outputs: Outputs, pair: str) -> None:
         assert {found: after[found] for found in after if found not in before} == given
         for variable, value in before.items():
             expected = value if isinstance(value, str) else ateapi_v1.PLACEHOLDER
-            assert after[variable] == expected, variable
+            assert shorten_service_names(after[variable]) == shorten_service_names(expected), variable
 
 
 CHECKS = [check_lock, check_policy, check_fields, check_environment]

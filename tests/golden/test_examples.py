@@ -51,7 +51,7 @@ def test_v1_example_config_differs_only_in_target_and_pause_image() -> None:
 
 
 def test_unused_pause_image_does_not_change_the_output() -> None:
-    """The golden directories are rendered with a pause image; the v0.4 example has none."""
+    """The golden directories are rendered with a pause image; the `ateapi/v1` example has none."""
     assert tree(NEWER / "rendered") == tree(both_targets.directory("incident", NEW))
     assert tree(EXAMPLES / "incident" / "rendered") == tree(both_targets.directory("incident", OLD))
 

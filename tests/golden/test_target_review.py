@@ -19,7 +19,7 @@ from tests.source.git_repositories import git
 
 GROUPS = {
     **dict.fromkeys(("version", "kind", "namespace", "name", "labels", "annotations"), "manifests"),
-    **dict.fromkeys(("worker pool", "image", "snapshot location"), "settings"),
+    **dict.fromkeys(("worker pool", "image", "command", "resource limits", "snapshot location"), "settings"),
 }
 """Manifest fields that are reported as part of a larger group."""
 
@@ -28,6 +28,11 @@ LOCK_TOPICS = {
     "pause image": "substrate",
     "credential bindings": "binding",
     "egress policy": "egress",
+    "resource limits": "limit",
+    "namespace of the worker pool": "substrate",
+    "preview gates": "substrate",
+    "default tools URL": "address",
+    "Service names": "host",
 }
 """The review topic that reports each lock field."""
 
@@ -88,7 +93,7 @@ def test_every_manifest_field_is_reported(review: dict[str, Any], row: Any) -> N
     else:
         part = FIXED_FIELD_GROUPS[(row.new or row.old).rpartition(".")[2]]
         before, after = changes[part]
-        assert f"{row.old} = " in before
+        assert f"{row.old} = " in before or not row.old
         assert f"{row.new} = " in after or not row.new
 
 
@@ -101,7 +106,8 @@ def test_every_fixed_field_belongs_to_a_group() -> None:
 def test_every_lock_field_is_reported(review: dict[str, Any], pair: str) -> None:
     topics = {change["topic"] for change in pair_changes(review, pair)}
     assert {row.what for row in LOCK} == LOCK_TOPICS.keys() | DERIVED
-    assert set(LOCK_TOPICS.values()) <= topics
+    # Only the coordinator calls a Service.
+    assert set(LOCK_TOPICS.values()) - topics == (set() if pair.endswith("coordinator") else {"host"})
     assert topics <= {*LOCK_TOPICS.values(), "credential"}
 
 

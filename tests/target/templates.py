@@ -11,7 +11,7 @@ ABSENT = object()
 
 TEMPLATE: dict[str, Any] = {
     "metadata": {"atespace": "payments", "name": "triage-ops-0123456789ab"},
-    "workerSelector": {"matchLabels": {"kagent.dev/worker-pool": "small"}},
+    "workerSelector": {"matchLabels": {"kagent.dev/worker-pool-name": "small"}},
     "containers": [
         {
             "name": "kagent",
@@ -25,8 +25,6 @@ TEMPLATE: dict[str, Any] = {
                 {"name": "trust", "mountPath": "/run/kagent/egress"},
                 {"name": "identity", "mountPath": "/run/kagent/identity"},
             ],
-            "securityContext": {"capabilities": {"drop": ["ALL"]}},
-            "resources": {"limits": [{"name": "cpu", "quantity": "2"}]},
         }
     ],
     "volumes": [
@@ -59,12 +57,14 @@ TEMPLATE: dict[str, Any] = {
                 ]
             },
         },
-        {"name": "tools", "image": {"reference": IMAGE}},
-        {"name": "more", "externalVolumeTemplate": {"capacity": "1Gi", "storageClassName": "fast"}},
+        {"name": "tools", "durableDir": {}},
+        {"name": "more", "durableDir": {}},
     ],
-    "snapshotConfig": {"onCommit": "SNAPSHOT_CONTENT_SCOPE_DATA", "storageLocation": "s3://snapshots/a"},
-    "sandboxConfig": {"sandboxClass": "SANDBOX_CLASS_GVISOR", "configName": "gvisor-default"},
-    "resources": {"limits": [{"name": "memory", "quantity": "1Gi"}]},
+    "snapshotConfig": {
+        "preferredFidelity": "SNAPSHOT_FIDELITY_VOLUMES",
+        "storageLocation": "s3://snapshots/a",
+    },
+    "resources": {"limits": {"cpuMillicores": "1000", "memoryBytes": "1073741824"}},
 }
 
 RULES: list[dict[str, Any]] = [

@@ -41,11 +41,11 @@ def test_rules_round_trip() -> None:
     assert MessageToDict(read)["rules"] == RULES
 
 
-def test_validates_default_egress_policy() -> None:
-    document = {**TEMPLATE, "defaultEgressPolicy": {"rules": [https("API.example.com")]}}
+def test_validates_golden_egress_policy() -> None:
+    document = {**TEMPLATE, "goldenEgressPolicy": {"rules": [https("API.example.com")]}}
     read = read_template(document)
     assert isinstance(read, list)
-    assert [violation.path for violation in read] == ["defaultEgressPolicy.rules[0].https.hostnames[0]"]
+    assert [violation.path for violation in read] == ["goldenEgressPolicy.rules[0].https.hostnames[0]"]
 
 
 EFFECTS = "0.https.effects.replaceHeaders"

@@ -9,7 +9,7 @@ from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.target.ateapi_rules import RULES, UNCONSTRAINED
 from kagent_render.target.ateapi_validation import read_template
-from kagent_render.target.messages.ateapi_pb2 import ActorTemplate
+from kagent_render.target.messages.ateapi_v1_pb2 import ActorTemplate
 from tests.target.templates import ABSENT, DIGEST, IMAGE, TEMPLATE, with_field
 from tests.target.test_ateapi_validation import violations
 
@@ -61,6 +61,7 @@ LIMITS: dict[str, tuple[str, Any, Any]] = {
     "timeout": ("containers.0.wakeupProbe.timeoutSeconds", 3600, 3601),
     "negative timeout": ("containers.0.wakeupProbe.timeoutSeconds", 1, -1),
     "port": ("containers.0.wakeupProbe.httpGet.port", 65_535, 65_536),
+    "CPU": ("resources.limits.cpuMillicores", "999999", "1000000"),
     "name": ("metadata.name", "n" * 63, "n" * 64),
     "trust bundles": (
         "volumes.1.systemInfo.dataSources.0.trustBundle.names",
@@ -90,17 +91,16 @@ def test_limit_is_inclusive(path: str, at_limit: Any, past_limit: Any, snapshot:
 INVALID_VALUES: dict[str, tuple[str, Any, str]] = {
     "image by tag": ("containers.0.image", "img:v1", "containers[0].image"),
     "truncated digest": ("containers.0.image", IMAGE[:-1], "containers[0].image"),
-    "image volume by tag": ("volumes.3.image.reference", "a:b", "volumes[3].image.reference"),
     "uppercase container name": ("containers.0.name", "Kagent", "containers[0].name"),
     "missing container name": ("containers.0.name", ABSENT, "containers[0].name"),
     "empty image": ("containers.0.image", "", "containers[0].image"),
     "variable with `=`": ("containers.0.env.0.name", "A=B", "containers[0].env[0].name"),
     "no atespace": ("metadata.atespace", ABSENT, "metadata.atespace"),
     "no metadata": ("metadata", ABSENT, "metadata"),
-    "no sandbox": ("sandboxConfig", ABSENT, "sandboxConfig"),
-    "no class": ("sandboxConfig.sandboxClass", ABSENT, "sandboxConfig.sandboxClass"),
-    "no configuration": ("sandboxConfig.configName", "", "sandboxConfig.configName"),
-    "no snapshots": ("snapshotConfig", ABSENT, "snapshotConfig"),
+    "no resources": ("resources", ABSENT, "resources"),
+    "no limits": ("resources.limits", ABSENT, "resources.limits"),
+    "no CPU": ("resources.limits.cpuMillicores", "0", "resources.limits.cpuMillicores"),
+    "no memory": ("resources.limits.memoryBytes", ABSENT, "resources.limits.memoryBytes"),
     "location that is a path": ("snapshotConfig.storageLocation", "a/b", "snapshotConfig.storageLocation"),
     "location with a password": (
         "snapshotConfig.storageLocation",
@@ -119,7 +119,6 @@ INVALID_VALUES: dict[str, tuple[str, Any, str]] = {
         "/a?b",
         "containers[0].wakeupProbe.httpGet.path",
     ),
-    "unknown resource": ("resources.limits.0.name", "gpu", "resources.limits[0].name"),
     "path traversal": (
         "volumes.1.systemInfo.dataSources.0.trustBundle.path",
         "../ca.pem",
@@ -148,7 +147,7 @@ CROSS_FIELD: dict[str, tuple[str, Any, str]] = {
     ),
     "unknown volume": ("containers.0.volumeMounts.0.name", "nothing", "containers[0].volumeMounts[0].name"),
     "volume without source": ("volumes.0.durableDir", ABSENT, "volumes[0]"),
-    "volume with two sources": ("volumes.0.image", {"reference": IMAGE}, "volumes[0]"),
+    "volume with two sources": ("volumes.0.systemInfo", {}, "volumes[0]"),
     "empty data source": ("volumes.1.systemInfo.dataSources.0", {}, "volumes[1].systemInfo.dataSources[0]"),
     "duplicate file": (
         "volumes.1.systemInfo.dataSources.1",
@@ -164,11 +163,6 @@ CROSS_FIELD: dict[str, tuple[str, Any, str]] = {
         "volumes.2.systemInfo.dataSources.0.actorMetadata.items.1.field",
         "ACTOR_METADATA_FIELD_NAME",
         "volumes[2].systemInfo.dataSources[0].actorMetadata.items[1].field",
-    ),
-    "duplicate limit": (
-        "resources.limits.1",
-        {"name": "memory", "quantity": "2Gi"},
-        "resources.limits[1].name",
     ),
 }
 
@@ -187,7 +181,7 @@ def test_rejects_invalid_field(path: str, value: Any, error_path: str, snapshot:
 MOUNTS = ["", "data", "/", "/a/", "//a", "/a//b", "/a/../b", "/..", "/.", "/a/./b", "/a:b", "/a\nb", "/a\x1b"]
 
 
-@pytest.mark.parametrize("mount", MOUNTS)
+@pytest.mark.parametrize("mount", [*MOUNTS, "/dev", "/proc/1", "/sys"])
 def test_rejects_invalid_mount_path(mount: str) -> None:
     document = with_field(TEMPLATE, "containers.0.volumeMounts.0.mountPath", mount)
     assert [violation.path for violation in violations(document)] == [
@@ -221,9 +215,9 @@ def test_oversized_list_yields_one_violation(snapshot: SnapshotAssertion) -> Non
 def test_reports_multiple_violations() -> None:
     document = with_field(TEMPLATE, "containers.0.image", "img:v1")
     document = with_field(document, "containers.0.env.1", {"name": "PORT"})
-    document = with_field(document, "sandboxConfig.configName", "")
+    document = with_field(document, "resources.limits", ABSENT)
     assert [violation.path for violation in violations(document)] == [
         "containers[0].image",
         "containers[0].env[1].name",
-        "sandboxConfig.configName",
+        "resources.limits",
     ]

@@ -9,7 +9,6 @@ import pytest
 
 from kagent_render.api.hub import SecretKeyRef
 from kagent_render.compile.env import EnvVar, Provenance
-from kagent_render.compile.policy import Policy
 from kagent_render.formats.yaml_reader import read_yaml
 from kagent_render.output.layout import FileRole, classify_path
 from kagent_render.target import ate_v1alpha1, ateapi_v1
@@ -32,8 +31,12 @@ ACTOR = ActorTemplate(
     pause_image="",
     worker_pool="pool",
     snapshot_location="gs://snapshots/team",
+    command=("/agent",),
+    args=("--verbose",),
+    worker_pool_namespace="pools",
+    cpu_millicores=500,
+    memory_bytes=1 << 30,
 )
-POLICY = Policy("ateapi/v1")
 
 
 def build(**changes: Any) -> tuple[str, bytes, dict[str, Any]]:
@@ -50,11 +53,18 @@ def test_manifest_content() -> None:
     name, _, value = build()
     assert value == {
         "metadata": {"atespace": "team", "name": name},
-        "workerSelector": {"matchLabels": {"kagent.dev/worker-pool": "pool"}},
+        "workerSelector": {
+            "matchLabels": {
+                "kagent.dev/worker-pool-name": "pool",
+                "kagent.dev/worker-pool-namespace": "pools",
+            }
+        },
         "containers": [
             {
                 "name": "kagent",
                 "image": ACTOR.image,
+                "command": ["/agent"],
+                "args": ["--verbose"],
                 "env": [
                     {"name": "OPENAI_API_KEY", "value": "kagent-credential-injected"},
                     {"name": "LEVEL", "value": "info"},
@@ -71,40 +81,28 @@ def test_manifest_content() -> None:
         "volumes": [
             {"name": "data", "durableDir": {}},
             {
-                "name": "egress-trust",
+                "name": "actor-identity",
                 "systemInfo": {
                     "dataSources": [
-                        {
-                            "trustBundle": {
-                                "path": "trust-bundle.pem",
-                                "names": ["egress-mitm.ate.dev", "system-roots.ate.dev"],
-                            }
-                        }
+                        {"actorMetadata": {"items": [{"field": "ACTOR_METADATA_FIELD_NAME", "path": "name"}]}}
                     ]
                 },
             },
             {
-                "name": "actor-identity",
+                "name": "egress-trust",
                 "systemInfo": {
                     "dataSources": [
-                        {
-                            "actorMetadata": {
-                                "items": [
-                                    {"field": "ACTOR_METADATA_FIELD_NAME", "path": "name"},
-                                    {"field": "ACTOR_METADATA_FIELD_ATESPACE", "path": "atespace"},
-                                    {"field": "ACTOR_METADATA_FIELD_UID", "path": "uid"},
-                                ]
-                            }
-                        }
+                        {"trustBundle": {"names": ["egress-mitm.ate.dev"], "path": "trust-bundle.pem"}}
                     ]
                 },
             },
         ],
         "snapshotConfig": {
-            "onCommit": "SNAPSHOT_CONTENT_SCOPE_DATA",
             "storageLocation": "gs://snapshots/team",
+            "preferredFidelity": "SNAPSHOT_FIDELITY_VOLUMES",
+            "goldenSnapshotConfig": {"mode": "GOLDEN_SNAPSHOT_MODE_ENABLED"},
         },
-        "sandboxConfig": {"sandboxClass": "SANDBOX_CLASS_GVISOR", "configName": "gvisor-default"},
+        "resources": {"limits": {"cpuMillicores": "500", "memoryBytes": "1073741824"}},
     }
 
 
@@ -165,7 +163,7 @@ def test_unmodified_manifest_is_intact(path: str) -> None:
         (b"name: LEVEL", b"name: LEVER"),
         (b"value: info", b"value:  info"),
         (b"kagent-credential-injected", b"sk-1234"),
-        (b"  onCommit: SNAPSHOT_CONTENT_SCOPE_DATA\n", b"  onCommit: SNAPSHOT_CONTENT_SCOPE_FULL\n"),
+        (b"FIDELITY_VOLUMES", b"FIDELITY_MEMORY"),
         (b"metadata:\n", b"apiVersion: v1\nmetadata:\n"),
         (b"metadata:\n", b"metadata:\n  uid: '1'\n"),
     ],
@@ -192,6 +190,9 @@ def test_malformed_manifest_is_not_intact(value: Any) -> None:
     [
         ("gs://bucket", None),
         ("s3://bucket/a/b", None),
+        ("s3://bucket/a/", None),
+        ("s3://bucket/a.b", "URI"),
+        ("s3://bucket/AteSpaces/a", "URI"),
         ("file:///data", "URI"),
         ("snapshots", "URI"),
         ("gs:/bucket", "URI"),
@@ -203,7 +204,7 @@ def test_malformed_manifest_is_not_intact(value: Any) -> None:
 )
 def test_validates_snapshot_location(location: str, problem: str | None) -> None:
     found = ateapi_v1.setting_problem(Setting.SNAPSHOT_LOCATION, location)
-    assert found is None if problem is None else problem in (found or "")
+    assert found is None if problem is None else problem in " ".join(found or ())
 
 
 def test_replaces_dots_in_name() -> None:
@@ -224,18 +225,27 @@ def test_replaces_dots_in_name() -> None:
         (Setting.IMAGE, f"{'i' * 440}@sha256:{ZEROS}", None),
         (Setting.IMAGE, f"{'i' * 441}@sha256:{ZEROS}", "513 characters"),
         (Setting.IMAGE, f"[::1]:5000/A_b/c.d-e:v1@sha256:{ZEROS}", None),
-        (Setting.IMAGE, f"registry.example.com/a\N{NO-BREAK SPACE}b@sha256:{ZEROS}", "letters"),
+        (Setting.IMAGE, f"registry.example.com/a\N{NO-BREAK SPACE}b@sha256:{ZEROS}", "image reference"),
         (
             Setting.IMAGE,
             f"registry.example.com/\N{LATIN SMALL LETTER E WITH ACUTE}@sha256:{ZEROS}",
-            "letters",
+            "image reference",
         ),
-        (Setting.SNAPSHOT_LOCATION, "gs://user:secret@bucket", "credentials"),
+        (Setting.SNAPSHOT_LOCATION, "gs://user:secret@bucket", "URI"),
+        (Setting.ARGS, "a" * 4097, "4097 characters"),
+        (Setting.COMMAND, "a\0", "control character"),
+        (Setting.IMAGE, f"ghcr.io/kagent-dev/kagent/golang-adk@sha256:{ZEROS}", "kagent/v1"),
+        (
+            Setting.IMAGE,
+            f"mirror.example.com/kagent-dev/kagent/codex-harness:1.0.1@sha256:{ZEROS}",
+            "kagent/v1",
+        ),
+        (Setting.IMAGE, f"ghcr.io/example/claude-harness@sha256:{ZEROS}", None),
     ],
 )
 def test_validates_settings(setting: Setting, text: str, problem: str | None) -> None:
     found = ateapi_v1.setting_problem(setting, text)
-    assert found is None if problem is None else problem in (found or "")
+    assert found is None if problem is None else problem in " ".join(found or ())
 
 
 def harness_variable(name: str, value: str) -> EnvVar:
@@ -279,12 +289,8 @@ def test_environment_limits(variables: list[EnvVar], reasons: list[str]) -> None
 
 
 def test_trust_variables_point_to_mounted_bundle() -> None:
-    given = {variable.name: variable.value for variable in ateapi_v1.variables(POLICY)}
+    given = {variable.name: variable.value for variable in ateapi_v1.VARIABLES}
     mounts = {mount["name"]: mount["mountPath"] for mount in ateapi_v1.FIXED["containers[0].volumeMounts"]}
-    assert given.pop("KAGENT_PORT") == "80"
-    assert {given.pop("KAGENT_API_URL"), given.pop("KAGENT_GATEWAY_URL")} == {
-        "http://kagent-controller.kagent:8083"
-    }
     assert set(given.values()) == {f"{mounts['egress-trust']}/trust-bundle.pem"}
     assert set(given) < set(ateapi_v1.RESERVED)
 

@@ -10,7 +10,7 @@ from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.target.ateapi_validation import read_template
 from kagent_render.target.base import SchemaViolation
-from tests.target.templates import ABSENT, IMAGE, RULES, TEMPLATE, with_field
+from tests.target.templates import ABSENT, RULES, TEMPLATE, with_field
 
 HIDDEN = "sensitive value"
 
@@ -28,30 +28,19 @@ def test_template_round_trip() -> None:
 
 
 NAMES: dict[str, tuple[str, Any]] = {
-    "readyz": ("containers.0.readyz", {}),
-    "snapshotsConfig": ("snapshotsConfig", {}),
-    "onPause": ("snapshotConfig.onPause", HIDDEN),
-    "onResume": ("snapshotConfig.onResume", {}),
-    "on_pause": ("snapshotConfig.on_pause", {}),
-    "trustBundle.name": ("volumes.1.systemInfo.dataSources.0.trustBundle.name", HIDDEN),
-    "injectStaticHeaders": ("defaultEgressPolicy.rules.0.https.effects.injectStaticHeaders", []),
-    "hostnames": ("defaultEgressPolicy.rules.0.hostnames", {}),
-    "apiVersion": ("apiVersion", "ate.dev/v1alpha1"),
-    "kind": ("kind", "ActorTemplate"),
-    "namespace": ("metadata.namespace", "payments"),
-    "labels": ("metadata.labels", {}),
-    "location": ("snapshotConfig.location", ""),
+    "removed in 1.0": ("sandboxConfig", {}),
+    "renamed in 1.0": ("snapshotConfig.onCommit", HIDDEN),
+    "in an egress rule": ("goldenEgressPolicy.rules.0.hostnames", {}),
     "valueFrom": ("containers.0.env.0.valueFrom", {}),
     "snake case": ("worker_selector", {}),
     "nested snake case": ("containers.0.volume_mounts", []),
-    "field from a fork": ("volumes.4.externalVolumeTemplate.seeded", True),
     "mistyped name": ("contianers", []),
 }
 
 
 @pytest.mark.parametrize(("path", "value"), NAMES.values(), ids=NAMES)
 def test_rejects_unknown_field_with_hint(path: str, value: Any, snapshot: SnapshotAssertion) -> None:
-    document = {**TEMPLATE, "defaultEgressPolicy": {"rules": RULES}}
+    document = {**TEMPLATE, "goldenEgressPolicy": {"rules": RULES}}
     (violation,) = violations(with_field(document, path, value))
     assert violation.path == _format_path(path)
     assert (violation.message, violation.hint) == snapshot
@@ -70,41 +59,20 @@ def test_reports_all_unknown_fields() -> None:
     assert sorted(paths) == ["containers[0].readyz", "metadata.labels", "snapshotsConfig"]
 
 
-JUNE = {
-    "apiVersion": "ate.dev/v1alpha1",
-    "kind": "ActorTemplate",
-    "metadata": {},
-    "spec": {"pauseImage": IMAGE},
-}
-AUGUST = {**JUNE, "spec": {"containers": []}}
-
-
-@pytest.mark.parametrize(
-    ("document", "kind"),
-    [
-        (JUNE, "the custom resource of June 2026"),
-        (AUGUST, "the custom resource of August 2026"),
-        ({**JUNE, "spec": None}, "a Kubernetes object"),
-        ({"apiVersion": "apps/v1", "kind": "Deployment", "spec": {}}, "a Kubernetes object"),
-        ({**TEMPLATE, "spec": {}}, "a Kubernetes object"),
-    ],
-    ids=["with pauseImage", "without pauseImage", "null spec", "Deployment", "extra spec"],
-)
-def test_rejects_kubernetes_object(document: Any, kind: str) -> None:
-    (violation,) = violations(document)
+def test_rejects_kubernetes_object() -> None:
+    (violation,) = violations({"apiVersion": "ate.dev/v1alpha1", "kind": "ActorTemplate", "spec": {}})
     assert violation.path == "spec"
-    assert kind in violation.message
 
 
 SHAPES: dict[str, tuple[str, Any]] = {
     "null": ("containers.0.env", None),
     "null in a list": ("containers.0.args.0", None),
     "null for a message": ("snapshotConfig", None),
-    "number for an enum": ("sandboxConfig.sandboxClass", 1),
-    "boolean for an enum": ("sandboxConfig.sandboxClass", True),
-    "short enum name": ("sandboxConfig.sandboxClass", "gvisor"),
-    "unspecified enum": ("sandboxConfig.sandboxClass", "SANDBOX_CLASS_UNSPECIFIED"),
-    "list for an enum": ("snapshotConfig.onCommit", ["x"]),
+    "number for an enum": ("snapshotConfig.preferredFidelity", 1),
+    "boolean for an enum": ("snapshotConfig.preferredFidelity", True),
+    "short enum name": ("snapshotConfig.preferredFidelity", "VOLUMES"),
+    "unspecified enum": ("snapshotConfig.preferredFidelity", "SNAPSHOT_FIDELITY_UNSPECIFIED"),
+    "list for an enum": ("snapshotConfig.preferredFidelity", ["x"]),
     "list for a mapping": ("metadata", []),
     "text for a mapping": ("volumes.0.durableDir", HIDDEN),
     "mapping for a list": ("containers", {}),
@@ -156,8 +124,8 @@ ACCEPTED: dict[str, tuple[str, Any]] = {
     "time": ("metadata.createTime", "2026-09-01T12:00:00.500Z"),
     "no worker selector": ("workerSelector", ABSENT),
     "no probe": ("containers.0.wakeupProbe", ABSENT),
-    "no onCommit": ("snapshotConfig.onCommit", ABSENT),
-    "default egress policy": ("defaultEgressPolicy", {"rules": RULES}),
+    "no snapshot settings": ("snapshotConfig", ABSENT),
+    "golden egress policy": ("goldenEgressPolicy", {"rules": RULES}),
     "status": ("status", {"goldenSnapshotStatus": {"errorMessage": "no such image"}}),
 }
 

@@ -10,14 +10,13 @@ from google.protobuf.message_factory import GetMessageClass
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kagent_render.target.ateapi_rules import FORMER_NAMES, RELEASED
 from kagent_render.target.ateapi_validation import check_shape, read_rules, read_template
-from kagent_render.target.messages import ateapi_june_pb2, ateapi_pb2
+from kagent_render.target.messages import ateapi_june_pb2, ateapi_v1_pb2
 from tests.target.templates import RULES, TEMPLATE, with_field
 
 KINDS = [
     message
-    for file in (ateapi_pb2.DESCRIPTOR, ateapi_june_pb2.DESCRIPTOR)
+    for file in (ateapi_v1_pb2.DESCRIPTOR, ateapi_june_pb2.DESCRIPTOR)
     for message in file.message_types_by_name.values()
 ]
 TEXTS = st.text(max_size=5)
@@ -40,11 +39,11 @@ def value(field: Any, *, current: bool) -> st.SearchStrategy[Any]:
 
 @st.composite
 def messages(draw: st.DrawFn, kind: Any, *, current: bool = False) -> Message:
-    """Generate an arbitrary message. `current` excludes deprecated fields."""
+    """Generate an arbitrary message. `current` excludes unspecified enum values."""
     message = GetMessageClass(kind)()
     if kind.full_name == "google.protobuf.Timestamp":
         return GetMessageClass(kind)(seconds=draw(st.integers(0, 4_000_000_000)), nanos=draw(st.just(500)))
-    fields = [field for field in kind.fields if not (current and field.GetOptions().deprecated)]
+    fields = list(kind.fields)
     for field in draw(st.sets(st.sampled_from(fields), max_size=4)) if fields else ():
         if field.message_type and field.message_type.GetOptions().map_entry:
             getattr(message, field.name).update(draw(st.dictionaries(TEXTS, TEXTS, max_size=2)))
@@ -63,15 +62,14 @@ def test_message_round_trip(message: Message) -> None:
     assert type(message).FromString(message.SerializeToString()) == message
 
 
-@given(messages(ateapi_pb2.ActorTemplate.DESCRIPTOR, current=True))
+@given(messages(ateapi_v1_pb2.ActorTemplate.DESCRIPTOR, current=True))
 def test_shape_check_accepts_protojson_output(message: Message) -> None:
-    assert list(check_shape(MessageToDict(message), message.DESCRIPTOR, RELEASED)) == []  # type: ignore[arg-type]
+    assert list(check_shape(MessageToDict(message), message.DESCRIPTOR)) == []  # type: ignore[arg-type]
 
 
 NAMES = sorted(
     {field.json_name for kind in KINDS for field in kind.fields}
     | {field.name for kind in KINDS for field in kind.fields}
-    | {name.rpartition(".")[2] for name in FORMER_NAMES}
 )
 LEAVES = st.one_of(st.none(), st.booleans(), st.integers(), st.floats(), TEXTS, st.just("10.0.0.1"))
 ANYTHING = st.recursive(
@@ -99,13 +97,13 @@ def field_paths(document: Any, path: tuple[str, ...] = ()) -> list[str]:
 @given(st.sampled_from(field_paths(TEMPLATE)), ANYTHING)
 def test_template_validation_never_raises(path: str, content: Any) -> None:
     read = read_template(with_field(TEMPLATE, path, content))
-    assert isinstance(read, ateapi_pb2.ActorTemplate) or read
+    assert isinstance(read, ateapi_v1_pb2.ActorTemplate) or read
 
 
 @given(st.sampled_from(field_paths(RULES)), ANYTHING)
 def test_rule_validation_never_raises(path: str, content: Any) -> None:
     read = read_rules(with_field(RULES, path, content))
-    assert isinstance(read, ateapi_pb2.EgressPolicyTemplate) or read
+    assert isinstance(read, ateapi_v1_pb2.EgressPolicyTemplate) or read
 
 
 SECRET = "Zq7-vX9"

@@ -1,0 +1,145 @@
+"""The example project that `init` writes into a directory that has no agents yet."""
+
+from __future__ import annotations
+
+from kagent_render.api.hub import KAGENT_V1
+from kagent_render.fs import CONFIG_FILE
+
+_CONFIG = """\
+apiVersion: render.kagent.dev/v1alpha1
+kind: RenderConfig
+spec:
+  target: {target}
+"""
+
+_HARNESS = """\
+# A Harness is a reusable runtime for agents. `kagent-apply run` works with the placeholders below.
+# `kagent-render explain PAIR capabilities` shows which features the runtime supports.
+apiVersion: {api}
+kind: Harness
+metadata:
+  namespace: {namespace}
+  name: {harness}
+spec:
+  kagent: {{}}
+  substrate:
+    # Before you deploy, set your WorkerPool and your snapshot location.
+    workerPoolRef:
+      name: default
+    snapshotPolicy:
+      location: s3://agent-snapshots/{namespace}
+"""
+
+_WORKLOAD = """\
+  workload:
+    # Before you deploy, set your kagent-runtime image and its digest.
+    image: registry.example.com/agent-runtime@sha256:{zeros}
+"""
+
+_AGENT = """\
+# An Agent runs an AgentTemplate on a Harness.
+apiVersion: {api}
+kind: Agent
+metadata:
+  namespace: {namespace}
+  name: assistant
+spec:
+  harnessRef:
+    name: {harness}
+  template:
+    ref:
+      name: assistant
+---
+# An AgentTemplate defines an agent's model, prompt and tools.
+apiVersion: {api}
+kind: AgentTemplate
+metadata:
+  namespace: {namespace}
+  name: assistant
+spec:
+  description: Answers questions about the team's services.
+  modelConfig:
+    name: default-model
+  systemPrompt: |
+    You answer questions about the team's services.
+    Say so when you do not know.
+"""
+
+_MODEL = """\
+---
+# Create the Secret in your cluster, then set its name and key here.
+apiVersion: {api}
+kind: ModelConfig
+metadata:
+  namespace: {namespace}
+  name: default-model
+spec:
+  provider: OpenAI
+  model: gpt-6.1-terra
+  apiKeySecret: model-credentials
+  apiKeySecretKey: token
+"""
+
+_V1ALPHA2_DEFAULTS = """\
+  substrate:
+    # These values are placeholders and are not checked against a cluster. Set your WorkerPool,
+    # your snapshot location, and the pause image of your nodes with its real digest.
+    workerPool: default
+    snapshotLocation: s3://agent-snapshots/{namespace}
+    pauseImage: registry.k8s.io/pause@sha256:{zeros}
+"""
+
+_V1ALPHA2_HARNESS = """\
+# A Harness is a reusable runtime for agents. Replace the placeholder image and digest with yours.
+# `kagent-render explain PAIR capabilities` shows which features the runtime supports.
+apiVersion: kagent.dev/v1alpha2
+kind: Harness
+metadata:
+  namespace: {namespace}
+  name: python-runtime
+spec:
+  python: {{}}
+  workload:
+    image: registry.example.com/agent-runtime@sha256:{zeros}
+  allowedAgentTemplates:
+    selector:
+      matchLabels:
+        example.com/runtime: python
+"""
+
+_V1ALPHA2_TEMPLATE = """\
+# An AgentTemplate defines an agent's model, prompt and tools.
+apiVersion: kagent.dev/v1alpha2
+kind: AgentTemplate
+metadata:
+  namespace: {namespace}
+  name: assistant
+  labels:
+    example.com/runtime: python
+spec:
+  description: Answers questions about the team's services.
+  modelConfig:
+    name: default-model
+  systemPrompt: |
+    You answer questions about the team's services.
+    Say so when you do not know.
+  harnesses:
+    include:
+    - name: python-runtime
+"""
+
+
+def example_files(target: str, namespace: str) -> dict[str, str]:
+    """Return the configuration and manifests of an example agent, keyed by path.
+
+    The manifests use kagent 1.0's API, except on `ate.dev/v1alpha1`, which predates that release.
+    """
+    api, name, config, harness, agent = KAGENT_V1, "python-runtime", _CONFIG, _HARNESS + _WORKLOAD, _AGENT
+    if target == "kagent/v1":  # kagent's controller supplies the image.
+        name, harness = "kagent", _HARNESS
+    elif target == "ate.dev/v1alpha1":
+        api, config = "kagent.dev/v1alpha2", _CONFIG + _V1ALPHA2_DEFAULTS
+        harness, agent = _V1ALPHA2_HARNESS, _V1ALPHA2_TEMPLATE
+    texts = {CONFIG_FILE: config, f"agents/{name}.yaml": harness, "agents/assistant.yaml": agent + _MODEL}
+    values = {"target": target, "namespace": namespace, "api": api, "harness": name, "zeros": "0" * 64}
+    return {path: text.format(**values) for path, text in texts.items()}
