@@ -91,7 +91,8 @@ def format_origin(origin: Origin) -> str:
         return f"`{redact_url(origin.url)}` at `{sanitize_text(origin.commit)}`"
     where = f" at `{redact_url(origin.endpoint)}`" if origin.endpoint else ""
     location = sanitize_text(f"s3://{origin.bucket}/{origin.key}")
-    return f"`{location}` version `{sanitize_text(origin.version_id)}`{where}"
+    version = f" version `{sanitize_text(origin.version_id)}`" if origin.version_id else ""
+    return f"`{location}`{version}{where}"
 
 
 def abbreviate_hashes(text: str) -> str:

@@ -14,7 +14,7 @@ from contextlib import closing, suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from io import BytesIO
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 from kagent_render.api.hub import Origin, S3Source
 from kagent_render.api.source_identity import format_origin
@@ -34,6 +34,8 @@ from kagent_render.net import (
 )
 from kagent_render.trust import is_trusted, parse_origin, trust_hint
 
+T = TypeVar("T")
+
 DEFAULT_REGION: Final = "us-east-1"
 _MAX_ERROR_BYTES: Final = 1 << 16
 
@@ -47,6 +49,7 @@ _NOT_FOUND: Final = {
 }
 _CREDENTIAL_CODES: Final = frozenset({"ExpiredToken", "InvalidToken", "TokenRefreshRequired"})
 _REGION_CODES: Final = frozenset({"PermanentRedirect", "TemporaryRedirect", "AuthorizationHeaderMalformed"})
+_VERSION_ID: Final = re.compile(r"[A-Za-z0-9._+/=~-]{1,1024}")
 _REGION: Final = re.compile(r"[a-z0-9-]{1,63}")
 # Other hosts under amazonaws.com, such as EC2 instances and API gateways, belong to AWS customers.
 _AMAZON_S3: Final = re.compile(
@@ -93,18 +96,25 @@ class S3Fetcher:
             )
         try:
             detect_format(origin.key)
-            return read_archive(self._download(origin, context), origin.key, context.limits)
+            return read_archive(self._call(_download_object, origin, context), origin.key, context.limits)
         except ArchiveError as error:
             raise error.with_source(format_origin(origin)) from None
 
-    def _download(self, origin: S3Source, context: FetchContext) -> bytes:
+    def resolve_version(self, origin: S3Source, context: FetchContext) -> str:
+        """Return the ID of an object's latest version. Raises ArtifactError on failure."""
+        return self._call(_read_latest_version, replace(origin, version_id=""), context)
+
+    def _call(
+        self, action: Callable[[Any, S3Source, FetchContext], T], origin: S3Source, context: FetchContext
+    ) -> T:
+        """Run `action` with a boto3 client for the object, and convert its failures to ArtifactError."""
         request = _RequestInfo(origin)
         try:
             client = _create_with_timeout(
                 partial(self._get_client, origin, context.timeouts), origin, context.timeouts
             )
             request = _describe_request(client, origin, trusted=self._is_trusted(origin))
-            return _download_object(client, request.origin, context)
+            return action(client, request.origin, context)
         except ArtifactError:
             raise
         except TimeoutError:
@@ -165,13 +175,29 @@ def _download_object(client: Any, origin: S3Source, context: FetchContext) -> by
             attempts_left -= 1
 
 
+def _read_latest_version(client: Any, origin: S3Source, context: FetchContext) -> str:
+    # HeadObject would do, but its errors have no body that explains them.
+    timeouts = context.timeouts
+    response = run_with_timeout(timeouts.headers, partial(_get_object, client, origin, timeouts))
+    response["Body"].close()
+    version = str(response.get("VersionId", ""))
+    if version == "null" or not _VERSION_ID.fullmatch(version):
+        raise ArtifactError(
+            Reason.SOURCE_NOT_IMMUTABLE,
+            f"the server returned no valid version ID for {format_origin(origin)}",
+            hint="enable versioning on the bucket and upload the object again",
+        )
+    return version
+
+
 def _get_object(client: Any, origin: S3Source, timeouts: Timeouts) -> dict[str, Any]:
     """Call GetObject, retrying transient failures for up to `timeouts.retry_window` seconds."""
     deadline = Deadline.after(timeouts.retry_window)
+    version = {"VersionId": origin.version_id} if origin.version_id else {}
     while True:
         try:
             response: dict[str, Any] = client.get_object(
-                Bucket=origin.bucket, Key=origin.key, VersionId=origin.version_id
+                Bucket=origin.bucket, Key=origin.key, **version
             )
         except Exception as error:
             if not _is_transient(error) or deadline.is_expired():
@@ -415,7 +441,8 @@ def _response_error(error: object, request: _RequestInfo) -> ArtifactError:
         return _fetch_error(origin, problem, trust_hint(origin.endpoint or ""))
     if status in {401, 403} or code in _CREDENTIAL_CODES:
         unsigned = "" if request.signed else ", and no AWS credentials were found"
-        return _fetch_error(origin, f"access was denied{suffix}{unsigned}", _CREDENTIALS_HINT)
+        hint = _CREDENTIALS_HINT + ("" if origin.version_id else " and `s3:GetObject`")
+        return _fetch_error(origin, f"access was denied{suffix}{unsigned}", hint)
     return _fetch_error(origin, f"the server returned HTTP {status}{suffix}", None)
 
 

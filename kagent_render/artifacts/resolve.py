@@ -1,0 +1,65 @@
+"""Look up what an image tag, a Git ref or an S3 key currently points to."""
+
+from __future__ import annotations
+
+from kagent_render.api.hub import OciSource, S3Source
+from kagent_render.artifacts.errors import ArtifactError
+from kagent_render.artifacts.oci.errors import OciError
+from kagent_render.artifacts.oci.fetcher import OciFetcher, OciSettings
+from kagent_render.artifacts.s3 import S3Fetcher, S3Settings
+from kagent_render.diagnostics.reasons import Reason
+from kagent_render.git.errors import GitFetchError
+from kagent_render.git.objects import expand_ref
+from kagent_render.git.remote import UploadPackClient
+from kagent_render.git.transport import ConnectionPools, is_repository_url
+from kagent_render.net import FetchContext, redact_url, sanitize_text
+from kagent_render.source.config import RenderConfig
+
+
+class PinResolver:
+    """Asks registries, Git servers and S3 for current versions, with the same credentials as downloads.
+
+    The methods are thread-safe and raise ArtifactError on failure.
+    """
+
+    def __init__(self, config: RenderConfig) -> None:
+        self._oci = OciFetcher(OciSettings(config.oci.platform, config.oci.mirrors, config.oci.insecure))
+        self._s3 = S3Fetcher(S3Settings(config.s3.endpoint, config.s3.region))
+        self._connections = ConnectionPools()
+
+    def image_digest(self, reference: str) -> str:
+        """Return the `sha256:...` digest of an image, such as `registry.example.com/runtime:1.2`."""
+        try:
+            return self._oci.resolve_digest(reference, FetchContext())
+        except OciError as error:
+            raise error.with_source(OciSource(reference)) from None
+
+    def git_commit(self, url: str, ref: str) -> str:
+        """Return the full commit ID of a branch or tag. A branch wins over a tag of the same name."""
+        if not is_repository_url(url):
+            raise ArtifactError(
+                Reason.INVALID_SPEC,
+                "the Git URL must be an HTTP or HTTPS URL without credentials",
+                "use `https://HOST/PATH`; SSH is not supported",
+            )
+        try:
+            names = expand_ref(ref)
+        except ValueError as error:
+            raise ArtifactError(Reason.INVALID_SPEC, str(error), "use a name such as `main`") from None
+        try:
+            refs = UploadPackClient(url, self._connections, FetchContext()).list_refs(names)
+        except GitFetchError as error:
+            message = f"cannot list the refs of `{redact_url(url)}`: {error.message}"
+            raise ArtifactError(error.reason, message, error.hint) from None
+        for name in names:
+            if name in refs:
+                return refs.get(f"{name}^{{}}", refs[name])  # `^{}` is the commit of an annotated tag
+        raise ArtifactError(
+            Reason.ARTIFACT_NOT_FOUND,
+            f"`{redact_url(url)}` has no branch or tag `{sanitize_text(ref)}`",
+            "list the repository's branches and tags with `git ls-remote`",
+        )
+
+    def s3_version(self, source: S3Source) -> str:
+        """Return the ID of an object's latest version. The version in `source` is ignored."""
+        return self._s3.resolve_version(source, FetchContext())
