@@ -125,9 +125,7 @@ def _url_uses(
 def check_egress(bundle: Bundle, adapter: Adapter, policy: Policy) -> Iterator[Diagnostic]:
     """Report connections that a boundary needs but that a Substrate egress policy cannot allow."""
     uses = list(egress_uses(bundle, adapter, policy))
-    found = [*_check_hosts(uses), *_check_schemes(uses), *_check_rule_count(uses)]
-    # Errors go first, so that a warning at the same field cannot replace one.
-    yield from deduplicate(sorted(found, key=lambda diagnostic: not diagnostic.is_error))
+    yield from deduplicate([*_check_hosts(uses), *_check_schemes(uses), *_check_rule_count(uses)])
 
 
 def config_egress_problem(url: str) -> str | None:
@@ -158,7 +156,12 @@ def _check_hosts(uses: Iterable[EgressUse]) -> Iterator[Diagnostic]:
         if problem is not None and use.host_field is not None:
             hint = "use a DNS name, such as a Service's full name, or `localhost` for a local test"
             yield _egress_error(use.host_field, problem, hint)
-        elif use.host_field is not None:
+
+
+def check_full_names(bundle: Bundle, adapter: Adapter) -> Iterator[Diagnostic]:
+    """Warn about each host in a boundary's manifests that looks like the short name of a Service."""
+    for use in egress_uses(bundle, adapter):
+        if use.host_field is not None:
             yield from check_full_name(use.destination, use.host_field)
 
 

@@ -17,7 +17,7 @@ from kagent_render.compile.assemble import (
 from kagent_render.compile.bundle import Bundle, ResolvedSkill
 from kagent_render.compile.capabilities import CapabilityRecord
 from kagent_render.compile.credentials import CredentialBinding, bind_credentials
-from kagent_render.compile.egress import check_egress
+from kagent_render.compile.egress import check_egress, check_full_names
 from kagent_render.compile.env import EnvVar
 from kagent_render.compile.placeholders import check_placeholders
 from kagent_render.compile.policy import Policy
@@ -114,7 +114,12 @@ def _bind_and_check_egress(
     bundle: Bundle, adapter: Adapter, env: tuple[EnvVar, ...], policy: Policy
 ) -> tuple[tuple[CredentialBinding, ...], list[Diagnostic]]:
     bindings, diagnostics = bind_credentials(bundle, adapter, env, policy)
-    return bindings, [*check_egress(bundle, adapter, policy), *diagnostics]
+    errors = list(check_egress(bundle, adapter, policy))
+    return bindings, [
+        *errors,
+        *_drop_already_reported(errors, check_full_names(bundle, adapter)),
+        *diagnostics,
+    ]
 
 
 def _drop_already_reported(

@@ -63,7 +63,7 @@ VALUES: dict[str, tuple[str, str, str | None, list[tuple[str, str]]]] = {
         [("inputs.yaml", "provider:")],
     ),
     "host without credential": (
-        "egress[https://kagent-apply.kagent:8085]",
+        "egress[https://kagent-apply.kagent.svc.cluster.local:8085]",
         "allowed",
         "the default of RenderConfig's spec.tools.url",
         [],
@@ -75,8 +75,8 @@ VALUES: dict[str, tuple[str, str, str | None, list[tuple[str, str]]]] = {
         [],
     ),
     "an address of the controller": (
-        "containers[0].env[KAGENT_API_URL]",
-        "http://kagent-controller.kagent:8083",
+        "containers[0].env[KAGENT_URL]",
+        "http://kagent-controller.kagent.svc.cluster.local:8083",
         None,
         [("kagent-render.yaml", "controller:")],
     ),
