@@ -196,9 +196,7 @@ def _get_object(client: Any, origin: S3Source, timeouts: Timeouts) -> dict[str, 
     version = {"VersionId": origin.version_id} if origin.version_id else {}
     while True:
         try:
-            response: dict[str, Any] = client.get_object(
-                Bucket=origin.bucket, Key=origin.key, **version
-            )
+            response: dict[str, Any] = client.get_object(Bucket=origin.bucket, Key=origin.key, **version)
         except Exception as error:
             if not _is_transient(error) or deadline.is_expired():
                 raise

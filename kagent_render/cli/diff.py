@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 import sys
 from pathlib import Path
 
@@ -13,6 +14,8 @@ from kagent_render.cli.report import format_json, print_diagnostics
 from kagent_render.console import ExitCode, use_color
 from kagent_render.diagnostics.model import serialize_diagnostic
 from kagent_render.diagnostics.text import Style, printable
+from kagent_render.errors import RenderError
+from kagent_render.git.repository import RepositoryError, resolve_commit_id
 from kagent_render.pipeline.results import RootReport, exit_code_for
 from kagent_render.review.diff import diff_revisions
 from kagent_render.review.markdown import format_markdown
@@ -62,10 +65,19 @@ def command(
     """Show how agents changed between two revisions, and whether they gain access.
 
     By default, this compares the last commit with the working tree, or with the index if you pass `--staged`.
-    As in `git diff`, `main...` compares the current commit with its merge base with `main`.
+    As in `git diff`, `main...` compares the current commit with its merge base with `main`. If the last
+    argument is a directory instead of a revision, it has the same effect as `--path`.
     """
     if options.revision is not None or options.stdin is not None:
         raise click.UsageError("`diff` does not accept `--rev` or `-f`; pass revisions as BASE and HEAD")
+    last = head or base
+    if last and options.path == Path() and _names_directory(last):
+        # If CI failed to fetch `main`, a pull request must not pass by adding a directory of that name.
+        if (fail_on or exit_code) and not (last == "." or last.startswith(("./", "../", "/"))):
+            name = printable(last)
+            raise RenderError(f"`{name}` is not a Git revision", f"to select the directory, write `./{name}`")
+        options = dataclasses.replace(options, path=Path(last))
+        base, head = (base if head else None), None
     with show_progress(options) as progress:
         review = diff_revisions(base, head, options, progress, output_branch)
     if options.format == "json":
@@ -74,6 +86,17 @@ def command(
         _print_review(review, options, max_size)
     failed = (exit_code and review.differs) or (fail_on == "widening" and review.widens)
     sys.exit(max(exit_code_for(review.head_errors), ExitCode.FINDINGS if failed else ExitCode.CLEAN))
+
+
+def _names_directory(argument: str) -> bool:
+    """Return whether an argument is a directory and not also a Git revision."""
+    if not Path(argument).is_dir():
+        return False
+    try:
+        resolve_commit_id(Path.cwd(), argument)
+    except RepositoryError:
+        return True
+    return False
 
 
 def _print_json(review: Review) -> None:

@@ -6,7 +6,7 @@ import dataclasses
 import json
 import os
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from itertools import zip_longest
 from pathlib import Path
 from textwrap import wrap
@@ -55,7 +55,8 @@ _MAX_CELL_WIDTH = 26
 def command(options: CliOptions, pair: str, field: str) -> None:
     """Show where each rendered value comes from.
 
-    PAIR is namespace/harness/template, or namespace/name for a PlatformAgent.
+    PAIR is namespace/harness/template, or namespace/name for a PlatformAgent. The last part alone is enough
+    if it is unique.
 
     FIELD limits the output to one field, such as `spec.containers[0].image`. Part of a field name also works,
     such as `egress` or `volumes`. Use `credentials` to list the Secrets that a pair uses, or `capabilities`
@@ -131,12 +132,28 @@ def print_errors(reports: Sequence[RootReport], options: CliOptions) -> None:
         print_diagnostics(report, options)
 
 
+def expand_name(name: str, known: Collection[str]) -> str:
+    """Expand a short name such as `support` to the one in `known` that ends with it, if there is one.
+
+    Raises:
+        RenderError: The short name matches several pairs or PlatformAgents.
+    """
+    matches = sorted({full_name for full_name in known if full_name.endswith(f"/{name}")})
+    if name in known or not matches:
+        return name
+    if len(matches) > 1:
+        raise RenderError(
+            f"`{name}` is ambiguous", f"use a full name, such as `{matches[0]}` or `{matches[1]}`"
+        )
+    return matches[0]
+
+
 def _find_subject(
     roots: Sequence[Root], options: CliOptions, name: str
 ) -> tuple[Root, Preparation, PairOutcome | AgentOutcome]:
     """Compile each project, and return the one that defines the named pair or PlatformAgent."""
     known: list[str] = []
-    matches: list[tuple[Root, Preparation, PairOutcome | AgentOutcome]] = []
+    candidates: list[tuple[Root, Preparation, PairOutcome | AgentOutcome]] = []
     with show_progress(options) as progress:
         for root in roots:
             assert root.config is not None
@@ -144,8 +161,9 @@ def _find_subject(
             outcomes: list[PairOutcome | AgentOutcome] = [*preparation.pairs, *preparation.agents.outcomes]
             for outcome in outcomes:
                 known.append(str(outcome.ref if isinstance(outcome, AgentOutcome) else outcome.pair))
-                if known[-1] == name:
-                    matches.append((root, preparation, outcome))
+                candidates.append((root, preparation, outcome))
+    name = expand_name(name, known)
+    matches = [match for full_name, match in zip(known, candidates, strict=True) if full_name == name]
     if len(matches) > 1:
         directories = ", ".join(f"`{os.path.relpath(root.directory)}`" for root, _, _ in matches)
         raise RenderError(
@@ -154,8 +172,7 @@ def _find_subject(
         )
     if matches:
         return matches[0]
-    ending = [pair for pair in known if pair.endswith(f"/{name}")]
-    suggestion = ending[0] if len(ending) == 1 else suggest_sorted_name(name, sorted(known))
+    suggestion = suggest_sorted_name(name, sorted(known))
     hint = f"did you mean `{suggestion}`?" if suggestion else NAME_HINT
     kind = "PlatformAgent" if name.count("/") == 1 else "pair"
     raise RenderError(f"no {kind} named `{name}`", hint)

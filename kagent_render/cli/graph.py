@@ -13,7 +13,7 @@ import click
 
 from kagent_render.api.hub import Isolation
 from kagent_render.api.source_identity import abbreviate_hashes
-from kagent_render.cli.explain import NAME_HINT, print_errors
+from kagent_render.cli.explain import NAME_HINT, expand_name, print_errors
 from kagent_render.cli.options import CliOptions, shared_options
 from kagent_render.cli.progress import show_progress
 from kagent_render.cli.report import (
@@ -133,6 +133,7 @@ def _select_subjects(graphs: Sequence[_ProjectGraph], names: Sequence[str]) -> l
     """Keep only the named pairs and PlatformAgents. Raise RenderError if a name is unknown."""
     known = {str(pair.pair) for item in graphs for pair in item.overview.pairs}
     known |= {str(view.agent) for item in graphs for view in item.overview.agents}
+    names = [expand_name(name, known) for name in names]
     for name in names:
         if name not in known:
             raise _unknown_name_error(name, known)
@@ -258,6 +259,8 @@ def _print_text(
         )
         for line in lines:
             click.echo(line, color=color)
+    if query is None and not any(item.overview.pairs or item.overview.agents for item in graphs):
+        click.echo("no pairs or platform agents found; run `kagent-render check -v` for details", err=True)
     if query is not None:
         _summarize(graphs, query)
 

@@ -97,8 +97,12 @@ def render_roots(
 def _print_results(reports: list[RootReport], options: CliOptions, *, stopped: bool, exit_code: bool) -> None:
     def show(report: RootReport) -> None:
         if not _is_untouched(report, stopped=stopped):
-            print_pairs(report, options)
-            print_agents(report, options)
+            if report.subjects and (options.verbose or not options.staged):  # The hook lists only files.
+                if len(reports) > 1:
+                    heading = Style(options.color).bold(f"# {_display_path(report, '.')}")
+                    click.echo(heading, err=True, color=options.color)
+                print_pairs(report, options)
+                print_agents(report, options)
             print_removals(report, options)
             _print_unstaged(report, options)
 
@@ -157,9 +161,9 @@ def _exit_code(reports: list[RootReport], *, exit_code: bool) -> ExitCode:
 
 
 def _format_staging_summary(report: RootReport) -> str:
-    rewritten = len(set(report.unstaged or ()) & set(report.changed))
-    waiting = len(report.unstaged or ()) - rewritten
-    parts = [f"{plural(rewritten, 'file')} rewritten"] if rewritten else []
+    changed = len(set(report.unstaged or ()) & set(report.changed))
+    waiting = len(report.unstaged or ()) - changed
+    parts = [f"{plural(changed, 'file')} changed"] if changed else []
     parts += [f"{plural(waiting, 'file')} not staged"] if waiting else []
     return f"{' and '.join(parts)}: git add them"
 
@@ -170,9 +174,12 @@ def _print_unstaged(report: RootReport, options: CliOptions) -> None:
     shown = paths if options.verbose or len(paths) <= _MAX_LISTED_PATHS else paths[:_MAX_LISTED_PATHS]
     style = Style(options.color)
     for path in shown:
-        verb = "rewritten" if path in report.changed else "not staged"
-        if path in report.changed and not (report.root.directory / path).exists():
+        if path not in report.changed:
+            verb = "not staged"
+        elif not (report.root.directory / path).exists():
             verb = "deleted"
+        else:
+            verb = "modified" if report.root.files.exists(path) else "new file"
         click.echo(
             f"  {style.dim(f'{verb:<10}')}  {_display_path(report, path)}", err=True, color=options.color
         )

@@ -149,7 +149,7 @@ def test_variable_can_be_selected_by_index(rendered_team: Path) -> None:
     assert explain_fields(rendered_team, "env[3]")[0] == names[3]
 
 
-@pytest.mark.parametrize("pair", ["team/runtime/laed", "lead", "nothing-like-it"])
+@pytest.mark.parametrize("pair", ["team/runtime/laed", "nothing-like-it"])
 def test_unknown_pair(team: Path, pair: str, snapshot: SnapshotAssertion) -> None:
     result = run("explain", pair, cwd=team)
     assert result.status == 2

@@ -132,8 +132,8 @@ def test_commit_fails_until_output_is_staged(hooks: Hooks, render_repo: Path) ->
     stage_edit(render_repo)
     passed, output = hooks.commit(render_repo)
     assert not passed
-    assert "3 files rewritten: git add them" in output
-    assert f"  rewritten   {LOCK}" in output
+    assert "3 files changed: git add them" in output
+    assert f"  modified    {LOCK}" in output
     git(render_repo, "add", "rendered")
     assert hooks.commit(render_repo)[0]
     assert is_current(hooks, render_repo)

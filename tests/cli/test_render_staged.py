@@ -64,9 +64,10 @@ def test_unstaged_output_exits_0_without_exit_code_flag(committed: Path) -> None
 def test_lists_files_to_stage(committed: Path) -> None:
     stage_edit(committed)
     rewritten = run("render", "--staged", "--exit-code", cwd=committed).err.splitlines()
-    assert f"  rewritten   {LOCK}" in rewritten
+    assert f"  modified    {LOCK}" in rewritten
+    assert [line[:12].strip() for line in rewritten[:-2]] == ["new file", "modified", "modified"]
     assert rewritten[-2:] == [
-        "✗ 3 pairs prepared, 3 files rewritten: git add them",
+        "✗ 3 pairs prepared, 3 files changed: git add them",
         "  hint: run `git add rendered`",
     ]
     git(committed, "add", LOCK)
@@ -92,7 +93,7 @@ def test_long_file_list_is_truncated(committed: Path) -> None:
         (committed / f"more-{number}.yaml").write_text(MEMBER.format(f"more-{number}"))
     git(committed, "add", ".")
     text = run("render", "--staged", cwd=committed).err
-    assert text.count("  rewritten  ") == 20
+    assert text.count("  modified  ") + text.count("  new file  ") == 20
     assert "  and 6 more;" in text
     assert run("render", "--staged", "-v", cwd=committed).err.count("  not staged  ") == 26
 
