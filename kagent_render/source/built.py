@@ -1,0 +1,171 @@
+"""Trace the objects that kustomize and Helm print back to the files that they came from."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from functools import cached_property
+from typing import Any, Final
+
+from kagent_render.diagnostics.model import Diagnostic, FieldPath, SourcePosition
+from kagent_render.diagnostics.reasons import Reason
+from kagent_render.errors import RenderError
+from kagent_render.formats.document import BuildOrigin, Document
+from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
+from kagent_render.source.checkout import Checkout
+from kagent_render.source.objects import get_field, unwrap_lists
+
+_SEPARATOR: Final = re.compile(r"^---[ \t]*\r?\n", re.MULTILINE)
+
+
+class BuildError(RenderError):
+    """An entry point cannot be built. `diagnostics` has the reasons."""
+
+    def __init__(self, *diagnostics: Diagnostic) -> None:
+        super().__init__(diagnostics[0].message, diagnostics[0].hint)
+        self.diagnostics = diagnostics
+
+
+def build_diagnostic(reason: Reason, position: SourcePosition, message: str, hint: str) -> Diagnostic:
+    """Create an error that does not quote its source line, which may hold a generated Secret's value."""
+    return Diagnostic(reason, message, hint=hint, source=position, sensitive=True)
+
+
+def split_stream(output: str) -> list[str]:
+    """Split the output of kustomize or Helm into its YAML documents."""
+    return _SEPARATOR.split(output)
+
+
+def parse_built(text: str, path: str) -> list[Document]:
+    """Parse one built YAML document that came from the project's file `path`, or raise `BuildError`."""
+    try:
+        parsed = read_yaml(text.encode(), strict=False)
+    except YAMLInvalidError as error:
+        message = f"an object that is built from this file is not valid YAML: {error.message}"
+        hint = "check the values that are substituted into it"
+        raise BuildError(
+            build_diagnostic(Reason.BUILD_FAILED, SourcePosition(path, 1, 1), message, hint)
+        ) from None
+    return [item for it in parsed for item in unwrap_lists(path, it.value, it.locator)]
+
+
+@dataclass(frozen=True, eq=False)
+class SourceTrace(BuildOrigin):
+    """Finds the place that sets each field of a built object. Files are parsed only when needed.
+
+    Attributes:
+        built: The object as it is deployed.
+        patches: The repository paths of the files that may contain patches, in the order of application.
+    """
+
+    checkout: Checkout
+    built: Document
+    patches: Sequence[str] = ()
+    entrypoint: str | None = None
+    unresolved: Sequence[tuple[FieldPath, str]] = ()
+
+    def attach(self) -> Document:
+        """Return the built object as a document whose diagnostics point at its source files."""
+        return Document(self.built.path, self.built.value, self)
+
+    @cached_property
+    def source(self) -> Document | None:
+        """The object as it is written in its file, or None if it is generated."""
+        written = self.checkout.documents(self.checkout.to_repository(self.built.path))
+        return max(
+            (it for it in written if may_be_source(it, self.built)),
+            key=lambda it: (len(it.ref.name or ""), it.ref.namespace == self.built.ref.namespace),
+            default=None,
+        )
+
+    def position(self, field: FieldPath) -> SourcePosition:
+        """Return the position of the patch that sets a field, or else that of the field in the source."""
+        written = get_field(self.source.value, *field) if self.source else None
+        value = get_field(self.built.value, *field)
+        # A patch to one part of a mapping does not make the patch the source of the whole mapping.
+        patched = value not in (None, written) and not isinstance(written, dict)
+        if field and patched and (found := next(self._find_patches(field, value), None)):
+            return found
+        return SourcePosition(self.built.path, *self.locate(field))
+
+    def locate(self, field: FieldPath) -> tuple[int, int]:
+        """Return the line and column of a field in the source file, or (1, 1) if they are unknown."""
+        return self.source.locator.locate(self.source.prefix + field) if self.source else (1, 1)
+
+    def locate_literal(self, field: FieldPath) -> tuple[int, int] | None:
+        """Return the first line and the indentation of a `|` block, unless the build changed its text."""
+        if self.source and get_field(self.source.value, *field) == get_field(self.built.value, *field):
+            return self.source.locator.locate_literal(self.source.prefix + field)
+        return None
+
+    def _find_patches(self, field: FieldPath, value: object) -> Iterator[SourcePosition]:
+        for path in reversed(self.patches):
+            name = self.checkout.to_project(path)
+            for patch in _parse_patches(name, self.checkout.peek(path)):
+                if (found := self._find_in_patch(patch.value, field, value)) is not None:
+                    yield patch.position(found)
+                for location, text in _inline_patches(patch.value):
+                    for inline in _parse_patches(name, text.encode()):
+                        if (found := self._find_in_patch(inline.value, field, value)) is not None:
+                            yield patch.text_position(location, *inline.locator.locate(found))
+
+    def _find_in_patch(self, patch: Any, field: FieldPath, value: object) -> FieldPath | None:
+        """Return where a merge patch or a JSON patch sets `field` to `value`, if it does."""
+        if not isinstance(patch, list):
+            matches = get_field(patch, "kind") == self.built.ref.kind and get_field(patch, *field) == value
+            return field if matches else None
+        for index, operation in enumerate(patch):
+            steps = str(get_field(operation, "path")).split("/")[1:]
+            rest = ("value", *field[len(steps) :])
+            on_path = all(step in (str(key), "-") for step, key in zip(steps, field, strict=False))
+            if on_path and get_field(operation, *rest) == value:
+                return (index, *rest)
+        return None
+
+
+def _parse_patches(path: str, data: bytes) -> list[Document]:
+    try:
+        return [Document(path, it.value, it.locator) for it in read_yaml(data, strict=False)]
+    except YAMLInvalidError:
+        return []
+
+
+def _inline_patches(value: object) -> Iterator[tuple[FieldPath, str]]:
+    return ((field, text) for field, text in walk_fields(value) if field[-1:] == ("patch",))
+
+
+def walk_fields(value: object, field: FieldPath = ()) -> Iterator[tuple[FieldPath, str]]:
+    """Yield the path and the text of every string in JSON-compatible data."""
+    if isinstance(value, str):
+        yield field, value
+    elif isinstance(value, dict | list):
+        for key, item in value.items() if isinstance(value, dict) else enumerate(value):
+            yield from walk_fields(item, (*field, key))
+
+
+def may_be_source(written: Document, built: Document) -> bool:
+    """Return whether `built` could be `written` after a prefix, suffix or variable was put into its name."""
+    name = (written.ref.name or "").partition("${")[0]
+    return written.ref.kind == built.ref.kind and name in (built.ref.name or "")
+
+
+def source_document(document: Document) -> Document | None:
+    """Return an object as it is written in its file, or None if a generator or template produces it."""
+    return document.locator.source if isinstance(document.locator, SourceTrace) else document
+
+
+def with_metadata(document: Document, metadata: Mapping[str, Any]) -> Document:
+    """Return a copy of an object in which the given fields of `metadata` are replaced."""
+    existing = document.value.get("metadata")
+    if not isinstance(existing, dict):
+        return document
+    return replace(document, value={**document.value, "metadata": {**existing, **metadata}})
+
+
+def with_default_namespace(document: Document, namespace: str | None) -> Document:
+    """Put an object into `namespace` unless it names a namespace itself."""
+    if not namespace or get_field(document.value, "metadata", "namespace"):
+        return document
+    is_own_kind = document.ref.group == "render.kagent.dev"
+    return document if is_own_kind else with_metadata(document, {"namespace": namespace})
