@@ -145,7 +145,7 @@ def _render(project: Project, color: str) -> Plan:
     plan = project.plan()
     if shown := [it for it in plan.diagnostics if it.severity is not Severity.INFO]:
         colored = use_color(color, sys.stderr)
-        lines = SourceExcerpts(plan.report.root.reader).line
+        lines = SourceExcerpts(plan.report.root.checkout.read_source).line
         text = format_diagnostics(
             shown, Style(colored), lines, lambda path: os.path.relpath(project.path / path)
         )

@@ -7,17 +7,17 @@ import math
 import re
 import shlex
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Final
 from urllib.parse import parse_qsl
 
 from kagent_render.diagnostics.model import Diagnostic, FieldPath, Severity
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.document import Document
-from kagent_render.fs import Reader, ReadError
+from kagent_render.fs import ReadError
 
 # Matches files that may define a Secret, but not files that only refer to one.
-_SECRET = re.compile(rb"""kind["']?\s*:\s*["']?(Secret|List)\b|stringData""")
+_SECRET = re.compile(rb"""kind["']?\s*:\s*["']?(Secret|List)\b|stringData|secretGenerator""")
 # Matches user information or a query string in a URL. Either may contain a credential.
 _URL_CREDENTIALS = re.compile(r"@(?!sha256:)|://\S*\?")
 
@@ -203,8 +203,8 @@ def _entropy(value: str) -> float:
 class SourceExcerpts:
     """Provides the source lines shown in diagnostics, except for lines that may contain credentials."""
 
-    def __init__(self, reader: Reader) -> None:
-        self._reader = reader
+    def __init__(self, read: Callable[[str], bytes]) -> None:
+        self._read_file = read
         self._lines: dict[str, list[str]] = {}
 
     def line(self, path: str, number: int) -> str | None:
@@ -217,7 +217,7 @@ class SourceExcerpts:
 
     def _read(self, path: str) -> list[str]:
         try:
-            data = self._reader.read(path)
+            data = self._read_file(path)
         except ReadError:
             return []
         return [] if _SECRET.search(data) else data.decode(errors="replace").splitlines()

@@ -31,7 +31,7 @@ from kagent_render.api.validation import validate_document
 from kagent_render.diagnostics.model import Diagnostic, FieldPath, ObjectRef, Severity
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import unknown_field_hint
-from kagent_render.formats.document import Document
+from kagent_render.formats.document import BuildOrigin, Document
 from kagent_render.source.objects import is_foreign_agent, suggest_kind, walk_strings
 
 ObjectKey = tuple[str, str, str]
@@ -182,7 +182,7 @@ def _decode_supporting(
 
 
 def _decode_primary(document: Document, kind_version: KindVersion) -> DecodedDocument:
-    if errors := _check_not_encrypted(document):
+    if errors := _check_not_encrypted(document) + _check_variables(document):
         return DecodedDocument(document, None, errors)
     errors = list(
         _check_envelope(
@@ -193,6 +193,13 @@ def _decode_primary(document: Document, kind_version: KindVersion) -> DecodedDoc
     if validated is None or errors:
         return DecodedDocument(document, None, errors + diagnostics)
     return DecodedDocument(document, kind_version.convert(document, spec, validated), diagnostics)
+
+
+def _check_variables(document: Document) -> list[Diagnostic]:
+    """Report the Flux variables in an object whose values are unknown."""
+    unresolved = document.locator.unresolved if isinstance(document.locator, BuildOrigin) else ()
+    hint = "set it in `postBuild.substitute` or in a ConfigMap in Git, or write `$${` for a literal `${`"
+    return [document.diagnostic(Reason.VARIABLE_UNRESOLVED, at, text, hint=hint) for at, text in unresolved]
 
 
 def _check_not_encrypted(document: Document) -> list[Diagnostic]:
@@ -308,6 +315,14 @@ def _with_keys(secret: Secret, keys: frozenset[str]) -> Secret:
 def _duplicate_error(document: Document, first: Document) -> Diagnostic:
     name: FieldPath = ("metadata", "name")
     ref, here, there = document.ref, document.position(name), first.position(name)
+    if first.entrypoint and document.entrypoint and first.entrypoint != document.entrypoint:
+        return document.diagnostic(
+            Reason.DUPLICATE_OBJECT,
+            name,
+            f"{ref.kind} `{ref.namespace}/{ref.name}` is defined differently by the entry points"
+            f" `{first.entrypoint}` and `{document.entrypoint}`",
+            hint="use one project root per environment, each with its own `spec.entrypoints`",
+        )
     return document.diagnostic(
         Reason.DUPLICATE_OBJECT,
         name,
@@ -355,6 +370,8 @@ def _check_name(
 ) -> Iterator[Diagnostic]:
     if value is None or value == "":
         message, hint = f"`metadata.{key}` is required", f"set `metadata.{key}`"
+        if key == "namespace":
+            hint += ", or set a default with `spec.namespace` in `kagent-render.yaml`"
     elif not isinstance(value, str):
         message, hint = f"`metadata.{key}` must be a string", "put the value in quotes"
     elif not valid(value):
@@ -404,7 +421,7 @@ def _check_annotations(document: Document, annotations: object) -> Iterator[Diag
 
 
 def _decode_config_map(document: Document) -> ConfigMap | list[Diagnostic]:
-    if errors := _check_not_encrypted(document):
+    if errors := _check_not_encrypted(document) + _check_variables(document):
         return errors
     data, binary = _read_data_field(document, "data"), _read_data_field(document, "binaryData")
     errors = _check_string_values(document, ("data",), data) + _check_string_values(

@@ -13,7 +13,15 @@ from urllib.parse import urlsplit
 
 from pydantic import AfterValidator, Field
 
-from kagent_render.api.base import CustomMessage, IntOrString, NoUserinfo, OpenModel, StrictModel, StringCheck
+from kagent_render.api.base import (
+    CustomMessage,
+    IntOrString,
+    NoUserinfo,
+    OpenModel,
+    StrictModel,
+    StringCheck,
+    exactly_one,
+)
 from kagent_render.api.shape import apply_defaults
 from kagent_render.api.syntax import DNS_LABEL
 from kagent_render.api.validation import SPEC, FieldProblem, validate_spec
@@ -29,6 +37,7 @@ from kagent_render.source.config import (
     DEFAULT_TOOLS_URL,
     TARGETS,
     ControllerConfig,
+    EntryPointConfig,
     OciConfig,
     RenderConfig,
     RetentionConfig,
@@ -280,6 +289,33 @@ class RetentionSpec(StrictModel):
     """Whether to add annotations that stop Argo CD and Flux from pruning ActorTemplates."""
 
 
+class HelmSpec(StrictModel):
+    """A Helm chart in this repository."""
+
+    chart: PrintableText
+    """Directory of the chart, relative to the project root."""
+    values: Annotated[list[PrintableText], Field(max_length=_MAX_ENTRIES)] | None = None
+    """Values files, relative to the project root or else to the chart. Later files take precedence."""
+    namespace: DnsLabel | None = None
+    """Namespace of the release. Defaults to `spec.namespace`."""
+    release: DnsLabel | None = None
+    """Name of the release. Defaults to the name of the chart."""
+
+
+class EntryPointSpec(StrictModel):
+    """Something that the deployer builds. Paths may leave the project root, but not the repository."""
+
+    rules = (exactly_one("kustomize", "flux", "argocd", "helm"),)
+
+    kustomize: PrintableText | None = None
+    """Directory of a kustomization."""
+    flux: PrintableText | None = None
+    """File with one or more Flux Kustomizations."""
+    argocd: PrintableText | None = None
+    """File with one or more Argo CD Applications."""
+    helm: HelmSpec | None = None
+
+
 class RenderConfigSpec(StrictModel):
     """Settings of a kagent-render project."""
 
@@ -287,6 +323,10 @@ class RenderConfigSpec(StrictModel):
     """Substrate API to render for. Required if the project has a Harness."""
     sources: Annotated[list[Glob], Field(max_length=_MAX_ENTRIES)] | None = None
     """Glob patterns that select manifests. Prefix with `!` to exclude. Defaults to all YAML files."""
+    namespace: DnsLabel | None = None
+    """Namespace for objects that have none after they are built."""
+    entrypoints: Annotated[list[EntryPointSpec], Field(max_length=_MAX_ENTRIES)] | None = None
+    """Kustomizations, deployers and charts to build. By default, all but charts are discovered."""
     output: OutputPath = DEFAULT_OUTPUT
     """Output directory, relative to the project root."""
     controller: ControllerSpec | None = None
@@ -357,6 +397,12 @@ def _to_diagnostic(document: Document, problem: FieldProblem) -> Diagnostic:
     )
 
 
+def _convert_entrypoint(spec: EntryPointSpec) -> EntryPointConfig:
+    if helm := spec.helm:
+        return EntryPointConfig("helm", helm.chart, tuple(helm.values or ()), helm.namespace, helm.release)
+    return next(EntryPointConfig(kind, path) for kind, path in spec if path is not None)
+
+
 def _convert_spec(document: Document, spec: RenderConfigSpec) -> RenderConfig:
     artifacts = spec.artifacts or ArtifactsSpec.model_construct()
     oci = artifacts.oci or OciSpec.model_construct()
@@ -373,6 +419,8 @@ def _convert_spec(document: Document, spec: RenderConfigSpec) -> RenderConfig:
         oci=OciConfig(oci.platform, oci.mirrors or {}, tuple(oci.insecure or ())),
         retention=RetentionConfig(**dict(spec.retention or ())),
         kube_version=spec.kube_version,
+        namespace=spec.namespace,
+        entrypoints=None if spec.entrypoints is None else tuple(map(_convert_entrypoint, spec.entrypoints)),
         capabilities=tuple(spec.capabilities or ()),
     )
 

@@ -19,6 +19,7 @@ from kagent_render.diagnostics.wording import plural
 from kagent_render.gitops.argocd import (
     announce_parameters,
     discover_roots,
+    find_top,
     read_parameters,
     resolve_directory,
 )
@@ -69,7 +70,9 @@ def _apply_argocd_parameters(options: CliOptions, *, allow_empty: bool) -> tuple
     """Return the options and the `allow_empty` flag, updated from the Argo CD Application's parameters."""
     parameters = read_parameters(os.environ)
     path = Path(os.path.relpath(resolve_directory(options.path, parameters)))
-    changed = dataclasses.replace(options, path=path, strict=options.strict or parameters.strict)
+    changed = dataclasses.replace(
+        options, path=path, top=find_top(options.path, os.environ), strict=options.strict or parameters.strict
+    )
     return changed, allow_empty or parameters.allow_empty
 
 

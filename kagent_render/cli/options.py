@@ -11,6 +11,7 @@ from typing import Any
 
 import click
 
+from kagent_render.api.paths import NAMESPACE_PATTERN
 from kagent_render.console import use_color
 from kagent_render.pipeline.options import RunOptions, network_guard
 
@@ -122,6 +123,7 @@ _FLAGS: tuple[tuple[tuple[str, ...], dict[str, Any]], ...] = (
             "help": "Maximum number of parallel downloads.",
         },
     ),
+    (("--namespace",), {"metavar": "NAME", "help": "Namespace for objects that have none."}),
     (("--strict",), {"is_flag": True, "help": "Treat warnings as errors."}),
     (
         ("--color", "color_mode"),
@@ -168,9 +170,12 @@ def _parse_options(values: dict[str, Any]) -> CliOptions:
         raise click.UsageError("`--staged`, `--rev` and `-f` cannot be used together")
     if reads_stdin and sys.stdin is None:
         raise click.UsageError("cannot use `-f -` because stdin is closed")
+    if values["namespace"] is not None and not NAMESPACE_PATTERN.fullmatch(values["namespace"]):
+        raise click.UsageError("`--namespace` must be at most 63 lowercase letters, digits and `-`")
     names = ("staged", "revision", "format", "jobs", "strict", "verbose", "use_cache", "color_mode")
     return CliOptions(
         values.pop("path", Path()),
+        namespace=values.pop("namespace"),
         locked=values.pop("locked") or frozen,
         offline=values.pop("offline") or frozen,
         stdin=sys.stdin.buffer.read() if reads_stdin else None,

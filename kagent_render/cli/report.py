@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import os
+import posixpath
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -145,7 +146,7 @@ def _repository_path(path: str, report: RootReport) -> str:
         prefix = "" if root.repo_path == "." else root.repo_path
     else:
         prefix = "" if root.prefix.startswith("..") else root.prefix
-    return "/".join(part for part in (prefix, path) if part)
+    return posixpath.normpath(posixpath.join(prefix, path))
 
 
 def _documentation_url() -> str | None:
@@ -295,7 +296,9 @@ def print_diagnostics(report: RootReport, options: CliOptions, *, excerpts: bool
     """
     shown = visible_diagnostics(report, options)
     if shown:
-        line = SourceExcerpts(report.root.reader).line if excerpts else lambda _path, _number: None
+        line = (
+            SourceExcerpts(report.root.checkout.read_source).line if excerpts else lambda _path, _number: None
+        )
         style = Style(options.color)
         text = format_diagnostics(shown, style, line, lambda path: _relative_to_cwd(path, report.root))
         click.echo(text + "\n", err=True, color=options.color)

@@ -75,16 +75,25 @@ class _WatchSession:
         self._cwd = Path.cwd()
         self._roots: tuple[Path, ...] = ()
         self._filters: tuple[RootFilter, ...] = ()
+        self._build_inputs: set[Path] = set()
+        self._build_directories: set[Path] = set()
         self._reported: dict[Path, frozenset[Diagnostic]] = {}
 
     def directories(self) -> list[Path]:
-        """Return the directories to watch: the project containing the PATH argument, or else PATH."""
+        """Return the directories to watch: the project at the PATH argument, and those that it builds."""
         above = [root for root in self._roots if self._options.path.is_relative_to(root)]
-        return above or [self._options.path]
+        wanted = {*(above or [self._options.path]), *self._build_directories}
+        return sorted(it for it in wanted if wanted.isdisjoint(it.parents))
 
     def is_relevant(self, path: str) -> bool:
         """Return True if a change to `path` should make `watch` render or check again."""
-        return is_relevant(path, self._filters, _path_kind)
+        changed = Path(path)
+        if changed in self._build_inputs:
+            return True
+        if any(map(changed.is_relative_to, (self._options.path, *self._roots))):
+            return is_relevant(path, self._filters, _path_kind)
+        # Flux, Argo CD and Helm pick up new files in the directories that they read.
+        return changed.suffix in (".yaml", ".yml", ".tpl") and changed.parent in self._build_directories
 
     def run(self, changed: frozenset[str]) -> None:
         """Render or check once, then print the diagnostics and a status line."""
@@ -155,6 +164,13 @@ class _WatchSession:
         )
         roots = tuple(report.root.directory for report in reports if _has_config(report.root.directory))
         self._roots = roots or self._roots
+        self._build_inputs = {
+            Path(os.path.normpath(report.root.directory / path))
+            for report in reports
+            for entry in report.entrypoints
+            for path in entry.inputs
+        }
+        self._build_directories = {path.parent for path in self._build_inputs}
 
     def _print_status(self, text: str, changed: frozenset[str], *, failed: bool) -> None:
         style = Style(self._options.color)

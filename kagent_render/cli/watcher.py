@@ -15,7 +15,7 @@ import watchfiles
 
 from kagent_render.errors import RenderError
 from kagent_render.fs import CONFIG_FILE
-from kagent_render.source.kustomize import is_kustomization
+from kagent_render.source.checkout import is_kustomization
 
 Changes = Generator[set[tuple[watchfiles.Change, str]], None, None]
 

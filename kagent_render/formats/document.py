@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from abc import ABC, abstractmethod
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Any, Protocol
@@ -28,6 +29,22 @@ class Locator(Protocol):
     def locate_literal(self, field: FieldPath) -> tuple[int, int] | None:
         """Return the first line number and indentation of a `|` block, or None for any other value."""
         ...
+
+
+class BuildOrigin(ABC):
+    """The locator of an object that kustomize or Helm built, whose fields may come from several files.
+
+    Attributes:
+        entrypoint: The label of the entry point that built the object.
+        unresolved: The fields that contain a Flux variable with an unknown value, each with a message.
+    """
+
+    entrypoint: str | None
+    unresolved: Sequence[tuple[FieldPath, str]]
+
+    @abstractmethod
+    def position(self, field: FieldPath) -> SourcePosition:
+        """Return the place in the repository that sets a field."""
 
 
 @dataclass(frozen=True, eq=False)
@@ -56,8 +73,15 @@ class Document:
             _string_or_none(metadata.get("name")),
         )
 
+    @property
+    def entrypoint(self) -> str | None:
+        """The label of the entry point that built the object, or None if it was read as written."""
+        return self.locator.entrypoint if isinstance(self.locator, BuildOrigin) else None
+
     def position(self, field: FieldPath) -> SourcePosition:
         """Return the position of `field`, or of its nearest ancestor if it is missing."""
+        if isinstance(self.locator, BuildOrigin):
+            return self.locator.position(self.prefix + field)
         line, column = self.locator.locate(self.prefix + field)
         return SourcePosition(self.path, line, column)
 

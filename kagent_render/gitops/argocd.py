@@ -161,6 +161,18 @@ def resolve_directory(path: Path, parameters: PluginParameters) -> Path:
     return directory
 
 
+def find_top(path: Path, environment: Mapping[str, str]) -> Path:
+    """Return the top of the repository copy that contains the Application's directory, `path`.
+
+    Argo CD may leave `.git` out of the copy, but it passes the Application's path within the repository.
+    """
+    parts, source = (
+        path.resolve().parts,
+        Path(environment.get("ARGOCD_APP_SOURCE_PATH", "").lstrip("/")).parts,
+    )
+    return Path(*parts[: -len(source)]) if source and parts[-len(source) :] == source else path
+
+
 def _has_agent_manifests(directory: Path) -> bool:
     paths = WorkTree(directory).files().paths
     return any(contains_primary_object(path, data) for path, data in _read_manifests(directory, paths))

@@ -60,8 +60,8 @@ from kagent_render.pipeline.results import RootReport
 from kagent_render.pipeline.roots import Root
 from kagent_render.pipeline.usage import check_in_use, names_in_use
 from kagent_render.source.config import config_path, output_path, rank_previous_outputs
-from kagent_render.source.discovery import IN_USE_DIRECTORY
 from kagent_render.source.objects import read_objects
+from kagent_render.source.parsing import IN_USE_DIRECTORY
 from kagent_render.source.readers import GitRevision
 from kagent_render.target.registry import newest_target
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 import dataclasses
 import hashlib
 import json
+import posixpath
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
@@ -19,7 +20,7 @@ from kagent_render.agentplugin.model import CompiledAgent
 from kagent_render.api.hub import GitSource, OciSource, S3Source
 from kagent_render.api.source_identity import parse_identity
 from kagent_render.errors import RenderError
-from kagent_render.fs import CONFIG_FILE, Reader, ReadError
+from kagent_render.fs import CONFIG_FILE, ReadError
 from kagent_render.git.repository import RepositoryError, head_commit
 from kagent_render.lock.inputs import CompiledPair
 from kagent_render.net import redact_url
@@ -126,10 +127,11 @@ def _descriptors_to_json(resources: Iterable[ResourceDescriptor]) -> list[dict[s
 
 
 def _root_dependencies(run: RootRun) -> Iterator[ResourceDescriptor]:
+    secret = _find_secret_files(run)
     for path in _input_paths(run):
         yield (
             ResourceDescriptor(_repository_path(run.root, path), notes=_WITHHELD)
-            if _contains_secret(run, path)
+            if path in secret
             else _describe_file(run.root, path)
         )
     plan = run.planned.plan
@@ -147,20 +149,28 @@ def _root_dependencies(run: RootRun) -> Iterator[ResourceDescriptor]:
 
 
 def _input_paths(run: RootRun) -> list[str]:
-    """Return the paths of the root's manifests and capability records."""
+    """Return the paths of the root's manifests, capability records and the files that its builds read."""
     documents = {document.path for document in run.preparation.documents}
     records, _ = find_record_files(run.root.files, run.config)
-    return sorted({*documents, *records})
-
-
-def _contains_secret(run: RootRun, path: str) -> bool:
-    return any(
-        document.path == path and document.ref.kind == "Secret" for document in run.preparation.documents
+    checkout = run.root.checkout
+    built = {path for entry in run.preparation.entrypoints for path in entry.inputs}
+    return sorted(
+        {*documents, *records, *(it for it in built if checkout.exists(checkout.to_repository(it)))}
     )
 
 
+def _find_secret_files(run: RootRun) -> set[str]:
+    """Return the files that may hold the values of a Secret, whose digests must not be published."""
+    paths = {it.path for it in run.preparation.documents if it.ref.kind == "Secret"}
+    for entry in run.preparation.entrypoints:
+        if any(it.ref.kind == "Secret" for it in entry.documents):
+            # The values may also come from a patch, a generator's files or a chart's values.
+            paths |= entry.inputs - {it.path for it in entry.documents}
+    return paths
+
+
 def _describe_file(root: Root, path: str) -> ResourceDescriptor:
-    return _describe_content(root, path, root.reader.read(path))
+    return _describe_content(root, path, root.checkout.read_source(path))
 
 
 def _describe_content(root: Root, path: str, content: bytes) -> ResourceDescriptor:
@@ -170,8 +180,7 @@ def _describe_content(root: Root, path: str, content: bytes) -> ResourceDescript
 
 
 def _repository_path(root: Root, path: str) -> str:
-    prefix = _root_path(root)
-    return f"{prefix}/{path}" if prefix else path
+    return posixpath.normpath(posixpath.join(_root_path(root), path))
 
 
 def _root_path(root: Root) -> str:
@@ -197,26 +206,25 @@ def _find_source_commit(runs: Sequence[RootRun], options: RunOptions) -> str | N
         )
         if [root.repo_path for root in at_commit] != [run.root.repo_path for run in runs]:
             return None
-        same = all(_is_committed(run, root.files) for run, root in zip(runs, at_commit, strict=True))
+        same = all(_is_committed(run, root) for run, root in zip(runs, at_commit, strict=True))
     except (RepositoryError, ReadError):
         return None
     return commit if same else None
 
 
-def _is_committed(run: RootRun, commit: Reader) -> bool:
-    """Check that a project's input and output files in `commit` are exactly those that were verified."""
-    files, output = run.root.files, run.config.output
+def _is_committed(run: RootRun, at_commit: Root) -> bool:
+    """Check that a project's input and output files in a commit are exactly those that were verified."""
+    commit, files, output = at_commit.files, run.root.files, run.config.output
     planned = {f"{output}/{path}": content for path, content in run.planned.plan.files.items()}
     if any(commit.read(path) != content for path, content in planned.items()):
         return False
     if not all(files.exists(path) for path in commit.files(output, hidden=True).paths):
         return False
     records, _ = find_record_files(commit, run.config)
-    committed = {*list_source_files(commit, run.config).paths, *records}
-    inputs = set(_input_paths(run))
-    if not inputs <= committed <= {*list_source_files(files, run.config).paths, *inputs}:
-        return False
-    return all(commit.read(path) == files.read(path) for path in {CONFIG_FILE, *committed})
+    listing = list_source_files(commit, run.config)
+    paths = {CONFIG_FILE, *listing.paths, *listing.kustomizations.paths, *records, *_input_paths(run)}
+    committed, verified = at_commit.checkout, run.root.checkout
+    return all(committed.read_source(path) == verified.read_source(path) for path in paths)
 
 
 def pair_dependencies(compiled: CompiledPair) -> Iterator[ResourceDescriptor]:

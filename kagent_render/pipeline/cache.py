@@ -35,6 +35,7 @@ from kagent_render.fs import Reader
 from kagent_render.graph.tree import AgentNode
 from kagent_render.lock.inputs import CompiledPair
 from kagent_render.lock.retention import LockHistory
+from kagent_render.pipeline.roots import Root
 from kagent_render.source.config import RenderConfig
 from kagent_render.source.discovery import Sources, discover_sources
 from kagent_render.source.external import is_external
@@ -322,7 +323,7 @@ def _history_key(history: LockHistory) -> list[object]:
 
 @contextmanager
 def read_sources(
-    reader: Reader, config: RenderConfig, *, use_cache: bool
+    root: Root, config: RenderConfig, *, use_cache: bool
 ) -> Iterator[tuple[Sources, Callable[[Document], DecodedDocument]]]:
     """Yield a project's YAML documents and a function that validates one against its schema.
 
@@ -330,10 +331,10 @@ def read_sources(
     `with` block, because new results are saved to the cache when the block ends.
     """
     with open_render_cache(enabled=use_cache) as cache:
-        files = ParseCache(cache, program_fingerprint(), reader)
-        sources = discover_sources(reader, config, files.lookup)
+        files = ParseCache(cache, program_fingerprint(), root.reader)
+        sources = discover_sources(root.reader, config, files.lookup, checkout=root.checkout)
         yield sources, files.decode
-        files.save({diagnostic.source.path for diagnostic in sources.diagnostics if diagnostic.source})
+        files.save(sources.uncacheable)
 
 
 class ParseCache:

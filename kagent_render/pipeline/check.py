@@ -195,6 +195,7 @@ def check_root(root: Root, options: RunOptions, progress: Progress) -> CheckResu
         changed_paths(run.drift.comparison, root.config.output),
         agents=report_agents(preparation, run, run.agent_drift.by_agent),
         orphans=preparation.agents.orphans,
+        entrypoints=preparation.entrypoints,
     )
     return CheckResult(report, run)
 
@@ -218,7 +219,7 @@ def prepare_root(root: Root, config: RenderConfig, options: RunOptions, progress
 
         return resolve_plugin_images(root, config, options, references, progress)
 
-    with read_sources(root.reader, config, use_cache=options.uses_render_cache) as (sources, decode):
+    with read_sources(root, config, use_cache=options.uses_render_cache) as (sources, decode):
         unread = escalate_for_missing_plugins(root, config, sources)
         preparation = prepare(
             sources.documents,
@@ -242,7 +243,7 @@ def prepare_root(root: Root, config: RenderConfig, options: RunOptions, progress
             *preparation.diagnostics,
         ]
     )
-    return dataclasses.replace(preparation, diagnostics=tuple(diagnostics))
+    return dataclasses.replace(preparation, diagnostics=tuple(diagnostics), entrypoints=sources.entrypoints)
 
 
 def plan_and_compare(

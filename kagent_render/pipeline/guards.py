@@ -28,8 +28,7 @@ from kagent_render.pipeline.roots import Root, open_output
 from kagent_render.pipeline.usage import collect_templates
 from kagent_render.source.config import RenderConfig
 from kagent_render.source.discovery import Sources
-from kagent_render.source.kustomize import Kustomizations
-from kagent_render.source.objects import PRIMARY_KINDS, walk_strings
+from kagent_render.source.overlays import Kustomizations
 
 
 def escalate_unread_sources(
@@ -109,26 +108,17 @@ def empty_output_error(directory: str, command: str = "render") -> RenderError:
 def check_overlays(
     kustomizations: Kustomizations, config: RenderConfig, preparation: Preparation
 ) -> Iterator[Diagnostic]:
-    """Report kustomizations that would modify the renderer's inputs or output when they are deployed.
-
-    This covers agent manifests, the ConfigMaps that they reference, and rendered ActorTemplates.
-    """
+    """Report kustomizations that would modify the rendered objects when they are deployed."""
     if kustomizations.has_transformations:
         yield from kustomizations.report_changes(index_objects(config, preparation))
 
 
 def index_objects(config: RenderConfig, preparation: Preparation) -> dict[str, list[Document]]:
-    """Map each path that a kustomization could list as a resource to the project's objects at that path.
+    """Map each path that a kustomization could list as a resource to the rendered objects at that path.
 
-    A source object appears under its file. A rendered object appears under its file and under each
-    directory above it, up to the output directory.
+    An object appears under its file and under each directory above it, up to the output directory.
     """
-    primary = [it for it in preparation.documents if (it.ref.group, it.ref.kind) in PRIMARY_KINDS]
-    named = {(it.ref.namespace, text) for it in primary for text in walk_strings(it.value.get("spec"))}
-    config_maps = [it.document for key, it in preparation.inventory.config_maps.items() if key in named]
     objects: defaultdict[str, list[Document]] = defaultdict(list)
-    for document in (*primary, *config_maps):
-        objects[document.path].append(document)
     for outcome in preparation.pairs:
         for _, manifest in outcome.compiled.boundaries if outcome.compiled else ():
             packaged = uses_config_maps(config.target)

@@ -10,6 +10,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol
 
+from kagent_render.source.offline import STARTING_OFFLINE_PROGRAM
+
 
 @dataclass(frozen=True, kw_only=True)
 class Options:
@@ -43,12 +45,16 @@ class RunOptions(Options):
         staged: Read the Git index instead of the working tree.
         revision: Read this Git revision instead of the working tree.
         stdin: Read the manifests from this YAML stream instead of from files.
+        namespace: Overrides `spec.namespace`, the namespace for objects that have none.
+        top: The top directory of a copy of a repository that has no `.git`. Defaults to `path`.
     """
 
     path: Path
     staged: bool = False
     revision: str | None = None
     stdin: bytes | None = None
+    namespace: str | None = None
+    top: Path | None = None
 
     @property
     def uses_render_cache(self) -> bool:
@@ -107,7 +113,7 @@ class _AuditHook:
     active_guards = 0
 
     def audit(self, event: str, _: object) -> None:
-        if self.active_guards and event in _FORBIDDEN_EVENTS:
+        if self.active_guards and event in _FORBIDDEN_EVENTS and not STARTING_OFFLINE_PROGRAM.get():
             raise NetworkForbiddenError(event)
 
 

@@ -54,6 +54,7 @@ from kagent_render.pipeline.usage import (
     find_invalid_harnesses,
     find_invalid_templates,
 )
+from kagent_render.source.built import EntryPoint
 from kagent_render.source.config import RenderConfig
 from kagent_render.target.base import ActorTemplate, Manifest
 from kagent_render.target.boundary import CompiledBoundary, compile_boundary, container_command
@@ -104,6 +105,7 @@ class Preparation:
     diagnostics: tuple[Diagnostic, ...]
     records: RecordSet
     agents: PlatformAgents
+    entrypoints: tuple[EntryPoint, ...] = ()
 
     @property
     def inventory(self) -> Inventory:

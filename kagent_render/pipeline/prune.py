@@ -143,7 +143,7 @@ def _read_declared(
 ) -> tuple[Sequence[Document], DeclaredOwners]:
     """Read the documents of a root and find the pairs and PlatformAgents that they define."""
     progress("Reading manifests")
-    with read_sources(root.reader, config, use_cache=options.uses_render_cache) as (sources, decode):
+    with read_sources(root, config, use_cache=options.uses_render_cache) as (sources, decode):
         declared = find_declared_owners(sources.documents, decode)
     diagnostics = escalate_unread_sources(root, config, sources.diagnostics, declared.owners)
     unread = (diagnostic for diagnostic in diagnostics if diagnostic.is_error)

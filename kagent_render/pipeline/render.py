@@ -213,6 +213,7 @@ def _build_report(
         (),
         agents=report_agents(run.preparation, run, agents),
         orphans=run.preparation.agents.orphans,
+        entrypoints=run.preparation.entrypoints,
         aborted=aborted,
         removed_agents=() if aborted else find_removed_owners(run.drift.comparison),
     )

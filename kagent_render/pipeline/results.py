@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from kagent_render.agentplugin.model import CompiledAgent, PluginStatus
     from kagent_render.graph.tree import AgentNode
     from kagent_render.pipeline.roots import Root
+    from kagent_render.source.built import EntryPoint
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,6 +60,7 @@ class RootReport:
         unstaged: For `render --staged`, the files that still have to be staged. Otherwise None.
         has_untracked_output: True if the output directory has files that are neither staged nor planned.
         removed_agents: The pairs and PlatformAgents that rendering removes.
+        entrypoints: The kustomizations, deployers and charts that were built.
     """
 
     root: Root
@@ -72,6 +74,7 @@ class RootReport:
     unstaged: Sequence[str] | None = None
     has_untracked_output: bool = False
     removed_agents: Sequence[PairRef | PlatformAgentRef] = ()
+    entrypoints: Sequence[EntryPoint] = ()
 
     @property
     def subjects(self) -> Sequence[PairReport | AgentReport]:

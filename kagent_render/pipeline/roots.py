@@ -12,17 +12,19 @@ import posixpath
 import re
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from typing import Final
 
+from kagent_render.api.paths import CONFIG_API_VERSION, CONFIG_KIND
 from kagent_render.api.renderconfig import read_config
 from kagent_render.diagnostics.model import Diagnostic
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.text import printable
 from kagent_render.errors import RenderError
 from kagent_render.fs import (
+    CONFIG_FILE,
     UNRESOLVED_CONFLICT,
     MemoryFiles,
     OutputEntry,
@@ -37,6 +39,7 @@ from kagent_render.fs import (
 from kagent_render.git.repository import RepositoryError, find_work_tree_root, head_commit, read_commit_ids
 from kagent_render.output.disk import DiskOutput
 from kagent_render.pipeline.options import RunOptions
+from kagent_render.source.checkout import Checkout
 from kagent_render.source.config import RenderConfig, config_path, find_roots, output_path, roots_among
 from kagent_render.source.readers import INDEX_UNREADABLE, GitIndex, GitRevision, WorkTree
 
@@ -67,6 +70,7 @@ class Root:
         config: The RenderConfig, or None if it is missing or invalid.
         diagnostics: The problems found in the RenderConfig.
         merge_sides: The files of the root on each side of an unfinished merge, rebase or cherry-pick.
+        top: Outside Git, the directory of `repository_files` that entry points must not leave.
     """
 
     directory: Path
@@ -80,6 +84,26 @@ class Root:
     config: RenderConfig | None
     diagnostics: tuple[Diagnostic, ...]
     merge_sides: tuple[Reader, ...] = ()
+    top: str = ""
+
+    @property
+    def checkout(self) -> Checkout:
+        """The files that the entry points of this root may use."""
+        repository = Subdirectory(self.repository_files, self.top) if self.top else self.repository_files
+        return Checkout(self.reader, repository, self.repo_path.removeprefix(self.top).lstrip("/"))
+
+
+def open_directory(path: Path) -> Root:
+    """Open a directory of the working tree as a root, with default settings if it has no configuration."""
+    options = RunOptions(path)
+    repository, base = _find_repository(options)
+    root = _open_root(
+        options, base, "/".join(path.resolve().relative_to(base).parts), WorkTree(base), repository
+    )
+    if root.files.exists(CONFIG_FILE):
+        return root
+    default = f"apiVersion: {CONFIG_API_VERSION}\nkind: {CONFIG_KIND}\n".encode()
+    return replace(root, config=read_config(MemoryFiles({CONFIG_FILE: default}))[0], diagnostics=())
 
 
 def open_roots(options: RunOptions, *, nested: bool = False) -> list[Root]:
@@ -203,6 +227,9 @@ def _open_root(
     files: Reader = WorkTree(directory) if on_disk else Subdirectory(reader, repo_path)
     manifests = files if options.stdin is None else StandardInput(files, options.stdin)
     config, diagnostics = read_config(manifests, config_path(""))
+    if config and options.namespace:
+        config = replace(config, namespace=options.namespace)
+    top = repository or Path(os.path.commonpath([directory, (options.top or options.path).resolve()]))
     prefix = os.path.relpath(directory, options.path.resolve())
     return Root(
         directory,
@@ -216,6 +243,7 @@ def _open_root(
         config,
         tuple(diagnostics),
         _open_merge_sides(repository, repo_path) if options.revision is None else (),
+        "/".join(top.relative_to(base).parts),
     )
 
 

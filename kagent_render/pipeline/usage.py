@@ -26,8 +26,8 @@ from kagent_render.graph.attachment import (
 )
 from kagent_render.lock.inputs import digest_specs
 from kagent_render.output.layout import Owner
-from kagent_render.source.discovery import holds_in_use
 from kagent_render.source.objects import PRIMARY_KINDS
+from kagent_render.source.parsing import holds_in_use
 
 IN_USE_KIND: Final = "InUse"
 _IN_USE_GROUP: Final = "render.kagent.dev"

@@ -156,7 +156,7 @@ def _check_store(root: Root, options: RunOptions, progress: Progress) -> Vendore
 def _read_uses(root: Root, config: RenderConfig, options: RunOptions, progress: Progress) -> ArtifactUses:
     """Find the artifacts that the manifests reference. Record unreadable manifests in `source_errors`."""
     progress("Reading manifests")
-    with read_sources(root.reader, config, use_cache=options.use_cache) as (sources, decode):
+    with read_sources(root, config, use_cache=options.use_cache) as (sources, decode):
         uses = find_artifact_uses(sources.documents, decode)
     unread = (
         diagnostic

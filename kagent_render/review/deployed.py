@@ -24,8 +24,10 @@ from kagent_render.review import topics
 from kagent_render.review.changes import Change, ChangeKind
 from kagent_render.review.model import Subject, SubjectType
 from kagent_render.review.topics import Effect, Topic
-from kagent_render.source.config import config_path, output_path
-from kagent_render.source.kustomize import Kustomizations, Overlay
+from kagent_render.source.checkout import Checkout
+from kagent_render.source.config import config_path, output_path, roots_among
+from kagent_render.source.deployers import read_as_kustomizations
+from kagent_render.source.overlays import Kustomizations, Overlay
 from kagent_render.source.readers import WorkTree
 
 
@@ -55,6 +57,10 @@ class DeployedFiles:
         except ReadError:
             return None
 
+    def roots(self) -> list[str]:
+        """List the project directories that a review of the whole repository covers."""
+        return [root for root in roots_among(self._listing.paths) if "/." not in f"/{root}"]
+
     def branch_roots(self) -> list[str]:
         """List the directories that look like a project on an output branch.
 
@@ -73,7 +79,8 @@ class DeployedFiles:
         Files that a project's `spec.sources` excludes are read too.
         """
         outputs = tuple(f"{output_path(it.repo_path, it.config.output)}/" for it in roots if it.config)
-        return Kustomizations(self.reader, (it for it in self._listing.paths if not it.startswith(outputs)))
+        paths = [it for it in self._listing.paths if not it.startswith(outputs)]
+        return Kustomizations(self.reader, paths, read_as_kustomizations(Checkout(self.reader), paths))
 
     @cached_property
     def _listing(self) -> Listing:

@@ -29,6 +29,7 @@ from kagent_render.review.deployed import (
     find_unexplained_output,
     find_unread_submodules,
 )
+from kagent_render.review.entrypoints import UncompiledOverlays, find_changed_entrypoints
 from kagent_render.review.model import Review, SideErrors, SideRef, Subject, SubjectType, compare_subject
 from kagent_render.review.snapshot import (
     RootSnapshot,
@@ -38,7 +39,7 @@ from kagent_render.review.snapshot import (
     load_snapshot,
 )
 from kagent_render.source.config import output_path
-from kagent_render.source.kustomize import Kustomizations
+from kagent_render.source.overlays import Kustomizations
 
 
 def diff_revisions(
@@ -71,7 +72,9 @@ def diff_revisions(
         before.files.kustomizations(old for old, _ in roots if old),
         after.files.kustomizations(new for _, new in roots if new),
     )
-    builder = _ReviewBuilder(before, after, kustomizations, branch, progress)
+    all_roots = open_roots_at(after.options, after.files.roots())
+    overlays = UncompiledOverlays(before.files.reader, after.files.reader, all_roots)
+    builder = _ReviewBuilder(before, after, kustomizations, overlays, branch, progress)
     for old, new in roots:
         builder.add_root(old, new)
     builder.subjects += find_sourceless_roots(after.files)
@@ -175,6 +178,7 @@ class _ReviewBuilder:
     base: _Side
     head: _Side
     kustomizations: tuple[Kustomizations, Kustomizations]
+    overlays: UncompiledOverlays
     output_branch: Reader | None
     progress: Progress
     subjects: list[Subject] = field(default_factory=list)
@@ -201,6 +205,9 @@ class _ReviewBuilder:
         changes = list(output.get(None, ()))
         if new_run:
             changes += find_changed_overlays(*self.kustomizations, old_run, new_run)
+            changes += dict.fromkeys(self.overlays.find_changes(new_run))
+            if old_run:
+                changes += find_changed_entrypoints(old_run, new_run)
             if sources_only:
                 changes += find_unread_submodules(self.base.files, self.head.files, new_run)
         old_config, new_config = (side.root_subject if side else None for side in (before, after))

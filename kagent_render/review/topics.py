@@ -228,6 +228,9 @@ EARLIER: Final = Topic(
 UNEXPLAINED: Final = Topic(
     "unexplained", "unexplained output", "output that the manifests do not produce", GRANT
 )
+ENTRY_POINT: Final = Topic(
+    "entrypoint", "entry point", "an overlay or deployer that the locks may not reflect", ALWAYS_WIDENS
+)
 OTHER: Final = Topic("other", "other", "a difference that no rule covers", ALWAYS_WIDENS)
 PROTECTION: Final = Topic(
     "protection",

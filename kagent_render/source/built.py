@@ -14,9 +14,32 @@ from kagent_render.errors import RenderError
 from kagent_render.formats.document import BuildOrigin, Document
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.source.checkout import Checkout
-from kagent_render.source.objects import get_field, unwrap_lists
+from kagent_render.source.objects import get_field, unwrap_lists, walk_fields
 
 _SEPARATOR: Final = re.compile(r"^---[ \t]*\r?\n", re.MULTILINE)
+
+
+@dataclass(frozen=True, slots=True)
+class EntryPoint:
+    """The result of building a kustomization, deployer or chart. Paths are relative to the project.
+
+    Attributes:
+        kind: "kustomize", "flux", "argocd" or "helm".
+        path: The directory of the kustomization or chart, or the file that defines the deployer.
+        label: The name to show in messages.
+        documents: The built objects that the renderer uses. Empty if the build failed.
+        inputs: The files that affect the build, including missing ones.
+        patches: The inputs that are kustomize patches.
+        origin: Identifies the repository and branch that a deployer reads.
+    """
+
+    kind: str
+    path: str
+    label: str
+    documents: tuple[Document, ...]
+    inputs: frozenset[str]
+    patches: tuple[str, ...] = ()
+    origin: str = ""
 
 
 class BuildError(RenderError):
@@ -135,15 +158,6 @@ def _inline_patches(value: object) -> Iterator[tuple[FieldPath, str]]:
     return ((field, text) for field, text in walk_fields(value) if field[-1:] == ("patch",))
 
 
-def walk_fields(value: object, field: FieldPath = ()) -> Iterator[tuple[FieldPath, str]]:
-    """Yield the path and the text of every string in JSON-compatible data."""
-    if isinstance(value, str):
-        yield field, value
-    elif isinstance(value, dict | list):
-        for key, item in value.items() if isinstance(value, dict) else enumerate(value):
-            yield from walk_fields(item, (*field, key))
-
-
 def may_be_source(written: Document, built: Document) -> bool:
     """Return whether `built` could be `written` after a prefix, suffix or variable was put into its name."""
     name = (written.ref.name or "").partition("${")[0]
@@ -169,3 +183,25 @@ def with_default_namespace(document: Document, namespace: str | None) -> Documen
         return document
     is_own_kind = document.ref.group == "render.kagent.dev"
     return document if is_own_kind else with_metadata(document, {"namespace": namespace})
+
+
+def merge_entrypoints(
+    checkout: Checkout, entrypoints: Sequence[EntryPoint], namespace: str | None
+) -> list[Document]:
+    """Combine the objects of all entry points, keeping one copy of those that several define identically.
+
+    Definitions that differ are all kept, so that validation reports them as duplicates.
+    """
+    definitions: dict[object, list[tuple[EntryPoint, Document]]] = {}
+    for entry in entrypoints:
+        for document in (with_default_namespace(it, namespace) for it in entry.documents):
+            others = definitions.setdefault(document.ref, [])
+            if not any(owner is not entry and it.value == document.value for owner, it in others):
+                others.append((entry, document))
+    return [
+        it
+        if it.entrypoint or all(owner is entry for owner, _ in found)
+        else SourceTrace(checkout, it, entrypoint=entry.label).attach()
+        for found in definitions.values()
+        for entry, it in found
+    ]

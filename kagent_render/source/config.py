@@ -183,6 +183,17 @@ class RetentionConfig:
 
 
 @dataclass(frozen=True, slots=True)
+class EntryPointConfig:
+    """One item of `spec.entrypoints`. `kind` is its key, and the fields after `path` apply only to `helm`."""
+
+    kind: str
+    path: str
+    values: tuple[str, ...] = ()
+    namespace: str | None = None
+    release: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
 class RenderConfig:
     """A project's validated settings, with defaults applied. See `docs/reference/configuration.md`."""
 
@@ -199,6 +210,8 @@ class RenderConfig:
     retention: RetentionConfig = RetentionConfig()
     kube_version: str | None = None
     capabilities: tuple[str, ...] = ()
+    namespace: str | None = None
+    entrypoints: tuple[EntryPointConfig, ...] | None = None
 
 
 def find_roots(reader: Reader, directory: str = "") -> tuple[str, ...]:

@@ -10,7 +10,7 @@ from __future__ import annotations
 import fnmatch
 import posixpath
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -29,7 +29,8 @@ from kagent_render.source.checkout import (
     resolve_path,
 )
 from kagent_render.source.kustomize import BuildPlan, Planner
-from kagent_render.source.objects import as_list, as_mapping, get_field, mentions_primary_group
+from kagent_render.source.objects import as_list, as_mapping, get_field
+from kagent_render.source.parsing import mentions_deployer, mentions_primary_group
 
 _SHARED_EDITS: Final = ("namePrefix", "nameSuffix", "patches", "components", "images")
 _ARGOCD_EDITS: Final = (*_SHARED_EDITS, "namespace", "commonLabels", "commonAnnotations")
@@ -46,7 +47,9 @@ _ARGOCD_OPTIONS: Final = (
     *("replicas", "version", "forceCommonLabels", "forceCommonAnnotations", "labelWithoutSelector"),
     *("labelIncludeTemplates", "kubeVersion", "apiVersions"),
 )
-_IMAGE: Final = re.compile(r"(?:(?P<name>[^=]*)=)?(?P<newName>.*?)(?::(?P<newTag>[^:/@]+))?(?:@(?P<digest>.+))?$")
+_IMAGE: Final = re.compile(
+    r"(?:(?P<name>[^=]*)=)?(?P<newName>.*?)(?::(?P<newTag>[^:/@]+))?(?:@(?P<digest>.+))?$"
+)
 
 
 @dataclass(frozen=True, eq=False)
@@ -92,7 +95,9 @@ class Deployer:
     def finish(self, built: Document) -> Document:
         """Apply what the deployer does after the build: common metadata, or the default namespace."""
         if self.kind == "argocd":
-            return with_default_namespace(built, get_field(self.document.value, "spec", "destination", "namespace"))
+            return with_default_namespace(
+                built, get_field(self.document.value, "spec", "destination", "namespace")
+            )
         for block in ("labels", "annotations"):
             if added := as_mapping(get_field(self.options, "commonMetadata", block)):
                 existing = as_mapping(get_field(built.value, "metadata", block))
@@ -142,7 +147,9 @@ def plan_deployer(planner: Planner, deployer: Deployer) -> BuildPlan:
         return BuildPlan("")
     if deployer.kind == "argocd" and checkout.exists(posixpath.join(directory, CHART_FILE)):
         hint = "list the chart and its values under `helm` in `spec.entrypoints`"
-        return BuildPlan("", errors=[deployer.report(("path",), "this Application deploys a Helm chart", hint)])
+        return BuildPlan(
+            "", errors=[deployer.report(("path",), "this Application deploys a Helm chart", hint)]
+        )
     existing = checkout.find_kustomization(directory)
 
     def edit(value: dict[str, Any]) -> dict[str, Any]:
@@ -156,11 +163,34 @@ def plan_deployer(planner: Planner, deployer: Deployer) -> BuildPlan:
             value[name.lower()] = _merge(value.get(name.lower()), content)
         return value
 
-    plan = planner.plan_edited(existing or posixpath.join(directory, KUSTOMIZATION_NAMES[0]), edit, deployer.document)
+    plan = planner.plan_edited(
+        existing or posixpath.join(directory, KUSTOMIZATION_NAMES[0]), edit, deployer.document
+    )
     plan.patches.append(checkout.to_repository(deployer.document.path))
     plan.errors += _check_options(deployer)
     plan.errors += _check_override_files(checkout, deployer, plan)
     return plan
+
+
+def read_as_kustomizations(checkout: Checkout, paths: Iterable[str]) -> Iterator[Document]:
+    """Express each deployer in these files as a kustomization that lies in place of the deployer's file."""
+    files = (it for it in paths if it.endswith((".yaml", ".yml")) and mentions_deployer(checkout.peek(it)))
+    deployers = (it for path in files for found in checkout.documents(path) for it in find_deployers(found))
+    for deployer in deployers:
+        value, directory, document = deployer.edits, deployer.directory, deployer.document
+        if directory is None:
+            continue
+        directory = checkout.follow_link(directory) or directory
+        prefix = posixpath.relpath(f"/{directory}", f"/{posixpath.dirname(document.path)}")
+        for block, pairs in as_mapping(deployer.options.get("commonMetadata")).items():
+            value[f"common{block.title()}"] = pairs
+        names = (
+            [""] if checkout.find_kustomization(directory) else list_resources(checkout, deployer, directory)
+        )
+        value["resources"] = [f"{prefix}/{name}" for name in names]
+        value["components"] = [f"{prefix}/{name}" for name in as_list(value.get("components"))]
+        value["metadata"] = [document.ref.namespace, document.ref.name, deployer.field, directory]
+        yield Document(document.path, value, document.locator)
 
 
 def _merge(existing: object, added: object) -> object:
@@ -174,7 +204,8 @@ def list_resources(checkout: Checkout, deployer: Deployer, directory: str) -> li
     names = [
         path[len(directory) :].lstrip("/")
         for path in (*checkout.files(directory), *checkout.links(directory))
-        if not {".kagent", ".github", CONFIG_FILE}.intersection(path.split("/")) and checkout.find_chart(path) is None
+        if not {".kagent", ".github", CONFIG_FILE}.intersection(path.split("/"))
+        and checkout.find_chart(path) is None
     ]
     if deployer.kind == "flux":
         nested = {posixpath.dirname(name) for name in names if is_kustomization(name)}
@@ -224,7 +255,9 @@ def _check_override_files(checkout: Checkout, deployer: Deployer, plan: BuildPla
         found = [path for path in paths if path and checkout.exists(path)]
     else:
         parents = {parent for path in plan.inputs for parent in parent_paths(path)}
-        ignore_files = filter(checkout.exists, (posixpath.join(it, ".sourceignore") for it in sorted(parents)))
+        ignore_files = filter(
+            checkout.exists, (posixpath.join(it, ".sourceignore") for it in sorted(parents))
+        )
         found = [path for path in ignore_files if _hides_input(checkout, path, plan)]
     plan.inputs.update(found)
     for path in found:

@@ -15,31 +15,40 @@ from kagent_render.formats.yaml_reader import YAMLInvalidError
 from kagent_render.fs import (
     CONFIG_FILE,
     STANDARD_INPUT,
+    ExplicitFiles,
     Reader,
     ReadError,
     SkippedEntry,
     SkipReason,
     is_listed,
 )
+from kagent_render.source.built import EntryPoint, merge_entrypoints, with_default_namespace
+from kagent_render.source.checkout import Checkout, is_kustomization
 from kagent_render.source.config import PathFilter, RenderConfig, compile_filter, roots_among
 from kagent_render.source.external import EXTERNAL_DIRECTORY
-from kagent_render.source.kustomize import Kustomizations, is_kustomization
 from kagent_render.source.objects import SUPPORTING_KINDS, is_foreign_agent, read_objects
+from kagent_render.source.overlays import Kustomizations
+from kagent_render.source.parsing import (
+    IN_USE_DIRECTORY,
+    ParsedFile,
+    describe_unreadable,
+    holds_in_use,
+    may_contain_input,
+    mentions_primary_group,
+    parse_file,
+)
 from kagent_render.source.readers import WorkTree
 
 CacheLookup = Callable[[Mapping[str, bytes]], Mapping[str, Sequence[Document]]]
 """Takes file contents by path, and returns the documents of those files that are cached."""
 
-IN_USE_DIRECTORY: Final = ".kagent/in-use"
-"""Directory in which `kagent-apply` lists the ActorTemplates that instances still need."""
-
 _MAX_SCAN_BYTES: Final = 256 * 1024 * 1024
 """Size limit for scanning a file for API group names. The limit for parsing is lower."""
 
-_PRIMARY_GROUPS: Final = (b"kagent.dev", b"kubeagents.x-k8s.io")  # also matches `render.kagent.dev`
-_SUPPORTING_WORDS: Final = (b"ConfigMap", b"Secret", b"List")
 _BATCH_FILES: Final = 500
 _BATCH_BYTES: Final = 4 * 1024 * 1024
+
+_AGENT_KIND: Final = re.compile(rb"""^\s{0,8}kind: ["']?(\w*Agent\w*|Harness)\b""", re.MULTILINE)
 
 _LINK_HINT: Final = "replace the link with its target"
 _SKIP_HINTS: Final = {
@@ -49,7 +58,6 @@ _SKIP_HINTS: Final = {
     SkipReason.SPARSE: "run `git sparse-checkout disable`",
     SkipReason.NAME: "rename it",
 }
-_ENCRYPTED_KIND: Final = re.compile(rb"""^\s{0,4}["']?(?:kind|apiVersion)["']?: ["']?ENC\[""", re.MULTILINE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,46 +74,113 @@ class SourceFiles:
 
 @dataclass(frozen=True, slots=True)
 class Sources:
-    """A project's manifests in file order, and diagnostics for files that could not be read."""
+    """The objects that a project deploys, and diagnostics for files that could not be read or built.
+
+    Attributes:
+        charts: The directories of the Helm charts that have kagent objects, but are not entry points.
+        uncacheable: The files whose objects do not appear in `documents` exactly as they are written.
+    """
 
     documents: tuple[Document, ...]
     diagnostics: tuple[Diagnostic, ...]
     kustomizations: Kustomizations
+    entrypoints: tuple[EntryPoint, ...] = ()
+    charts: tuple[str, ...] = ()
+    uncacheable: frozenset[str] = frozenset()
 
 
 def discover_sources(
-    reader: Reader, config: RenderConfig, lookup_cached: CacheLookup = lambda _: {}
+    reader: Reader,
+    config: RenderConfig,
+    lookup_cached: CacheLookup = lambda _: {},
+    *,
+    checkout: Checkout | None = None,
 ) -> Sources:
-    """Read all manifests of a project.
+    """Build a project's entry points, and read the manifests that none of them reaches.
 
-    `lookup_cached` receives file contents by path, and returns the already parsed objects of the files that
-    it has cached. Only the other files are parsed.
+    Args:
+        reader: The files of the project.
+        config: The project's configuration.
+        lookup_cached: Receives file contents by path, and returns the parsed objects of the cached files.
+        checkout: The surrounding repository. By default, entry points cannot use files outside the project.
     """
+    checkout = checkout or Checkout(reader)
     listing = list_source_files(reader, config)
-    documents: list[Document] = []
-    diagnostics = list(listing.diagnostics)
-    for batch in _read_batches(reader, listing.paths):
-        candidates = {
-            path: data for path, data in batch if isinstance(data, bytes) and _may_contain_input(data)
-        }
-        cached = lookup_cached(candidates)
+    find_chart = Checkout(reader).find_chart
+    templates = {path: chart for path in listing.paths if (chart := find_chart(path)) is not None}
+    files = dict(_parse_files(reader, (it for it in listing.paths if it not in templates), lookup_cached))
+    entrypoints: list[EntryPoint] = []
+    diagnostics: list[Diagnostic] = []
+    claimed: set[str] = set()
+    kustomizations = listing.kustomizations.paths
+    may_build = config.entrypoints or kustomizations or any(it.mentions_deployer for it in files.values())
+    # Manifests from standard input or from a KRM ResourceList have already been built.
+    if may_build and not isinstance(reader, ExplicitFiles):
+        from kagent_render.source.selection import build_project  # most projects do not need it
+
+        entrypoints, diagnostics, claimed = build_project(checkout, config, files, kustomizations)
+    direct = [parsed for path, parsed in files.items() if path not in claimed]
+    documents = [with_default_namespace(it, config.namespace) for parsed in direct for it in parsed.documents]
+    documents += merge_entrypoints(checkout, entrypoints, config.namespace)
+    documents.sort(key=lambda it: it.path)
+    charts = _report_charts(reader, {path: chart for path, chart in templates.items() if path not in claimed})
+    diagnostics += (*(it for parsed in direct for it in parsed.diagnostics), *charts.values())
+    return Sources(
+        tuple(documents),
+        tuple(dict.fromkeys((*listing.diagnostics, *diagnostics))),
+        listing.kustomizations,
+        tuple(entrypoints),
+        tuple(charts),
+        _find_uncacheable(files, documents),
+    )
+
+
+def _parse_files(
+    reader: Reader, paths: Iterable[str], lookup_cached: CacheLookup
+) -> Iterator[tuple[str, ParsedFile]]:
+    for batch in _read_batches(reader, paths):
+        cached = lookup_cached(
+            {path: data for path, data in batch if isinstance(data, bytes) and may_contain_input(data)}
+        )
         for path, data in batch:
             if isinstance(data, ReadError):
-                diagnostics.append(_describe_unreadable(path, data.problem, fatal=True))
-            elif problem := _find_opaque_content(data):
-                diagnostics.append(_describe_unreadable(path, problem, "store it as plain text"))
-            elif path in cached:
-                documents += cached[path]
-            elif path in candidates:
-                found, errors = _parse(path, data)
-                documents += found
-                diagnostics += errors
-    return Sources(tuple(documents), tuple(diagnostics), listing.kustomizations)
+                yield path, ParsedFile((), [describe_unreadable(path, data.problem, fatal=True)])
+            else:
+                yield path, parse_file(path, data, cached.get(path))
+
+
+def _find_uncacheable(files: Mapping[str, ParsedFile], documents: Iterable[Document]) -> frozenset[str]:
+    written = {it for parsed in files.values() for it in parsed.documents}
+    invalid = (path for path, parsed in files.items() if parsed.diagnostics)
+    return frozenset((*invalid, *(it.path for it in written.symmetric_difference(documents))))
+
+
+def _report_charts(reader: Reader, templates: Mapping[str, str]) -> dict[str, Diagnostic]:
+    """Report each skipped Helm chart that has kagent objects: as a warning if it has agents, else as a note.
+
+    `templates` maps the path of each template to the directory of its chart.
+    """
+    reports: dict[str, Diagnostic] = {}
+    for path, directory in templates.items():
+        data, chart = _read(reader, path), directory or "."
+        if isinstance(data, ReadError) or not mentions_primary_group(data):
+            continue
+        has_agents = b"CustomResourceDefinition" not in data and _AGENT_KIND.search(data) is not None
+        if has_agents or chart not in reports:
+            reports[chart] = Diagnostic(
+                Reason.AGENT_NOT_COMPILED if has_agents else Reason.SOURCE_SKIPPED,
+                f"the objects in the Helm chart `{chart}` are not compiled, locked or reviewed",
+                severity=Severity.WARNING if has_agents else Severity.INFO,
+                hint=f"add `- helm: {{chart: {chart}}}` to `spec.entrypoints`, or exclude the chart",
+                source=SourcePosition(path, 1, 1),
+                sensitive=True,
+            )
+    return reports
 
 
 def contains_primary_object(path: str, data: bytes) -> bool:
     """Return whether a file has a kagent or kube-agents object, or is invalid YAML that might have one."""
-    if not _mentions_primary_group(_visible_text(data)):
+    if not mentions_primary_group(data):
         return False
     try:
         return any(
@@ -146,7 +221,7 @@ def list_source_files(reader: Reader, config: RenderConfig) -> SourceFiles:
         return not path.startswith(nested) and is_listed(path, "", hidden=False, without=(config.output,))
 
     diagnostics = [
-        _describe_unreadable(error.path, error.problem)
+        describe_unreadable(error.path, error.problem)
         for error in (*listing.unreadable, *in_use.unreadable, *external.unreadable)
         if holds_in_use(error.path) or (is_searched(error.path) and path_filter.may_match_below(error.path))
     ]
@@ -154,7 +229,7 @@ def list_source_files(reader: Reader, config: RenderConfig) -> SourceFiles:
     skipped = [*listing.skipped, *reader.files(".kagent", without=(".kagent/artifacts",)).skipped]
     skipped += reader.absent() if isinstance(reader, WorkTree) else ()
     diagnostics += [
-        _describe_unreadable(
+        describe_unreadable(
             it.path, it.reason.value, _SKIP_HINTS[it.reason], fatal=it.reason is SkipReason.SPARSE
         )
         for it in skipped
@@ -179,22 +254,6 @@ def _may_hide_sources(
     return not is_file and is_searched(f"{path}/") and path_filter.may_match_below(path)
 
 
-def holds_in_use(path: str) -> bool:
-    """Return whether a path is `.kagent/in-use`, one of its parents, or inside it."""
-    return path.rstrip("/") in ("", ".kagent") or f"{path}/".startswith(f"{IN_USE_DIRECTORY}/")
-
-
-def _find_opaque_content(data: bytes) -> str | None:
-    """Return why a file's content cannot be parsed, "is encrypted" or "is a Git LFS pointer", or None."""
-    if data.startswith(b"version https://git-lfs."):
-        return "is a Git LFS pointer"
-    if data.startswith((b"\0GITCRYPT", b"$ANSIBLE_VAULT")) or (
-        b"ENC[" in data and _ENCRYPTED_KIND.search(data)
-    ):
-        return "is encrypted"
-    return None
-
-
 def _read_batches(reader: Reader, paths: Iterable[str]) -> Iterator[list[tuple[str, bytes | ReadError]]]:
     """Yield lists of (path, content or read error), so the caller can query the cache once per list."""
     batch: list[tuple[str, bytes | ReadError]] = []
@@ -214,73 +273,3 @@ def _read(reader: Reader, path: str) -> bytes | ReadError:
         return reader.read(path, _MAX_SCAN_BYTES)
     except ReadError as error:
         return error
-
-
-def _visible_text(data: bytes) -> bytes:
-    """Remove NUL bytes from a file, so that a search for ASCII text also works if it is UTF-16 or UTF-32."""
-    return data.replace(b"\0", b"")
-
-
-def _mentions_primary_group(data: bytes) -> bool:
-    return any(group in data for group in _PRIMARY_GROUPS)
-
-
-def _may_contain_input(data: bytes) -> bool:
-    data = _visible_text(data)
-    return _mentions_primary_group(data) or any(word in data for word in _SUPPORTING_WORDS)
-
-
-def _parse(path: str, data: bytes) -> tuple[list[Document], list[Diagnostic]]:
-    try:
-        return read_objects(path, data), []
-    except YAMLInvalidError as error:
-        data = _visible_text(data)
-        return [], [_describe_invalid_yaml(path, error, primary=_mentions_primary_group(data), data=data)]
-
-
-def _describe_unreadable(
-    path: str, problem: str, fix: str = "make the path readable", *, fatal: bool = False
-) -> Diagnostic:
-    """Build the diagnostic for a file or directory that may contain manifests but was not read.
-
-    It is an error if `fatal` is set, or if the path contains or is inside `.kagent/in-use/`, whose files
-    protect ActorTemplates from removal. Otherwise it is a warning. `escalate_unread_sources` later makes
-    the warning an error if a previously rendered agent's manifest is missing.
-    """
-    required = holds_in_use(path)
-    return Diagnostic(
-        Reason.SOURCE_UNREADABLE,
-        f"`{path}` {problem}",
-        severity=Severity.ERROR if fatal or required else Severity.WARNING,
-        hint=fix if required else f'{fix}, or add `- "!{path}"` to `spec.sources`',
-        source=SourcePosition(path, 1, 1),
-        sensitive=True,
-    )
-
-
-def _describe_invalid_yaml(path: str, error: YAMLInvalidError, *, primary: bool, data: bytes) -> Diagnostic:
-    """Report invalid YAML: an error if it mentions a kagent or kube-agents API group, else a warning."""
-    position = SourcePosition(path, error.line, error.column)
-    sensitive = b"Secret" in data
-    if b"{{" in data and "UTF-8" not in error.message:
-        chart = path.partition("/templates/")[0]
-        pattern = f"!{chart}/**" if chart != path else f"!{path}"
-        hint: str | None = f'this looks like a Helm template: add `- "{pattern}"` to `spec.sources`'
-    else:
-        hint = error.hint
-    if primary:
-        return Diagnostic(
-            Reason.YAML_INVALID,
-            error.message,
-            hint=hint or "correct the file, or exclude it in `spec.sources`",
-            source=position,
-            sensitive=sensitive,
-        )
-    return Diagnostic(
-        Reason.SOURCE_SKIPPED,
-        f"skipped a file that is not valid YAML: {error.message}",
-        severity=Severity.WARNING,
-        hint=hint or "exclude the file in `spec.sources`, or fix it if an agent needs it",
-        source=position,
-        sensitive=sensitive,
-    )

@@ -16,11 +16,11 @@ from typing import Final
 from kagent_render.diagnostics.model import Diagnostic, Severity, SourcePosition
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.document import Document
-from kagent_render.source.built import walk_fields
 from kagent_render.source.checkout import Checkout, is_kustomization, parent_paths
 from kagent_render.source.deployers import Deployer, find_deployers, plan_deployer
 from kagent_render.source.kustomize import BuildPlan, Planner
-from kagent_render.source.objects import ParsedFile, get_field, is_primary, parse_file
+from kagent_render.source.objects import get_field, is_primary, walk_fields
+from kagent_render.source.parsing import ParsedFile, parse_file
 
 _DEPENDENCY_KINDS: Final = ("ModelConfig", "RemoteMCPServer", "MCPServer")
 """Kinds that matter only if an agent refers to them."""
@@ -134,12 +134,16 @@ class Finder:
             return True
 
         found = [
-            it for it in reach if not any(it.path in paths and includes(outer, it) for outer, paths in reach.items())
+            it
+            for it in reach
+            if not any(it.path in paths and includes(outer, it) for outer, paths in reach.items())
         ]
         return sorted(found, key=lambda it: not (it.deployer or self.children(it)))
 
     def _is_component(self, candidate: Candidate) -> bool:
-        return not candidate.deployer and any(it.ref.kind == "Component" for it in self.checkout.documents(candidate.path))
+        return not candidate.deployer and any(
+            it.ref.kind == "Component" for it in self.checkout.documents(candidate.path)
+        )
 
     def is_foreign(self, candidate: Candidate) -> bool:
         """Return whether a Flux Kustomization reads another repository than the one that Flux bootstraps.
@@ -159,7 +163,9 @@ class Finder:
     def _git_sources(self) -> dict[str | None, str]:
         """Maps the name of each Flux GitRepository to the last part of its URL."""
         return {
-            it.ref.name: posixpath.basename(str(get_field(it.value, "spec", "url")).rstrip("/")).removesuffix(".git")
+            it.ref.name: posixpath.basename(str(get_field(it.value, "spec", "url")).rstrip("/")).removesuffix(
+                ".git"
+            )
             for it in self.search("GitRepository")
             if it.ref.kind == "GitRepository"
         }
@@ -193,7 +199,9 @@ class Finder:
         for document in (it for path in paths for it in self.checkout.documents(path)):
             fields = walk_fields(document.value) if document.ref.kind == "ApplicationSet" else ()
             templates = (text for field, text in fields if field[-1] == "path")
-            patterns = (re.sub(r"{{[^{}]*}}", "*", it) for it in templates if not re.fullmatch(r"{{[^{}]*}}", it))
+            patterns = (
+                re.sub(r"{{[^{}]*}}", "*", it) for it in templates if not re.fullmatch(r"{{[^{}]*}}", it)
+            )
             if any(fnmatch.filter(directories, posixpath.normpath(it)) for it in patterns):
                 yield document.diagnostic(
                     Reason.BUILD_UNSUPPORTED,

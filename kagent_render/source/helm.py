@@ -13,18 +13,18 @@ from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.document import Document
 from kagent_render.fs import ReadError
 from kagent_render.net import sanitize_text
-from kagent_render.source.built import BuildError, SourceTrace, build_diagnostic, parse_built, split_stream
-from kagent_render.source.built import with_default_namespace
+from kagent_render.source.built import (
+    BuildError,
+    SourceTrace,
+    build_diagnostic,
+    parse_built,
+    split_stream,
+    with_default_namespace,
+)
 from kagent_render.source.checkout import CHART_FILE, Checkout, is_within, resolve_path
 from kagent_render.source.config import EntryPointConfig, RenderConfig
-from kagent_render.source.objects import (
-    as_list,
-    find_config_map_names,
-    get_field,
-    is_input,
-    is_primary,
-    may_contain_input,
-)
+from kagent_render.source.objects import as_list, find_config_map_names, get_field, is_input, is_primary
+from kagent_render.source.parsing import may_contain_input
 from kagent_render.source.programs import COPY, run_builder
 
 _SOURCE: Final = re.compile(r"# Source: (.*)")
@@ -109,7 +109,9 @@ class ChartBuild:
                 copy = f"{target}/charts/local-{local.replace('/', '-')}"
                 self._copy_chart(self._read_chart(local, position), copy, f"{name}/charts/{alias}")
             elif repository and not packaged:
-                message = f"the chart `{sanitize_text(child)}` is not in the repository, and is not downloaded"
+                message = (
+                    f"the chart `{sanitize_text(child)}` is not in the repository, and is not downloaded"
+                )
                 hint = "run `helm dependency build`, and commit the `charts` directory"
                 raise _error(position, message, hint, Reason.BUILD_UNSUPPORTED)
         for relative, path in files.items():
@@ -128,12 +130,16 @@ class ChartBuild:
         for text in split_stream(output):
             if may_contain_input(text.encode()):
                 source = self._sources.get(match[1]) if (match := _SOURCE.match(text)) else None
-                yield from filter(is_input, parse_built(text, self.checkout.to_project(source) if source else chart.path))
+                yield from filter(
+                    is_input, parse_built(text, self.checkout.to_project(source) if source else chart.path)
+                )
 
     def _explain(self, errors: str) -> tuple[str, SourcePosition]:
         message = errors.split("Error: ", 1)[-1].partition("Use --debug")[0]
         if (match := _ERROR_POSITION.search(message)) and match[1] in self._sources:
-            return message, SourcePosition(self.checkout.to_project(self._sources[match[1]]), int(match[2] or 1), 1)
+            return message, SourcePosition(
+                self.checkout.to_project(self._sources[match[1]]), int(match[2] or 1), 1
+            )
         return message, self.position
 
 
@@ -149,5 +155,7 @@ def _require_same(first: list[Document], second: list[Document]) -> None:
             raise _error(SourcePosition(document.path, 1, 1), message, hint, Reason.BUILD_UNSUPPORTED)
 
 
-def _error(position: SourcePosition, message: str, hint: str, reason: Reason = Reason.BUILD_FAILED) -> BuildError:
+def _error(
+    position: SourcePosition, message: str, hint: str, reason: Reason = Reason.BUILD_FAILED
+) -> BuildError:
     return BuildError(build_diagnostic(reason, position, message, hint))

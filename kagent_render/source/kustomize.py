@@ -24,7 +24,8 @@ from kagent_render.fs import ReadError
 from kagent_render.net import sanitize_text
 from kagent_render.source.built import BuildError, build_diagnostic, split_stream
 from kagent_render.source.checkout import Checkout, resolve_path
-from kagent_render.source.objects import PRIMARY_KINDS, as_list, mentions_primary_group, walk_strings
+from kagent_render.source.objects import PRIMARY_KINDS, as_list, walk_strings
+from kagent_render.source.parsing import mentions_primary_group
 from kagent_render.source.programs import COPY, run_builder
 
 ORIGIN_ANNOTATION: Final = "config.kubernetes.io/origin"
@@ -123,7 +124,9 @@ class Planner:
         def locate(location: FieldPath) -> SourcePosition:
             if written and location[0] in names:
                 return written.position((names[str(location[0])], *location[1:]))
-            return editor.position(("spec",)) if editor else SourcePosition(self.checkout.to_project(path), 1, 1)
+            return (
+                editor.position(("spec",)) if editor else SourcePosition(self.checkout.to_project(path), 1, 1)
+            )
 
         invalid, scanner = list(plan.errors), _Scanner(self, plan, locate)
         if len(names) < len(value):
@@ -148,14 +151,18 @@ class Planner:
         except YAMLInvalidError as error:
             message, line, column = error.message, error.line, error.column
         position = SourcePosition(name, line, column)
-        plan.errors.append(build_diagnostic(Reason.BUILD_FAILED, position, message, "correct the kustomization"))
+        plan.errors.append(
+            build_diagnostic(Reason.BUILD_FAILED, position, message, "correct the kustomization")
+        )
         return None
 
 
 class _Scanner:
     """Follows the references of one kustomization, and records what it finds in a `BuildPlan`."""
 
-    def __init__(self, planner: Planner, plan: BuildPlan, locate: Callable[[FieldPath], SourcePosition]) -> None:
+    def __init__(
+        self, planner: Planner, plan: BuildPlan, locate: Callable[[FieldPath], SourcePosition]
+    ) -> None:
         self._planner = planner
         self._checkout = planner.checkout
         self._plan = plan
@@ -168,7 +175,9 @@ class _Scanner:
             if not content:
                 continue
             if isinstance(content, list):
-                kept[key] = [it for index, it in enumerate(content) if self._scan_entry(key, (key, index), it)]
+                kept[key] = [
+                    it for index, it in enumerate(content) if self._scan_entry(key, (key, index), it)
+                ]
             elif key in _INCLUDE_FIELDS:
                 self.fail((key,), f"`{key}` must be a list", "start each entry with `- `")
                 self._scan_entry(key, (key,), content)
@@ -207,7 +216,9 @@ class _Scanner:
             hint = "move it to a kustomization without agents, or list a local chart in `spec.entrypoints`"
             self._reject(at, "a Helm chart inside a kustomization is not built", hint)
         elif key not in (*_INERT_FIELDS, *_FIELDS_WITHOUT_PATHS):
-            self._reject((key,), f"unknown kustomization field `{sanitize_text(key)}`", "correct or remove it")
+            self._reject(
+                (key,), f"unknown kustomization field `{sanitize_text(key)}`", "correct or remove it"
+            )
         return True
 
     def _resolve(self, at: FieldPath, name: object) -> str | None:
@@ -225,7 +236,9 @@ class _Scanner:
 
     def _report_missing(self, at: FieldPath, path: str) -> None:
         self._plan.inputs.add(path)
-        message = f"`{sanitize_text(self._checkout.to_project(path))}` is not a regular file or a kustomization"
+        message = (
+            f"`{sanitize_text(self._checkout.to_project(path))}` is not a regular file or a kustomization"
+        )
         self.fail(at, message, "correct the path, or add the file to Git; symbolic links are not followed")
 
     def _include(self, at: FieldPath, path: str | None, *, is_component: bool) -> bool:
@@ -247,7 +260,9 @@ class _Scanner:
         self._plan.include(included)
         if included.transforms and not self._plan.transforms:
             self._plan.transforms = (
-                is_component or bool(included.generated) or any(map(self._planner.has_inputs, included.resources))
+                is_component
+                or bool(included.generated)
+                or any(map(self._planner.has_inputs, included.resources))
             )
         return True
 
@@ -256,7 +271,9 @@ class _Scanner:
         if path is None:
             self._report_missing(at, directory)
         elif path in self._planner.active or len(self._planner.active) > _MAX_DEPTH:
-            self.fail(at, "the kustomizations include each other or are nested too deeply", "remove this entry")
+            self.fail(
+                at, "the kustomizations include each other or are nested too deeply", "remove this entry"
+            )
         else:
             return self._planner.plan(path)
         return None
@@ -297,7 +314,9 @@ class _Scanner:
 
     def _scan_plugins(self, at: FieldPath, entry: object) -> bool:
         configs = _parse_inline(entry) or self._load_plugins(at, entry)
-        if configs and all(str(_select(it, "apiversion")).startswith("['render.kagent.dev/") for it in configs):
+        if configs and all(
+            str(_select(it, "apiversion")).startswith("['render.kagent.dev/") for it in configs
+        ):
             return False  # This is kagent-render's own KRM function, which only adds the output.
         for config in configs:
             kind = " ".join(map(str, _select(config, "kind")))
@@ -364,7 +383,9 @@ def _may_copy_secret(entry: object) -> bool:
     """Return whether a replacement or variable may copy a Secret's data to where the renderer reads it."""
     kinds = _select(entry, "source", "kind") + _select(entry, "objref", "kind")
     fields = _select(entry, "source", "fieldpath") + _select(entry, "fieldref", "fieldpath")
-    if (kinds and "Secret" not in kinds) or all(str(it).startswith(("metadata.name", "spec.")) for it in fields):
+    if (kinds and "Secret" not in kinds) or all(
+        str(it).startswith(("metadata.name", "spec.")) for it in fields
+    ):
         return False
     inputs = ["", "ConfigMap", "Kustomization", "Application", *(kind for _, kind in PRIMARY_KINDS)]
     targets = [_select(it, "select", "kind") or [""] for it in _select(entry, "targets") or [None]]

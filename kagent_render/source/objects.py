@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
-from typing import Final
+from typing import Any, Final
 
 from kagent_render.diagnostics.model import FieldPath
 from kagent_render.diagnostics.wording import suggest
@@ -54,26 +54,75 @@ def read_objects(path: str, data: bytes) -> list[Document]:
 
 def extract_objects(path: str, document: YAMLDocument) -> Iterator[Document]:
     """Yield the objects in a YAML document that the renderer uses, including those inside a List."""
-    return _unwrap(path, document.value, document.locator, ())
+    return filter(is_input, unwrap_lists(path, document.value, document.locator))
 
 
-def _unwrap(path: str, value: object, locator: Locator, prefix: FieldPath) -> Iterator[Document]:
+def unwrap_lists(path: str, value: object, locator: Locator, prefix: FieldPath = ()) -> Iterator[Document]:
+    """Yield a YAML document if it is a mapping or, if it is a Kubernetes List, the mappings in it."""
     if not isinstance(value, dict):
         return
-    version, kind = value.get("apiVersion"), value.get("kind")
-    if not isinstance(version, str) or not isinstance(kind, str):
-        return
-    group = version.rpartition("/")[0]
-    items = value.get("items")
+    document = Document(path, value, locator, prefix)
+    ref, items = document.ref, value.get("items")
     if (
-        kind.endswith("List")
-        and (group in _LIST_GROUPS or group.endswith(".kagent.dev"))
+        ref.api_version
+        and ref.kind.endswith("List")
+        and (ref.group in _LIST_GROUPS or ref.group.endswith(".kagent.dev"))
         and isinstance(items, list)
     ):
         for index, item in enumerate(items):
-            yield from _unwrap(path, item, locator, (*prefix, "items", index))
-    elif _is_input(group, kind) and (group or version == "v1"):
-        yield Document(path, value, locator, prefix)
+            yield from unwrap_lists(path, item, locator, (*prefix, "items", index))
+    else:
+        yield document
+
+
+def is_input(document: Document) -> bool:
+    """Return whether the renderer compiles or reports objects of this kind."""
+    ref = document.ref
+    return _is_input(ref.group, ref.kind) and bool(ref.group or ref.api_version == "v1")
+
+
+def is_primary(document: Document) -> bool:
+    """Return whether an input object belongs to kagent or kube-agents, unlike a ConfigMap or Secret."""
+    return (document.ref.group, document.ref.kind) not in SUPPORTING_KINDS and is_input(document)
+
+
+def find_config_map_names(documents: Iterable[Document]) -> set[str]:
+    """Return the names of the ConfigMaps that these objects may refer to, without validating the objects."""
+    return {
+        text
+        for document in filter(is_primary, documents)
+        for field, text in walk_fields(document.value.get("spec"))
+        if field[-1:] == ("name",) and any(str(key).endswith(("From", "dataSources")) for key in field)
+    }
+
+
+def get_field(value: Any, *field: str | int) -> Any:
+    """Return the value at a path of keys and list indexes in unvalidated data, or None if it is missing."""
+    for key in field:
+        if isinstance(value, list):
+            value = value[key] if isinstance(key, int) and key < len(value) else None
+        else:
+            value = value.get(key) if isinstance(value, dict) else None
+    return value
+
+
+def as_list(value: object) -> list[Any]:
+    """Return `value` if it is a list, or else an empty list."""
+    return value if isinstance(value, list) else []
+
+
+def as_mapping(value: object) -> Mapping[str, Any]:
+    """Return `value` if it is a mapping, or else an empty mapping."""
+    return value if isinstance(value, dict) else {}
+
+
+def walk_fields(value: object, field: FieldPath = ()) -> Iterator[tuple[FieldPath, str]]:
+    """Yield the path and the text of every string in JSON-compatible data."""
+    if isinstance(value, str):
+        yield field, value
+    elif isinstance(value, dict | list):
+        for key, item in value.items() if isinstance(value, dict) else enumerate(value):
+            yield from walk_fields(item, (*field, key))
 
 
 def suggest_kind(group: str, kind: str) -> str | None:

@@ -1,7 +1,7 @@
-"""Read kustomizations, and report those that would change an object that the renderer reads or writes.
+"""Report kustomizations that would change the rendered output when it is deployed.
 
-The renderer compiles manifests as written, without running kustomize. If kustomize then modifies them, the
-deployed objects no longer match the reviewed locks. See
+The deployed objects would then no longer match the reviewed locks. The check does not run kustomize, because
+the output may not have been written yet. See
 https://kubectl.docs.kubernetes.io/references/kustomize/kustomization/ for the fields.
 """
 
@@ -18,9 +18,9 @@ from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.document import Document
 from kagent_render.formats.yaml_reader import YAMLDocument, YAMLInvalidError, read_yaml
 from kagent_render.fs import Reader, ReadError
-from kagent_render.source.objects import walk_strings
+from kagent_render.source.checkout import is_kustomization
+from kagent_render.source.objects import as_list, get_field, walk_strings
 
-_FILE_NAMES: Final = frozenset(("kustomization.yaml", "kustomization.yml", "Kustomization"))
 _INCLUDE_FIELDS: Final = ("resources", "bases", "components")
 _INERT_FIELDS: Final = frozenset(("apiVersion", "kind", "metadata", *_INCLUDE_FIELDS))
 _LABEL_EQUALS: Final = re.compile(r"\s*([\w./-]+)\s*==?\s*([\w.-]*)\s*")
@@ -28,14 +28,9 @@ _LABEL_EQUALS: Final = re.compile(r"\s*([\w./-]+)\s*==?\s*([\w.-]*)\s*")
 _SIMPLE_PATTERN: Final = re.compile(r"\^?(?:\.\*)?[\w.-]*(?:\.\*)?\$?")
 
 
-def is_kustomization(path: str) -> bool:
-    """Return whether the file name is one that kustomize recognizes."""
-    return path.rpartition("/")[2] in _FILE_NAMES
-
-
 @dataclass(frozen=True, slots=True)
 class Overlay:
-    """A kustomization field, such as `patches`, that modifies an object that the renderer reads or writes.
+    """A kustomization field, such as `patches`, that modifies a rendered object.
 
     `path` is the kustomization file, and `kustomize build <directory>` applies the change. `content` has
     the field's value and the YAML files that it names, so that edits to a patch file can be detected.
@@ -48,23 +43,28 @@ class Overlay:
 
 
 class Kustomizations:
-    """The kustomizations among `paths`. Invalid ones are ignored, because kustomize cannot build them."""
+    """The kustomizations among `paths`. Invalid ones are ignored, because kustomize cannot build them.
 
-    def __init__(self, reader: Reader, paths: Iterable[str]) -> None:
+    `deployers` has a kustomization for the changes that each Flux or Argo CD object makes.
+    """
+
+    def __init__(self, reader: Reader, paths: Iterable[str], deployers: Iterable[Document] = ()) -> None:
+        self.paths = list(filter(is_kustomization, paths))
         self._reader = reader
         self._loaded: dict[tuple[str, str], list[Any]] = {}
         self._by_directory = {
             posixpath.dirname(path) or ".": Document(path, found.value, found.locator)
-            for path in filter(is_kustomization, paths)
+            for path in self.paths
             for found in self._read(path)
             if isinstance(found.value, dict)
         }
+        self._by_directory |= {f"{it.path} {it.value['metadata']}": it for it in deployers}
         # A selector may match through a label that any kustomization adds.
         self._labels = {
             key
             for each in self._by_directory.values()
-            for entry in ({"pairs": each.value.get("commonLabels")}, *_list(each.value.get("labels")))
-            if isinstance(pairs := _get(entry, "pairs"), dict)
+            for entry in ({"pairs": each.value.get("commonLabels")}, *as_list(each.value.get("labels")))
+            if isinstance(pairs := get_field(entry, "pairs"), dict)
             for key in pairs
         }
 
@@ -77,8 +77,11 @@ class Kustomizations:
         """Return the files that are used only as patches, and therefore are not complete objects."""
         patches, resources = set[str](), set[str]()
         for each in self._by_directory.values():
-            entries = [*_list(each.value.get("patches")), *_list(each.value.get("patchesJson6902"))]
-            names = [*(_get(it, "path") for it in entries), *_list(each.value.get("patchesStrategicMerge"))]
+            entries = [*as_list(each.value.get("patches")), *as_list(each.value.get("patchesJson6902"))]
+            names = [
+                *(get_field(it, "path") for it in entries),
+                *as_list(each.value.get("patchesStrategicMerge")),
+            ]
             patches.update(_resolve(each, name) for name in names if isinstance(name, str))
             resources.update(_included(each, _INCLUDE_FIELDS))
         return patches - resources
@@ -129,34 +132,34 @@ class Kustomizations:
 
     def _changes(self, kustomization: Document, field: str, item: Document) -> bool:
         value, ref = kustomization.value[field], item.ref
-        entries = _list(value)
+        entries = as_list(value)
         match field.lower():  # kustomize accepts field names in any case
             case "namespace":
                 changes = bool(value) and value != ref.namespace
             case "nameprefix" | "namesuffix":
                 changes = bool(value)
             case "commonlabels" | "labels":
-                labels = [value, *(_get(entry, "pairs") for entry in entries)]
+                labels = [value, *(get_field(entry, "pairs") for entry in entries)]
                 changes = any(_changes_metadata(item, "labels", pairs) for pairs in labels)
             case "commonannotations":
                 changes = _changes_metadata(item, "annotations", value)
             case "images":
-                changes = any(_get(entry, "name") in _container_images(item) for entry in entries)
+                changes = any(get_field(entry, "name") in _container_images(item) for entry in entries)
             case "configmapgenerator":
-                changes = ref.kind == "ConfigMap" and any(_get(it, "name") == ref.name for it in entries)
+                changes = ref.kind == "ConfigMap" and any(get_field(it, "name") == ref.name for it in entries)
             case "patches" | "patchesjson6902" | "patchesstrategicmerge":
                 changes = any(self._patches(kustomization, entry, item) for entry in entries)
             case "replacements":
-                loaded = (self._load(kustomization, _get(entry, "path")) or [entry] for entry in entries)
+                loaded = (self._load(kustomization, get_field(entry, "path")) or [entry] for entry in entries)
                 targets = (
-                    target for group in loaded for it in group for target in _list(_get(it, "targets"))
+                    target for group in loaded for it in group for target in as_list(get_field(it, "targets"))
                 )
-                changes = any(_selects(_get(target, "select"), item, self._labels) for target in targets)
+                changes = any(_selects(get_field(target, "select"), item, self._labels) for target in targets)
             case "transformers":
                 configs = (it for entry in entries for it in self._load(kustomization, entry) or [None])
                 changes = any(
-                    not str(_get(config, "apiVersion")).startswith("render.kagent.dev/")
-                    and _selects(_get(config, "target"), item, self._labels)
+                    not str(get_field(config, "apiVersion")).startswith("render.kagent.dev/")
+                    and _selects(get_field(config, "target"), item, self._labels)
                     for config in configs
                 )
             case _:
@@ -164,11 +167,11 @@ class Kustomizations:
         return changes
 
     def _patches(self, kustomization: Document, entry: object, item: Document) -> bool:
-        if (target := _get(entry, "target")) is not None:
+        if (target := get_field(entry, "target")) is not None:
             return _selects(target, item, self._labels)
-        patches = self._load(kustomization, _get(entry, "path") or _get(entry, "patch") or entry)
+        patches = self._load(kustomization, get_field(entry, "path") or get_field(entry, "patch") or entry)
         return any(
-            (_get(patch, "kind"), _get(patch, "metadata", "name")) == (item.ref.kind, item.ref.name)
+            (get_field(patch, "kind"), get_field(patch, "metadata", "name")) == (item.ref.kind, item.ref.name)
             for patch in patches
         )
 
@@ -180,7 +183,7 @@ class Kustomizations:
         if key not in self._loaded:
             values = (it.value for it in self._read(_resolve(kustomization, entry)) or _parse(entry.encode()))
             self._loaded[key] = [
-                it for value in values for it in _list(_get(value, "items") or value) or [value]
+                it for value in values for it in as_list(get_field(value, "items") or value) or [value]
             ]
         return self._loaded[key]
 
@@ -210,13 +213,13 @@ def _resolve(kustomization: Document, name: str) -> str:
 def _selects(selector: object, item: Document, added_labels: set[str]) -> bool:
     """Return whether a kustomize selector may match the object. If that is uncertain, return True."""
     for field in ("group", "kind", "name", "namespace"):
-        pattern = str(_get(selector, field) or ".*")
+        pattern = str(get_field(selector, field) or ".*")
         simple = all(map(_SIMPLE_PATTERN.fullmatch, pattern.split("|")))
         if simple and not re.fullmatch(pattern, getattr(item.ref, field) or "default"):
             return False
-    terms = filter(None, map(_LABEL_EQUALS.fullmatch, str(_get(selector, "labelSelector")).split(",")))
+    terms = filter(None, map(_LABEL_EQUALS.fullmatch, str(get_field(selector, "labelSelector")).split(",")))
     return all(
-        term[1] in added_labels or _get(item.value, "metadata", "labels", term[1]) == term[2]
+        term[1] in added_labels or get_field(item.value, "metadata", "labels", term[1]) == term[2]
         for term in terms
     )
 
@@ -224,14 +227,11 @@ def _selects(selector: object, item: Document, added_labels: set[str]) -> bool:
 def _changes_metadata(item: Document, block: str, pairs: object) -> bool:
     """Return whether kustomize's labels or annotations would change `item` in a way that must be reported.
 
-    `block` is "labels" or "annotations", and `pairs` has the keys and values to set. Changing an existing
-    value is always reported. Adding a key is reported only where the compiler reads it: in the labels of an
-    AgentTemplate and the annotations of a PlatformAgent.
+    `block` is "labels" or "annotations", and `pairs` has the keys and values to set. Adding a key is
+    harmless, but changing the value of an existing key is not.
     """
-    used = item.ref.kind == ("AgentTemplate" if block == "labels" else "PlatformAgent")
     return isinstance(pairs, dict) and any(
-        _get(item.value, "metadata", block, key) not in ((value,) if used else (value, None))
-        for key, value in pairs.items()
+        get_field(item.value, "metadata", block, key) not in (value, None) for key, value in pairs.items()
     )
 
 
@@ -240,7 +240,7 @@ def _container_images(item: Document) -> list[str]:
 
     Each image is listed in full, without its digest, and without its tag.
     """
-    images = [str(_get(it, "image")) for it in _list(_get(item.value, "spec", "containers"))]
+    images = [str(get_field(it, "image")) for it in as_list(get_field(item.value, "spec", "containers"))]
     tagged = [image.partition("@")[0] for image in images]
     return [*images, *tagged, *(image.rpartition(":")[0] for image in tagged)]
 
@@ -248,17 +248,7 @@ def _container_images(item: Document) -> list[str]:
 def _overlay_error(kustomization: Document, field: str, item: Document) -> Diagnostic:
     return Diagnostic(
         Reason.OVERLAY_UNSUPPORTED,
-        f"`{field}` would change {item.ref.kind} `{item.ref.name}`, but overlays are not supported",
-        hint="make the change in the source manifest instead, or limit this entry to other objects",
+        f"`{field}` would change the rendered {item.ref.kind} `{item.ref.name}`, which must match its lock",
+        hint="deploy the output from a separate kustomization, or limit this entry to other objects",
         source=kustomization.position((field,)),
     )
-
-
-def _get(value: Any, *keys: str) -> Any:
-    for key in keys:
-        value = value.get(key) if isinstance(value, dict) else None
-    return value
-
-
-def _list(value: object) -> list[Any]:
-    return value if isinstance(value, list) else []

@@ -15,7 +15,7 @@ from typing import IO, Final
 from kagent_render.diagnostics.model import SourcePosition
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.source.built import BuildError, build_diagnostic
-from kagent_render.trust import STARTING_OFFLINE_PROGRAM
+from kagent_render.source.offline import STARTING_OFFLINE_PROGRAM
 
 COPY: Final = "repository"
 """The directory that holds the copied files, relative to the program's working directory."""
@@ -127,6 +127,9 @@ def _limit_resources(pid: int) -> None:
     if sys.platform == "linux":
         import resource
 
-        for kind, limit in (resource.RLIMIT_DATA, _MAX_MEMORY_BYTES), (resource.RLIMIT_FSIZE, _MAX_OUTPUT_BYTES):
+        for kind, limit in (
+            (resource.RLIMIT_DATA, _MAX_MEMORY_BYTES),
+            (resource.RLIMIT_FSIZE, _MAX_OUTPUT_BYTES),
+        ):
             with suppress(OSError, ValueError):  # the process has exited, or already has a lower limit
                 resource.prlimit(pid, kind, (limit, limit))

@@ -76,7 +76,9 @@ class Variables:
         name, operator = parts.groups()
         value, default = self.values.get(name), _DEFAULT.fullmatch(operator)
         if value is None and self.unknown:
-            return _mark(f"the variable `{name}` may come from {self.unknown[-1]}, which is not in the repository")
+            return _mark(
+                f"the variable `{name}` may come from {self.unknown[-1]}, which is not in the repository"
+            )
         if name in self.overridable:
             self.assumed[name] = self.overridable[name]
         if default:
@@ -113,7 +115,9 @@ def load_variables(post_build: Mapping[str, Any], find: Callable[[str, str], Doc
             else:
                 variables.define(key, value)
     for key, value in as_mapping(post_build.get("substitute")).items():
-        variables.define(key, value if isinstance(value, str) else _mark(f"the variable `{key}` is not a string"))
+        variables.define(
+            key, value if isinstance(value, str) else _mark(f"the variable `{key}` is not a string")
+        )
     return variables
 
 

@@ -1,0 +1,203 @@
+"""Find changes that could make the deployer apply other agents than those that the review compares.
+
+The review compares what each project's entry points build. A pull request could evade it by changing which
+entry point is compiled, or by editing an overlay that no project compiles. Both count as widening.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from functools import cached_property
+
+from kagent_render.diagnostics.model import ObjectRef
+from kagent_render.diagnostics.reasons import Reason
+from kagent_render.formats.document import Document
+from kagent_render.fs import MAX_READ_BYTES, Listing, Reader
+from kagent_render.pipeline.check import RootRun
+from kagent_render.pipeline.roots import Root
+from kagent_render.review import topics
+from kagent_render.review.changes import Change, ChangeKind
+from kagent_render.review.topics import Effect
+from kagent_render.source.builder import Builder
+from kagent_render.source.built import EntryPoint, with_default_namespace
+from kagent_render.source.checkout import Checkout, is_kustomization, is_within
+from kagent_render.source.config import output_path
+from kagent_render.source.discovery import discover_sources
+from kagent_render.source.entrypoints import Candidate, Finder
+from kagent_render.source.objects import find_config_map_names, is_primary
+from kagent_render.source.parsing import mentions_deployer
+
+
+def find_changed_entrypoints(before: RootRun, after: RootRun) -> Iterator[Change]:
+    """Report entry points that took over or gave up an object that exists in both versions.
+
+    Otherwise, a new overlay that nothing deploys could undo a change to the deployed one, and so hide it.
+    """
+    old, new = _entrypoints_by_object(before), _entrypoints_by_object(after)
+    labels = {label for ref in old.keys() & new.keys() for label, _ in old[ref] ^ new[ref]}
+    existed, exists = ({it.label for it in run.preparation.entrypoints} for run in (before, after))
+    for label in sorted(labels):
+        kind = ChangeKind.CHANGED if label in existed else ChangeKind.ADDED
+        note = "confirm that the deployer applies the entry points that are now compiled"
+        yield _widening(label, kind if label in exists else ChangeKind.REMOVED, note)
+
+
+def _entrypoints_by_object(run: RootRun) -> dict[ObjectRef, set[tuple[str, str]]]:
+    found: defaultdict[ObjectRef, set[tuple[str, str]]] = defaultdict(set)
+    for entry in run.preparation.entrypoints:
+        for document in entry.documents:
+            found[with_default_namespace(document, run.config.namespace).ref].add((entry.label, entry.origin))
+    return {it.ref: found[it.ref] for it in _used_objects(run.preparation.documents)}
+
+
+def _used_objects(documents: Sequence[Document], config_maps: Iterable[str] = ()) -> list[Document]:
+    """Leave out Secrets, and the ConfigMaps that are neither referenced nor named in `config_maps`."""
+    names = {*find_config_map_names(documents), *config_maps}
+    return [it for it in documents if is_primary(it) or (it.ref.kind == "ConfigMap" and it.ref.name in names)]
+
+
+def _widening(name: str, kind: ChangeKind, note: str) -> Change:
+    return Change(topics.ENTRY_POINT, "", name, kind, Effect.WIDENS, None, None, note=note)
+
+
+@dataclass
+class _Compiled:
+    """The objects that some projects compile, and the repository paths of the files behind them."""
+
+    objects: list[Document]
+    files: set[str]
+    deployers: set[str]
+
+    def add(self, root: Root, documents: Sequence[Document], entrypoints: Sequence[EntryPoint]) -> None:
+        used, convert = _used_objects(documents), root.checkout.to_repository
+        self.objects += used
+        self.files.update(convert(it.path) for it in used)
+        self.files.update(convert(path) for entry in entrypoints for path in entry.inputs)
+        self.deployers.update(convert(entry.path) for entry in entrypoints)
+
+    def covers(self, candidate: Candidate) -> bool:
+        return candidate.path in (self.deployers if candidate.deployer else self.files)
+
+
+class UncompiledOverlays:
+    """Examines the kustomizations and deployers that use a project's manifests, but that no project compiles.
+
+    Args:
+        base: The files of the whole repository in the base.
+        head: The same for the head.
+        roots: All projects in the head, including those that the review does not cover.
+    """
+
+    def __init__(self, base: Reader, head: Reader, roots: Sequence[Root]) -> None:
+        self._base = base
+        self._head = head
+        self._roots = roots
+        self._outputs = [output_path(it.repo_path, it.config.output) for it in self._roots if it.config]
+        self._finder = self._open(head)
+
+    def find_changes(self, run: RootRun) -> Iterator[Change]:
+        """Report each one that now deploys something else, apart from the changes that the review shows."""
+        if not self._candidates:
+            return
+        own = _Compiled([], set(), set())
+        own.add(run.root, run.preparation.documents, run.preparation.entrypoints)
+        skipped = (
+            it.source.path for it in run.diagnostics if it.reason is Reason.AGENT_NOT_COMPILED and it.source
+        )
+        manifests = set(map(run.root.checkout.to_repository, (*(it.path for it in own.objects), *skipped)))
+        for candidate in self._candidates:
+            if own.covers(candidate) or manifests.isdisjoint(self._finder.reach(candidate)):
+                continue
+            if not self._compiled.covers(candidate) and self._has_changed(candidate, manifests, run):
+                kind = ChangeKind.CHANGED if self._base.exists(candidate.path) else ChangeKind.ADDED
+                note = "this changes agents, but no project compiles it; list it in spec.entrypoints"
+                yield _widening(candidate.path, kind, note)
+
+    def _open(self, reader: Reader) -> Finder:
+        return Finder(Checkout(reader), {}, lambda path: any(is_within(path, it) for it in self._outputs))
+
+    @cached_property
+    def _candidates(self) -> list[Candidate]:
+        finder = self._finder
+        paths = (
+            it
+            for it in finder.manifests
+            if is_kustomization(it) or mentions_deployer(finder.checkout.peek(it))
+        )
+        return [it for path in paths for it in finder.candidates(path)]
+
+    @cached_property
+    def _compiled(self) -> _Compiled:
+        compiled = _Compiled([], set(), set())
+        for root in self._roots:
+            if root.config:
+                sources = discover_sources(root.reader, root.config, checkout=root.checkout)
+                compiled.add(root, sources.documents, sources.entrypoints)
+        return compiled
+
+    def _has_changed(self, candidate: Candidate, manifests: set[str], run: RootRun) -> bool:
+        """Build a candidate with and without the changes to files that no project compiles, and compare."""
+        reviewed = self._compiled.files - {candidate.path}
+        mixed = self._open(_MixedFiles(self._base, self._head, reviewed))
+        earlier = [it for it in mixed.candidates(candidate.path) if it.identity[:2] == candidate.identity[:2]]
+        new, old = _build(self._finder, [candidate], manifests), _build(mixed, earlier, manifests)
+        if any(it.is_error or it.reason is Reason.SOURCE_SKIPPED for it in new.diagnostics):
+            # Part of the result is unknown, so any edit may change it.
+            inputs = {path for entry in new.entrypoints for path in entry.inputs}
+            return any(mixed.checkout.peek(path) != self._finder.checkout.peek(path) for path in inputs)
+        names = find_config_map_names(run.preparation.documents)
+        before, after = (
+            _used_objects(
+                [
+                    with_default_namespace(it, run.config.namespace)
+                    for entry in side.entrypoints
+                    for it in entry.documents
+                ],
+                names,
+            )
+            for side in (old, new)
+        )
+        compiled, deployed = _values_by_ref(self._compiled.objects), _values_by_ref(before)
+        return any(it.value not in (deployed[it.ref] or compiled[it.ref]) for it in after)
+
+
+def _build(finder: Finder, candidates: Iterable[Candidate], manifests: set[str]) -> Builder:
+    builder = Builder(finder, lambda plan: not manifests.isdisjoint(plan.inputs))
+    for candidate in candidates:
+        builder.add(candidate, listed=True)
+    return builder
+
+
+def _values_by_ref(documents: Iterable[Document]) -> defaultdict[ObjectRef, list[object]]:
+    values: defaultdict[ObjectRef, list[object]] = defaultdict(list)
+    for document in documents:
+        values[document.ref].append(document.value)
+    return values
+
+
+@dataclass(frozen=True)
+class _MixedFiles:
+    """A `Reader` that takes the files in `from_head` from the head, and all others from the base."""
+
+    base: Reader
+    head: Reader
+    from_head: set[str]
+
+    def files(self, directory: str = "", *, hidden: bool = False, without: Collection[str] = ()) -> Listing:
+        old, new = (it.files(directory, hidden=hidden, without=without) for it in (self.base, self.head))
+        paths = (set(old.paths) - self.from_head) | (set(new.paths) & self.from_head)
+        return replace(old, paths=tuple(sorted(paths)))
+
+    def read(self, path: str, limit: int = MAX_READ_BYTES) -> bytes:
+        return self._side(path).read(path, limit)
+
+    def exists(self, path: str) -> bool:
+        return self._side(path).exists(path)
+
+    def mode(self, path: str) -> int | None:
+        return self._side(path).mode(path)
+
+    def _side(self, path: str) -> Reader:
+        return self.head if path in self.from_head else self.base

@@ -1,0 +1,128 @@
+"""Parse one source file, and explain why a file that may contain manifests cannot be used."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from kagent_render.diagnostics.model import Diagnostic, Severity, SourcePosition
+from kagent_render.diagnostics.reasons import Reason
+from kagent_render.formats.document import Document
+from kagent_render.formats.yaml_reader import YAMLInvalidError
+from kagent_render.source.objects import read_objects
+
+IN_USE_DIRECTORY: Final = ".kagent/in-use"
+"""Directory in which `kagent-apply` lists the ActorTemplates that instances still need."""
+
+_PRIMARY_GROUPS: Final = (b"kagent.dev", b"kubeagents.x-k8s.io")  # also matches `render.kagent.dev`
+_SUPPORTING_WORDS: Final = (b"ConfigMap", b"Secret", b"List")
+_ENCRYPTED_KIND: Final = re.compile(rb"""^\s{0,4}["']?(?:kind|apiVersion)["']?: ["']?ENC\[""", re.MULTILINE)
+
+
+@dataclass(frozen=True, slots=True)
+class ParsedFile:
+    """The objects in a file that the renderer uses, and whether it may also configure Flux or Argo CD."""
+
+    documents: Sequence[Document] = ()
+    diagnostics: Sequence[Diagnostic] = ()
+    mentions_deployer: bool = False
+
+
+def parse_file(path: str, data: bytes, cached: Sequence[Document] | None = None) -> ParsedFile:
+    """Parse a source file, unless `cached` already has its objects."""
+    if problem := _find_opaque_content(data):
+        return ParsedFile((), [describe_unreadable(path, problem, "store it as plain text")])
+    try:
+        documents = read_objects(path, data) if cached is None and may_contain_input(data) else cached
+    except YAMLInvalidError as error:
+        primary = mentions_primary_group(data)
+        return ParsedFile(
+            (), [_describe_invalid_yaml(path, error, primary=primary, data=_visible_text(data))]
+        )
+    return ParsedFile(documents or (), (), mentions_deployer(data))
+
+
+def _visible_text(data: bytes) -> bytes:
+    """Remove NUL bytes from a file, so that a search for ASCII text also works if it is UTF-16 or UTF-32."""
+    return data.replace(b"\0", b"")
+
+
+def mentions_primary_group(data: bytes) -> bool:
+    """Return whether a file contains the name of a kagent or kube-agents API group."""
+    return any(group in _visible_text(data) for group in _PRIMARY_GROUPS)
+
+
+def mentions_deployer(data: bytes) -> bool:
+    """Return whether a file contains the API group of Flux Kustomizations or Argo CD Applications."""
+    return b"kustomize.toolkit.fluxcd.io/v" in data or b"argoproj.io/v" in data
+
+
+def may_contain_input(data: bytes) -> bool:
+    """Return False if a quick search shows that a file has no object that the renderer uses."""
+    return mentions_primary_group(data) or any(word in _visible_text(data) for word in _SUPPORTING_WORDS)
+
+
+def holds_in_use(path: str) -> bool:
+    """Return whether a path is `.kagent/in-use`, one of its parents, or inside it."""
+    return path.rstrip("/") in ("", ".kagent") or f"{path}/".startswith(f"{IN_USE_DIRECTORY}/")
+
+
+def _find_opaque_content(data: bytes) -> str | None:
+    """Return why a file's content cannot be parsed, "is encrypted" or "is a Git LFS pointer", or None."""
+    if data.startswith(b"version https://git-lfs."):
+        return "is a Git LFS pointer"
+    if data.startswith((b"\0GITCRYPT", b"$ANSIBLE_VAULT")) or (
+        b"ENC[" in data and _ENCRYPTED_KIND.search(data)
+    ):
+        return "is encrypted"
+    return None
+
+
+def describe_unreadable(
+    path: str, problem: str, fix: str = "make the path readable", *, fatal: bool = False
+) -> Diagnostic:
+    """Build the diagnostic for a file or directory that may contain manifests but was not read.
+
+    It is an error if `fatal` is set, or if the path contains or is inside `.kagent/in-use/`, whose files
+    protect ActorTemplates from removal. Otherwise it is a warning. `escalate_unread_sources` later makes
+    the warning an error if a previously rendered agent's manifest is missing.
+    """
+    required = holds_in_use(path)
+    return Diagnostic(
+        Reason.SOURCE_UNREADABLE,
+        f"`{path}` {problem}",
+        severity=Severity.ERROR if fatal or required else Severity.WARNING,
+        hint=fix if required else f'{fix}, or add `- "!{path}"` to `spec.sources`',
+        source=SourcePosition(path, 1, 1),
+        sensitive=True,
+    )
+
+
+def _describe_invalid_yaml(path: str, error: YAMLInvalidError, *, primary: bool, data: bytes) -> Diagnostic:
+    """Report invalid YAML: an error if it mentions a kagent or kube-agents API group, else a warning."""
+    position = SourcePosition(path, error.line, error.column)
+    sensitive = b"Secret" in data
+    if b"{{" in data and "UTF-8" not in error.message:
+        chart = path.partition("/templates/")[0]
+        pattern = f"!{chart}/**" if chart != path else f"!{path}"
+        hint: str | None = f'this looks like a Helm template: add `- "{pattern}"` to `spec.sources`'
+    else:
+        hint = error.hint
+    if primary:
+        return Diagnostic(
+            Reason.YAML_INVALID,
+            error.message,
+            hint=hint or "correct the file, or exclude it in `spec.sources`",
+            source=position,
+            sensitive=sensitive,
+        )
+    return Diagnostic(
+        Reason.SOURCE_SKIPPED,
+        f"skipped a file that is not valid YAML: {error.message}",
+        severity=Severity.WARNING,
+        hint=hint or "exclude the file in `spec.sources`, or fix it if an agent needs it",
+        source=position,
+        sensitive=sensitive,
+    )
