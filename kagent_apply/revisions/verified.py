@@ -82,7 +82,7 @@ def prepare_revision(agent: AgentName, loaded: Revision) -> PreparedRevision:
         )
         for boundary in sorted(loaded.lock.boundaries, key=lambda boundary: boundary.path)
     )
-    labels = next(template.labels for template in loaded.lock.templates if not template.path)
+    labels = loaded.lock.labels
     return PreparedRevision(agent, loaded.lock.revision, loaded.lock.target, dict(labels), members)
 
 

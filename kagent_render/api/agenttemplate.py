@@ -212,7 +212,7 @@ class PromptTemplate(StrictModel):
     """ConfigMaps available to `include "name/key"`."""
 
 
-class AgentTool(StrictModel):
+class SubAgent(StrictModel):
     """A sub-agent that the parent can call as a tool."""
 
     name: Name
@@ -221,6 +221,11 @@ class AgentTool(StrictModel):
     """Description that helps the parent decide when to call this agent."""
     template_ref: LocalReference
     """AgentTemplate that defines the sub-agent."""
+
+
+class AgentTool(SubAgent):
+    """A sub-agent that runs in its parent's runtime or in a separate one."""
+
     isolation: Literal["Shared", "Dedicated"] = "Shared"
     """`Shared` runs the agent in its parent's runtime. `Dedicated` runs it in a separate runtime."""
 

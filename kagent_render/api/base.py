@@ -142,6 +142,7 @@ class StrictModel(BaseModel):
 
     Declare optional fields as `T | None`. Explicit nulls are removed before validation, as in Kubernetes.
     Field docstrings become schema descriptions. `atomic` sets `x-kubernetes-map-type: atomic`.
+    `moved_fields` maps fields of other API versions and pre-releases to a hint that names the replacement.
     """
 
     model_config = ConfigDict(
@@ -149,6 +150,7 @@ class StrictModel(BaseModel):
     )
     rules: ClassVar[tuple[CrossFieldRule, ...]] = ()
     atomic: ClassVar[bool] = False
+    moved_fields: ClassVar[Mapping[str, str]] = {}
 
 
 class OpenModel(StrictModel):
@@ -204,6 +206,19 @@ def at_most_one(first: str, second: str) -> CrossFieldRule:
         hint=f"remove `{first}` or `{second}`",
         cel=f"!(has(self.{first}) && has(self.{second}))",
         schema={"not": {"required": [first, second]}},
+    )
+
+
+def requires(field: str, other: str) -> CrossFieldRule:
+    """Build a rule that requires the field `other` whenever `field` is set."""
+    return CrossFieldRule(
+        message=f"`{field}` requires `{other}`",
+        is_valid=lambda block: field not in block or other in block,
+        reads=(),
+        field=(field,),
+        hint=f"set `{other}`, or remove `{field}`",
+        cel=f"!has(self.{field}) || has(self.{other})",
+        schema={"dependencies": {field: [other]}},
     )
 
 

@@ -11,6 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 from urllib.parse import parse_qsl
 
+from kagent_render.api.hub import KAGENT_V1
 from kagent_render.diagnostics.model import Diagnostic, FieldPath, Severity
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.document import Document
@@ -120,6 +121,12 @@ def contains_credential(name: str, value: object, depth: int = 8) -> bool:
 def _find_literals(kind: str, spec: Mapping[str, Any]) -> Iterator[tuple[FieldPath, object, object]]:
     if kind == "Harness":
         yield from _find_named_values(spec, "env")
+        for key in ("command", "args"):
+            yield from _find_arguments(("spec", "workload", key), _as_mapping(spec.get("workload")).get(key))
+    elif kind == "EgressPolicy":
+        for index, destination in enumerate(_as_list(spec.get("destinations"))):
+            prefix = _as_mapping(_as_mapping(destination).get("authentication")).get("prefix")
+            yield ("spec", "destinations", index, "authentication", "prefix"), _SUSPICIOUS_NAME, prefix
     elif kind == "RemoteMCPServer":
         yield from _find_named_values(spec, "headersFrom")
         yield from _find_query_parameters(("spec", "url"), spec.get("url"))
@@ -134,6 +141,14 @@ def _find_literals(kind: str, spec: Mapping[str, Any]) -> Iterator[tuple[FieldPa
         yield from _find_credential_line(("spec", "config"), spec.get("config"))
     elif kind == "PlatformAgent":
         yield from _find_named_values(_as_mapping(spec.get("deployment")), "env", ("spec", "deployment"))
+
+
+def _find_arguments(field: FieldPath, arguments: object) -> Iterator[tuple[FieldPath, object, object]]:
+    """Yield each value on a command line with its option, from `--option=value` or `--option value`."""
+    for index, (previous, argument) in enumerate(itertools.pairwise(["", *map(str, _as_list(arguments))])):
+        option, equals, value = argument.partition("=")
+        is_option = equals and option.startswith("-")
+        yield ((*field, index), option, value) if is_option else ((*field, index), previous, argument)
 
 
 def _find_query_parameters(field: FieldPath, address: object) -> Iterator[tuple[FieldPath, object, object]]:
@@ -152,8 +167,7 @@ def _find_credential_line(field: FieldPath, text: object) -> Iterator[tuple[Fiel
 def _find_named_values(
     block: Mapping[str, Any], key: str, path: FieldPath = ("spec",)
 ) -> Iterator[tuple[FieldPath, object, object]]:
-    entries = block.get(key)
-    for index, entry in enumerate(entries if isinstance(entries, list) else ()):
+    for index, entry in enumerate(_as_list(block.get(key))):
         yield (*path, key, index, "value"), _as_mapping(entry).get("name"), _as_mapping(entry).get("value")
 
 
@@ -161,7 +175,12 @@ def _as_mapping(value: object) -> Mapping[str, Any]:
     return value if isinstance(value, dict) else {}
 
 
+def _as_list(value: object) -> list[Any]:
+    return value if isinstance(value, list) else []
+
+
 _HINTS: Final = {
+    "EgressPolicy": "move the value to a Secret and reference it with `secretKeyRef` in an EgressPolicy",
     "Harness": "move the value to a Secret and reference it with `credentialRef`",
     "RemoteMCPServer": "move the value to a Secret and reference it with `valueFrom`",
     "ModelConfig": "move the value to a Secret and reference it with `apiKeySecret` and `apiKeySecretKey`",
@@ -171,6 +190,8 @@ _HINTS: Final = {
 
 
 def _build_warning(document: Document, field: FieldPath, kind: str) -> Diagnostic:
+    if kind == "Harness" and document.ref.api_version == KAGENT_V1:
+        kind = "EgressPolicy"  # a kagent 1.0 Harness cannot refer to Secrets
     return document.diagnostic(
         Reason.CREDENTIAL_LITERAL,
         field,

@@ -14,9 +14,12 @@ from typing import Any, Final
 
 from kagent_render.api.base import StrictModel
 from kagent_render.api.hub import (
+    KAGENT_V1,
+    Agent,
     AgentPlugin,
     AgentTemplate,
     ConfigMap,
+    EgressPolicy,
     Harness,
     Inventory,
     McpServer,
@@ -80,6 +83,14 @@ class KindVersion:
 
 
 KIND_VERSIONS: Final[Mapping[tuple[str, str], KindVersion]] = {
+    (KAGENT_V1, "Agent"): KindVersion("v1", "AgentSpec", "convert_agent"),
+    (KAGENT_V1, "Harness"): KindVersion("v1", "HarnessSpec", "convert_harness"),
+    (KAGENT_V1, "AgentTemplate"): KindVersion("v1", "AgentTemplateSpec", "convert_template"),
+    (KAGENT_V1, "ModelConfig"): KindVersion("v1_connections", "ModelConfigSpec", "convert_model"),
+    (KAGENT_V1, "RemoteMCPServer"): KindVersion(
+        "v1_connections", "RemoteMCPServerSpec", "convert_remote_server"
+    ),
+    (KAGENT_V1, "EgressPolicy"): KindVersion("v1_connections", "EgressPolicySpec", "convert_policy"),
     ("kagent.dev/v1alpha2", "Harness"): KindVersion("v1alpha2", "HarnessSpec", "convert_harness"),
     ("kagent.dev/v1alpha3", "Harness"): KindVersion("v1alpha3", "HarnessSpec", "convert_harness"),
     ("kagent.dev/v1alpha2", "AgentTemplate"): KindVersion(
@@ -278,6 +289,8 @@ class _InventoryBuilder:
             mcp_servers={(x.ref.kind, x.namespace, x.name): x for x in resources if isinstance(x, McpServer)},
             config_maps={(x.namespace, x.name): x for x in resources if isinstance(x, ConfigMap)},
             secrets=_merge_secrets([x for x in resources if isinstance(x, Secret)]),
+            agents={(x.namespace, x.name): x for x in resources if isinstance(x, Agent)},
+            egress_policies={(x.namespace, x.name): x for x in resources if isinstance(x, EgressPolicy)},
             agent_plugins={(x.namespace, x.name): x for x in resources if isinstance(x, AgentPlugin)},
             platform_agents={(x.namespace, x.name): x for x in resources if isinstance(x, PlatformAgent)},
             broken=frozenset(key for key in self.broken if all(key)),

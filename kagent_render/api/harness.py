@@ -178,6 +178,17 @@ class Runtime(StrictModel):
 class Workload(StrictModel):
     """Container settings of the runtime."""
 
+    image: PinnedImage | None = None
+    """Runtime image, pinned by digest. Defaults to the entry in `images` in `kagent-render.yaml`."""
+    command: Annotated[list[str], Field(max_length=32), Sensitive()] | None = None
+    """Program that starts the runtime, and its first arguments. Defaults to kagent-runtime's command."""
+    args: Annotated[list[str], Field(max_length=64), Sensitive()] | None = None
+    """Arguments to append to the command."""
+
+
+class WorkloadWithImage(Workload):
+    """Container settings of the runtime."""
+
     image: PinnedImage
     """Runtime image, pinned by digest: `REFERENCE@sha256:…`."""
 

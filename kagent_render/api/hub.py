@@ -11,8 +11,8 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any, Final
 
-from kagent_render.diagnostics.model import Diagnostic, ObjectRef
-from kagent_render.formats.document import Document, mark_sensitive
+from kagent_render.diagnostics.model import Diagnostic, FieldPath, ObjectRef
+from kagent_render.formats.document import Document, mark_sensitive, translate_fields
 
 KAGENT_V1: Final = "api.kagent.dev/v1alpha3"
 """The API version of kagent 1.0."""
@@ -69,6 +69,11 @@ class ManifestObject:
     def is_v1(self) -> bool:
         """Whether the object uses the API of kagent 1.0."""
         return self.ref.api_version == KAGENT_V1
+
+    @property
+    def title(self) -> str:
+        """The object's kind and name, formatted for messages."""
+        return f"{self.ref.kind} `{self.name}`"
 
 
 class Variant(StrEnum):
@@ -305,6 +310,12 @@ class AgentTemplate(ManifestObject):
     output_schema: Mapping[str, Any] | ConfigMapKeyRef | None = None
     output_schema_strict: bool = False
 
+    def __post_init__(self) -> None:
+        """Let the compiler use the field paths of `kagent.dev` AgentTemplates for kagent 1.0 too."""
+        if self.is_v1:
+            translate = _inline_template_field if self.is_inline else _v1_template_field
+            object.__setattr__(self, "document", translate_fields(self.document, translate))
+
     @property
     def is_inline(self) -> bool:
         """Whether the template is written inside an Agent."""
@@ -314,6 +325,18 @@ class AgentTemplate(ManifestObject):
     def key(self) -> str:
         """A unique name within the namespace, even if an Agent and an AgentTemplate have the same name."""
         return f"Agent/{self.name}" if self.is_inline else self.name
+
+
+def _v1_template_field(path: FieldPath) -> FieldPath:
+    match path:
+        case ("spec", "tools", index, "agent", *rest):
+            return ("spec", "tools", index, "subAgent", *rest)
+        case _:
+            return path
+
+
+def _inline_template_field(path: FieldPath) -> FieldPath:
+    return ("spec", "template", "inline", *_v1_template_field(path)[1:]) if path[:1] == ("spec",) else path
 
 
 @dataclass(frozen=True, slots=True)

@@ -103,8 +103,8 @@ def _crosses_namespaces(block: Mapping[str, Any]) -> bool:
     return isinstance(allowed, dict) and allowed.get("from") in ("All", "Selector")
 
 
-class RemoteMCPServerSpec(StrictModel):
-    """An MCP server that is reachable at a URL."""
+class RemoteServerSettings(StrictModel):
+    """The RemoteMCPServer fields that all API versions share."""
 
     description: str
     """Description of the server."""
@@ -122,8 +122,6 @@ class RemoteMCPServerSpec(StrictModel):
     """Whether to terminate the session on the server when the client closes."""
     allowed_namespaces: AllowedNamespaces | None = None
     """Namespaces that may use the server."""
-    tls: TlsConfig | None = None
-    """Settings for verifying the server certificate."""
 
     rules = (
         CrossFieldRule(
@@ -135,6 +133,17 @@ class RemoteMCPServerSpec(StrictModel):
             cel="!self.url.startsWith('http://') || !has(self.tls)",
             schema={"not": {"required": ["tls"], "properties": {"url": {"pattern": "^http://"}}}},
         ),
+    )
+
+
+class RemoteMCPServerSpec(RemoteServerSettings):
+    """An MCP server that is reachable at a URL."""
+
+    tls: TlsConfig | None = None
+    """Settings for verifying the server certificate."""
+
+    rules = (
+        *RemoteServerSettings.rules,
         CrossFieldRule(
             "a server with a custom CA cannot be shared with other namespaces",
             is_valid=lambda block: not (_pins_ca(block) and _crosses_namespaces(block)),
@@ -152,6 +161,13 @@ def convert_remote_server(
     document: Document, spec: Mapping[str, Any], model: RemoteMCPServerSpec
 ) -> hub.McpServer:
     """Convert a validated RemoteMCPServer to its version-independent type."""
+    return build_remote_server(document, spec, model, convert_tls(model.tls))
+
+
+def build_remote_server(
+    document: Document, spec: Mapping[str, Any], model: RemoteServerSettings, tls: hub.Tls | None
+) -> hub.McpServer:
+    """Convert the RemoteMCPServer fields that all API versions share."""
     protocol = hub.McpProtocol(model.protocol)
     return hub.McpServer(
         ref=document.ref,
@@ -163,7 +179,7 @@ def convert_remote_server(
         timeout=parse_duration(model.timeout),
         sse_read_timeout=None if model.sse_read_timeout is None else parse_duration(model.sse_read_timeout),
         terminate_on_close=None if protocol is hub.McpProtocol.SSE else model.terminate_on_close,
-        tls=convert_tls(model.tls),
+        tls=tls,
     )
 
 

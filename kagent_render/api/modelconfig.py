@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Annotated, Any, Final, Literal
+from typing import Annotated, Any, Final, Literal, get_args
 
 from pydantic import Field
 
@@ -23,8 +23,21 @@ from kagent_render.api.base import (
 from kagent_render.api.hub import PROVIDER_BLOCKS
 from kagent_render.formats.document import Document
 
+ProviderName = Literal[
+    "Anthropic",
+    "OpenAI",
+    "AzureOpenAI",
+    "Ollama",
+    "Gemini",
+    "GeminiVertexAI",
+    "AnthropicVertexAI",
+    "Bedrock",
+    "SAPAICore",
+    "Foundry",
+]
+
 _KEYLESS: Final = ("Bedrock", "SAPAICore")
-_WITHOUT_PASSTHROUGH: Final = ("Gemini", "GeminiVertexAI", "AnthropicVertexAI")
+WITHOUT_PASSTHROUGH: Final = ("Gemini", "GeminiVertexAI", "AnthropicVertexAI")
 
 FOUNDRY_RULES: Final = (
     CrossFieldRule(
@@ -44,7 +57,9 @@ FOUNDRY_RULES: Final = (
 )
 
 
-def _build_provider_rule(provider: str, block: str) -> CrossFieldRule:
+def build_provider_rule(provider: str) -> CrossFieldRule:
+    """Build the rule that allows a provider's settings only if `provider` selects it."""
+    block = PROVIDER_BLOCKS[provider]
     return CrossFieldRule(
         f"`{block}` can only be set if `provider` is `{provider}`",
         is_valid=lambda values: block not in values or values["provider"] == provider,
@@ -72,12 +87,8 @@ def _uses_passthrough(values: Mapping[str, Any]) -> bool:
     return values.get("apiKeyPassthrough") is True
 
 
-MODEL_CONFIG_RULES: Final = (
-    *(
-        _build_provider_rule(provider, block)
-        for provider, block in PROVIDER_BLOCKS.items()
-        if provider != "Mistral"
-    ),
+COMMON_RULES: Final = (
+    *map(build_provider_rule, get_args(ProviderName)),
     CrossFieldRule(
         "`apiKeySecretKey` requires `apiKeySecret`",
         is_valid=lambda values: "apiKeySecretKey" not in values or "apiKeySecret" in values,
@@ -102,6 +113,9 @@ MODEL_CONFIG_RULES: Final = (
             "then": {"required": ["apiKeySecretKey"]},
         },
     ),
+)
+MODEL_CONFIG_RULES: Final = (
+    *COMMON_RULES,
     CrossFieldRule(
         "`apiKeyPassthrough` and `apiKeySecret` are mutually exclusive",
         is_valid=lambda values: not (_uses_passthrough(values) and values.get("apiKeySecret")),
@@ -119,7 +133,7 @@ MODEL_CONFIG_RULES: Final = (
     CrossFieldRule(
         "`apiKeyPassthrough` is not supported by this provider",
         is_valid=lambda values: (
-            not _uses_passthrough(values) or values["provider"] not in _WITHOUT_PASSTHROUGH
+            not _uses_passthrough(values) or values["provider"] not in WITHOUT_PASSTHROUGH
         ),
         reads=("provider", "apiKeyPassthrough"),
         field=("apiKeyPassthrough",),
@@ -178,7 +192,7 @@ class TokenExchange(StrictModel):
 
 
 class OpenAISettings(StrictModel):
-    """Settings for OpenAI-compatible APIs that both ModelConfig versions share."""
+    """Settings for OpenAI-compatible APIs that all ModelConfig versions share."""
 
     base_url: Url | None = None
     """Base URL of the API. Defaults to OpenAI's public endpoint."""
@@ -204,20 +218,25 @@ class OpenAISettings(StrictModel):
     """Request timeout in seconds."""
     api_format: Literal["chatCompletions", "responses"] = "chatCompletions"
     """OpenAI API to use: Chat Completions or Responses."""
-    token_exchange: TokenExchange | None = None
-    """Settings for exchanging the credential for an access token."""
 
     rules = (at_most_one("maxTokens", "maxCompletionTokens"),)
 
 
-class OpenAI(OpenAISettings):
+class OpenAIWithTokenExchange(OpenAISettings):
+    """Settings for OpenAI-compatible APIs before kagent 1.0."""
+
+    token_exchange: TokenExchange | None = None
+    """Settings for exchanging the credential for an access token."""
+
+
+class OpenAI(OpenAIWithTokenExchange):
     """Settings for OpenAI in `v1alpha3`."""
 
     reasoning_effort: Literal["none", "minimal", "low", "medium", "high", "xhigh"] | None = None
     """Reasoning effort, for models that support it."""
 
 
-class OpenAIV1alpha2(OpenAISettings):
+class OpenAIV1alpha2(OpenAIWithTokenExchange):
     """Settings for OpenAI in `v1alpha2`."""
 
     reasoning_effort: Literal["none", "minimal", "low", "medium", "high", "xhigh", "max"] | None = None
@@ -239,23 +258,28 @@ class Anthropic(StrictModel):
     """Number of most likely tokens to sample from."""
 
 
-class AzureOpenAI(StrictModel):
-    """Settings for Azure OpenAI."""
+class AzureSettings(StrictModel):
+    """Settings for Azure OpenAI that all ModelConfig versions share."""
 
     azure_endpoint: Url
     """Endpoint URL of the Azure OpenAI resource."""
-    api_version: str
-    """The API's version."""
     azure_deployment: str | None = None
     """The deployment's name."""
-    azure_ad_token: Annotated[str, Sensitive()] | None = None
-    """Plain-text Azure AD token. The renderer rejects it; use `apiKeySecret` instead."""
     temperature: str | None = None
     """The sampling temperature, as a quoted number."""
     max_tokens: Integer | None = None
     """Maximum number of output tokens."""
     top_p: str | None = None
     """Nucleus sampling probability, as a quoted number."""
+
+
+class AzureOpenAI(AzureSettings):
+    """Settings for Azure OpenAI."""
+
+    api_version: str
+    """The API's version."""
+    azure_ad_token: Annotated[str, Sensitive()] | None = None
+    """Plain-text Azure AD token. The renderer rejects it; use `apiKeySecret` instead."""
 
 
 class Ollama(StrictModel):
@@ -383,38 +407,17 @@ class Foundry(StrictModel):
     rules = FOUNDRY_RULES
 
 
-class ModelSettings(StrictModel):
-    """ModelConfig fields that v1alpha2 and v1alpha3 share."""
+class CommonModelSettings(StrictModel):
+    """ModelConfig fields that all API versions share."""
 
     model: str
     """The provider's name for the model."""
-    provider: Literal[
-        "Anthropic",
-        "OpenAI",
-        "AzureOpenAI",
-        "Ollama",
-        "Gemini",
-        "GeminiVertexAI",
-        "AnthropicVertexAI",
-        "Bedrock",
-        "SAPAICore",
-        "Foundry",
-    ] = "OpenAI"
-    """Provider that serves the model."""
     api_key_secret: Annotated[str, ObjectName()] | None = None
     """Name of the Secret that contains the API key."""
     api_key_secret_key: str | None = None
     """Key within `apiKeySecret` that contains the API key."""
-    api_key_passthrough: bool | None = None
-    """Whether to forward the caller's API key to the provider."""
     default_headers: Annotated[dict[str, str], Sensitive()] | None = None
     """HTTP headers to send with every request."""
-    tls: TlsConfig | None = None
-    """How the provider's certificate is verified."""
-    anthropic: Anthropic | None = None
-    """Settings for the provider `Anthropic`."""
-    azure_open_ai: Annotated[AzureOpenAI | None, Field(alias="azureOpenAI")] = None
-    """Settings for the provider `AzureOpenAI`."""
     ollama: Ollama | None = None
     """Settings for the provider `Ollama`."""
     gemini: Gemini | None = None
@@ -427,6 +430,21 @@ class ModelSettings(StrictModel):
     """Settings for the provider `Bedrock`."""
     sap_ai_core: Annotated[SapAICore | None, Field(alias="sapAICore")] = None
     """Settings for the provider `SAPAICore`."""
+
+
+class ModelSettings(CommonModelSettings):
+    """ModelConfig fields that v1alpha2 and v1alpha3 share."""
+
+    provider: ProviderName = "OpenAI"
+    """Provider that serves the model."""
+    api_key_passthrough: bool | None = None
+    """Whether to forward the caller's API key to the provider."""
+    tls: TlsConfig | None = None
+    """How the provider's certificate is verified."""
+    anthropic: Anthropic | None = None
+    """Settings for the provider `Anthropic`."""
+    azure_open_ai: Annotated[AzureOpenAI | None, Field(alias="azureOpenAI")] = None
+    """Settings for the provider `AzureOpenAI`."""
     foundry: Foundry | None = None
     """Settings for the provider `Foundry`."""
 

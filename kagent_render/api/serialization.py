@@ -11,7 +11,7 @@ from kagent_render.formats.document import Document
 
 _RESOURCES: Final = (
     *(hub.Harness, hub.AgentTemplate, hub.ModelConfig, hub.McpServer, hub.ConfigMap),
-    *(hub.AgentPlugin, hub.PlatformAgent),
+    *(hub.Agent, hub.EgressPolicy, hub.AgentPlugin, hub.PlatformAgent),
 )
 _NESTED_TYPES: Final = (
     hub.LabelRequirement,
@@ -30,6 +30,10 @@ _NESTED_TYPES: Final = (
     hub.PluginBundle,
     hub.Header,
     hub.Tls,
+    hub.ActorJwt,
+    hub.Memory,
+    hub.Compaction,
+    hub.EgressDestination,
     hub.PluginEnvVar,
     hub.ProfileLimits,
     hub.GoogleChat,
@@ -67,7 +71,9 @@ def serialize_resource(resource: hub.Resource) -> list[Any]:
 def deserialize_resource(value: list[Any], document: Document) -> hub.Resource:
     """Rebuild a resource from the result of `serialize_resource`."""
     name, spec, *fields = value
-    return _RESOURCES_BY_NAME[name](document.ref, spec, document, *map(_deserialize, fields))
+    return _RESOURCES_BY_NAME[name](
+        document.ref, spec, document, *(_deserialize(item, document) for item in fields)
+    )
 
 
 def _serialize(value: Any) -> Any:
@@ -81,10 +87,16 @@ def _serialize(value: Any) -> Any:
         return ["tuple", *map(_serialize, value)]
     if kind is frozenset:
         return ["frozenset", *map(_serialize, sorted(value))]
+    if kind in _RESOURCES:  # the inline template of an Agent
+        return serialize_resource(value)
     if kind in _ENUMS:
         return [kind.__name__, value.value]
     return [kind.__name__, *(_serialize(getattr(value, name)) for name in _FIELDS[kind])]
 
 
-def _deserialize(value: Any) -> Any:
-    return _CONSTRUCTORS[value[0]](*map(_deserialize, value[1:])) if type(value) is list else value
+def _deserialize(value: Any, document: Document) -> Any:
+    if type(value) is not list:
+        return value
+    if value[0] in _RESOURCES_BY_NAME:
+        return deserialize_resource(value, document)
+    return _CONSTRUCTORS[value[0]](*[_deserialize(item, document) for item in value[1:]])

@@ -31,9 +31,9 @@ from kagent_render.api.base import (
 from kagent_render.api.harness import (
     Admission,
     Environment,
-    PinnedImage,
     Runtime,
     Substrate,
+    Workload,
     convert_admission,
     convert_env,
 )
@@ -51,13 +51,6 @@ HarnessName = Annotated[
 ]
 
 
-class WorkloadOverride(StrictModel):
-    """Container settings of the runtime."""
-
-    image: PinnedImage | None = None
-    """Runtime image, pinned by digest. Defaults to the entry in `images` in `kagent-render.yaml`."""
-
-
 class HarnessSpec(StrictModel):
     """A runtime for agents. Omitted settings default to those in `kagent-render.yaml`."""
 
@@ -67,7 +60,7 @@ class HarnessSpec(StrictModel):
     """Runs agents in Claude Code."""
     codex: Runtime | None = None
     """Runs agents in Codex."""
-    workload: WorkloadOverride | None = None
+    workload: Workload | None = None
     """Container settings of the runtime."""
     env: Environment | None = None
     """Environment variables of the runtime's container."""
@@ -167,17 +160,19 @@ class AgentTemplateSpec(StrictModel):
 
 def convert_harness(document: Document, spec: Mapping[str, Any], model: HarnessSpec) -> hub.Harness:
     """Convert a validated Harness to its version-independent type."""
-    substrate = model.substrate
+    substrate, workload = model.substrate, model.workload or Workload()
     return hub.Harness(
         ref=document.ref,
         spec=spec,
         document=document,
         variant=next(variant for variant in hub.Variant if variant in spec),
-        image=model.workload.image if model.workload else None,
+        image=workload.image,
         env=convert_env(model.env),
         worker_pool=substrate.worker_pool_ref.name if substrate else None,
         snapshot_location=substrate.snapshot_policy.location if substrate else None,
         admission=convert_admission(model.allowed_agent_templates),
+        command=tuple(workload.command or ()),
+        args=tuple(workload.args or ()),
     )
 
 

@@ -1,7 +1,7 @@
 """Harness and AgentTemplate models for `kagent.dev/v1alpha3`, matching the upstream CRDs."""
 
 from collections.abc import Mapping
-from typing import Annotated, Any, Literal
+from typing import Annotated, Any, ClassVar, Final, Literal
 
 from pydantic import Field
 
@@ -32,11 +32,13 @@ from kagent_render.api.harness import (
     Environment,
     Runtime,
     Substrate,
-    Workload,
+    WorkloadWithImage,
     convert_admission,
     convert_env,
 )
 from kagent_render.formats.document import Document
+
+_USE_V1: Final = f"set `apiVersion: {hub.KAGENT_V1}`, and create an Agent for each pair"
 
 
 class HarnessSpec(StrictModel):
@@ -48,7 +50,7 @@ class HarnessSpec(StrictModel):
     """Runs agents in Codex."""
     claude: Runtime | None = None
     """Runs agents in Claude Code."""
-    workload: Workload
+    workload: WorkloadWithImage
     """Container settings of the runtime."""
     env: Environment | None = None
     """Environment variables of the runtime's container."""
@@ -58,6 +60,7 @@ class HarnessSpec(StrictModel):
     """AgentTemplates that may run on this Harness. If omitted, none may."""
 
     rules = (exactly_one("kagent", "codex", "claude"),)
+    moved_fields: ClassVar = {"byo": _USE_V1}
 
 
 class McpServerReference(Reference):
@@ -76,6 +79,8 @@ class McpTool(StrictModel):
     """MCP server that provides the tools."""
     tools: ToolNames
     """Names of the tools that the agent may use."""
+
+    moved_fields: ClassVar = {"requireApproval": _USE_V1}
 
 
 class ToolBinding(StrictModel):
@@ -107,27 +112,34 @@ class PluginBundle(StrictModel):
     """Names of the skills to enable. None are enabled by default."""
 
 
-class AgentTemplateSpec(StrictModel):
-    """An agent's model, prompt and tools."""
+class TemplateContent(StrictModel):
+    """The AgentTemplate fields that are the same in kagent 1.0."""
 
     description: str | None = None
     """Description shown on the agent card."""
-    model_ref: Annotated[LocalReference, Field(alias="modelConfig")]
-    """ModelConfig that the agent uses."""
     system_prompt: str | None = None
     """Inline system prompt. Cannot be combined with `systemPromptFrom`."""
     system_prompt_from: ConfigMapKey | None = None
     """ConfigMap key that contains the system prompt. Cannot be combined with `systemPrompt`."""
     prompt_template: PromptTemplate | None = None
     """If set, the system prompt is rendered as a Go template."""
-    tools: Annotated[list[ToolBinding], Field(max_length=50)] | None = None
-    """MCP tools and sub-agents that the agent can call."""
     skills: Annotated[list[Skill], Field(max_length=50), ListMap("name")] | None = None
     """Standalone Agent Skills."""
     plugins: Annotated[list[PluginBundle], Field(max_length=20)] | None = None
     """Skills from Agent Plugins packages."""
 
     rules = (at_most_one("systemPrompt", "systemPromptFrom"),)
+
+
+class AgentTemplateSpec(TemplateContent):
+    """An agent's model, prompt and tools."""
+
+    model_ref: Annotated[LocalReference, Field(alias="modelConfig")]
+    """ModelConfig that the agent uses."""
+    tools: Annotated[list[ToolBinding], Field(max_length=50)] | None = None
+    """MCP tools and sub-agents that the agent can call."""
+
+    moved_fields = dict.fromkeys(("outputSchema", "outputSchemaFrom"), _USE_V1)
 
 
 def convert_harness(document: Document, spec: Mapping[str, Any], model: HarnessSpec) -> hub.Harness:
@@ -142,6 +154,8 @@ def convert_harness(document: Document, spec: Mapping[str, Any], model: HarnessS
         worker_pool=model.substrate.worker_pool_ref.name,
         snapshot_location=model.substrate.snapshot_policy.location,
         admission=convert_admission(model.allowed_agent_templates),
+        command=tuple(model.workload.command or ()),
+        args=tuple(model.workload.args or ()),
     )
 
 

@@ -58,13 +58,17 @@ _CUSTOMIZABLE_ERRORS: Final = frozenset(
 
 @dataclass(frozen=True, slots=True)
 class FieldProblem:
-    """A validation error that does not have a source position yet."""
+    """A validation error that does not have a source position yet.
+
+    `moved` is true if the field is valid in another API version, and the hint names its replacement.
+    """
 
     field: FieldPath
     reason: Reason
     message: str
     hint: str
     sensitive: bool = False
+    moved: bool = False
 
 
 def validate_document(
@@ -208,6 +212,12 @@ def _merge_problems(
     For example, writing `gti` for `git` causes both an unknown field and a missing choice of artifact
     source. Only the missing choice is reported, with a hint that mentions the unknown field.
     """
+    explained = {error.field[:-1] for error in errors if error.moved}
+    checked = [
+        item
+        for item in checked
+        if isinstance(item, FieldProblem) or not (item.empty and item.path in explained)
+    ]
     reported = {item.field for item in checked if isinstance(item, FieldProblem)}
     empty = {item.path for item in checked if isinstance(item, _RuleViolation) and item.empty}
     unknown = [error.field for error in errors if error.reason is Reason.UNKNOWN_FIELD]
@@ -324,12 +334,34 @@ def translate_errors(
 ) -> list[FieldProblem]:
     """Convert pydantic errors to problems, prefixing their paths with `root`.
 
-    A missing field is not reported if an unknown field looks like a typo of it.
+    A missing field is not reported if an unknown field looks like a typo of it, or if the object uses the
+    fields of another API version. Such fields are reported once per replacement.
     """
     unknown = [error["loc"] for error in errors if error["type"] == "extra_forbidden"]
     misspelt = {_guess_intended_path(model, path) for path in unknown[:MAX_PROBLEMS]}
-    relevant = (error for error in errors if error["type"] != "missing" or error["loc"] not in misspelt)
-    return [_translate_error(model, error, root) for error in itertools.islice(relevant, MAX_PROBLEMS)]
+    moved = {path: hint for path in unknown[:MAX_PROBLEMS] if (hint := _find_replacement(model, path))}
+    first = {(path[:-1], hint): path for path, hint in reversed(moved.items())}
+    outdated = {path[:-1] for path in moved}
+    relevant = (
+        error
+        for error in errors
+        if error["loc"] not in moved
+        and not (error["type"] == "missing" and (error["loc"] in misspelt or error["loc"][:-1] in outdated))
+    )
+    return [
+        *(_describe_moved_field(root + path, hint) for (_, hint), path in reversed(first.items())),
+        *(_translate_error(model, error, root) for error in itertools.islice(relevant, MAX_PROBLEMS)),
+    ]
+
+
+def _find_replacement(model: type[StrictModel], path: FieldPath) -> str | None:
+    parent = find_field_shape(model, path[:-1])
+    return parent.model.moved_fields.get(str(path[-1])) if parent and parent.model else None
+
+
+def _describe_moved_field(field: FieldPath, hint: str) -> FieldProblem:
+    message = f"`{field[-1]}` belongs to another version of the kagent API"
+    return FieldProblem(field, Reason.UNKNOWN_FIELD, message, hint, moved=True)
 
 
 def _guess_intended_path(model: type[StrictModel], path: FieldPath) -> FieldPath:

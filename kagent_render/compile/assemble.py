@@ -51,7 +51,7 @@ def assemble_bundle(
 ) -> Bundle:
     """Build the bundle for the boundary that starts at the tree node `head`.
 
-    `resolved` is keyed by template name. `binding` is the field that binds `head` as a Dedicated agent, or
+    `resolved` is keyed by template `key`. `binding` is the field that binds `head` as a Dedicated agent, or
     None if `head` is the pair's root. `runtime` is the runtime name in the image's capability record.
     """
     agent = _configure_agent(head, resolved, binding)
@@ -63,9 +63,12 @@ def assemble_bundle(
         image=image,
         agent=agent,
         egress=(),
-        requirements=derive_requirements(agent),
-        # The `kagent` variant uses the same records, but runs kagent's own image.
-        on_kagent_runtime=harness.variant is Variant.PYTHON and runtime == "kagent-runtime",
+        harness_models=resolved[head.template.key].harness_models,
+        egress_policies=resolved[head.template.key].egress_policies,
+        requirements=derive_requirements(agent, harness),
+        # Before kagent 1.0, the `kagent` variant stood for kagent's own image.
+        on_kagent_runtime=runtime == "kagent-runtime"
+        and (harness.is_v1 or harness.variant is not Variant.KAGENT),
     )
     return replace(bundle, egress=tuple(sorted(set(_egress_origins(bundle, policy)))))
 
@@ -74,7 +77,7 @@ def _configure_agent(
     node: AgentNode, resolved: Mapping[str, ResolvedTemplate], binding: Provenance | None
 ) -> AgentConfiguration:
     template = node.template
-    resolved_template = resolved[template.name]
+    resolved_template = resolved[template.key]
     children = {child.tool: child for child in node.children}
     tools: list[McpTool | DedicatedTool] = []
     shared: list[AgentConfiguration] = []
@@ -102,14 +105,18 @@ def _configure_agent(
         template=template,
         provenance=binding or Provenance(template.document, ("spec",)),
         children=tuple(shared),
+        output_schema=None if node.path else resolved_template.output_schema,
     )
 
 
 def _egress_origins(bundle: Bundle, policy: Policy) -> Iterator[str]:
     if not bundle.on_kagent_runtime:
         yield from filter(None, map(url_origin, (policy.controller_url, f"http://{policy.controller_grpc}")))
+    for provider in bundle.providers:
+        yield from get_adapter(bundle.harness.variant).origins(provider)
+    for egress_policy in bundle.egress_policies:
+        yield from (destination.origin for destination in egress_policy.destinations)
     for member in bundle.agent.members():
-        yield from get_adapter(bundle.harness.variant).origins(member.provider)
         for tool in member.tools:
             if isinstance(tool, DedicatedTool):
                 yield from filter(None, (url_origin(policy.tools_url),))

@@ -13,12 +13,12 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from kagent_render.api.hub import SecretKeyRef
+from kagent_render.api.hub import ActorJwt, McpServer, ModelConfig, SecretKeyRef
 from kagent_render.api.syntax import is_dns_label, is_dns_subdomain
 from kagent_render.compile.adapters.base import Adapter
 from kagent_render.compile.adapters.checks import is_header_name
 from kagent_render.compile.bundle import Bundle, McpTool
-from kagent_render.compile.egress import describe_object, egress_uses, model_uses, server_uses
+from kagent_render.compile.egress import EgressUse, describe_object, egress_uses, model_uses, server_uses
 from kagent_render.compile.env import EnvVar, Provenance
 from kagent_render.compile.mcp import ResolvedServer, credential_env
 from kagent_render.compile.origins import Destination, host_problem, parse_destination, url_origin
@@ -71,17 +71,17 @@ _METADATA_PROVIDERS = {
 
 @dataclass(frozen=True, slots=True)
 class SecretHeader:
-    """A request header whose value comes from a Secret.
+    """A request header whose value comes from a Secret or is a token that identifies the actor.
 
     The runtime sends a placeholder from the environment variable `variable`, and the egress gateway
-    replaces it with the Secret's value.
+    replaces it with the real value. `variable` is empty for actor tokens and for EgressPolicies.
     """
 
     destination: Destination
     header: str
     prefix: str
     variable: str
-    secret: SecretKeyRef
+    secret: SecretKeyRef | ActorJwt
     origin: Provenance
 
 
@@ -110,7 +110,7 @@ class CredentialBinding:
     header: str
     prefix: str
     variables: tuple[str, ...]
-    secret: SecretKeyRef
+    secret: SecretKeyRef | ActorJwt
 
 
 def credential_uri(namespace: str, secret: SecretKeyRef) -> str:
@@ -134,15 +134,18 @@ def bind_credentials(
     """
     env_by_name = {variable.name: variable for variable in env}
     diagnostics = list(_check_sources(bundle, adapter, env_by_name))
-    sent = []
-    for use in secret_headers(bundle, adapter, env_by_name):
-        errors = list(_check_header(use, bundle.namespace))
-        diagnostics += errors
-        if not errors and host_problem(use.destination.host) is None:  # `check_egress` reports bad hosts
-            sent.append(use)
+    sent = _keep_valid(secret_headers(bundle, adapter, env_by_name), bundle.namespace, diagnostics)
     bound, conflicts = _merge_headers(sent)
     diagnostics += conflicts
+    # An EgressPolicy may overwrite a literal header, because a literal is how a client sends its placeholder.
     diagnostics += _check_literals(bound, literal_headers(bundle, adapter, env_by_name))
+    granted, conflicts = _merge_headers(_keep_valid(policy_headers(bundle), bundle.namespace, diagnostics))
+    diagnostics += conflicts
+    for key, use in granted.items():
+        if bound.setdefault(key, use) is use:
+            sent.append(use)
+        elif _header_value(use) != _header_value(bound[key]):
+            diagnostics.append(_overridden_warning(use, bound[key]))
     diagnostics += _check_schemes(bundle, adapter, bound)
     diagnostics += _check_tools_host(bundle, bound, policy)
     admitted, excess = _limit_headers(bound)
@@ -151,6 +154,60 @@ def bind_credentials(
     variables = _variables_by_header(sent)
     bindings = [_make_binding(key, admitted[key], variables[key]) for key in sorted(admitted)]
     return tuple(bindings), deduplicate(diagnostics)
+
+
+def _keep_valid(
+    uses: Iterable[SecretHeader], namespace: str, diagnostics: list[Diagnostic]
+) -> list[SecretHeader]:
+    """Return the headers that the egress gateway can set, and add the others' errors to `diagnostics`."""
+    valid = []
+    for use in uses:
+        errors = list(_check_header(use, namespace))
+        diagnostics += errors
+        if not errors and host_problem(use.destination.host) is None:  # `check_egress` reports bad hosts
+            valid.append(use)
+    return valid
+
+
+def _overridden_warning(use: SecretHeader, winner: SecretHeader) -> Diagnostic:
+    return use.origin.document.diagnostic(
+        Reason.FIELD_IGNORED,
+        use.origin.field,
+        f"this credential is not sent, because {describe_object(winner.origin)} also sets header"
+        f" `{use.header}` on `{use.destination.host}`",
+        hint="remove `authentication`, or use another header or host name",
+        severity=Severity.WARNING,
+    )
+
+
+def policy_headers(bundle: Bundle) -> Iterator[SecretHeader]:
+    """Yield the credentials that a boundary's EgressPolicies add to requests."""
+    for policy in bundle.egress_policies:
+        for index, allowed in enumerate(policy.destinations):
+            if allowed.credential is not None:
+                field = Provenance(policy.document, ("spec", "destinations", index, "authentication"))
+                destination = parse_destination(allowed.origin)
+                yield SecretHeader(destination, allowed.header, allowed.prefix, "", allowed.credential, field)
+
+
+def _jwt_headers(bundle: Bundle, adapter: Adapter) -> Iterator[SecretHeader]:
+    """Yield a bearer token header for each model and MCP server that sets `actorJwt`."""
+    users: list[tuple[ModelConfig | McpServer, Iterator[EgressUse]]] = [
+        *((provider.model, model_uses(provider, adapter)) for provider in bundle.providers),
+        *((resolved.server, server_uses(resolved.server)) for resolved in _bundle_servers(bundle)),
+    ]
+    for user, uses in users:
+        if user.actor_jwt is not None:
+            field = Provenance(user.document, ("spec", "actorJwt"))
+            for use in uses:
+                yield SecretHeader(use.destination, "authorization", "Bearer ", "", user.actor_jwt, field)
+
+
+def check_without_gateway(bundle: Bundle, adapter: Adapter) -> Iterator[Diagnostic]:
+    """Report credentials that cannot be sent on a target that has no egress gateway."""
+    for use in (*policy_headers(bundle), *_jwt_headers(bundle, adapter)):
+        message = "this credential requires an egress gateway, which the target does not have"
+        yield _credential_diagnostic(use.origin, message, "use the target `ateapi/v1`, or remove the field")
 
 
 def egress_rules(
@@ -177,12 +234,14 @@ def _egress_rule(
     return {destination.scheme: rule}
 
 
-def _header_replacement(namespace: str, binding: CredentialBinding) -> dict[str, str]:
-    return {
-        "header": binding.header,
-        **({"prefix": binding.prefix} if binding.prefix else {}),
-        "credentialUri": credential_uri(namespace, binding.secret),
-    }
+def _header_replacement(namespace: str, binding: CredentialBinding) -> dict[str, Any]:
+    header, secret = {"header": binding.header}, binding.secret
+    if binding.prefix:
+        header["prefix"] = binding.prefix
+    if isinstance(secret, SecretKeyRef):
+        return {**header, "credentialUri": credential_uri(namespace, secret)}
+    jwt = {"audiences": list(secret.audiences), "expirationSeconds": secret.expiration_seconds}
+    return {**header, "actorJwt": jwt}
 
 
 def _make_binding(key: tuple[str, str], use: SecretHeader, variables: set[str]) -> CredentialBinding:
@@ -210,8 +269,8 @@ def _merge_headers(
     return bound, diagnostics
 
 
-def _header_value(use: SecretHeader) -> tuple[str, str, str]:
-    return use.prefix, use.secret.name, use.secret.key
+def _header_value(use: SecretHeader) -> tuple[str, SecretKeyRef | ActorJwt]:
+    return use.prefix, use.secret
 
 
 def _conflict_error(use: SecretHeader, other: SecretHeader) -> Diagnostic:
@@ -225,6 +284,8 @@ def _conflict_error(use: SecretHeader, other: SecretHeader) -> Diagnostic:
 
 
 def _describe_secret(use: SecretHeader) -> str:
+    if isinstance(use.secret, ActorJwt):
+        return f"an actor token for `{', '.join(use.secret.audiences)}`"
     text = f"key `{use.secret.key}` of Secret `{use.secret.name}`"
     return f"{text} with prefix `{use.prefix.strip()}`" if use.prefix else text
 
@@ -238,7 +299,7 @@ def _check_literals(bound: BoundHeaders, literals: Iterable[LiteralHeader]) -> I
         if use is None:
             continue
         behavior = "forwards the caller's API key" if header is None else f"sets `{header}` to a literal"
-        hint = "remove `apiKeyPassthrough`" if header is None else "remove the value"
+        hint = f"remove `{literal.origin.field[-1]}`" if header is None else "remove the value"
         yield _credential_diagnostic(
             literal.origin,
             f"{describe_object(literal.origin)} {behavior}, but the egress gateway overwrites header"
@@ -325,7 +386,7 @@ def secret_headers(bundle: Bundle, adapter: Adapter, env: Environment) -> Iterat
     The runtime reads each value from an environment variable. A header is skipped if the Harness or another
     agent gives that variable a different value in `env`, the container's final environment.
     """
-    for provider in _bundle_providers(bundle):
+    for provider in bundle.providers:
         variable = _api_key_variable(provider, env)
         if variable is None or not _is_original_reference(variable, provider.env):
             continue
@@ -339,6 +400,7 @@ def secret_headers(bundle: Bundle, adapter: Adapter, env: Environment) -> Iterat
                 continue
             for use in server_uses(server.server):
                 yield _secret_header(use.destination, (name, ""), variable, variable.origin)
+    yield from _jwt_headers(bundle, adapter)
 
 
 def literal_headers(bundle: Bundle, adapter: Adapter, env: Environment) -> Iterator[LiteralHeader]:
@@ -346,7 +408,7 @@ def literal_headers(bundle: Bundle, adapter: Adapter, env: Environment) -> Itera
 
     Each has either a literal value or the caller's API key, forwarded by `apiKeyPassthrough`.
     """
-    for provider in _bundle_providers(bundle):
+    for provider in bundle.providers:
         origins = [use.destination for use in model_uses(provider, adapter)]
         for name, origin in _model_literals(provider, adapter, env):
             yield from (LiteralHeader(destination, name, origin) for destination in origins)
@@ -354,10 +416,6 @@ def literal_headers(bundle: Bundle, adapter: Adapter, env: Environment) -> Itera
         for name, origin in _server_literals(server, adapter, env):
             for use in server_uses(server.server):
                 yield LiteralHeader(use.destination, name, origin)
-
-
-def _bundle_providers(bundle: Bundle) -> Iterator[Provider]:
-    return (member.provider for member in bundle.agent.members())
 
 
 def _bundle_servers(bundle: Bundle) -> Iterator[ResolvedServer]:
@@ -385,8 +443,8 @@ def _model_literals(
     provider: Provider, adapter: Adapter, env: Environment
 ) -> Iterator[tuple[str | None, Provenance]]:
     document, spec = provider.model.document, provider.model.spec
-    if spec.get("apiKeyPassthrough"):
-        yield None, Provenance(document, ("spec", "apiKeyPassthrough"))
+    if field := provider.model.passthrough_field:
+        yield None, Provenance(document, ("spec", field))
     for name in spec.get("defaultHeaders") or {}:
         yield name.lower(), Provenance(document, ("spec", "defaultHeaders", name))
     variable = _api_key_variable(provider, env)
@@ -437,8 +495,8 @@ def is_valid_secret_ref(namespace: str, secret: SecretKeyRef) -> bool:
 
 
 def _check_header(use: SecretHeader, namespace: str) -> Iterator[Diagnostic]:
-    if not is_valid_secret_ref(namespace, use.secret):
-        message = f"`{use.variable}` references an invalid Secret name or key"
+    if isinstance(use.secret, SecretKeyRef) and not is_valid_secret_ref(namespace, use.secret):
+        message = f"`{use.variable or 'secretKeyRef'}` references an invalid Secret name or key"
         yield _credential_diagnostic(use.origin, message, "correct the reference")
     elif not is_header_name(use.header):
         message = f"`{use.header[:64]}` is not a valid HTTP header name (RFC 9110 §5.1)"
@@ -462,7 +520,7 @@ def _check_sources(bundle: Bundle, adapter: Adapter, env: Environment) -> Iterat
                 "remove the entry, or move the Secret to a ModelConfig's `apiKeySecret` or a"
                 " RemoteMCPServer header",
             )
-    for provider in _bundle_providers(bundle):
+    for provider in bundle.providers:
         yield from _check_signing_keys(provider, adapter, env)
         yield from _check_metadata_credentials(provider, env)
 
@@ -490,7 +548,7 @@ def _check_metadata_credentials(provider: Provider, env: Environment) -> Iterato
         name == "Bedrock" and any(variable in env for variable in credential_names)
     ):
         return
-    if provider.model.spec.get("apiKeyPassthrough"):
+    if provider.model.passthrough_field or provider.model.actor_jwt:
         return
     cloud, field, hint = _METADATA_PROVIDERS[name]
     yield _credential_diagnostic(

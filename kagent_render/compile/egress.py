@@ -62,10 +62,17 @@ def egress_uses(bundle: Bundle, adapter: Adapter, policy: Policy | None = None) 
         yield from _url_uses(policy.controller_url, None, None)
         yield from _url_uses(f"http://{policy.controller_grpc}", None, None)
     for member in bundle.agent.members():
-        yield from model_uses(member.provider, adapter)
+        if member.optional_provider is not None:
+            yield from model_uses(member.optional_provider, adapter)
         yield from _tool_uses(member, policy)
         for skill in bundle.fetched_skills(member):
             yield from _skill_uses(skill, policy)
+    for model in bundle.harness_models:
+        yield from model_uses(model.provider, adapter)
+    for egress_policy in bundle.egress_policies:
+        for index, destination in enumerate(egress_policy.destinations):
+            field = Provenance(egress_policy.document, ("spec", "destinations", index, "origin"))
+            yield EgressUse(parse_destination(destination.origin), field, field)
 
 
 def model_uses(provider: Provider, adapter: Adapter) -> Iterator[EgressUse]:
@@ -154,7 +161,7 @@ def config_schemes_problem(policy: Policy) -> str | None:
 
 def _check_hosts(uses: Iterable[EgressUse]) -> Iterator[Diagnostic]:
     for use in uses:
-        problem = host_problem(use.destination.host)
+        problem = host_problem(use.destination.host.removeprefix("*."))
         if problem is not None and use.host_field is not None:
             hint = "use a DNS name, such as a Service's full name, or `localhost` for a local test"
             yield _egress_error(use.host_field, problem, hint)

@@ -28,7 +28,7 @@ def check_placeholders(agent: AgentConfiguration, output: AdapterOutput) -> Iter
     text also catches a placeholder that a prompt template builds from pieces.
     """
     found = sum(str(document.value).count(_MARKER) for document in output.documents)
-    if found > (_count_secret_headers(agent) if output.name == python.NAME else 0):
+    if found > (_count_secret_headers(agent) if output.name in (python.NAME, "byo") else 0):
         source = next(_find_sources(agent), agent.provenance)
         yield source.document.diagnostic(
             Reason.CAPABILITY_UNSUPPORTED,
@@ -48,8 +48,9 @@ def _find_sources(agent: AgentConfiguration) -> Iterator[Provenance]:
     for member in agent.members():
         yield from (source for text, source in agent_strings(member) if _MARKER in text)
         servers = (tool.server.server for tool in member.tools if isinstance(tool, McpTool))
-        for manifest in (member.template, member.provider.model, *servers):
-            for field in _find_fields(manifest.document.value.get("spec"), ("spec",)):
+        models = [member.provider.model] if member.optional_provider else []
+        for manifest in (member.template, *models, *servers):
+            for field in _find_fields(manifest.spec, ("spec",)):
                 yield Provenance(manifest.document, field)
 
 

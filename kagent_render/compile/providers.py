@@ -13,11 +13,12 @@ from kagent_render.compile.origins import url_origin
 from kagent_render.diagnostics.model import Diagnostic, FieldPath, Severity
 from kagent_render.diagnostics.reasons import Reason
 
-_OPTIONAL_BLOCKS = frozenset({"OpenAI", "Anthropic", "Gemini"})
+_OPTIONAL_BLOCKS = frozenset({"OpenAI", "Anthropic", "Gemini", "Mistral"})
 _DEFAULT_ENDPOINTS: Mapping[str, str] = {
     "OpenAI": "https://api.openai.com",
     "Anthropic": "https://api.anthropic.com",
     "Gemini": "https://generativelanguage.googleapis.com",
+    "Mistral": "https://api.mistral.ai",
 }
 _API_KEYS: Mapping[str, str] = {
     "OpenAI": "OPENAI_API_KEY",
@@ -25,6 +26,7 @@ _API_KEYS: Mapping[str, str] = {
     "AzureOpenAI": "AZURE_OPENAI_API_KEY",
     "Gemini": "GOOGLE_API_KEY",
     "Foundry": "FOUNDRY_API_KEY",
+    "Mistral": "MISTRAL_API_KEY",
 }
 _BEARER = "AWS_BEARER_TOKEN_BEDROCK"
 _SIGV4 = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY")
@@ -55,10 +57,16 @@ _CONNECTION_FIELDS: Mapping[str, frozenset[str]] = {
     "Bedrock": frozenset({"region"}),
     "SAPAICore": frozenset({"baseUrl", "resourceGroup", "authUrl"}),
     "Foundry": frozenset({"endpoint", "endpointFrom", "deployment", "apiVersion"}),
+    "Mistral": frozenset({"baseUrl"}),
 }
 """Provider fields that configure the connection and do not count as model options."""
 
-_OPTION_DEFAULTS: Mapping[tuple[str, str], str] = {("Bedrock", "cacheTTL"): "5m"}
+OPTION_DEFAULTS: Mapping[tuple[str, str], str] = {
+    ("Bedrock", "cacheTTL"): "5m",
+    ("Anthropic", "cacheTTL"): "5m",
+    ("AzureOpenAI", "apiFormat"): "chatCompletions",
+    ("Foundry", "apiFormat"): "OpenAI",
+}
 """CRD defaults, which are treated as unset."""
 
 _UNSET: tuple[object, ...] = (None, "", 0, False, {}, [])
@@ -219,7 +227,7 @@ def _check_credentials(model: ModelConfig) -> list[Diagnostic]:
                 sensitive=True,
             )
         )
-    if model.provider == "Gemini" and not spec.get("apiKeySecret"):
+    if model.provider == "Gemini" and not (spec.get("apiKeySecret") or model.actor_jwt):
         diagnostics.append(
             document.diagnostic(
                 Reason.CREDENTIAL_UNSUPPORTED,
@@ -244,7 +252,7 @@ def _endpoint_url(model: ModelConfig) -> str | None:
     """Return the endpoint URL, or None if it comes from a ConfigMap."""
     block = provider_block(model)
     match model.provider:
-        case "OpenAI" | "Anthropic" | "Gemini":
+        case "OpenAI" | "Anthropic" | "Gemini" | "Mistral":
             return block.get("baseUrl") or _DEFAULT_ENDPOINTS[model.provider]
         case "AzureOpenAI":
             return str(block["azureEndpoint"])
@@ -274,10 +282,8 @@ def _setting_variables(model: ModelConfig, endpoint: str | None) -> list[EnvVar]
         case "OpenAI" if block.get("organization"):
             return [variable("OPENAI_ORGANIZATION", block["organization"], "organization")]
         case "AzureOpenAI":
-            return [
-                variable("OPENAI_API_VERSION", block["apiVersion"], "apiVersion"),
-                variable("AZURE_OPENAI_ENDPOINT", block["azureEndpoint"], "azureEndpoint"),
-            ]
+            fields = {"OPENAI_API_VERSION": "apiVersion", "AZURE_OPENAI_ENDPOINT": "azureEndpoint"}
+            return [variable(env, block[field], field) for env, field in fields.items() if field in block]
         case "Ollama":
             return [variable("OLLAMA_API_BASE", endpoint, "host")]
         case "GeminiVertexAI" | "AnthropicVertexAI":
@@ -324,12 +330,12 @@ def _credential_variables(
             provider_block(model)["region"],
             Provenance(model.document, ("spec", "bedrock", "region")),
         )
-        if not name or model.spec.get("apiKeyPassthrough"):
+        if not name or model.passthrough_field:
             return [region], None, []
         keys, warnings = _bedrock_keys(model, secret(name))
         known = (name, keys) if not warnings else None
         return [region, *(reference(key, key) for key in keys)], known, warnings
-    if not name or model.spec.get("apiKeyPassthrough"):
+    if not name or model.passthrough_field:
         return [], None, []
     if model.provider == "SAPAICore":
         return (
@@ -378,7 +384,7 @@ def model_options(provider: Provider) -> Iterator[tuple[str, FieldPath]]:
         if (
             name not in connection_fields
             and value not in _UNSET
-            and value != _OPTION_DEFAULTS.get((model.provider, name))
+            and value != OPTION_DEFAULTS.get((model.provider, name))
         ):
             yield f"{model.provider}.{name}", ("spec", block, name)
     for name, field in _common_options(model.spec):

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Container, Iterable, Iterator, Mapping
 
-from kagent_render.api.hub import McpProtocol
+from kagent_render.api.hub import Harness, McpProtocol, McpServer, ModelConfig
 from kagent_render.compile.adapters.base import Adapter
 from kagent_render.compile.bundle import (
     AgentConfiguration,
@@ -22,6 +22,9 @@ from kagent_render.diagnostics.reasons import Reason
 
 _TRANSPORTS = {McpProtocol.STREAMABLE_HTTP: "streamable-http", McpProtocol.SSE: "sse"}
 
+_ALL_TOOLS = "*"
+
+_USE_CONTROLLER = "run the agent with kagent's controller and the target `kagent/v1`"
 _USE_OTHER_HARNESS = "attach the template to another Harness"
 _USE_DEDICATED = "set `isolation: Dedicated` on the agent's binding"
 _HINTS: Mapping[str, str] = {
@@ -39,20 +42,30 @@ _HINTS: Mapping[str, str] = {
     "mcpTransports": f"bind a server with a supported transport, or {_USE_OTHER_HARNESS}",
     "mcpCredentials": f"bind a server that needs no Secret, or {_USE_OTHER_HARNESS}",
     "modelProviders": f"use a different model provider, or {_USE_OTHER_HARNESS}",
+    "outputSchema": "use a `kagent` Harness, or remove the schema",
+    "memory": f"remove `memory`, or {_USE_CONTROLLER}",
+    "compaction": f"remove `compaction`, or {_USE_CONTROLLER}",
+    "tokenPassthrough": f"use a credential from a Secret, or {_USE_CONTROLLER}",
+    "actorJwt": f"use a credential from a Secret, or {_USE_CONTROLLER}",
     "modelOptions": f"remove the option, or {_USE_OTHER_HARNESS}",
 }
 
 
-def derive_requirements(agent: AgentConfiguration) -> tuple[Requirement, ...]:
+def derive_requirements(agent: AgentConfiguration, harness: Harness) -> tuple[Requirement, ...]:
     """List the runtime features that a boundary needs, sorted by name.
 
     A feature appears once for each manifest field that needs it.
     """
-    distinct = {(str(need), need.provenance): need for need in _boundary_requirements(agent)}
+    distinct = {(str(need), need.provenance): need for need in _boundary_requirements(agent, harness)}
     return tuple(sorted(distinct.values(), key=str))
 
 
-def _boundary_requirements(agent: AgentConfiguration) -> Iterator[Requirement]:
+def _boundary_requirements(agent: AgentConfiguration, harness: Harness) -> Iterator[Requirement]:
+    for name, settings in (("memory", harness.memory), ("compaction", harness.compaction)):
+        if settings is not None:
+            yield Requirement(name, Provenance(harness.document, ("spec", "kagent", name)))
+    if agent.output_schema is not None:
+        yield Requirement("outputSchema", agent.output_schema.provenance)
     yield Requirement("inputModalities", agent.provenance, member="text")
     yield Requirement("outputModalities", agent.provenance, member="text")
     for child in agent.children:
@@ -79,10 +92,27 @@ def _agent_requirements(member: AgentConfiguration) -> Iterator[Requirement]:
                 tool.provenance,
                 detail=f"{_describe_server(tool)} has a header from a Secret",
             )
+        if isinstance(tool, McpTool):
+            yield from _identity_requirements(tool.server.server)
+            if tool.require_approval:
+                binding = tool.provenance
+                yield Requirement(
+                    "approvals", Provenance(binding.document, (*binding.field, "requireApproval"))
+                )
+    if member.optional_provider is None:
+        return
+    yield from _identity_requirements(member.provider.model)
     yield Requirement("modelProviders", member.model_choice, member=member.provider.model.provider)
     for option, field in model_options(member.provider):
         provenance = Provenance(member.provider.model.document, field)
         yield Requirement("modelOptions", provenance, member=option)
+
+
+def _identity_requirements(remote: ModelConfig | McpServer) -> Iterator[Requirement]:
+    """Yield the features needed to call a model or MCP server as the user or as the actor."""
+    for name in ("tokenPassthrough", "actorJwt"):
+        if remote.spec.get(name):
+            yield Requirement(name, Provenance(remote.document, ("spec", name)))
 
 
 def _child_requirements(child: AgentConfiguration, parent: AgentConfiguration) -> Iterator[Requirement]:
@@ -101,7 +131,7 @@ def _child_requirements(child: AgentConfiguration, parent: AgentConfiguration) -
     ]:
         detail = f"only the parent may call {' and '.join(dedicated)}"
         yield Requirement("privateDedicatedTools", child.provenance, detail=detail)
-    if child.provider.model.ref != parent.provider.model.ref:
+    if parent.optional_provider and child.template.model_config not in (None, parent.template.model_config):
         detail = f"the parent uses ModelConfig `{parent.provider.model.name}`"
         yield Requirement("childModels", child.model_choice, detail=detail)
 
@@ -114,16 +144,16 @@ def _selected_tools(agent: AgentConfiguration) -> dict[tuple[object, str], McpTo
         for selected in (
             [(tool.path, "")]
             if isinstance(tool, DedicatedTool)
-            else [(tool.server.server.ref, name) for name in tool.tools]
+            else [(tool.server.server.ref, name) for name in tool.tools or (_ALL_TOOLS,)]
         )
     }
 
 
 def _missing_tools(
-    selected: dict[tuple[object, str], McpTool | DedicatedTool], other: Iterable[tuple[object, str]]
+    selected: dict[tuple[object, str], McpTool | DedicatedTool], other: Container[tuple[object, str]]
 ) -> list[tuple[McpTool | DedicatedTool, list[str]]]:
     """Return the tool names in `selected` but not in `other`, grouped by binding."""
-    missing = selected.keys() - set(other)
+    missing = {key for key in selected if key not in other and (key[0], _ALL_TOOLS) not in other}
     found: defaultdict[Provenance, list[str]] = defaultdict(list)
     for server_and_name, tool in selected.items():
         if server_and_name in missing:

@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, replace
+from typing import Any
 
 from kagent_render.api.hub import (
+    Agent,
     AgentTemplate,
     ConfigMap,
     ConfigMapKeyRef,
+    EgressPolicy,
+    Harness,
     Inventory,
     ManifestObject,
     McpBinding,
@@ -16,8 +20,10 @@ from kagent_render.api.hub import (
     ModelConfig,
     Secret,
 )
-from kagent_render.compile.bundle import ResolvedSkill
+from kagent_render.compile.bundle import HarnessModel, OutputSchema, ResolvedSkill
+from kagent_render.compile.env import Provenance
 from kagent_render.compile.mcp import ResolvedServer, resolve_server
+from kagent_render.compile.output_schema import read_output_schema
 from kagent_render.compile.prompts import Prompt, compose_prompt
 from kagent_render.compile.providers import Provider, resolve_provider
 from kagent_render.compile.skills import Packages, PinnedArtifact, pin_artifacts
@@ -40,15 +46,21 @@ class UsedInput:
 
 @dataclass(frozen=True, slots=True)
 class ResolvedTemplate:
-    """A template with all references resolved. `servers` is keyed by index in `spec.tools`."""
+    """A template with all references resolved. `servers` is keyed by index in `spec.tools`.
+
+    `harness_models` and `egress_policies` are set only for the root of a pair, by `resolve_root`.
+    """
 
     template: AgentTemplate
     prompt: Prompt
-    provider: Provider
+    provider: Provider | None
     servers: Mapping[int, ResolvedServer]
     skills: tuple[ResolvedSkill, ...]
     artifacts: tuple[PinnedArtifact, ...]
     inputs: tuple[UsedInput, ...]
+    output_schema: OutputSchema | None = None
+    harness_models: tuple[HarnessModel, ...] = ()
+    egress_policies: tuple[EgressPolicy, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,13 +86,15 @@ def resolve_template(
     `digests` contains the spec digest of each model and server. `packages` contains the fetched artifacts.
     """
     resolver = _Resolver(template, inventory, digests)
-    provider = resolver.provider()
+    model_field = Provenance(template.document, ("spec", "modelConfig", "name"))
+    provider = resolver.provider(template.model_config, model_field) if template.model_config else None
+    output_schema = resolver.output_schema()
     prompt = resolver.prompt()
     servers = resolver.servers()
     content, diagnostics = pin_artifacts(template, packages)
     found = (*resolver.diagnostics, *diagnostics)
     failed = resolver.blocked or any(diagnostic.is_error for diagnostic in found)
-    if failed or provider is None or prompt is None:
+    if failed or (template.model_config and provider is None) or prompt is None:
         return Resolution(None, found, resolver.blocked)
     resolved = ResolvedTemplate(
         template,
@@ -90,8 +104,31 @@ def resolve_template(
         content.skills,
         content.artifacts,
         tuple(resolver.inputs.values()),
+        output_schema,
     )
     return Resolution(resolved, found, blocked=False)
+
+
+def resolve_root(
+    resolution: Resolution,
+    template: AgentTemplate,
+    agent: Agent,
+    inventory: Inventory,
+    digests: Mapping[ObjectRef, str],
+) -> Resolution:
+    """Add an Agent's EgressPolicies and its Harness's models to the resolution of its root template."""
+    resolver = _Resolver(template, inventory, digests)
+    harness = inventory.harnesses.get((agent.namespace, agent.harness))
+    models = tuple(resolver.harness_models(harness)) if harness else ()
+    policies = tuple(resolver.egress_policies(agent))
+    resolved, diagnostics = resolution.resolved, (*resolution.diagnostics, *resolver.diagnostics)
+    if resolved is None or resolver.blocked or any(diagnostic.is_error for diagnostic in diagnostics):
+        return Resolution(None, diagnostics, resolution.blocked or resolver.blocked)
+    if not resolver.inputs:
+        return resolution
+    inputs = tuple(dict.fromkeys((*resolved.inputs, *resolver.inputs.values())))
+    resolved = replace(resolved, inputs=inputs, harness_models=models, egress_policies=policies)
+    return Resolution(resolved, diagnostics, blocked=False)
 
 
 class _Resolver:
@@ -107,12 +144,51 @@ class _Resolver:
         self._inventory = inventory
         self._digests = digests
 
-    def provider(self) -> Provider | None:
-        name = self._template.model_config
+    def harness_models(self, harness: Harness) -> Iterator[HarnessModel]:
+        for settings, path in (
+            (harness.memory, ("memory",)),
+            (harness.compaction, ("compaction", "summarizer")),
+        ):
+            if settings is not None and settings.model_config is not None:
+                field = Provenance(harness.document, ("spec", "kagent", *path, "modelConfigRef", "name"))
+                if provider := self.provider(settings.model_config, field):
+                    yield HarnessModel(path[0], provider, field)
+
+    def egress_policies(self, agent: Agent) -> Iterator[EgressPolicy]:
+        policies = self._inventory.egress_policies
+        for index, name in enumerate(agent.egress_policies):
+            if policy := policies.get((agent.namespace, name)):
+                self._record_object(policy)
+                yield policy
+            else:
+                field = Provenance(agent.document, ("spec", "egressPolicyRefs", index, "name"))
+                self._report_missing(Reason.EGRESS_POLICY_NOT_FOUND, "EgressPolicy", name, field, policies)
+
+    def output_schema(self) -> OutputSchema | None:
+        template, declared = self._template, self._template.output_schema
+        if declared is None:
+            return None
+        source: Mapping[str, Any] | str | Diagnostic
+        if isinstance(declared, ConfigMapKeyRef):
+            field = Provenance(template.document, ("spec", "outputSchemaFrom"))
+            source = self._config_map_value(declared, template, field.field)
+        else:
+            field, source = Provenance(template.document, ("spec", "outputSchema")), declared
+        if self.blocked:
+            return None
+        strict = template.output_schema_strict
+        result = (
+            source if isinstance(source, Diagnostic) else read_output_schema(source, field, strict=strict)
+        )
+        if isinstance(result, Diagnostic):
+            self.diagnostics.append(result)
+            return None
+        return result
+
+    def provider(self, name: str, field: Provenance) -> Provider | None:
         models = self._inventory.model_configs
         model = models.get((self._template.namespace, name))
         if model is None:
-            field: FieldPath = ("spec", "modelConfig", "name")
             self._report_missing(Reason.MODEL_CONFIG_NOT_FOUND, "ModelConfig", name, field, models)
             return None
         self._record_object(model)
@@ -150,7 +226,7 @@ class _Resolver:
         namespace, kind, name = self._template.namespace, binding.server_kind, binding.server_name
         server = self._inventory.mcp_servers.get((kind, namespace, name))
         if server is None:
-            field: FieldPath = ("spec", "tools", index, "mcp", "server", "name")
+            field = Provenance(self._template.document, ("spec", "tools", index, "mcp", "server", "name"))
             known = ((n, other) for k, n, other in self._inventory.mcp_servers if k == kind)
             self._report_missing(Reason.MCP_SERVER_NOT_FOUND, kind, name, field, known)
             return None
@@ -222,7 +298,7 @@ class _Resolver:
         reason: Reason,
         kind: str,
         name: str,
-        field: FieldPath,
+        field: Provenance,
         known: Iterable[tuple[str, str]],
     ) -> None:
         namespace = self._template.namespace

@@ -48,7 +48,10 @@ class ObjectRef:
 
 @dataclass(frozen=True, slots=True, order=True)
 class PairRef:
-    """The names that identify a pair: a Harness and a root AgentTemplate in one namespace."""
+    """The names that identify a pair: a Harness and a root AgentTemplate in one namespace.
+
+    For a kagent 1.0 Agent, `template` is the name of the Agent.
+    """
 
     namespace: str
     harness: str

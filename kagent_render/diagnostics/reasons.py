@@ -78,11 +78,13 @@ class Reason(StrEnum):
     DUPLICATE_BINDING_NAME = "DuplicateBindingName", Condition.RESOLVED_REFS
     MODEL_CONFIG_NOT_FOUND = "ModelConfigNotFound", Condition.RESOLVED_REFS
     MCP_SERVER_NOT_FOUND = "MCPServerNotFound", Condition.RESOLVED_REFS
+    EGRESS_POLICY_NOT_FOUND = "EgressPolicyNotFound", Condition.RESOLVED_REFS
     CONFIG_MAP_NOT_FOUND = "ConfigMapNotFound", Condition.RESOLVED_REFS
     CONFIG_MAP_KEY_NOT_FOUND = "ConfigMapKeyNotFound", Condition.RESOLVED_REFS
     DUPLICATE_PROMPT_SOURCE = "DuplicatePromptSource", Condition.RESOLVED_REFS
     PROMPT_TEMPLATE_INVALID = "PromptTemplateInvalid", Condition.RESOLVED_REFS
     PROMPT_RENDER_FAILED = "PromptRenderFailed", Condition.RESOLVED_REFS
+    OUTPUT_SCHEMA_INVALID = "OutputSchemaInvalid", Condition.RESOLVED_REFS
     ARTIFACT_FETCH_FAILED = "ArtifactFetchFailed", Condition.RESOLVED_REFS
     ARTIFACT_NOT_FOUND = "ArtifactNotFound", Condition.RESOLVED_REFS
     ARTIFACT_DIGEST_MISMATCH = "ArtifactDigestMismatch", Condition.RESOLVED_REFS

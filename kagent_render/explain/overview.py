@@ -244,7 +244,7 @@ def _pair_view(outcome: PairOutcome, preparation: Preparation) -> PairView:
                 node.parent,
                 node.boundary,
                 node.template.document.path,
-                template_dependencies(node.template, preparation.inventory, resolved.get(node.template.name)),
+                template_dependencies(node.template, preparation.inventory, resolved.get(node.template.key)),
             )
             for node in nodes
         ),

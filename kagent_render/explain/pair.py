@@ -382,7 +382,7 @@ class _BoundaryExplainer:
         inline = not isinstance(template.system_prompt, ConfigMapKeyRef)
         field: FieldPath = ("spec", "systemPrompt" if inline else "systemPromptFrom")
         sources = [Provenance(template.document, field)]
-        prompt = self._compiled.resolved[template.name].prompt
+        prompt = self._compiled.resolved[template.key].prompt
         for name, key in prompt.used:
             config_map = self._inventory.config_maps[template.namespace, name]
             sources.append(Provenance(config_map.document, ("data", key)))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Any, Protocol
@@ -56,6 +56,10 @@ class Document:
             _string_or_none(metadata.get("name")),
         )
 
+    def source_field(self, field: FieldPath) -> FieldPath:
+        """Return the path of `field` as it is written in the manifest. See `TranslatedDocument`."""
+        return field
+
     def position(self, field: FieldPath) -> SourcePosition:
         """Return the position of `field`, or of its nearest ancestor if it is missing."""
         line, column = self.locator.locate(self.prefix + field)
@@ -88,7 +92,7 @@ class Document:
             severity=severity,
             hint=hint,
             object=self.ref,
-            field=format_field(field) or None,
+            field=format_field(self.source_field(field)) or None,
             source=self.position(field),
             sensitive=sensitive,
         )
@@ -132,6 +136,43 @@ def mark_sensitive(document: Document, literals: Iterable[FieldPath]) -> Sensiti
         return document
     return SensitiveDocument(
         document.path, document.value, document.locator, document.prefix, tuple(literals)
+    )
+
+
+@dataclass(frozen=True, eq=False, kw_only=True)
+class TranslatedDocument(Document):
+    """A view of the manifest `original` that accepts the field paths of another API version.
+
+    `translate` converts such a path to the one in the manifest, so diagnostics show what the user wrote.
+    """
+
+    original: Document
+    translate: Callable[[FieldPath], FieldPath]
+
+    def source_field(self, field: FieldPath) -> FieldPath:
+        """Return the path of `field` as it is written in the manifest."""
+        return self.translate(field)
+
+    def position(self, field: FieldPath) -> SourcePosition:
+        """Return the position of `field`, or of its nearest ancestor if it is missing."""
+        return self.original.position(self.translate(field))
+
+    def text_position(self, field: FieldPath, line: int, column: int) -> SourcePosition:
+        """Convert a 1-based position within a string field to a position in the file."""
+        return self.original.text_position(self.translate(field), line, column)
+
+
+def translate_fields(document: Document, translate: Callable[[FieldPath], FieldPath]) -> TranslatedDocument:
+    """Return a view of `document` that passes field paths through `translate`, unless it is one already."""
+    if isinstance(document, TranslatedDocument):
+        return document
+    return TranslatedDocument(
+        document.path,
+        document.value,
+        document.locator,
+        document.prefix,
+        original=document,
+        translate=translate,
     )
 
 

@@ -1,7 +1,7 @@
 """Find the pairs of Harness and root AgentTemplate, and validate the agent tree of each pair.
 
 A v1alpha2 pair needs both sides to agree: the template includes the Harness, and the Harness selector matches
-the template. In v1alpha3 the selector alone decides.
+the template. In v1alpha3 the selector alone decides. In kagent 1.0, each Agent object is one pair.
 """
 
 from __future__ import annotations
@@ -12,8 +12,16 @@ from dataclasses import dataclass
 from itertools import chain, islice
 from typing import Final
 
-from kagent_render.api.hub import AgentTemplate, Harness, Inventory, LabelRequirement, LabelSelector
-from kagent_render.diagnostics.model import Diagnostic, PairRef, deduplicate
+from kagent_render.api.hub import (
+    KAGENT_V1,
+    Agent,
+    AgentTemplate,
+    Harness,
+    Inventory,
+    LabelRequirement,
+    LabelSelector,
+)
+from kagent_render.diagnostics.model import Diagnostic, FieldPath, PairRef, deduplicate
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import suggest_sorted_name
 from kagent_render.graph.boundaries import Boundary, check_binding_names, check_shared_depth, split_boundaries
@@ -31,10 +39,11 @@ class Candidate:
     """A pair that the manifests declare, before it is validated.
 
     Attributes:
-        template: None if the template is invalid.
+        template: None if the template is missing or invalid.
         harness: None if the Harness is missing or invalid.
         include: The pair's index in `spec.harnesses.include`, or None in v1alpha3.
-        blocked: Whether either manifest is invalid.
+        blocked: Whether one of these manifests is invalid.
+        agent: The kagent 1.0 Agent that declares the pair, if there is one and it is valid.
     """
 
     pair: PairRef
@@ -42,13 +51,14 @@ class Candidate:
     harness: Harness | None
     include: int | None = None
     blocked: bool = False
+    agent: Agent | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class BrokenTemplate:
-    """The fields of an invalid AgentTemplate that are needed to find its pairs.
+    """The fields of an invalid AgentTemplate or Agent that are needed to find its pairs.
 
-    `includes` lists the Harnesses that the template names. It is None in v1alpha3, where Harnesses select
+    `includes` lists the Harnesses that the object names. It is None in v1alpha3, where Harnesses select
     templates by `labels` alone.
     """
 
@@ -107,12 +117,16 @@ def resolve_pairs(
 
 def resolve_pair(candidate: Candidate, namespace: Namespace) -> PairGraph:
     """Build a pair's agent tree and collect its structural errors, such as cycles."""
+    agent = candidate.agent
+    agent_errors = (
+        tuple(error.with_pair(candidate.pair) for error in _check_agent(agent, namespace)) if agent else ()
+    )
     if candidate.template is None:
-        return PairGraph(candidate, None, (), (), blocked=True)
-    expansion = build_tree(candidate.template, namespace)
+        return PairGraph(candidate, None, (), agent_errors, candidate.blocked)
+    expansion = build_tree(candidate.template, namespace, agent)
     boundaries = split_boundaries(expansion.tree)
     diagnostics = chain(
-        check_acceptance(candidate, expansion.tree, namespace),
+        agent_errors if agent else check_acceptance(candidate, expansion.tree, namespace),
         expansion.diagnostics,
         check_shared_depth(expansion.tree),
         (error for boundary in boundaries for error in check_binding_names(boundary)),
@@ -137,7 +151,8 @@ def find_candidates(
     """List the declared pairs in sorted order, even if their Harness or template is invalid.
 
     A template that sets `spec.harnesses.include` forms a pair with each Harness in that list. Any other
-    template forms a pair with each Harness in its namespace whose selector matches.
+    template forms a pair with each Harness in its namespace whose selector matches. kagent 1.0 templates form
+    pairs only through Agents.
     """
     invalid_templates: defaultdict[str, list[BrokenTemplate]] = defaultdict(list)
     for template in broken:
@@ -153,7 +168,56 @@ def find_candidates(
             name, namespace, invalid_templates[name], invalid_harnesses[name]
         ):
             candidates.setdefault(candidate.pair, candidate)
+    for agent in inventory.agents.values():
+        candidate = _find_agent_candidate(agent, namespaces.get(agent.namespace, Namespace()))
+        # If a `kagent.dev` template declares a pair of the same name, either it or the Agent uses a Harness
+        # of the wrong API version. Keep that candidate, so that its error is reported.
+        if candidate.pair not in candidates or not (candidate.harness and candidate.harness.is_v1):
+            candidates[candidate.pair] = candidate
     return [candidates[pair] for pair in sorted(candidates)]
+
+
+def _find_agent_candidate(agent: Agent, namespace: Namespace) -> Candidate:
+    source = agent.template
+    blocked = agent.harness in namespace.broken_harnesses
+    if isinstance(source, str):
+        template, blocked = namespace.templates.get(source), blocked or source in namespace.broken_templates
+    else:
+        template = source
+    pair = PairRef(agent.namespace, agent.harness, agent.name)
+    return Candidate(pair, template, namespace.harnesses.get(agent.harness), blocked=blocked, agent=agent)
+
+
+def _check_agent(agent: Agent, namespace: Namespace) -> Iterator[Diagnostic]:
+    """Check that an Agent's Harness and AgentTemplate exist, and that the Harness accepts Agents."""
+    harness, template = namespace.harnesses.get(agent.harness), agent.template
+    field: FieldPath = ("spec", "harnessRef", "name")
+    if harness is None and agent.harness not in namespace.broken_harnesses:
+        yield _reference_not_found(agent, field, "Harness", agent.harness, namespace.harness_names)
+    elif harness is not None and not harness.is_v1:
+        yield agent.document.diagnostic(
+            Reason.NOT_ADMITTED,
+            field,
+            f"{harness.title} uses `{harness.ref.api_version}`, so an Agent cannot run on it",
+            hint=f"use a Harness with `apiVersion: {KAGENT_V1}`",
+        )
+    if isinstance(template, str) and not (
+        template in namespace.templates or template in namespace.broken_templates
+    ):
+        field = ("spec", "template", "ref", "name")
+        yield _reference_not_found(agent, field, "AgentTemplate", template, namespace.template_names)
+
+
+def _reference_not_found(
+    agent: Agent, field: FieldPath, kind: str, name: str, known: tuple[str, ...]
+) -> Diagnostic:
+    suggestion = suggest_sorted_name(name, known)
+    return agent.document.diagnostic(
+        Reason.HARNESS_NOT_FOUND if kind == "Harness" else Reason.TEMPLATE_NOT_FOUND,
+        field,
+        f"no {kind} `{name}` in namespace `{agent.namespace}`",
+        hint=f"did you mean `{suggestion}`?" if suggestion else f"commit the manifest of {kind} `{name}`",
+    )
 
 
 def _find_in_namespace(
@@ -161,6 +225,8 @@ def _find_in_namespace(
 ) -> Iterator[Candidate]:
     admission = _SelectorIndex((*namespace.harnesses.values(), *broken_harnesses))
     for template in namespace.templates.values():
+        if template.is_v1:
+            continue
         invalid = template.name in namespace.broken_templates
         for include, harness in _select_harnesses(template.harnesses, template.labels, admission):
             yield Candidate(
@@ -232,7 +298,7 @@ def check_acceptance(candidate: Candidate, tree: AgentTree, namespace: Namespace
 
 
 def _first_node_per_template(tree: AgentTree) -> list[AgentNode]:
-    return list({node.template.name: node for node in reversed(tree.nodes)}.values())[::-1]
+    return list({node.template.key: node for node in reversed(tree.nodes)}.values())[::-1]
 
 
 def _harness_not_found(candidate: Candidate, template: AgentTemplate, namespace: Namespace) -> Diagnostic:
@@ -243,7 +309,7 @@ def _harness_not_found(candidate: Candidate, template: AgentTemplate, namespace:
     return template.document.diagnostic(
         Reason.HARNESS_NOT_FOUND,
         ("spec", "harnesses", "include", candidate.include or 0, "name"),
-        f"AgentTemplate `{template.name}` includes Harness `{pair.harness}`, which does not exist in "
+        f"{template.title} includes Harness `{pair.harness}`, which does not exist in "
         f"namespace `{pair.namespace}`",
         hint=f"did you mean `{suggestion}`?" if suggestion else create,
     )
@@ -254,12 +320,19 @@ def _not_included(node: AgentNode, harness: str) -> Diagnostic:
         Reason.NOT_INCLUDED,
         ("spec", "harnesses", "include"),
         f"{_describe_node(node)} does not include Harness `{harness}`, which its root agent uses",
-        hint=f"add `{harness}` to `spec.harnesses.include` of AgentTemplate `{node.template.name}`",
+        hint=f"add `{harness}` to `spec.harnesses.include` of {node.template.title}",
     )
 
 
 def _check_admission(node: AgentNode, harness: Harness) -> Iterator[Diagnostic]:
     labels = node.template.labels
+    if harness.is_v1:
+        yield _not_admitted(
+            node,
+            f"{harness.title} uses `{KAGENT_V1}`, so it runs {_describe_node(node)} only through an Agent",
+            "replace the entry in `spec.harnesses.include` with an Agent that refers to both",
+        )
+        return
     if harness.admission is None:
         yield _not_admitted(
             node,
@@ -275,7 +348,7 @@ def _check_admission(node: AgentNode, harness: Harness) -> Iterator[Diagnostic]:
         yield _not_admitted(
             node,
             f"Harness `{harness.name}` does not admit {_describe_node(node)}: {mismatches}",
-            f"{fixes} in `metadata.labels` of AgentTemplate `{node.template.name}`",
+            f"{fixes} in `metadata.labels` of {node.template.title}",
         )
 
 
@@ -285,7 +358,7 @@ def _not_admitted(node: AgentNode, message: str, hint: str) -> Diagnostic:
 
 def _describe_node(node: AgentNode) -> str:
     bound = f" (bound as `{node.path}`)" if node.path else ""
-    return f"AgentTemplate `{node.template.name}`{bound}"
+    return f"{node.template.title}{bound}"
 
 
 def _describe_mismatch(rule: LabelRequirement, labels: Mapping[str, str]) -> str:

@@ -56,7 +56,7 @@ def check_shared_depth(tree: AgentTree) -> Iterator[Diagnostic]:
     shared: dict[str, AgentNode] = {}
     for node in tree.nodes:
         if node.isolation is Isolation.SHARED:
-            shared.setdefault(node.template.name, node)
+            shared.setdefault(node.template.key, node)
     for node in shared.values():
         for tool, binding in agent_bindings(node.template):
             if binding.isolation is Isolation.SHARED:
@@ -81,12 +81,15 @@ def _walk_boundary(node: AgentNode) -> Iterator[AgentNode]:
 
 
 def _shared_depth_error(node: AgentNode, tool: int, name: str) -> Diagnostic:
+    hint = f"set `isolation: Dedicated` on binding `{name}` or on binding `{node.path}`"
+    if node.template.is_v1:
+        hint = f"move the sub-agent `{name}` to the root agent's template"
     return node.template.document.diagnostic(
         Reason.SHARED_DEPTH_EXCEEDED,
         ("spec", "tools", tool, "agent"),
-        f"Shared binding `{name}` of AgentTemplate `{node.template.name}` "
+        f"Shared binding `{name}` of {node.template.title} "
         f"cannot be nested inside Shared binding `{node.path}`",
-        hint=f"set `isolation: Dedicated` on binding `{name}` or on binding `{node.path}`",
+        hint=hint,
     )
 
 
@@ -103,7 +106,7 @@ def check_binding_names(boundary: Boundary) -> Iterator[Diagnostic]:
 
     Runtimes use binding names as tool names, so Shared and Dedicated bindings must not collide.
     """
-    for template in {node.template.name: node.template for node in boundary.nodes}.values():
+    for template in {node.template.key: node.template for node in boundary.nodes}.values():
         for tool, binding in agent_bindings(template):
             if problem := _find_name_problem(binding.name):
                 yield _invalid_name_error(template, tool, *problem)
@@ -115,7 +118,7 @@ def _check_unique(boundary: Boundary) -> Iterator[Diagnostic]:
     reported: set[tuple[str, int]] = set()
     for node in boundary.nodes:
         for tool, binding in agent_bindings(node.template):
-            name, key = fold_name(binding.name), (node.template.name, tool)
+            name, key = fold_name(binding.name), (node.template.key, tool)
             if name not in first:
                 first[name] = node, tool, binding
             elif key not in reported:
@@ -150,8 +153,8 @@ def _duplicate_name_error(
 ) -> Diagnostic:
     node, tool, binding = second
     template, other = node.template, first[0].child_path(first[2])
-    hint = f"rename binding `{binding.name}` of AgentTemplate `{template.name}`"
-    if (first[0].template.name, first[1]) == (template.name, tool):
+    hint = f"rename binding `{binding.name}` of {template.title}"
+    if (first[0].template.key, first[1]) == (template.key, tool):
         # The same template is bound twice, so renaming its binding would not help.
         hint = f"set `isolation: Dedicated` on binding `{node.path}`"
     return template.document.diagnostic(

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Final, TypeVar
 
-from kagent_render.api.hub import AgentBinding, AgentTemplate, Harness, Inventory, Isolation
+from kagent_render.api.hub import Agent, AgentBinding, AgentTemplate, Harness, Inventory, Isolation
 from kagent_render.diagnostics.model import Diagnostic
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import suggest_sorted_name
@@ -77,6 +77,7 @@ class AgentNode:
         tool: The binding's index in the parent's `spec.tools`.
         parent: The path of the parent node.
         boundary: The path of the node whose runtime runs this agent.
+        agent: The kagent 1.0 Agent that the tree belongs to. Set only on the root.
     """
 
     template: AgentTemplate
@@ -86,6 +87,12 @@ class AgentNode:
     parent: str | None = None
     boundary: str = ""
     children: tuple[AgentNode, ...] = ()
+    agent: Agent | None = None
+
+    @property
+    def owner(self) -> Agent | AgentTemplate:
+        """The object that declares this agent: its Agent if it has one, and otherwise its template."""
+        return self.agent or self.template
 
     @property
     def isolation(self) -> Isolation:
@@ -94,8 +101,8 @@ class AgentNode:
 
     @property
     def name(self) -> str:
-        """The binding name, or the template name for the root."""
-        return self.binding.name if self.binding else self.template.name
+        """The binding name, or for the root the name of its Agent or template."""
+        return self.binding.name if self.binding else self.owner.name
 
     def child_path(self, binding: AgentBinding) -> str:
         """Return the binding path of the sub-agent that `binding` adds to this agent."""
@@ -132,14 +139,14 @@ def agent_bindings(template: AgentTemplate) -> Iterator[tuple[int, AgentBinding]
     return ((i, tool) for i, tool in enumerate(template.tools) if isinstance(tool, AgentBinding))
 
 
-def build_tree(root: AgentTemplate, namespace: Namespace) -> TreeExpansion:
+def build_tree(root: AgentTemplate, namespace: Namespace, agent: Agent | None = None) -> TreeExpansion:
     """Expand the bindings of `root` recursively, stopping at `MAX_NODES` nodes.
 
     Bindings that form a cycle or reference a missing or invalid template get no node. Each error is reported
     once, even if its template appears several times.
     """
     builder = _TreeBuilder(root, namespace)
-    root_node = builder.expand(AgentNode(root), ())
+    root_node = builder.expand(AgentNode(root, agent=agent), ())
     tree = AgentTree(root_node, tuple(_walk(root_node)))
     referenced = list(_list_bindings(tree))
     missing = (
@@ -164,7 +171,7 @@ class _TreeBuilder:
 
     def expand(self, node: AgentNode, ancestors: tuple[str, ...]) -> AgentNode:
         """Return `node` with its descendants added recursively, up to `MAX_NODES` in the tree."""
-        lineage = (*ancestors, node.template.name)
+        lineage = (*ancestors, node.template.key)
         children = []
         for tool, binding in agent_bindings(node.template):
             if self._full:
@@ -181,12 +188,12 @@ class _TreeBuilder:
         if template is None:
             return None
         if template.name in lineage:
-            if (parent.name, tool) not in self.errors:
-                self.errors[parent.name, tool] = _cycle_error(parent, tool, template, lineage)
+            if (parent.key, tool) not in self.errors:
+                self.errors[parent.key, tool] = _cycle_error(parent, tool, template, lineage)
             return None
         if self._count == MAX_NODES:
             self._full = True
-            self.errors[parent.name, tool] = _too_large_error(parent, tool, self._root)
+            self.errors[parent.key, tool] = _too_large_error(parent, tool, self._root)
             return None
         self._count += 1
         return template
@@ -206,7 +213,7 @@ def _walk(node: AgentNode) -> Iterator[AgentNode]:
 
 def _list_bindings(tree: AgentTree) -> Iterator[tuple[AgentTemplate, int, AgentBinding]]:
     """Yield the agent bindings of each distinct template in the tree."""
-    for template in {node.template.name: node.template for node in tree.nodes}.values():
+    for template in {node.template.key: node.template for node in tree.nodes}.values():
         for tool, binding in agent_bindings(template):
             yield template, tool, binding
 
@@ -239,7 +246,7 @@ def _cycle_error(
         Reason.CYCLE_DETECTED,
         ("spec", "tools", tool, "agent", "templateRef", "name"),
         f"agent bindings form the cycle `{cycle}`",
-        hint=f"remove this binding of AgentTemplate `{parent.name}`, or bind another AgentTemplate",
+        hint=f"remove this binding of {parent.title}, or bind another AgentTemplate",
     )
 
 
@@ -247,7 +254,7 @@ def _too_large_error(parent: AgentTemplate, tool: int, root: AgentTemplate) -> D
     return parent.document.diagnostic(
         Reason.TREE_TOO_LARGE,
         ("spec", "tools", tool, "agent"),
-        f"the tree of AgentTemplate `{root.name}` has more than {MAX_NODES} agents"
+        f"the tree of {root.title} has more than {MAX_NODES} agents"
         " (an agent that is bound twice counts twice)",
-        hint=f"remove agent bindings from the tree of AgentTemplate `{root.name}`",
+        hint=f"remove agent bindings from the tree of {root.title}",
     )

@@ -25,7 +25,7 @@ _FIELD_DIGEST_LENGTH: Final = 12
 class CompiledPair:
     """A compiled pair, with one ActorTemplate per boundary.
 
-    `resolved` maps each AgentTemplate's name to its resolved model, prompt, tools and skills.
+    `resolved` maps each template's `key` to its resolved model, prompt, tools and skills.
     """
 
     pair: PairRef
@@ -81,6 +81,8 @@ def digest_specs(inventory: Inventory) -> tuple[DigestedInventory, list[Diagnost
 
 
 def _objects_with_spec(inventory: Inventory) -> Iterator[ManifestObject]:
+    yield from inventory.agents.values()
+    yield from inventory.egress_policies.values()
     yield from inventory.harnesses.values()
     yield from inventory.templates.values()
     yield from inventory.model_configs.values()

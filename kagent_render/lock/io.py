@@ -32,6 +32,7 @@ from kagent_render.formats.yaml_reader import YAMLDocument, YAMLInvalidError, re
 from kagent_render.formats.yaml_writer import dump_yaml
 from kagent_render.lock.model import (
     Lock,
+    LockedAgent,
     LockedArtifact,
     LockedBinding,
     LockedBoundary,
@@ -349,6 +350,7 @@ class _PairSpec(LockSection):
     """The `spec` of a pair's lock. Fields are written to the file in the order declared here."""
 
     target: str
+    agent: LockedAgent | None = None
     harness: LockedHarness
     templates: Annotated[tuple[LockedTemplate, ...], sorted_by("path")]
     bindings: Annotated[tuple[LockedBinding, ...], sorted_by("path")]
@@ -411,14 +413,17 @@ def document_revision(spec: Mapping[str, Any]) -> str:
     It covers only the fields that affect how the pair runs. See docs/reference/lock.md.
     """
     content = {name: spec[name] for name in _REVISION_FIELDS}
-    content["templates"] = [
-        {name: value for name, value in template.items() if name not in _INFORMATIONAL_FIELDS}
-        for template in spec["templates"]
-    ]
+    content["templates"] = [_drop_informational(template) for template in spec["templates"]]
+    if spec.get("agent"):
+        content["agent"] = _drop_informational(spec["agent"])
     content["boundaries"] = [
         {"path": boundary["path"], "specDigest": boundary["specDigest"]} for boundary in spec["boundaries"]
     ]
     return json_digest(content)
+
+
+def _drop_informational(entry: Mapping[str, Any]) -> dict[str, Any]:
+    return {name: value for name, value in entry.items() if name not in _INFORMATIONAL_FIELDS}
 
 
 def _decode_pair(header: LockHeader, raw_spec: Mapping[str, Any]) -> Lock:
@@ -426,6 +431,8 @@ def _decode_pair(header: LockHeader, raw_spec: Mapping[str, Any]) -> Lock:
     root = next((template.name for template in spec.templates if not template.path), None)
     if root is None:
         raise LockSchemaError(("spec", "templates"), "has no root template")
+    if spec.agent is not None:
+        root = spec.agent.name
     _check_manifest_names(spec, raw_spec)
     if header.metadata.name != f"{root}-{spec.harness.name}":
         raise LockSchemaError(("metadata", "name"), "does not match the lock's root template and Harness")

@@ -67,8 +67,8 @@ class LockedHarness:
 class LockedAgent:
     """The kagent 1.0 Agent that a pair is named after. `labels` do not affect the revision digest.
 
-    `fields` holds a short digest of each top-level spec field. An inline template is not among them,
-    because the lock lists it with the other templates.
+    `fields` holds a short digest of each top-level spec field. They do not cover the content of an inline
+    template, which the lock lists with the other templates.
     """
 
     api_version: str
@@ -93,6 +93,11 @@ class LockedTemplate:
     labels: SortedMap = field(default_factory=dict)
     description: str = ""
     inline: StrictBool = False
+
+    @property
+    def kind(self) -> str:
+        """The kind of the object that contains the template."""
+        return "Agent" if self.inline else "AgentTemplate"
 
 
 @dataclass(frozen=True, slots=True)
@@ -179,7 +184,8 @@ class LockedCredential:
     """An environment variable that comes from a Secret key. The Secret's value is never recorded.
 
     If the Substrate version has an egress gateway, `bindings` lists the hosts and HTTP headers for which
-    that gateway adds the credential to outgoing requests.
+    that gateway adds the credential to outgoing requests. The Secret of an EgressPolicy has only `bindings`,
+    and its `env` is empty.
     """
 
     boundary: str

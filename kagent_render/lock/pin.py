@@ -7,7 +7,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from kagent_render.api.hub import OciSource, S3Source, SecretKeyRef
+from kagent_render.api.hub import Agent, OciSource, S3Source, SecretKeyRef
 from kagent_render.artifacts.oci.reference import registry_host
 from kagent_render.compile.bundle import Bundle
 from kagent_render.compile.credentials import egress_rules
@@ -16,10 +16,11 @@ from kagent_render.compile.policy import Policy
 from kagent_render.compile.resolve import ResolvedTemplate
 from kagent_render.formats.json import json_digest, text_digest
 from kagent_render.graph.tree import AgentNode
-from kagent_render.lock.inputs import CompiledPair, SpecDigests
+from kagent_render.lock.inputs import CompiledPair, SpecDigests, field_digests
 from kagent_render.lock.model import (
     Lock,
     LockedAdapter,
+    LockedAgent,
     LockedArtifact,
     LockedBinding,
     LockedBoundary,
@@ -47,10 +48,11 @@ CONFIG_NAME = "kagent-render"
 
 def pin_pair(compiled: CompiledPair, digests: SpecDigests, policy: Policy) -> Lock:
     """Build the lock for a compiled pair. The caller adds the revision digest and retained revisions."""
-    harness = compiled.harness
+    harness, agent = compiled.harness, compiled.nodes[0].agent
     return Lock(
         pair=compiled.pair,
         target=compiled.target,
+        agent=_pin_agent(agent) if agent else None,
         harness=LockedHarness(
             harness.ref.api_version,
             harness.name,
@@ -79,16 +81,22 @@ def pin_pair(compiled: CompiledPair, digests: SpecDigests, policy: Policy) -> Lo
     )
 
 
+def _pin_agent(agent: Agent) -> LockedAgent:
+    spec = agent.spec if isinstance(agent.template, str) else {**agent.spec, "template": "inline"}
+    return LockedAgent(agent.ref.api_version, agent.name, field_digests(spec), agent.labels)
+
+
 def _pin_template(node: AgentNode, digests: SpecDigests) -> LockedTemplate:
     template = node.template
     return LockedTemplate(
         node.path,
         template.name,
         template.ref.api_version,
-        digests.by_ref[template.ref],
+        json_digest(template.spec) if template.is_inline else digests.by_ref[template.ref],
         digests.field_digests(template),
         template.labels,
         template.description,
+        template.is_inline,
         external=is_external(template.document),
     )
 
@@ -98,7 +106,7 @@ def _pin_binding(node: AgentNode) -> LockedBinding:
 
 
 def _pin_prompt(node: AgentNode, resolved: Mapping[str, ResolvedTemplate]) -> LockedPrompt:
-    prompt = resolved[node.template.name].prompt
+    prompt = resolved[node.template.key].prompt
     return LockedPrompt(node.path, prompt.templated, text_digest(prompt.text), prompt.text)
 
 
@@ -106,7 +114,7 @@ def _pin_inputs(compiled: CompiledPair, policy: Policy) -> tuple[LockedInput, ..
     """List the objects and keys that a pair depends on, each with the agents that use it."""
     used: defaultdict[tuple[str, str, str, str | None, str], list[str]] = defaultdict(list)
     for node in compiled.nodes:
-        for entry in compiled.resolved[node.template.name].inputs:
+        for entry in compiled.resolved[node.template.key].inputs:
             ref = entry.ref
             used[ref.api_version, ref.kind, ref.name or "", entry.key, entry.digest].append(node.path)
     for boundary, _ in compiled.boundaries:
@@ -171,7 +179,7 @@ def _pin_artifacts(compiled: CompiledPair) -> tuple[LockedArtifact, ...]:
     """List a pair's artifacts. Agents that use the same skills from the same source share one entry."""
     artifacts: dict[tuple[str, str], LockedArtifact] = {}
     for node in compiled.nodes:
-        for pin in compiled.resolved[node.template.name].artifacts:
+        for pin in compiled.resolved[node.template.key].artifacts:
             key = json_digest(pin.identity), pin.tree_digest
             skills = tuple(LockedSkill(skill.name, node.path, skill.digest) for skill in pin.skills)
             existing = artifacts.get(key)
@@ -196,6 +204,14 @@ def _pin_credentials(compiled: CompiledPair) -> Iterator[LockedCredential]:
                     value.optional,
                     _pin_headers(boundary, variable),
                 )
+        of_policies: defaultdict[SecretKeyRef, list[LockedHeader]] = defaultdict(list)
+        for binding in boundary.bindings:
+            if isinstance(binding.secret, SecretKeyRef) and not any(binding.variables):
+                of_policies[binding.secret].append(
+                    LockedHeader(binding.hostname, binding.header, binding.prefix)
+                )
+        for secret, headers in of_policies.items():
+            yield LockedCredential(boundary.bundle.path, "", secret.name, secret.key, bindings=tuple(headers))
 
 
 def _pin_headers(boundary: CompiledBoundary, variable: EnvVar) -> tuple[LockedHeader, ...]:

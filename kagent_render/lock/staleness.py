@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Final
 
-from kagent_render.diagnostics.model import FieldPath
+from kagent_render.diagnostics.model import FieldPath, format_field
 from kagent_render.formats.json import compact_json
-from kagent_render.lock.model import Lock, LockedArtifact, LockedHarness, LockedTemplate
+from kagent_render.lock.model import Lock, LockedAgent, LockedArtifact, LockedHarness, LockedTemplate
 
 _SECRET_KINDS: Final = ("Secret", "SealedSecret", "ExternalSecret")
 
@@ -55,9 +55,19 @@ def _source_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
             "kagent-render",
             ("spec", "target"),
         )
+    if old.agent and new.agent:
+        yield from _agent_causes(old.agent, new.agent)
     yield from _harness_causes(old.harness, new.harness)
     yield from _template_causes(old.templates, new.templates)
     yield from _input_causes(old, new)
+
+
+def _agent_causes(old: LockedAgent, new: LockedAgent) -> Iterator[StaleCause]:
+    if dict(old.fields) != dict(new.fields):
+        yield from field_causes("Agent", new.name, old.fields, new.fields)
+    if dict(old.labels) != dict(new.labels):
+        message = f"the labels of Agent `{new.name}` were edited"
+        yield StaleCause(message, "Agent", new.name, ("metadata", "labels"))
 
 
 def _harness_causes(old: LockedHarness, new: LockedHarness) -> Iterator[StaleCause]:
@@ -70,14 +80,18 @@ def _harness_causes(old: LockedHarness, new: LockedHarness) -> Iterator[StaleCau
 
 def _template_causes(old: Iterable[LockedTemplate], new: Iterable[LockedTemplate]) -> Iterator[StaleCause]:
     """Yield the AgentTemplate edits between two locks, once even if a template is bound many times."""
-    before = {template.name: template for template in old}
-    after = {template.name: template for template in new}
-    for name in sorted(before.keys() & after.keys()):
-        previous, current = before[name], after[name]
+    before = {(template.name, template.inline): template for template in old}
+    after = {(template.name, template.inline): template for template in new}
+    for name, inline in sorted(before.keys() & after.keys()):
+        previous, current = before[name, inline], after[name, inline]
         version_changed = previous.api_version != current.api_version
         if version_changed:
             yield api_version_cause("AgentTemplate", name)
-        if previous.spec_digest != current.spec_digest:
+        if previous.spec_digest != current.spec_digest and inline:
+            yield from field_causes(
+                "Agent", name, previous.fields, current.fields, ("spec", "template", "inline")
+            )
+        elif previous.spec_digest != current.spec_digest:
             yield from _spec_causes(
                 "AgentTemplate", name, previous.fields, current.fields, version_changed=version_changed
             )
@@ -108,7 +122,7 @@ def _spec_causes(
 
 
 def field_causes(
-    kind: str, name: str, old: Mapping[str, str], new: Mapping[str, str]
+    kind: str, name: str, old: Mapping[str, str], new: Mapping[str, str], parent: FieldPath = ("spec",)
 ) -> Iterator[StaleCause]:
     """Describe each added, removed or edited spec field, given the field digests from two locks.
 
@@ -120,7 +134,8 @@ def field_causes(
         verb = (
             "edited in" if field in old and field in new else "added to" if field in new else "removed from"
         )
-        yield StaleCause(f"`spec.{field}` was {verb} {kind} `{name}`", kind, name, ("spec", field))
+        path = (*parent, field)
+        yield StaleCause(f"`{format_field(path)}` was {verb} {kind} `{name}`", kind, name, path)
     if not edited:
         yield StaleCause(f"{kind} `{name}` was edited", kind, name, ("spec",))
 

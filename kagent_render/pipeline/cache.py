@@ -298,12 +298,13 @@ def pair_cache_key(
 
 def _node_key(node: AgentNode, compiled: CompiledPair, digests: Mapping[ObjectRef, str]) -> list[object]:
     template = node.template
-    resolved = compiled.resolved[template.name]
+    resolved = compiled.resolved[template.key]
     return [
         node.path,
         node.isolation,
         node.boundary,
         node.description,
+        [digests[node.agent.ref], sorted(node.agent.labels.items())] if node.agent else None,
         is_external(template.document),
         [template.ref.api_version, template.name, digests[template.ref], sorted(template.labels.items())],
         [resolved.prompt.templated, resolved.prompt.text],

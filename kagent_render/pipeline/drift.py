@@ -225,6 +225,10 @@ class DriftReport:
                 return self._records.get(cause.name)
             case "Harness":
                 resource: ManifestObject | None = inventory.harnesses.get(key)
+            case "Agent":
+                resource = inventory.agents.get(key)
+            case "EgressPolicy":
+                resource = inventory.egress_policies.get(key)
             case "AgentTemplate":
                 resource = inventory.templates.get(key)
             case "ModelConfig":
@@ -337,7 +341,7 @@ def _find_artifact_use(
     compiled = locked.outcome.compiled
     assert compiled is not None
     for node in compiled.nodes:
-        pins = compiled.resolved[node.template.name].artifacts
+        pins = compiled.resolved[node.template.key].artifacts
         origins = {pin.tree_digest: pin.location for pin in pins if pin.identity == artifact.source}
         for field, source in artifact_fields(node.template):
             if source_identity(source) == artifact.source:

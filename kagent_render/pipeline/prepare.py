@@ -16,14 +16,15 @@ from typing import TYPE_CHECKING
 
 from kagent_render.agentplugin.model import PlatformAgents, ResolvedImages, has_platform_agents
 from kagent_render.api.decoding import DecodedDocument, decode_document, decode_documents
-from kagent_render.api.hub import AgentTemplate, ArtifactSource, Harness, Inventory
+from kagent_render.api.hub import AgentTemplate, ArtifactSource, Harness, Inventory, SecretKeyRef, Variant
 from kagent_render.api.paths import has_valid_path
 from kagent_render.compile.adapters import get_adapter
 from kagent_render.compile.assemble import assemble_bundle
 from kagent_render.compile.capabilities import CapabilityRecord, choose_record
+from kagent_render.compile.credentials import policy_headers
 from kagent_render.compile.env import Provenance
 from kagent_render.compile.policy import Policy
-from kagent_render.compile.resolve import Resolution, ResolvedTemplate, resolve_template
+from kagent_render.compile.resolve import Resolution, ResolvedTemplate, resolve_root, resolve_template
 from kagent_render.compile.skills import artifact_fields
 from kagent_render.diagnostics.model import (
     Diagnostic,
@@ -161,7 +162,9 @@ def prepare(
     templates = collect_templates(graphs)
     packages = fetch(list(dict.fromkeys(_artifact_sources(templates.values()))))
     resolutions = _resolve_templates(templates, digested, packages)
-    context = CompileContext(inventory, policy, records.known, config.retention.protect, strict)
+    context = CompileContext(
+        inventory, digested.digests.by_ref, policy, records.known, config.retention.protect, strict
+    )
     pairs = tuple(
         compile_pair(graph, resolutions[graph.candidate.pair.namespace], context)
         for graph in _mark_blocked(graphs, resolutions, config, diagnostics, block_all=bool(records.errors))
@@ -268,8 +271,9 @@ def _dependencies(
     if graph.candidate.harness is not None:
         yield graph.candidate.harness.ref
     for node in graph.tree.nodes if graph.tree is not None else ():
+        yield node.owner.ref
         yield node.template.ref
-        resolved = resolutions[node.template.name].resolved
+        resolved = resolutions[node.template.key].resolved
         yield from (used.ref for used in (resolved.inputs if resolved is not None else ()))
 
 
@@ -278,6 +282,7 @@ class CompileContext:
     """The inputs that all pairs of a root share."""
 
     inventory: Inventory
+    digests: Mapping[ObjectRef, str]
     policy: Policy
     records: Sequence[CapabilityRecord]
     protect: bool
@@ -289,21 +294,25 @@ def compile_pair(
 ) -> PairOutcome:
     """Compile a pair into one ActorTemplate per boundary, collecting any diagnostics.
 
-    `resolutions` maps each AgentTemplate's name to its resolved model, prompt, tools and skills.
+    `resolutions` maps each template's `key` to its resolved model, prompt, tools and skills.
     """
     pair, harness = graph.candidate.pair, graph.candidate.harness
-    names = {node.template.name for node in graph.tree.nodes} if graph.tree else set()
-    used = [resolutions[name] for name in sorted(names)]
+    names = {node.template.key for node in graph.tree.nodes} if graph.tree else set()
+    used = {name: resolutions[name] for name in sorted(names)}
+    if (agent := graph.candidate.agent) and (root := graph.candidate.template):
+        used[root.key] = resolve_root(used[root.key], root, agent, context.inventory, context.digests)
     diagnostics = [
         *graph.diagnostics,
-        *(diagnostic for resolution in used for diagnostic in resolution.diagnostics),
+        *(diagnostic for resolution in used.values() for diagnostic in resolution.diagnostics),
     ]
-    blocked = graph.blocked or any(resolution.blocked for resolution in used)
+    blocked = graph.blocked or any(resolution.blocked for resolution in used.values())
     if harness is not None and graph.candidate.template is not None:
         diagnostics += _check_directory_name(pair, harness)
+    missing_models = list(_check_models(graph))
+    diagnostics += missing_models
     compiled = None
-    if harness is not None and graph.is_valid and not blocked:
-        resolved = {name: r for name in names if (r := resolutions[name].resolved) is not None}
+    if harness is not None and graph.is_valid and not blocked and not missing_models:
+        resolved = {name: r for name in names if (r := used[name].resolved) is not None}
         if len(resolved) == len(names):
             compiled, compile_diagnostics = _compile_boundaries(graph, harness, resolved, context)
             diagnostics += compile_diagnostics
@@ -312,6 +321,21 @@ def compile_pair(
     )
     failed = blocked or any(diagnostic.is_error for diagnostic in reported)
     return PairOutcome(pair, graph, None if failed else compiled, reported, blocked, compiled)
+
+
+def _check_models(graph: PairGraph) -> Iterator[Diagnostic]:
+    """Report templates without a ModelConfig, which only a `byo` Harness can run."""
+    harness = graph.candidate.harness
+    if graph.tree is None or harness is None or harness.variant is Variant.BYO:
+        return
+    for node in graph.tree.nodes:
+        if node.template.model_config is None:
+            yield node.template.document.diagnostic(
+                Reason.MODEL_CONFIG_NOT_FOUND,
+                ("spec", "modelConfig"),
+                f"`modelConfig` is required, because {harness.title} uses the `{harness.variant}` runtime",
+                hint="set `modelConfig.name`; only a `byo` Harness runs without a model",
+            )
 
 
 def _check_directory_name(pair: PairRef, harness: Harness) -> Iterator[Diagnostic]:
@@ -336,7 +360,7 @@ def _compile_boundaries(
     record = choose_record(context.records, get_adapter(harness.variant).NAME, image)
     assert record is not None, "every adapter must have a default capability record"
     target = get_target(policy.target)
-    diagnostics = list(target.check_names(graph.tree.root.template, harness))
+    diagnostics = list(target.check_names(graph.tree.root.owner, harness))
     boundaries = []
     for boundary in graph.boundaries:
         binding = _find_binding(boundary.head, graph.tree)
@@ -388,9 +412,10 @@ def _build_actor_template(compiled: CompiledBoundary, policy: Policy) -> ActorTe
 def _check_secrets(compiled: CompiledBoundary, inventory: Inventory) -> Iterator[Diagnostic]:
     """Report referenced Secrets that are defined twice in the repository or lack the referenced key."""
     namespace = compiled.bundle.namespace
-    for variable in compiled.env:
-        value, origin = variable.value, variable.origin
-        if isinstance(value, str) or origin is None:
+    in_env = ((variable.value, variable.origin) for variable in compiled.env)
+    in_policies = ((header.secret, header.origin) for header in policy_headers(compiled.bundle))
+    for value, origin in (*in_env, *in_policies):
+        if not isinstance(value, SecretKeyRef) or origin is None:
             continue
         yield from inventory.deferred_errors.get(("Secret", namespace, value.name), ())
         secret = inventory.secrets.get((namespace, value.name))

@@ -91,7 +91,7 @@ def _check_lock(lock: Lock, pair: str) -> str | None:
     paths = [boundary.path for boundary in lock.boundaries]
     if "" not in paths or len(set(paths)) < len(paths) or len(paths) > MAX_BOUNDARIES:
         return f"expected a root boundary and at most {MAX_BOUNDARIES - 1} others, without duplicates"
-    if any(len(template.labels) > MAX_LABELS for template in lock.templates):
+    if len(lock.labels) > MAX_LABELS or any(len(template.labels) > MAX_LABELS for template in lock.templates):
         return f"an AgentTemplate has more than {MAX_LABELS} labels"
     return None
 

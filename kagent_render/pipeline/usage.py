@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from kagent_render.api.decoding import DecodedDocument, decode_document, decode_documents
-from kagent_render.api.hub import AgentTemplate, ArtifactSource, Inventory, LabelSelector
+from kagent_render.api.hub import KAGENT_V1, AgentTemplate, ArtifactSource, Inventory, LabelSelector
 from kagent_render.artifacts.errors import ArtifactError
 from kagent_render.compile.skills import artifact_fields
 from kagent_render.diagnostics.model import Diagnostic, FieldPath, PlatformAgentRef
@@ -32,7 +32,7 @@ from kagent_render.source.objects import PRIMARY_KINDS
 IN_USE_KIND: Final = "InUse"
 _IN_USE_GROUP: Final = "render.kagent.dev"
 
-_PAIR_KINDS: Final = ("AgentTemplate", "Harness")
+_PAIR_KINDS: Final = ("Agent", "AgentTemplate", "Harness")
 
 
 def names_in_use(documents: Sequence[Document]) -> dict[str, frozenset[str]]:
@@ -198,9 +198,9 @@ def find_artifact_uses(
 
 
 def collect_templates(graphs: Iterable[PairGraph]) -> dict[tuple[str, str], AgentTemplate]:
-    """Return the templates that the pairs use, keyed by namespace and name."""
+    """Return the templates that the pairs use, keyed by namespace and `AgentTemplate.key`."""
     return {
-        (node.template.namespace, node.template.name): node.template
+        (node.template.namespace, node.template.key): node.template
         for graph in graphs
         if graph.tree is not None
         for node in graph.tree.nodes
@@ -220,12 +220,16 @@ def _may_hide_artifacts(diagnostic: Diagnostic) -> bool:
 
 
 def find_invalid_templates(documents: Sequence[Document], inventory: Inventory) -> Iterator[BrokenTemplate]:
-    """Yield the labels and Harness names of each AgentTemplate that failed validation.
+    """Yield the labels and Harness names of each AgentTemplate and Agent that failed validation.
 
     These identify the template's pairs, which can then be reported as failed instead of deleted.
     """
     for document, namespace, name in _invalid_documents("AgentTemplate", documents, inventory):
         yield BrokenTemplate(namespace, name, _read_includes(document), _read_labels(document))
+    for document, namespace, name in _invalid_documents("Agent", documents, inventory):
+        harness = _get_nested(document.value, "spec", "harnessRef", "name")
+        if isinstance(harness, str) and harness:
+            yield BrokenTemplate(namespace, name, (harness,), {})
 
 
 def find_invalid_harnesses(documents: Sequence[Document], inventory: Inventory) -> Iterator[BrokenHarness]:
@@ -260,7 +264,9 @@ def _read_selector(document: Document) -> LabelSelector | None:
 
 
 def _read_includes(document: Document) -> tuple[str, ...] | None:
-    """Return the names in `spec.harnesses.include`, or None if the API version has no such field."""
+    """Return the names in `spec.harnesses.include`, or None if Harnesses select the template by label."""
+    if document.ref.api_version == KAGENT_V1:
+        return ()
     if not document.ref.api_version.endswith("/v1alpha2"):
         return None
     entries = _get_nested(document.value, "spec", "harnesses", "include")

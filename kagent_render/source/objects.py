@@ -20,6 +20,17 @@ PRIMARY_KINDS: Final = frozenset(
             ("kagent.dev", kind)
             for kind in ("Harness", "AgentTemplate", "ModelConfig", "RemoteMCPServer", "MCPServer")
         ),
+        *(
+            ("api.kagent.dev", kind)
+            for kind in (
+                "Agent",
+                "Harness",
+                "AgentTemplate",
+                "ModelConfig",
+                "RemoteMCPServer",
+                "EgressPolicy",
+            )
+        ),
         *(("kubeagents.x-k8s.io", kind) for kind in ("AgentPlugin", "PlatformAgent")),
         ("render.kagent.dev", "CapabilityRecord"),
         ("render.kagent.dev", "InUse"),
@@ -85,7 +96,7 @@ def suggest_kind(group: str, kind: str) -> str | None:
 
 
 def is_foreign_agent(group: str, kind: str) -> bool:
-    """Return whether this is a kagent agent kind that the renderer does not support, such as `Agent`."""
+    """Return whether this is a kagent agent kind that the renderer does not compile, such as a 0.x Agent."""
     defines_agent = kind.endswith(("Agent", "AgentTemplate", "AgentHarness"))
     return defines_agent and f".{group}".endswith(".kagent.dev") and (group, kind) not in PRIMARY_KINDS
 

@@ -8,7 +8,7 @@ import re
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final
 
-from kagent_render.api.hub import AgentTemplate, Harness
+from kagent_render.api.hub import Harness, ManifestObject
 from kagent_render.api.syntax import is_dns_label, is_label_key, is_label_value
 from kagent_render.compile.env import EnvVar
 from kagent_render.diagnostics.model import Diagnostic, FieldPath
@@ -209,7 +209,7 @@ def toggle_protection(value: dict[str, Any]) -> dict[str, Any]:
     return {**value, "metadata": {**metadata, **({"annotations": toggled} if toggled else {})}}
 
 
-def check_names(template: AgentTemplate, harness: Harness) -> Iterator[Diagnostic]:
+def check_names(template: ManifestObject, harness: Harness) -> Iterator[Diagnostic]:
     """Report template and Harness names that are too long for a label value."""
     for resource in (harness, template):
         if len(resource.name) > MAX_LABEL:

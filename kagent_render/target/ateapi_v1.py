@@ -9,7 +9,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from kagent_render.api.hub import AgentTemplate, Harness
+from kagent_render.api.hub import Harness, ManifestObject
 from kagent_render.api.syntax import is_dns_label, is_label_value
 from kagent_render.compile.env import EnvVar
 from kagent_render.diagnostics.model import Diagnostic
@@ -276,6 +276,6 @@ def toggle_protection(value: dict[str, Any]) -> None:
     """Return None, because this target has no annotations that prevent pruning by GitOps tools."""
 
 
-def check_names(template: AgentTemplate, harness: Harness) -> Iterator[Diagnostic]:  # noqa: ARG001 - Target protocol
+def check_names(template: ManifestObject, harness: Harness) -> Iterator[Diagnostic]:  # noqa: ARG001 - Target protocol
     """Accept any AgentTemplate and Harness name, because this target does not put them in labels."""
     return iter(())

@@ -12,7 +12,7 @@ from functools import cached_property
 from typing import Any, Final, NamedTuple, Protocol
 
 from kagent_render.api.credentials import looks_like_credential
-from kagent_render.api.hub import AgentTemplate, Harness
+from kagent_render.api.hub import Harness, ManifestObject
 from kagent_render.api.syntax import is_dns_subdomain
 from kagent_render.compile.env import EnvVar, Provenance
 from kagent_render.diagnostics.model import Diagnostic, FieldPath, format_field
@@ -105,7 +105,7 @@ class Target(Protocol):
         """
         ...
 
-    def check_names(self, template: AgentTemplate, harness: Harness) -> Iterator[Diagnostic]:
+    def check_names(self, template: ManifestObject, harness: Harness) -> Iterator[Diagnostic]:
         """Report template and Harness names that the target does not allow."""
         ...
 

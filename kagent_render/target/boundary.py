@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
+from kagent_render.api.hub import AgentTemplate
 from kagent_render.compile.adapters import get_adapter
 from kagent_render.compile.adapters.base import Adapter, AdapterOutput
 from kagent_render.compile.assemble import (
@@ -16,7 +17,7 @@ from kagent_render.compile.assemble import (
 )
 from kagent_render.compile.bundle import Bundle, ResolvedSkill
 from kagent_render.compile.capabilities import CapabilityRecord
-from kagent_render.compile.credentials import CredentialBinding, bind_credentials
+from kagent_render.compile.credentials import CredentialBinding, bind_credentials, check_without_gateway
 from kagent_render.compile.egress import check_egress
 from kagent_render.compile.env import EnvVar
 from kagent_render.compile.placeholders import check_placeholders
@@ -73,7 +74,9 @@ def compile_boundary(
     )
     env = (*order_environment(output.env, harness_env, fixed), *output.documents)
     bindings, gateway_diagnostics = (
-        _bind_and_check_egress(bundle, adapter, env, policy) if target.INJECTS_CREDENTIALS else ((), [])
+        _bind_and_check_egress(bundle, adapter, env, policy)
+        if target.INJECTS_CREDENTIALS
+        else ((), list(check_without_gateway(bundle, adapter)))
     )
     diagnostics = [
         *output.diagnostics,
@@ -82,6 +85,7 @@ def compile_boundary(
         *check_harness_env(output.env, harness_env, adapter, target.RESERVED),
         *check_collisions(output.models, frozenset(variable.name for variable in harness_env)),
         *_check_skills(bundle),
+        *_check_output_schemas(bundle),
         *(_check_v1alpha1_command(bundle, record) if policy.target == ate_v1alpha1.TARGET else ()),
         *gateway_diagnostics,
     ]
@@ -134,17 +138,30 @@ def _drop_already_reported(
 
 def _check_skills(bundle: Bundle) -> Iterator[Diagnostic]:
     """Report different skills with the same name, which would share one directory at runtime."""
-    known: dict[str, tuple[ResolvedSkill, str]] = {}
+    known: dict[str, tuple[ResolvedSkill, AgentTemplate]] = {}
     for member in bundle.agent.members():
         for skill in member.skills:
-            other, owner = known.setdefault(skill.name, (skill, member.template.name))
-            if owner == member.template.name or (skill.source, skill.digest) == (other.source, other.digest):
+            other, owner = known.setdefault(skill.name, (skill, member.template))
+            if owner is member.template or (skill.source, skill.digest) == (other.source, other.digest):
                 continue
             which = "a different skill named" if skill.digest != other.digest else "the skill"
             source = " from another source" if skill.source != other.source else ""
             yield skill.provenance.document.diagnostic(
                 Reason.DUPLICATE_SKILL_NAME,
                 skill.provenance.field,
-                f"AgentTemplate `{owner}` has {which} `{skill.name}`{source} in the same runtime boundary",
+                f"{owner.title} has {which} `{skill.name}`{source} in the same runtime boundary",
                 hint="use the same source in both AgentTemplates, or bind the agent as Dedicated",
+            )
+
+
+def _check_output_schemas(bundle: Bundle) -> Iterator[Diagnostic]:
+    """Note sub-agents with an output schema. It is no mistake, because the template can also be a root."""
+    for member in bundle.agent.members():
+        if member.path and member.template.output_schema is not None:
+            yield member.provenance.document.diagnostic(
+                Reason.FIELD_IGNORED,
+                member.provenance.field,
+                f"the output schema of {member.template.title} does not apply when it is a sub-agent",
+                hint="describe the expected answer in the sub-agent's prompt",
+                severity=Severity.INFO,
             )

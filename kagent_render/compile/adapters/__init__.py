@@ -17,6 +17,10 @@ def get_adapter(variant: Variant) -> Adapter:
             from kagent_render.compile.adapters import python as python
 
             return python
+        case Variant.BYO:
+            from kagent_render.compile.adapters import byo as byo
+
+            return byo
         case Variant.CLAUDE:
             from kagent_render.compile.adapters import claude as claude
 

@@ -149,7 +149,7 @@ def agent_card(agent: AgentConfiguration) -> dict[str, Any]:
         "version": "v1",
         "capabilities": {"streaming": True},
         "defaultInputModes": ["text"],
-        "defaultOutputModes": ["text"],
+        "defaultOutputModes": ["application/json" if agent.output_schema else "text"],
         "skills": [],
     }
 
@@ -265,7 +265,7 @@ def largest_field(bundle: Bundle) -> Provenance:
     """Return the source field that contributes the most bytes to a boundary's configuration."""
     texts = [text for member in bundle.agent.members() for text in agent_strings(member)]
     if bundle.harness.variant is not Variant.CLAUDE:  # Claude keeps model headers in a separate variable
-        texts += (text for member in bundle.agent.members() for text in _model_headers(member.provider.model))
+        texts += (text for provider in bundle.providers for text in _model_headers(provider.model))
     return max(texts, key=lambda text: len(compact_json(text[0]).encode()))[1]
 
 
@@ -284,12 +284,14 @@ def description_field(agent: AgentConfiguration) -> Provenance:
 def agent_strings(agent: AgentConfiguration) -> Iterator[tuple[str, Provenance]]:
     """Yield the user-written text in an agent's configuration, each with its manifest field.
 
-    This covers the prompt, description, model name and MCP server settings.
+    This covers the prompt, description, model name, output schema and MCP server settings.
     """
-    model = agent.provider.model
     yield agent.instruction, prompt_field(agent)
     yield agent.description, description_field(agent)
-    yield model.model, Provenance(model.document, ("spec", "model"))
+    if provider := agent.optional_provider:
+        yield provider.model.model, Provenance(provider.model.document, ("spec", "model"))
+    if output := agent.output_schema:
+        yield compact_json(output.schema), output.provenance
     for tool in agent.tools:
         if isinstance(tool, McpTool):
             yield from _server_strings(tool)

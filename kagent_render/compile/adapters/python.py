@@ -38,7 +38,7 @@ from kagent_render.compile.capabilities import CapabilityRecord
 from kagent_render.compile.env import EnvVar, Provenance
 from kagent_render.compile.mcp import CREDENTIAL_PREFIX, ResolvedServer, credential_env, format_headers
 from kagent_render.compile.policy import Policy
-from kagent_render.compile.providers import Provider
+from kagent_render.compile.providers import OPTION_DEFAULTS, Provider
 from kagent_render.diagnostics.model import Diagnostic
 from kagent_render.diagnostics.reasons import Reason
 
@@ -66,6 +66,7 @@ KEY_HEADERS: KeyHeaders = {
     "ANTHROPIC_API_KEY": (("authorization", "Bearer "), ("x-api-key", "")),
     "AZURE_OPENAI_API_KEY": (("api-key", ""),),
     "FOUNDRY_API_KEY": (("api-key", ""),),
+    "MISTRAL_API_KEY": (("authorization", "Bearer "),),
     "GOOGLE_API_KEY": (("x-goog-api-key", ""),),
     "AWS_BEARER_TOKEN_BEDROCK": (("authorization", "Bearer "),),
 }
@@ -81,6 +82,7 @@ _MODEL_TYPES = {
     "Bedrock": "bedrock",
     "SAPAICore": "sap_ai_core",
     "Foundry": "foundry",
+    "Mistral": "mistral",
 }
 
 _MODEL_FIELDS: Mapping[str, tuple[tuple[str, str, str], ...]] = {
@@ -105,12 +107,15 @@ _MODEL_FIELDS: Mapping[str, tuple[tuple[str, str, str], ...]] = {
         ("temperature", "temperature", "number"),
         ("top_p", "topP", "number"),
         ("top_k", "topK", "value"),
+        ("prompt_caching", "promptCaching", "value"),
+        ("cache_ttl", "cacheTTL", "unless default"),
         ("timeout", "timeout", "value"),
     ),
     "AzureOpenAI": (
         ("endpoint", "azureEndpoint", "value"),
         ("deployment", "azureDeployment", "value"),
         ("api_version", "apiVersion", "value"),
+        ("api_format", "apiFormat", "unless default"),
         ("max_tokens", "maxTokens", "value"),
         ("temperature", "temperature", "number"),
         ("top_p", "topP", "number"),
@@ -137,6 +142,14 @@ _MODEL_FIELDS: Mapping[str, tuple[tuple[str, str, str], ...]] = {
         ("endpoint", "endpoint", "always"),
         ("deployment", "deployment", "always"),
         ("api_version", "apiVersion", "always"),
+        ("api_format", "apiFormat", "unless default"),
+    ),
+    "Mistral": (
+        ("base_url", "baseUrl", "value"),
+        ("max_tokens", "maxTokens", "value"),
+        ("temperature", "temperature", "number"),
+        ("top_p", "topP", "number"),
+        ("timeout", "timeout", "value"),
     ),
 }
 
@@ -162,16 +175,21 @@ def adapt(
     return AdapterOutput(
         NAME,
         FORMAT,
-        models=tuple(
-            ModelVariable(variable, member.model_choice)
-            for member in members
-            for variable in member.provider.env
-        ),
+        models=model_variables(bundle),
         servers=tuple(variable for member in members for variable in _mcp_env(member)),
         documents=document_variables(
             bundle, {CONFIG_VARIABLE: config, CARD_VARIABLE: agent_card(bundle.agent)}
         ),
         diagnostics=tuple(diagnostics),
+    )
+
+
+def model_variables(bundle: Bundle) -> tuple[ModelVariable, ...]:
+    """Return the environment variables of all models in a boundary, starting with the top agent's."""
+    models = [(member.optional_provider, member.model_choice) for member in bundle.agent.members()]
+    models += [(model.provider, model.provenance) for model in bundle.harness_models]
+    return tuple(
+        ModelVariable(variable, field) for provider, field in models if provider for variable in provider.env
     )
 
 
@@ -230,20 +248,20 @@ def _mcp_env(agent: AgentConfiguration) -> list[EnvVar]:
 
 
 def _agent_config(agent: AgentConfiguration, policy: Policy, diagnostics: list[Diagnostic]) -> dict[str, Any]:
-    settings, model_diagnostics = model_settings(agent.provider)
-    diagnostics.extend(model_diagnostics)
-    config: dict[str, Any] = {
-        "model": settings,
-        "description": agent.description,
-        "instruction": agent.instruction,
-    }
+    config: dict[str, Any] = {}
+    if provider := agent.optional_provider:
+        config["model"], model_diagnostics = model_settings(provider)
+        diagnostics.extend(model_diagnostics)
+    config |= {"description": agent.description, "instruction": agent.instruction}
     for tool in agent.tools:
         if isinstance(tool, McpTool):
             diagnostics.extend(check_ignored_server_fields(tool.server.server))
     for key, tools in tools_by_key(agent.tools).items():
         if tools:
             config[key] = [_tool_entry(tool) for tool in tools]
-    config["stream"] = True
+    config["stream"] = provider is None or provider.model.spec.get("stream", True)
+    if output := agent.output_schema:
+        config["output"] = {"json_schema": output.schema, **({"strict": True} if output.strict else {})}
     if agent.skills:
         config["agent_plugins"] = {"skills": [skill_resource(skill, policy) for skill in agent.skills]}
     config["session_db_url"] = _SESSION_DATABASE
@@ -273,7 +291,12 @@ def _tool_entry(tool: McpTool | DedicatedTool) -> dict[str, Any]:
             "terminate_on_close": True,
         }
         return {"params": params, "tools": [INVOKE]}
-    return {"params": _connection_params(tool.server), "tools": list(tool.tools)}
+    entry: dict[str, Any] = {"params": _connection_params(tool.server)}
+    if tool.tools:
+        entry["tools"] = list(tool.tools)
+    if tool.require_approval:
+        entry["require_approval"] = True
+    return entry
 
 
 def _connection_params(resolved: ResolvedServer) -> dict[str, Any]:
@@ -306,6 +329,8 @@ def model_settings(provider: Provider) -> tuple[dict[str, Any], list[Diagnostic]
             if number is None:
                 diagnostics.append(_invalid_number_error(provider, field))
             settings[key] = number
+        elif kind == "unless default" and value not in (None, OPTION_DEFAULTS[model.provider, field]):
+            settings[key] = value
         elif kind == "guardrail" and value:
             settings[key] = {name: value[name] for name in _GUARDRAIL_FIELDS if name in value}
         elif kind == "value" and value not in (None, "", 0, False, {}, []):
@@ -359,9 +384,10 @@ def _invalid_number_error(provider: Provider, field: str) -> Diagnostic:
 def check_agent_name(bundle: Bundle) -> Iterator[Diagnostic]:
     """Report a root agent name that Google's Agent Development Kit (ADK) rejects.
 
-    Sub-agents are named after their bindings, which `check_binding_names` validates.
+    Sub-agents are named after their bindings, which `check_binding_names` validates. The rule does not
+    apply to kagent 1.0 Agents, which this adapter never configures for the ADK.
     """
-    if bundle.path:
+    if bundle.path or bundle.harness.is_v1:
         return
     name = runtime_name(bundle.agent.name)
     if name != _RESERVED_AGENT_NAME and name.isidentifier():

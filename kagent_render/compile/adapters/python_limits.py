@@ -5,10 +5,12 @@ The capability record cannot express these rules, because most of them depend on
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-from kagent_render.compile.bundle import AgentConfiguration, McpTool
+from kagent_render.compile.bundle import AgentConfiguration, McpTool, OutputSchema
+from kagent_render.compile.output_schema import walk_schemas
 from kagent_render.compile.providers import Provider
 from kagent_render.diagnostics.model import Diagnostic, FieldPath
 from kagent_render.diagnostics.reasons import Reason
@@ -39,6 +41,8 @@ def check_runtime_limits(agent: AgentConfiguration) -> Iterator[Diagnostic]:
     problems = [(agent.provider.model.document, problem) for problem in _model_problems(agent.provider)]
     servers = [tool.server.server for tool in agent.tools if isinstance(tool, McpTool)]
     problems += [(each.document, _SYSTEM_CAS) for each in servers if each.tls and each.tls.disable_system_cas]
+    if output := agent.output_schema:
+        problems += [(output.provenance.document, problem) for problem in _pattern_problems(output)]
     for document, (field, feature, hint) in problems:
         yield document.diagnostic(
             Reason.CAPABILITY_UNSUPPORTED,
@@ -48,6 +52,21 @@ def check_runtime_limits(agent: AgentConfiguration) -> Iterator[Diagnostic]:
         )
 
 
+def _pattern_problems(output: OutputSchema) -> Iterator[_Problem]:
+    r"""Report RE2 syntax, such as `\p{L}` or `[[:alpha:]]`, that Python's regular expressions lack."""
+    for _, schema in walk_schemas(output.schema):
+        if not _is_python_pattern(pattern := schema.get("pattern", "")):
+            hint = "use syntax that Python also accepts, such as `[A-Za-z]`"
+            yield output.provenance.field[1:], f"the pattern `{pattern}`", hint
+
+
+def _is_python_pattern(pattern: str) -> bool:
+    try:
+        return not re.search(r"\[:\^?[a-z]+:\]", pattern) and bool(re.compile(pattern))
+    except re.error:
+        return False
+
+
 def _model_problems(provider: Provider) -> Iterator[_Problem]:
     spec = provider.model.spec
     tls = spec.get("tls") or {}
@@ -55,11 +74,27 @@ def _model_problems(provider: Provider) -> Iterator[_Problem]:
         yield ("apiKeyPassthrough",), "forwarding the caller's credentials", "use `apiKeySecret` instead"
     if tls.get("disableSystemCAs"):
         yield _SYSTEM_CAS
+    if spec.get("stream") is False:
+        yield ("stream",), "`stream: false`", "remove the field"
     match provider.model.provider:
         case "SAPAICore":
             yield ("provider",), "SAP AI Core", "use another provider, or an OpenAI-compatible proxy"
         case "Bedrock" if tls.get("disableVerify"):
             yield ("tls", "disableVerify"), "`disableVerify` for Bedrock", "remove it"
+        case "Anthropic" if provider.block.get("promptCaching") or provider.block.get("cacheTTL") == "1h":
+            yield (
+                ("anthropic", "promptCaching"),
+                "prompt caching for Anthropic",
+                "remove `promptCaching` and `cacheTTL`",
+            )
+        case "AzureOpenAI" if provider.block.get("apiFormat") == "responses":
+            yield ("azureOpenAI", "apiFormat"), "Azure's Responses API", "set `apiFormat: chatCompletions`"
+        case "Foundry" if provider.block.get("apiFormat") == "Anthropic":
+            yield (
+                ("foundry", "apiFormat"),
+                "Anthropic's API on Foundry",
+                "use `provider: Anthropic` with a `baseUrl`",
+            )
         case "OpenAI":
             yield from _openai_problems(provider.block)
         case "Ollama":

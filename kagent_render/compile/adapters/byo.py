@@ -1,0 +1,42 @@
+"""The adapter for the `byo` ("bring your own") variant, which runs the user's own A2A server.
+
+The server receives the same configuration as the `python` variant, and may use as much of it as it wants.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+
+from kagent_render.compile.adapters import python
+from kagent_render.compile.adapters.base import AdapterOutput
+from kagent_render.compile.adapters.python import (
+    CREDENTIAL_PREFIX,
+    FORMAT,
+    KEY_HEADERS,
+    can_express,
+    config_paths,
+    is_reserved_env,
+    origins,
+)
+from kagent_render.compile.bundle import Bundle
+from kagent_render.compile.capabilities import CapabilityRecord
+from kagent_render.compile.policy import Policy
+
+__all__ = [
+    "CREDENTIAL_PREFIX",
+    "FORMAT",
+    "KEY_HEADERS",
+    "NAME",
+    "adapt",
+    "can_express",
+    "config_paths",
+    "is_reserved_env",
+    "origins",
+]
+
+NAME = "byo"
+
+
+def adapt(bundle: Bundle, policy: Policy, record: CapabilityRecord) -> AdapterOutput:
+    """Build the AgentConfig and agent card. The AgentConfig has no `model` if the template names none."""
+    return dataclasses.replace(python.adapt(bundle, policy, record), name=NAME)
