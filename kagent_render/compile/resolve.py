@@ -306,6 +306,4 @@ class _Resolver:
             self.blocked = True
             return
         near = suggest_sorted_name(name, sorted(other for scope, other in known if scope == namespace))
-        self.diagnostics.append(
-            report_missing(self._template.document, reason, field, kind, name, similar=near)
-        )
+        self.diagnostics.append(report_missing(field.document, reason, field.field, kind, name, similar=near))

@@ -26,6 +26,7 @@ from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import suggest_sorted_name
 from kagent_render.graph.boundaries import Boundary, check_binding_names, check_shared_depth, split_boundaries
 from kagent_render.graph.tree import AgentNode, AgentTree, Namespace, build_tree, split_namespaces
+from kagent_render.source.external import report_missing
 
 MAX_PAIR_DIAGNOSTICS: Final = 1_000
 """Limit on diagnostics per pair. A few templates that all bind each other can produce thousands."""
@@ -211,13 +212,8 @@ def _check_agent(agent: Agent, namespace: Namespace) -> Iterator[Diagnostic]:
 def _reference_not_found(
     agent: Agent, field: FieldPath, kind: str, name: str, known: tuple[str, ...]
 ) -> Diagnostic:
-    suggestion = suggest_sorted_name(name, known)
-    return agent.document.diagnostic(
-        Reason.HARNESS_NOT_FOUND if kind == "Harness" else Reason.TEMPLATE_NOT_FOUND,
-        field,
-        f"no {kind} `{name}` in namespace `{agent.namespace}`",
-        hint=f"did you mean `{suggestion}`?" if suggestion else f"commit the manifest of {kind} `{name}`",
-    )
+    reason = Reason.HARNESS_NOT_FOUND if kind == "Harness" else Reason.TEMPLATE_NOT_FOUND
+    return report_missing(agent.document, reason, field, kind, name, similar=suggest_sorted_name(name, known))
 
 
 def _find_in_namespace(
