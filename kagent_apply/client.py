@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 import time
 import uuid
-from collections.abc import Callable, Generator, Mapping
+from collections.abc import Callable, Generator, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Self, TypeVar
 
@@ -22,6 +22,8 @@ from kagent_render.net import Backoff, Deadline
 
 if TYPE_CHECKING:
     from a2a.types import a2a_pb2  # Slow to import, so only the conversation methods load it.
+
+    from kagent_apply.runtime.approvals import Decision
 
 ResponseT = TypeVar("ResponseT", bound=Message)
 
@@ -216,20 +218,35 @@ class Client:
         return list(self._call(request, revisions_pb2.ListNamespacesResponse).namespaces)
 
     def send(
-        self, namespace: str, instance_id: str, text: str, *, message_id: str | None = None
+        self,
+        namespace: str,
+        instance_id: str,
+        content: str | Sequence[Decision],
+        *,
+        message_id: str | None = None,
+        task_id: str = "",
     ) -> a2a_pb2.Task:
-        """Send a message and return the finished A2A task. Check `status.state` to see whether it failed."""
+        """Send a message and return its A2A task, which has completed, failed or paused for input.
+
+        The arguments are those of `stream`.
+        """
         from a2a.types import a2a_pb2
 
         from kagent_apply.runtime.protocol import apply_event
 
         task = a2a_pb2.Task()
-        for event in self.stream(namespace, instance_id, text, message_id=message_id):
+        for event in self.stream(namespace, instance_id, content, message_id=message_id, task_id=task_id):
             apply_event(task, event)
         return task
 
     def stream(
-        self, namespace: str, instance_id: str, text: str, *, message_id: str | None = None
+        self,
+        namespace: str,
+        instance_id: str,
+        content: str | Sequence[Decision],
+        *,
+        message_id: str | None = None,
+        task_id: str = "",
     ) -> Generator[a2a_pb2.StreamResponse, None, None]:
         """Send a message and yield each A2A event once, starting with the task.
 
@@ -239,20 +256,22 @@ class Client:
         Args:
             namespace: The instance's namespace.
             instance_id: The instance's full ID.
-            text: The message.
+            content: The text of the message, or a decision for each tool call that is waiting for approval.
             message_id: An idempotency key. Repeating it returns the same task. Defaults to a random ID.
+            task_id: The waiting task that this message answers. By default, the message starts a new task.
         """
         from a2a.types import a2a_pb2
 
+        from kagent_apply.runtime.approvals import answer_message
         from kagent_apply.runtime.protocol import event_number
 
-        if text.encode(errors="replace").decode() != text:
+        if not isinstance(content, str):
+            message = answer_message(content)
+        elif content.encode(errors="replace").decode() == content:
+            message = a2a_pb2.Message(role=a2a_pb2.ROLE_USER, parts=[a2a_pb2.Part(text=content)])
+        else:
             raise RequestError("the message is not valid UTF-8", "send only text", code="INVALID_ARGUMENT")
-        message = a2a_pb2.Message(
-            message_id=message_id or str(uuid.uuid4()),
-            role=a2a_pb2.ROLE_USER,
-            parts=[a2a_pb2.Part(text=text)],
-        )
+        message.message_id, message.task_id = message_id or str(uuid.uuid4()), task_id
         request = a2a_pb2.SendMessageRequest(tenant=f"{namespace}/{instance_id}", message=message)
         seen, deadline, backoff = 0, None, Backoff(0.1, 2.0)
         while True:
@@ -291,9 +310,7 @@ class Client:
         """List an instance's tasks with their messages and replies, newest first."""
         from a2a.types import a2a_pb2
 
-        request = a2a_pb2.ListTasksRequest(
-            tenant=f"{namespace}/{instance_id}", include_artifacts=True, history_length=1
-        )
+        request = a2a_pb2.ListTasksRequest(tenant=f"{namespace}/{instance_id}", include_artifacts=True)
         merged = a2a_pb2.ListTasksResponse()
         while True:
             request.page_size = min(_PAGE_SIZE, limit - len(merged.tasks)) if limit else _PAGE_SIZE

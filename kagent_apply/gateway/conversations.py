@@ -23,9 +23,19 @@ from kagent_apply.gateway.reader import OpenTask, TaskLimits
 from kagent_apply.gateway.scheduler import Scheduler
 from kagent_apply.model.errors import Reason
 from kagent_apply.model.instance import Instance, LifecycleStatus, share_digest
-from kagent_apply.runtime.protocol import event_number, is_final, set_event_number
+from kagent_apply.runtime.approvals import InvalidAnswerError, pending_calls, read_decisions
+from kagent_apply.runtime.protocol import (
+    TERMINAL_STATES,
+    WAITING_STATES,
+    continuation_event,
+    event_number,
+    is_final,
+    is_waiting,
+    message_position,
+    set_event_number,
+)
 from kagent_apply.store.interface import LeaseRequest, Store
-from kagent_apply.store.tasks import Conflict, MemberTask, NewTask, Status, StoredTask, TaskStore
+from kagent_apply.store.tasks import Conflict, Event, MemberTask, NewTask, Status, StoredTask, TaskStore
 from kagent_apply.substrate.templates import template_variables
 
 __all__ = ["LOST_KEY", "Conversations", "MemberTask"]
@@ -76,15 +86,14 @@ class Conversations:
         """Store a new task for the message and run it in the background.
 
         If the message was sent before, return the existing task. The task fails if it has not finished after
-        `timeout` seconds.
+        `timeout` seconds. A message with a `task_id` answers that task, which must be waiting for input.
 
         When an agent calls a Dedicated sub-agent, `parent` is the ID of the calling agent's task. The call
         then waits if the sub-agent is busy, and the new task is canceled if the parent task ends.
         """
         _validate_message(instance, message)
         if message.task_id:
-            continued = await asyncio.to_thread(self._find, instance, path, message.task_id)
-            raise errors.task_in_progress() if continued.result is None else errors.task_finished()
+            return await asyncio.shield(self._answer(instance, path, message))
         first = _first_event(instance, message)
         digest = hashlib.sha256(Message(parts=message.parts).SerializeToString(deterministic=True)).digest()
         new = NewTask(
@@ -112,13 +121,14 @@ class Conversations:
                 case Conflict.PARENT_ENDED:
                     raise errors.task_finished()
                 case Conflict.MESSAGE_ID_USED:
-                    problem = "`message_id` was already used for a different message"
-                    raise ConversationError(Reason.MESSAGE_ID_USED, problem, "use a new ID for each message")
+                    raise errors.message_id_used()
+                case Conflict.WAITING:
+                    raise errors.input_required()
 
     async def follow(
         self, instance: Instance, task_id: str, *, path: str = "", after: int | None = None
     ) -> AsyncGenerator[StreamResponse, None]:
-        """Yield a task's events, starting with number `after + 1`, until the task ends.
+        """Yield a task's events, starting with number `after + 1`, until it ends or is waiting for input.
 
         If `after` is None, start with the Task in its current state. Do not modify the events, because other
         subscribers receive the same objects.
@@ -127,15 +137,27 @@ class Conversations:
         if after is None:
             current = StreamResponse(task=await asyncio.to_thread(self._build, stored))
             yield current
-            if is_final(current):
+            if is_final(current) or is_waiting(current):
                 return
             after = event_number(current)
         async with aclosing(self._log.follow(stored, max(after, 0))) as events:
             async for event in events:
                 yield event
+                if is_waiting(event):
+                    last = await asyncio.to_thread(self._tasks.last_numbers, [stored.key])
+                    if last.get(stored.key) == event_number(event):  # Otherwise it was already answered.
+                        return
+
+    async def position(self, instance: Instance, message: Message) -> int:
+        """Return how many events a task of the root agent had when it accepted `message`."""
+        if not message.task_id:
+            return 0
+        stored = await asyncio.to_thread(self._find, instance, "", message.task_id)
+        events = await asyncio.to_thread(self._tasks.events, stored.key)
+        return message_position(map(StreamResponse.FromString, events), message.message_id) or 0
 
     async def wait(self, instance: Instance, task_id: str, *, path: str = "") -> Task:
-        """Return a task once it has ended."""
+        """Return a task once it has ended or is waiting for input."""
         async for _ in self.follow(instance, task_id, path=path):
             pass
         return await self.get(instance, task_id, path=path)
@@ -150,7 +172,9 @@ class Conversations:
         if stored.result is not None:
             raise errors.task_finished()
         await asyncio.to_thread(self._tasks.cancel, stored.key)
-        return await self.wait(instance, task_id, path=path)
+        while (task := await self.wait(instance, task_id, path=path)).status.state not in TERMINAL_STATES:
+            await asyncio.sleep(self._limits.poll_interval)  # A replica must first lease a waiting task.
+        return task
 
     async def list_tasks(
         self, instance: Instance, request: ListTasksRequest, *, path: str = ""
@@ -194,6 +218,31 @@ class Conversations:
         if isinstance(outcome, StoredTask) and outcome.id == new.id:
             self._scheduler.run(OpenTask(instance, outcome, [new.first_event]))
         return outcome
+
+    async def _answer(self, instance: Instance, path: str, message: Message) -> Task:
+        """Continue a waiting task with the user's answer. If the answer was sent before, return the task."""
+        if self._log.closed:
+            raise errors.server_stopping()
+        stored = await asyncio.to_thread(self._find, instance, path, message.task_id)
+        task = await self.get(instance, stored.id, path=path)
+        if task.status.state in WAITING_STATES and not _was_sent(message, task):
+            event = _answer_event(task, message)
+            new = Event(stored.key, event_number(event), event.SerializeToString())
+            events = await asyncio.to_thread(self._tasks.events, stored.key)
+            outcome = await asyncio.to_thread(
+                self._tasks.answer, instance.id, new, status_of(event), self._log.lease
+            )
+            if isinstance(outcome, LifecycleStatus):
+                raise errors.wrong_state(outcome)
+            if outcome:
+                self._scheduler.run(
+                    OpenTask(instance, stored._replace(dispatched=False), [*events, new.data])
+                )
+                return event.task
+            task = await self.get(instance, stored.id, path=path)
+        if _was_sent(message, task):
+            return task
+        raise errors.task_finished() if task.status.state in TERMINAL_STATES else errors.task_in_progress()
 
     def _find(self, instance: Instance, path: str, task_id: str) -> StoredTask:
         stored = self._tasks.find(instance.id, path, task_id) if _TASK_ID.fullmatch(task_id) else None
@@ -249,6 +298,27 @@ def _validate_message(instance: Instance, message: Message) -> None:
         raise ConversationError(Reason.UNSUPPORTED_CONTENT, problem, "send only text parts")
     if not any(part.text.strip() for part in message.parts):
         raise _invalid("the message is empty", "send some text")
+
+
+def _was_sent(answer: Message, task: Task) -> bool:
+    """Return whether a task has already accepted `answer`. Raise an error if another message has its ID."""
+    for earlier in task.history:
+        if earlier.message_id == answer.message_id:
+            if (earlier.parts, earlier.metadata) != (answer.parts, answer.metadata):
+                raise errors.message_id_used()
+            return True
+    return False
+
+
+def _answer_event(task: Task, answer: Message) -> StreamResponse:
+    if calls := pending_calls(task.status):
+        try:
+            read_decisions(answer, calls)
+        except InvalidAnswerError as error:
+            raise _invalid(error.message, error.hint or "") from None
+    event = continuation_event(task, answer)
+    set_event_number(event, event_number(event) + 1)
+    return event
 
 
 def _first_event(instance: Instance, message: Message) -> StreamResponse:

@@ -41,6 +41,18 @@ def task_in_progress() -> ConversationError:
     return ConversationError(Reason.TASK_IN_PROGRESS, message, "wait for that task to finish, or cancel it")
 
 
+def input_required() -> ConversationError:
+    """Build the error for a new message that arrives while a task is waiting for the user's answer."""
+    hint = "answer with a message that has that task's ID, or cancel the task"
+    return ConversationError(Reason.INPUT_REQUIRED, "an earlier task is waiting for an answer", hint)
+
+
+def message_id_used() -> ConversationError:
+    """Build the error for a message that reuses the ID of a different one."""
+    message = "`message_id` was already used for a different message"
+    return ConversationError(Reason.MESSAGE_ID_USED, message, "use a new ID for each message")
+
+
 def task_finished() -> ConversationError:
     """Build the error for an attempt to cancel or continue a task that has already ended."""
     hint = "to continue the conversation, send a message without `task_id`"

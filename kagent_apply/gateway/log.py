@@ -123,19 +123,21 @@ class EventLog:
                     appender.flushed.set()
 
     async def finish(self, appender: Appender, event: StreamResponse) -> None:
-        """Store a task's last event and its complete result, and pass the event to streaming clients.
+        """Store the event that ends or pauses a task, and pass it to streaming clients.
 
         Nothing is stored if this replica no longer holds the task's lease.
         """
 
         def write() -> bool:
             last = Event(appender.key, appender.last + 1, event.SerializeToString())
+            if not is_final(event):
+                return self.tasks.pause(self.lease.holder, last, status_of(event))
             result = build_task([*self.tasks.events(appender.key), last.data]).SerializeToString()
             return self.tasks.finish(self.lease.holder, last, status_of(event), result)
 
         await appender.flush()
         if await asyncio.to_thread(write) and (feed := self._feeds.get(appender.key)):
-            feed.publish(appender.last, [event], ended=True)
+            feed.publish(appender.last, [event], ended=is_final(event))
 
     async def acquire(self) -> Sequence[int]:
         """Renew this replica's task leases, take over expired ones, and return those tasks' database keys.

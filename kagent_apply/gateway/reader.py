@@ -7,6 +7,7 @@ last stored event.
 from __future__ import annotations
 
 import asyncio
+import copy
 import logging
 import secrets
 import time
@@ -22,7 +23,7 @@ from grpc.aio import AioRpcError
 
 from kagent_apply.background import FailureLog
 from kagent_apply.gateway.actors import Actors
-from kagent_apply.gateway.log import Appender, EventLog
+from kagent_apply.gateway.log import Appender, EventLog, build_task
 from kagent_apply.model.errors import DriverError, DriverUnavailableError
 from kagent_apply.model.instance import Instance, new_share_token
 from kagent_apply.operations.lease import LeaseLostError
@@ -58,6 +59,11 @@ _OUT_OF_ORDER: Final = Failure(
 )
 _TOO_LARGE: Final = Failure(
     "OUTPUT_TOO_LARGE", "the agent's output exceeds the limit for one task", "ask for a shorter answer"
+)
+_CHILD_NEEDS_INPUT: Final = Failure(
+    "INPUT_UNAVAILABLE",
+    "a Dedicated agent asked for input or approval, but only the root agent can reach the user",
+    "use a Shared binding for this agent",
 )
 _INTERNAL: Final = Failure("INTERNAL", "internal server error", "ask the server's operator to check its log")
 _STOP_OUTCOMES: Final = {
@@ -112,16 +118,20 @@ class _InvalidOutputError(Exception):
 class TaskReader:
     """Sends a task's message to the actor and stores the events that come back.
 
-    It runs in the background until the task ends or this replica loses the task's lease.
+    It runs in the background until the task ends or pauses for input, or this replica loses the task's lease.
+    `finishing` is true once only the last event remains to be stored.
     """
 
     def __init__(self, task: OpenTask, log: EventLog, actors: Actors, limits: TaskLimits) -> None:
         self._instance, self._task = task.instance, task.stored
         self._log, self._actors, self._limits = log, actors, limits
-        self._message = StreamResponse.FromString(task.events[0]).task.history[0]
+        current = build_task(task.events)
+        self._history = [copy.deepcopy(message) for message in current.history]
+        self.finishing = False
         self._output_bytes = sum(map(len, task.events[1:]))
         self._token = ""
-        self._dispatched = task.stored.dispatched
+        # A waiting task gets a reader only to be canceled, which does not require waking the actor.
+        self._dispatched = task.stored.dispatched and current.status.state not in protocol.WAITING_STATES
         # Whether it is safe to send the message if the actor has no record of the task. After a crash it
         # is not: the actor may have run the task's tools and then lost the record.
         self._may_send = not self._dispatched
@@ -150,6 +160,7 @@ class TaskReader:
             except Exception:
                 _LOGGER.exception("cannot run a task", extra={"instance": self._instance.id})
                 final = self._failed(_INTERNAL)
+            self.finishing = True
             protocol.set_event_number(final, self._appender.last + 1)
             await self._log.finish(self._appender, final)
         except LeaseLostError:
@@ -162,7 +173,7 @@ class TaskReader:
     async def _read_with_retries(self) -> StreamResponse:
         """Store the actor's events until the task ends, reconnecting after temporary failures.
 
-        Return the event that ends the task, which the caller must store.
+        Return the event that ends or pauses the task, which the caller must store.
         """
         while not self._dispatched and await asyncio.to_thread(
             self._log.tasks.is_suspending, self._instance.id
@@ -232,11 +243,20 @@ class TaskReader:
                 if error.code() is not StatusCode.NOT_FOUND:
                     raise
             if not self._may_send:
-                await asyncio.to_thread(self._log.tasks.mark_lost, self._task.key)
-                return self._failed(_TASK_LOST)
+                return await self._lost()
         if self._stop:
             return self._stopped()
-        return await self._copy(client.send(self._message, await self._issue_token()), resumed=False)
+        stream = client.send(self._history[-1], await self._issue_token(), self._appender.last - 1)
+        try:
+            return await self._copy(stream, resumed=False)
+        except AioRpcError as error:
+            if error.code() is not StatusCode.NOT_FOUND or len(self._history) == 1:
+                raise
+        return await self._lost()  # The message answers a question that the actor has forgotten.
+
+    async def _lost(self) -> StreamResponse:
+        await asyncio.to_thread(self._log.tasks.mark_lost, self._task.key)
+        return self._failed(_TASK_LOST)
 
     async def _issue_token(self) -> str:
         """Return the task's member token, creating it on first use.
@@ -269,6 +289,12 @@ class TaskReader:
                 if self._output_bytes > self._limits.max_output_bytes:
                     raise _InvalidOutputError(_TOO_LARGE)
                 state = self._normalize(event)
+                if state in protocol.WAITING_STATES:
+                    if event.task.status.message in self._history:
+                        continue  # Some runtimes first repeat the task as it was before the answer.
+                    if self._task.path:
+                        raise _InvalidOutputError(_CHILD_NEEDS_INPUT)
+                    return self._stopped() if self._stop else event
                 if state in protocol.TERMINAL_STATES:
                     return self._stopped() if self._stop and state == a2a_pb2.TASK_STATE_CANCELED else event
                 if not number:
@@ -295,11 +321,13 @@ class TaskReader:
         if event.HasField("task"):
             event.task.id, event.task.context_id = ids
             del event.task.history[:]
-            event.task.history.append(self._message)
+            event.task.history.extend(self._history)
             status = event.task.status
         else:
             event.status_update.task_id, event.status_update.context_id = ids
             status = event.status_update.status
+        if status.HasField("message"):
+            status.message.role = a2a_pb2.ROLE_AGENT
         status.timestamp.GetCurrentTime()
         return status.state
 

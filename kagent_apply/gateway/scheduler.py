@@ -9,12 +9,15 @@ from contextlib import suppress
 from contextvars import Context
 from typing import Final
 
+from a2a.types.a2a_pb2 import StreamResponse
+
 from kagent_apply.background import FailureLog
 from kagent_apply.gateway.actors import Actors
 from kagent_apply.gateway.log import EventLog
 from kagent_apply.gateway.reader import OpenTask, TaskLimits, TaskReader
 from kagent_apply.model.errors import DriverError
 from kagent_apply.model.instance import Instance
+from kagent_apply.runtime.protocol import is_waiting
 from kagent_apply.store.interface import StoreError
 
 _LOGGER: Final = logging.getLogger(__name__)
@@ -65,12 +68,17 @@ class Scheduler:
     def run(self, task: OpenTask) -> None:
         """Start a `TaskReader` for a task if none is running. This replica must hold the task's lease."""
         key = task.stored.key
-        if key not in self._readers and not self._log.closed:
+        # An answer can arrive before the reader that paused the task has exited.
+        if (key not in self._readers or self._readers[key].finishing) and not self._log.closed:
             # The reader outlives the request, so it must not inherit its trace and log context.
             reader = self._readers[key] = Context().run(
                 TaskReader, task, self._log, self._actors, self._limits
             )
-            reader.running.add_done_callback(lambda _: self._readers.pop(key))
+            reader.running.add_done_callback(lambda _: self._remove(key, reader))
+
+    def _remove(self, key: int, reader: TaskReader) -> None:
+        if self._readers.get(key) is reader:
+            del self._readers[key]
 
     async def _repeat(self, job: Callable[[], Awaitable[None]], seconds: float) -> None:
         failures = FailureLog("background job of the gateway failed; tasks may be delayed")
@@ -95,7 +103,8 @@ class Scheduler:
         for key in [key for key in await self._log.acquire() if key not in self._readers]:
             if task := await asyncio.to_thread(self._load, key):
                 await self._log.catch_up(key)
-                self.run(task)
+                if key not in self._readers:
+                    self.run(task)
 
     def _load(self, key: int) -> OpenTask | None:
         member = self._tasks.find_open(key)
@@ -103,7 +112,11 @@ class Scheduler:
             return None
         events = self._tasks.events(key)
         stored = self._tasks.find(member.instance.id, member.path, member.task_id)
-        return OpenTask(member.instance, stored, events) if stored and stored.result is None else None
+        if stored is None or stored.result is not None:
+            return None
+        if not stored.stop and is_waiting(StreamResponse.FromString(events[-1])):
+            return None  # The task paused after its lease was renewed.
+        return OpenTask(member.instance, stored, events)
 
     async def _suspend_idle(self) -> None:
         idle, lease = self._limits.idle_timeout, self._limits.lease_seconds

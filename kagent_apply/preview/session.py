@@ -27,7 +27,7 @@ from kagent_apply.errors import ConfigError, RequestError, describe_os_error
 from kagent_apply.local.driver import Preview
 from kagent_apply.model.instance import PreparedRevision
 from kagent_apply.preview.agent import RunOverrides
-from kagent_apply.runtime.protocol import TERMINAL_STATES
+from kagent_apply.runtime.protocol import TERMINAL_STATES, WAITING_STATES
 from kagent_apply.server.app import serve
 from kagent_apply.settings.model import Settings, state_directory
 from kagent_apply.telemetry.logs import LogFormat, logging_to
@@ -111,7 +111,7 @@ def open_session(
                 shutil.rmtree(path.parent)
         # If the previous `run` was killed during a turn, its task would block the next message.
         for task in client.list_tasks(agent.namespace, instance.id, limit=1).tasks:
-            if task.status.state not in TERMINAL_STATES:
+            if task.status.state not in TERMINAL_STATES | WAITING_STATES:
                 with suppress(RequestError):  # The server may have ended it first.
                     client.cancel_task(agent.namespace, instance.id, task.id)
         yield Session(client, instance)

@@ -6,7 +6,7 @@ A task that pauses for input continues with another Task event, whose history in
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Mapping, Sequence
+from collections.abc import AsyncGenerator, Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass, fields
 from typing import Any, Final, Literal, TypeVar
 from uuid import uuid4
@@ -132,6 +132,14 @@ def event_number(event: a2a_pb2.StreamResponse) -> int:
 def set_event_number(event: a2a_pb2.StreamResponse, number: int) -> None:
     """Write an event's sequence number within its task, starting at 1, to the event's metadata."""
     getattr(event, event.WhichOneof("payload") or "task").metadata[NUMBER_KEY] = number
+
+
+def message_position(events: Iterable[a2a_pb2.StreamResponse], message_id: str) -> int | None:
+    """Return the index of the event with which a task accepted a message, or None if there is none."""
+    for position, event in enumerate(events):
+        if event.task.history and event.task.history[-1].message_id == message_id:
+            return position
+    return None
 
 
 def is_final(event: a2a_pb2.StreamResponse) -> bool:

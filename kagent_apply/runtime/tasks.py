@@ -75,10 +75,7 @@ class EventLog:
 
     def position(self, message_id: str) -> int | None:
         """Return how many events came before a message from the user, or None if the task never got it."""
-        for position, event in enumerate(self.events):
-            if event.task.history and event.task.history[-1].message_id == message_id:
-                return position
-        return None
+        return protocol.message_position(self.events, message_id)
 
     def task(self) -> a2a_pb2.Task:
         """Return the current state of the task."""

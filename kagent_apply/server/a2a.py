@@ -31,6 +31,7 @@ _A2A_REASONS: Final[dict[str, str]] = {
     Reason.TASK_NOT_FOUND: "TASK_NOT_FOUND",
     Reason.TASK_FINISHED: "UNSUPPORTED_OPERATION",
     Reason.TASK_IN_PROGRESS: "UNSUPPORTED_OPERATION",
+    Reason.INPUT_REQUIRED: "UNSUPPORTED_OPERATION",
     Reason.WRONG_STATE: "UNSUPPORTED_OPERATION",
     Reason.UNSUPPORTED_CONTENT: "CONTENT_TYPE_NOT_SUPPORTED",
     Reason.PUSH_NOT_SUPPORTED: "PUSH_NOTIFICATION_NOT_SUPPORTED",
@@ -95,16 +96,17 @@ class A2AHandlers:
         )
 
     async def send(self, request: a2a.SendMessageRequest, call: RpcContext) -> a2a.SendMessageResponse:
-        """Start a task, and wait for it to finish unless `return_immediately` is set."""
+        """Start or answer a task, and wait for it to finish or pause unless `return_immediately` is set."""
         instance, task = await self._submit(request, call)
         if not request.configuration.return_immediately:
             task = await self.conversations.wait(instance, task.id)
         return a2a.SendMessageResponse(task=apply_history_length(task, request.configuration))
 
     async def stream(self, request: a2a.SendMessageRequest, call: RpcContext) -> None:
-        """Start a task and stream all of its events."""
+        """Start or answer a task, and stream its events until it finishes or pauses."""
         instance, task = await self._submit(request, call)
-        async with aclosing(self.conversations.follow(instance, task.id, after=0)) as events:
+        after = await self.conversations.position(instance, request.message)
+        async with aclosing(self.conversations.follow(instance, task.id, after=after)) as events:
             first = await anext(events)
             await call.incoming.write(
                 a2a.StreamResponse(task=apply_history_length(first.task, request.configuration))

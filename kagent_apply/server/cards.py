@@ -10,6 +10,7 @@ from typing import Final
 from a2a.types.a2a_pb2 import AgentCapabilities, AgentCard
 
 from kagent_apply.model.instance import Instance
+from kagent_apply.runtime import approvals
 from kagent_apply.runtime.protocol import AFTER_HEADER
 from kagent_apply.settings.loopback import is_loopback_address
 from kagent_apply.settings.model import Settings
@@ -51,6 +52,7 @@ class PublicEndpoint:
             uri=REPLAY_EXTENSION,
             description=f"SubscribeToTask replays events after the number in the `{AFTER_HEADER}` header.",
         )
+        card.capabilities.extensions.add(uri=approvals.EXTENSION, description="Approval of tool calls.")
         self._add_interfaces(card, f"{instance.agent.namespace}/{instance.id}")
         self._add_security(card)
         return card

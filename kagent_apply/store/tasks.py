@@ -16,6 +16,7 @@ from sqlalchemy import (
     Connection,
     Executable,
     bindparam,
+    case,
     func,
     insert,
     or_,
@@ -32,6 +33,9 @@ from kagent_apply.store.schema import INSTANCE, SECONDS, TASK, TASK_EVENT, Now, 
 _RENEW_FRACTION: Final = 0.7
 """A lease is renewed when less than this fraction of it remains."""
 
+_WAITING_STATES: Final = (6, 8)
+"""A2A's TASK_STATE_INPUT_REQUIRED and TASK_STATE_AUTH_REQUIRED."""
+
 
 class Stop(StrEnum):
     """Why an open task must stop."""
@@ -46,6 +50,7 @@ class Conflict(Enum):
 
     MESSAGE_ID_USED = auto()
     BUSY = auto()
+    WAITING = auto()
     PARENT_ENDED = auto()
 
 
@@ -69,7 +74,7 @@ class StoredTask(NamedTuple):
 
     Attributes:
         key: The primary key. Newer tasks have larger keys.
-        dispatched: Whether the message that started the task may have reached the actor.
+        dispatched: Whether the task's latest message may have reached the actor.
         lost: Whether a crash made the actor forget this turn of the conversation.
         result: The final A2A Task in serialized form, or None while the task is open.
     """
@@ -108,6 +113,8 @@ class MemberTask:
 
 
 _OPEN: Final = TASK.c.ended_at.is_(None)
+_WAITING: Final = or_(*(TASK.c.state == state for state in _WAITING_STATES)) & TASK.c.stop.is_(None)
+"""Matches a task that is waiting for the user. It has no lease, and `held_until` is when it paused."""
 _HELD: Final = _OPEN & (TASK.c.holder == bindparam("owner"))
 _BY_KEY: Final = TASK.c.key == bindparam("task_key")
 _IN_KEYS: Final = TASK.c.key.in_(bindparam("keys", expanding=True))
@@ -124,7 +131,7 @@ _FIND: Final = _SELECT.where(_OF_MEMBER, TASK.c.id == bindparam("task_id"))
 _FIND_MESSAGE: Final = _SELECT.add_columns(TASK.c.message_digest).where(
     TASK.c.message_key == bindparam("message_key")
 )
-_FIND_OPEN: Final = select(TASK.c.key).where(_OPEN, _OF_MEMBER)
+_FIND_OPEN: Final = select(TASK.c.state).where(_OPEN, _OF_MEMBER)
 _LOCK_INSTANCE: Final = SELECT_INSTANCE.where(_THE_INSTANCE).with_for_update()
 _LOCK_PARENT: Final = (
     select(TASK.c.key)
@@ -162,6 +169,7 @@ _STOPPING: Final = select(TASK.c.key, TASK.c.stop).where(
 )
 _LEASE_DUE: Final = select(TASK.c.key).where(
     _OPEN,
+    ~_WAITING,
     or_(
         TASK.c.held_until <= Now(),
         _HELD & (TASK.c.held_until <= Now() + bindparam("remaining", type_=SECONDS)),
@@ -194,8 +202,8 @@ class TaskStore:
         return self._find_open(TASK.c.key == key)
 
     def find_by_token(self, digest: bytes) -> MemberTask | None:
-        """Look up an open task by the digest of its member token."""
-        return self._find_open(TASK.c.token_digest == digest)
+        """Look up a running task by the digest of its member token."""
+        return self._find_open((TASK.c.token_digest == digest) & ~_WAITING)
 
     def page(
         self, instance_id: str, path: str, limit: int, *, before: str = "", matching: Status | None = None
@@ -270,6 +278,50 @@ class TaskStore:
 
         return self.database.write(write)
 
+    def pause(self, holder: str, event: Event, status: Status) -> bool:
+        """Store the event with which a task asks for input, and release the task's lease.
+
+        Return False if `holder` no longer has the lease.
+        """
+
+        def write(connection: Connection) -> bool:
+            statement = _UPDATE_HELD.values(holder=None, held_until=Now(), **status._asdict())
+            if not connection.execute(statement, {"task_key": event.task, "owner": holder}).rowcount:
+                return False
+            _insert_events(connection, [event])
+            return True
+
+        return self.database.write(write)
+
+    def answer(
+        self, instance_id: str, event: Event, status: Status, lease: LeaseRequest
+    ) -> bool | LifecycleStatus:
+        """Store the event that continues a waiting task, and lease the task.
+
+        Return False if another answer or a cancellation came first. If the instance is not accepting
+        messages, return its status.
+        """
+
+        def write(connection: Connection) -> bool | LifecycleStatus:
+            instance = {"instance_id": instance_id}
+            row = connection.execute(_LOCK_INSTANCE, instance).mappings().one()
+            if not admits_messages(lifecycle := read_instance(row).status):
+                return lifecycle
+            taken = select(TASK_EVENT.c.task).filter_by(task=event.task, number=event.number).exists()
+            statement = (
+                update(TASK)
+                .where(TASK.c.key == event.task, _WAITING, ~taken)
+                .values(holder=lease.holder, held_until=Now() + lease.seconds, token_digest=None)
+            )
+            if not connection.execute(statement, status._asdict()).rowcount:
+                return False
+            _insert_events(connection, [event])
+            if row["active_at"] is None:
+                connection.execute(_MARK_ACTIVE, instance)
+            return True
+
+        return self.database.write(write)
+
     def mark_lost(self, key: int) -> None:
         """Record that a crash made the actor forget this turn of the conversation."""
         self._write(update(TASK).where(_BY_KEY), task_key=key, lost=True)
@@ -279,13 +331,16 @@ class TaskStore:
         self.database.write_one(lambda connection: _request_stop(connection, [key], Stop.CANCELED))
 
     def drain(self, instance_id: str) -> bool:
-        """Ask all open tasks of an instance to stop. Return True if it has no open tasks left."""
+        """Ask an instance's running tasks to stop, and return True if there are none left.
+
+        A task that is waiting for input stays open, so it can be answered after the instance is resumed.
+        """
 
         def write(connection: Connection) -> None:
-            running = connection.scalars(_LOCK_RUNNING, {"instance_id": instance_id}).all()
+            running = connection.scalars(_LOCK_RUNNING.where(~_WAITING), {"instance_id": instance_id}).all()
             _request_stop(connection, running, Stop.DRAINED)
 
-        rows = self._read(select(TASK.c.stop).where(_OPEN, _OF_INSTANCE), instance_id=instance_id)
+        rows = self._read(select(TASK.c.stop).where(_OPEN, ~_WAITING, _OF_INSTANCE), instance_id=instance_id)
         if any(row.stop is None for row in rows):
             self.database.write(write)
         return not rows
@@ -393,8 +448,8 @@ def _admit(
         return status
     if new.parent and not connection.execute(_LOCK_PARENT, {**instance, "parent": new.parent}).first():
         return Conflict.PARENT_ENDED
-    if connection.execute(_FIND_OPEN, {**instance, "member": new.path}).first():
-        return Conflict.BUSY
+    if other := connection.execute(_FIND_OPEN, {**instance, "member": new.path}).first():
+        return Conflict.WAITING if other.state in _WAITING_STATES else Conflict.BUSY
     values = {
         "id": new.id,
         "instance": new.instance,
@@ -429,7 +484,8 @@ def _seconds_idle(connection: Connection, instance_id: str) -> dict[str, float]:
     instance = {"instance_id": instance_id}
     row = connection.execute(_LOCK_INSTANCE, instance).mappings().one()
     now = connection.execute(select(Now())).scalar_one()
-    query = select(TASK.c.path, func.max(func.coalesce(TASK.c.ended_at, now))).where(_OF_INSTANCE)
+    last_used = func.coalesce(TASK.c.ended_at, case((_WAITING, TASK.c.held_until)), now)
+    query = select(TASK.c.path, func.max(last_used)).where(_OF_INSTANCE)
     used = {found[0]: found[1] for found in connection.execute(query.group_by(TASK.c.path), instance)}
     paths = [member.path for member in read_instance(row).members]
     return {path: now - max(row["held_until"], used.get(path, 0)) for path in paths}

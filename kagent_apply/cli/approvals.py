@@ -1,0 +1,75 @@
+"""Show the tool calls that need approval, and read the user's decisions."""
+
+from __future__ import annotations
+
+import os
+import re
+import sys
+import termios
+from collections.abc import Sequence
+from typing import Final
+
+import click
+
+from kagent_apply.errors import RequestError
+from kagent_apply.runtime.approvals import Decision, ToolCall
+from kagent_render.diagnostics.text import printable
+
+APPROVAL_BY_ID: Final = re.compile(r"\s*approve(\s+[0-9a-f]{8})+\s*")
+
+_YES: Final = ("approve", "yes", "y")
+_NO: Final = ("deny", "no", "n")
+
+
+def show_call(call: ToolCall) -> None:
+    """Print a tool call with all of its arguments."""
+    caller = f" (called by {call.agent})" if call.agent else ""
+    click.echo(printable(f"? {call.id} {call}{caller}"), err=True)
+
+
+def ask(calls: Sequence[ToolCall]) -> list[Decision]:
+    """Ask about each call on the terminal. Return an empty list if the user presses Ctrl-D."""
+    decisions = []
+    for call in calls:
+        show_call(call)
+        while True:
+            termios.tcflush(sys.stdin, termios.TCIFLUSH)  # Keys typed before the question must not answer it.
+            click.echo("  Approve? [y / n / n REASON] ", nl=False, err=True)
+            if not (line := os.read(sys.stdin.fileno(), 4096)):
+                click.echo(err=True)
+                return []
+            if answer := _parse(line.decode(errors="replace"), [call]):
+                break
+        decisions += answer
+    return decisions
+
+
+def parse_answer(text: str, calls: Sequence[ToolCall]) -> list[Decision]:
+    """Parse `approve`, `deny [REASON]` or `approve CALL...`, which denies the calls that it does not list.
+
+    Raises:
+        RequestError: The text is something else, or names a call that is not waiting.
+    """
+    if decisions := _parse(text.encode(errors="replace").decode(), calls):
+        return decisions
+    for call in calls:
+        show_call(call)
+    raise RequestError(
+        "the message was not sent, because it does not answer the tool calls above (INPUT_REQUIRED)",
+        f"send `{approval_text(calls)}` or `deny [REASON]` first",
+        reason="INPUT_REQUIRED",
+    )
+
+
+def approval_text(calls: Sequence[ToolCall]) -> str:
+    """Return the message that approves exactly these calls."""
+    return printable(" ".join(["approve", *(call.id for call in calls)]))
+
+
+def _parse(text: str, calls: Sequence[ToolCall]) -> list[Decision]:
+    verb, *words = text.split() or [""]
+    if verb.lower().rstrip(",") in _NO:
+        return [Decision(call, approved=False, reason=" ".join(words)) for call in calls]
+    if verb.lower() in _YES and set(words) <= {call.id for call in calls}:
+        return [Decision(call, approved=not words or call.id in words) for call in calls]
+    return []
