@@ -79,7 +79,10 @@ def send(options: ClientOptions, namespace: str, instance_id: str, text: str, me
     """Send a message to an instance and print the reply.
 
     If TEXT is `-`, the message is read from stdin. Ctrl-C cancels the task. The exit code is 1 if the task
-    fails.
+    fails or is left waiting for input.
+
+    If a task is waiting, TEXT answers it. For tool calls that need approval, send `approve`, `deny [REASON]`,
+    or `approve CALL...` to approve only the calls with those IDs.
     """
     with _open_terminal(options, namespace, instance_id) as terminal:
         converse(terminal, text, message_id)
@@ -102,7 +105,7 @@ def chat(options: ClientOptions, namespace: str, instance_id: str) -> None:
 @click.command(epilog=INSTANCE_HELP)
 @instance_argument
 @namespace_option
-@click.option("--cancel", is_flag=True, help="Cancel the running task first.")
+@click.option("--cancel", is_flag=True, help="Cancel the running or waiting task first.")
 @limit_option
 @_share_option
 @client_options

@@ -28,6 +28,7 @@ if TYPE_CHECKING:
 _STATE_STYLES: Final = {
     "COMPLETED": "green",
     "WORKING": "yellow",
+    "INPUT_REQUIRED": "yellow",
     "READY": "green",
     "FAILED": "red",
     "CREATING": "yellow",
@@ -91,7 +92,8 @@ def format_instance(instance: api.AgentInstance, now: datetime, screen: Screen) 
 
 def format_tasks(tasks: Sequence[Task], now: datetime, screen: Screen) -> str:
     """Format a table of tasks. Each row shows the first words of the message and of the reply or error."""
-    width = max(12, ((screen.width or 160) - 29) // 2)  # The other columns and the gaps take 29.
+    other_columns = 20 + max([9, *(len(format_task_state(task)) for task in tasks)])
+    width = max(12, ((screen.width or 160) - other_columns) // 2)
     rows = []
     for task in tasks:
         state = format_task_state(task)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import signal
 import sys
 from pathlib import Path
@@ -135,8 +136,18 @@ def command(
             )
         if message is None:
             click.echo(f"Logs: kagent-apply logs {instance.id[-8:]}", err=True)
+        again = ["kagent-apply", "run", "--continue", *(["--repo", repo] if repo != "." else [])]
+        again += [*(["--secrets", str(secrets)] if secrets else []), "-m"]
         converse(
-            Terminal(session.client, instance.namespace, instance.id, detect_screen(color), output), message
+            Terminal(
+                session.client,
+                instance.namespace,
+                instance.id,
+                detect_screen(color),
+                output,
+                shlex.join(again),
+            ),
+            message,
         )
 
 

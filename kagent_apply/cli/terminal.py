@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import sys
 import uuid
 from collections.abc import Iterator
@@ -14,11 +15,20 @@ from typing import Final
 import click
 from a2a.types import a2a_pb2
 
+from kagent_apply.cli import approvals
 from kagent_apply.cli.output import Screen, format_task_state, serialize_response
 from kagent_apply.cli.views import MarkdownView, PlainView, View
 from kagent_apply.client import Client
 from kagent_apply.errors import RequestError
-from kagent_apply.runtime.protocol import Activity, apply_event, read_activity, read_failure, reply_text
+from kagent_apply.runtime.approvals import Decision, pending_calls
+from kagent_apply.runtime.protocol import (
+    WAITING_STATES,
+    Activity,
+    apply_event,
+    read_activity,
+    read_failure,
+    reply_text,
+)
 from kagent_render.console import print_error
 from kagent_render.diagnostics.text import printable
 
@@ -37,24 +47,74 @@ class Terminal:
     instance_id: str
     screen: Screen
     output: str = "table"
+    send_command: str = ""
+    """The command that hints suggest for sending another message, if it is not `kagent-apply send ID`."""
 
     def send(self, text: str, message_id: str | None = None) -> bool:
         """Send a message, print the reply, and return whether the task completed successfully.
 
-        On Ctrl-C, cancel the task on the server and re-raise `KeyboardInterrupt`.
+        If a task is waiting for input, the message answers it. On Ctrl-C, cancel the task on the server and
+        re-raise `KeyboardInterrupt`.
         """
-        message_id = message_id or str(uuid.uuid4())
-        task, shown = a2a_pb2.Task(), ""
-        events = self.client.stream(self.namespace, self.instance_id, text, message_id=message_id)
+        return self._report_outcome(self._exchange(text, message_id))
+
+    def chat(self) -> bool:
+        """Send messages until the input ends. Piped input has one message per line.
+
+        Returns:
+            False if a piped message failed or was left waiting for input. A failure does not stop the chat.
+        """
+        interactive, succeeded = sys.stdin.isatty(), True
+        task = a2a_pb2.Task()
+        if interactive:
+            self._show_recent_turns()
+        for text in _prompt(self.screen) if interactive else map(os.fsdecode, sys.stdin.buffer):
+            if not text.strip():
+                continue
+            try:
+                task = self._exchange(text.rstrip("\r\n"))
+                succeeded &= task.status.state in WAITING_STATES or self._report_outcome(task)
+            except RequestError as error:
+                print_error(error.message, error.hint)
+                succeeded = False
+            except KeyboardInterrupt:
+                if not interactive:
+                    raise
+        if task.status.state in WAITING_STATES and not interactive:
+            return self._report_outcome(task)
+        return interactive or succeeded
+
+    def _exchange(self, text: str, message_id: str | None = None) -> a2a_pb2.Task:
+        """Send a message or an answer, and show its task until it ends or needs another message."""
+        task = self._latest_task()
+        if any(answer.message_id == message_id for answer in task.history[1:]):  # It was sent before.
+            with closing(self._open_view()) as view:
+                self._show_reply(view, task, "")
+        elif task.status.state in WAITING_STATES and task.history[0].message_id != message_id:
+            calls = pending_calls(task.status)
+            task = self._stream(approvals.parse_answer(text, calls) if calls else text, task, message_id)
+        elif approvals.APPROVAL_BY_ID.fullmatch(text):
+            hint = "it was already answered, or its task was canceled"
+            raise RequestError("this tool call is not waiting for approval", hint)
+        else:
+            task = self._stream(text, a2a_pb2.Task(), message_id)
+        return self._ask_user(task)
+
+    def _stream(
+        self, content: str | list[Decision], task: a2a_pb2.Task, message_id: str | None = None
+    ) -> a2a_pb2.Task:
+        """Send a message, print the reply and update `task`, which is empty unless the message answers it."""
+        message_id, shown = message_id or str(uuid.uuid4()), reply_text(task)
+        events = self.client.stream(
+            self.namespace, self.instance_id, content, message_id=message_id, task_id=task.id
+        )
         try:
             with closing(self._open_view()) as view, closing(events):
                 for event in events:
                     apply_event(task, event)
                     if activity := read_activity(event.status_update.status):
                         _show_activity(view, activity)
-                    if self.output == "table" and (reply := reply_text(task)) != shown:
-                        view.write(_sanitize(reply.removeprefix(shown)))
-                        shown = reply
+                    shown = self._show_reply(view, task, shown)
         except RequestError as error:
             if error.reason == "TASK_IN_PROGRESS":
                 error.hint = f"wait for it, or run `kagent-apply tasks {self.instance_id} --cancel`"
@@ -62,31 +122,63 @@ class Terminal:
         except (KeyboardInterrupt, SystemExit):
             self._cancel(task.id or self._find_task(message_id))
             raise
+        return task
+
+    def _show_reply(self, view: View, task: a2a_pb2.Task, shown: str) -> str:
+        """Print the part of the reply that follows `shown`, and return the whole reply."""
+        reply = reply_text(task)
+        if self.output == "table" and reply != shown:
+            text = _sanitize(reply.removeprefix(shown))
+            is_json = any(part.media_type == "application/json" for it in task.artifacts for part in it.parts)
+            view.write(f"```json\n{text}\n```" if is_json and isinstance(view, MarkdownView) else text)
+        return reply
+
+    def _ask_user(self, task: a2a_pb2.Task) -> a2a_pb2.Task:
+        """Show what a task is waiting for, if anything. On a terminal, ask for approvals and continue it."""
+        interactive = sys.stdin.isatty() and sys.stderr.isatty()
+        while interactive and (calls := pending_calls(task.status)):
+            try:
+                decisions = approvals.ask(calls)
+            except KeyboardInterrupt:
+                click.echo(err=True)
+                self._cancel(task.id)
+                raise
+            if not decisions:
+                break
+            task = self._stream(decisions, task)
+        if calls := pending_calls(task.status):
+            for call in () if interactive else calls:
+                approvals.show_call(call)
+        elif task.status.state in WAITING_STATES:
+            click.echo(f"? {_sanitize(_status_text(task))}", err=True)
         if self.output != "table":
             click.echo(serialize_response(a2a_pb2.SendMessageResponse(task=task), self.output))
-        return _report_outcome(task)
+        return task
 
-    def chat(self) -> bool:
-        """Send messages until the input ends. Piped input has one message per line.
+    def _report_outcome(self, task: a2a_pb2.Task) -> bool:
+        if task.status.state == a2a_pb2.TASK_STATE_COMPLETED:
+            return True
+        command, state = self.send_command or f"kagent-apply send {self.instance_id}", format_task_state(task)
+        if calls := pending_calls(task.status):
+            hint = f"run `{command} {shlex.quote(approvals.approval_text(calls))}`, or send `deny [REASON]`"
+            print_error(f"the task is waiting for approval ({state})", hint)
+        elif task.status.state in WAITING_STATES:
+            print_error(f"the task is waiting for an answer ({state})", f"run `{command} ANSWER`")
+        elif failure := read_failure(task.status):
+            print_error(printable(f"{failure.message} ({failure.reason})"), printable(failure.hint))
+        else:
+            print_error(f"{printable(_status_text(task)) or 'the task did not complete'} ({state})")
+        return False
 
-        Returns:
-            False if a piped message failed. The remaining lines are still sent.
-        """
-        interactive, succeeded = sys.stdin.isatty(), True
-        if interactive:
-            self._show_recent_turns()
-        for text in _prompt(self.screen) if interactive else map(os.fsdecode, sys.stdin.buffer):
-            if not text.strip():
-                continue
-            try:
-                succeeded &= self.send(text.rstrip("\r\n"))
-            except RequestError as error:
-                print_error(error.message, error.hint)
-                succeeded = False
-            except KeyboardInterrupt:
-                if not interactive:
-                    raise
-        return interactive or succeeded
+    def _latest_task(self) -> a2a_pb2.Task:
+        """Return the newest task, or an empty one if there is none or the caller may only send."""
+        try:
+            tasks = self.client.list_tasks(self.namespace, self.instance_id, limit=1).tasks
+        except RequestError as error:
+            if error.code != "PERMISSION_DENIED":
+                raise
+            return a2a_pb2.Task()
+        return tasks[0] if tasks else a2a_pb2.Task()
 
     def _open_view(self) -> View:
         if self.screen.width is None or self.output != "table":
@@ -98,8 +190,8 @@ class Terminal:
 
         This finds the task to cancel if the user presses Ctrl-C before the server has sent the task's ID.
         """
-        tasks = self.client.list_tasks(self.namespace, self.instance_id, limit=1).tasks
-        return next((task.id for task in tasks for it in task.history if it.message_id == message_id), "")
+        task = self._latest_task()
+        return next((task.id for it in task.history if it.message_id == message_id), "")
 
     def _cancel(self, task_id: str) -> None:
         if not task_id:
@@ -119,9 +211,13 @@ class Terminal:
             text = "".join(part.text for message in task.history[:1] for part in message.parts)
             click.echo(f"\n> {_sanitize(text)}", err=True)
             with closing(self._open_view()) as view:
-                view.write(_sanitize(reply_text(task)))
+                self._show_reply(view, task, "")
                 if task.status.state != a2a_pb2.TASK_STATE_COMPLETED:
                     view.note(f"task {format_task_state(task).lower()}", "dim")
+        if tasks and tasks[0].status.state in WAITING_STATES:
+            task = self._ask_user(tasks[0])
+            if task.status.state not in WAITING_STATES:
+                self._report_outcome(task)
 
 
 def _prompt(screen: Screen) -> Iterator[str]:
@@ -169,12 +265,5 @@ def _show_activity(view: View, activity: Activity) -> None:
     view.note(printable(line), style)
 
 
-def _report_outcome(task: a2a_pb2.Task) -> bool:
-    if task.status.state == a2a_pb2.TASK_STATE_COMPLETED:
-        return True
-    if failure := read_failure(task.status):
-        print_error(printable(f"{failure.message} ({failure.reason})"), printable(failure.hint))
-    else:
-        text = "".join(part.text for part in task.status.message.parts) or "the task did not complete"
-        print_error(f"{printable(text)} ({format_task_state(task)})")
-    return False
+def _status_text(task: a2a_pb2.Task) -> str:
+    return "".join(part.text for part in task.status.message.parts)

@@ -22,7 +22,8 @@ from kagent_apply.gateway.reader import TaskLimits
 from kagent_apply.loop import run_on_loop
 from kagent_apply.model.instance import Instance
 from kagent_apply.runtime import protocol
-from kagent_apply.runtime.engine import Turn
+from kagent_apply.runtime.approvals import ToolCall
+from kagent_apply.runtime.engine import ApprovalRequiredError, Turn
 from kagent_apply.runtime.server import create_server, read_header
 from kagent_apply.runtime.tasks import Actor
 from kagent_apply.store.sql import open_store
@@ -60,7 +61,10 @@ async def until(condition: Callable[[], object]) -> None:
 
 
 class GatedEngine:
-    """Echoes each message. After one that starts with `wait`, the turn stays open until `gate` is set."""
+    """Echoes each message. After one that starts with `wait`, the turn stays open until `gate` is set.
+
+    `ask TEXT` pauses for approval, and then continues as if the message were TEXT.
+    """
 
     def __init__(self) -> None:
         self.skills: dict[str, str] = {}
@@ -70,9 +74,13 @@ class GatedEngine:
         self.gate = asyncio.Event()
 
     async def run(self, turn: Turn) -> None:
+        for decision in turn.decisions:
+            turn.text = decision.call.name if decision.approved else "denied"
         self.turns[turn.text] = turn
         self.started.append(turn.text)
         turn.write(turn.text)
+        if turn.text.startswith("ask "):
+            raise ApprovalRequiredError([ToolCall("1", turn.text.removeprefix("ask "), {})])
         try:
             if turn.text.startswith("wait"):
                 await self.gate.wait()

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
-from copy import deepcopy
 
 import grpc
 from a2a.types import a2a_pb2, a2a_pb2_grpc
