@@ -133,6 +133,13 @@ CASES = {
         _SAMPLED | {"max_tokens": 99, "top_k": 5, "anthropic-version": "2023-06-01"},
         ANTHROPIC,
     ),
+    "mistral": Case(
+        "Mistral",
+        "mistral-large-latest",
+        _SAMPLING | {"maxTokens": 99, "timeout": 77},
+        "api.mistral.ai/v1/chat/completions",
+        _SAMPLED | {"max_tokens": 99, "x-stainless-read-timeout": "77.0"},
+    ),
     "azure": Case(
         "AzureOpenAI",
         _GPT,
@@ -226,6 +233,8 @@ def environment(case: Case, root: Path, *, verify: bool) -> dict[str, str]:
     if case.key_header:
         spec |= {"apiKeySecret": "llm", "apiKeySecretKey": "token"}
     model = manifest("ModelConfig", "gpt-lead", json.dumps(spec))
+    if case.provider == "Mistral":  # Only the API of kagent 1.0 has this provider.
+        model = model.replace("kagent.dev/v1alpha2", "api.kagent.dev/v1alpha3")
     render(root, model, template("lead", agent("aide", "helper")), template("helper"))
     return actor_environments(root, {})["lead-runtime"]
 

@@ -14,61 +14,66 @@ spec:
   capabilities:
     nativeAgentTools:
       value: true
-      evidence: tests/apply/runtime/test_tools.py::test_shared_agent_has_its_own_prompt_model_and_tools
+      evidence: kagent-apply conformance
     maxNativeAgentDepth:
       value: 1
-      evidence: tests/apply/runtime/test_tools.py::test_shared_agent_has_its_own_prompt_model_and_tools
+      evidence: kagent-apply conformance
     dedicatedAgentTools:
       value: true
-      evidence: tests/apply/runtime/test_tools.py::test_dedicated_call_sends_token_and_call_id
+      evidence: kagent-apply conformance
     mcpInjection:
       value: true
-      evidence: tests/apply/runtime/test_tools.py::test_only_selected_tools_are_available
+      evidence: kagent-apply conformance
     streaming:
       value: true
-      evidence: tests/apply/runtime/test_turns.py::test_text_streams_and_task_outlives_its_stream
+      evidence: kagent-apply conformance
     interruption:
       value: true
-      evidence: tests/apply/runtime/test_turns.py::test_cancel_stops_the_turn
+      evidence: kagent-apply conformance
     inputRequired:
-      value: false
-      evidence: not implemented
+      value: true
+      evidence: kagent-apply conformance
     approvals:
-      value: false
-      evidence: not implemented
+      value: true
+      evidence: kagent-apply conformance
     inputModalities:
       value: [text]
-      evidence: tests/apply/runtime/test_turns.py::test_text_streams_and_task_outlives_its_stream
+      evidence: kagent-apply conformance
     outputModalities:
       value: [text]
-      evidence: tests/apply/runtime/test_turns.py::test_text_streams_and_task_outlives_its_stream
+      evidence: kagent-apply conformance
     resume:
       value: true
-      evidence: tests/apply/runtime/test_turns.py::test_copy_of_data_directory_continues_the_conversation
-    checkpoint: {value: unproven}
+      evidence: kagent-apply conformance
+    checkpoint:
+      value: true
+      evidence: kagent-apply conformance
     skills:
       value: true
-      evidence: tests/apply/runtime/test_tools.py::test_main_and_shared_agents_read_skills
+      evidence: kagent-apply conformance
     childSkills:
       value: true
-      evidence: tests/apply/runtime/test_tools.py::test_main_and_shared_agents_read_skills
+      evidence: kagent-apply conformance
     childTools:
       value: [own, fewer]
-      evidence: tests/apply/runtime/test_tools.py::test_shared_agent_has_its_own_prompt_model_and_tools
+      evidence: kagent-apply conformance
     privateDedicatedTools:
       value: true
-      evidence: tests/apply/runtime/test_tools.py::test_shared_agent_has_its_own_prompt_model_and_tools
+      evidence: kagent-apply conformance
     childModels:
       value: true
-      evidence: tests/apply/runtime/test_tools.py::test_shared_agent_has_its_own_prompt_model_and_tools
+      evidence: kagent-apply conformance
     mcpTransports:
       value: [streamable-http, sse]
-      evidence: tests/apply/runtime/test_tools.py::test_secret_headers_reach_servers_on_both_transports
+      evidence: kagent-apply conformance
     mcpCredentials:
       value: true
-      evidence: tests/apply/runtime/test_tools.py::test_secret_headers_reach_servers_on_both_transports
+      evidence: kagent-apply conformance
+    outputSchema:
+      value: true
+      evidence: kagent-apply conformance
     modelProviders:
-      value: [OpenAI, Anthropic, AzureOpenAI, Ollama, Gemini, Bedrock, Foundry]
+      value: [OpenAI, Anthropic, AzureOpenAI, Ollama, Gemini, Bedrock, Foundry, Mistral]
       others: unproven
       evidence: tests/apply/runtime/test_providers.py::test_provider_receives_key_and_options
     modelOptions:
@@ -109,5 +114,11 @@ spec:
       - Bedrock.defaultHeaders
       - Foundry.defaultHeaders
       - Foundry.tls.disableVerify
+      - Mistral.temperature
+      - Mistral.topP
+      - Mistral.maxTokens
+      - Mistral.timeout
+      - Mistral.defaultHeaders
+      - Mistral.tls.disableVerify
       others: unproven
       evidence: tests/apply/runtime/test_providers.py::test_provider_receives_key_and_options
