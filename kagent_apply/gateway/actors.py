@@ -6,17 +6,25 @@ import asyncio
 from collections import Counter
 from collections.abc import AsyncIterator, Callable
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import asynccontextmanager
-from dataclasses import dataclass
+from contextlib import asynccontextmanager, suppress
+from dataclasses import dataclass, replace
 from functools import lru_cache, partial
 from typing import Final, TypeVar
 from weakref import WeakValueDictionary
 
 import grpc
 
-from kagent_apply.model.errors import ActorGoneError, DriverRejectedError, DriverUnavailableError
+from kagent_apply.model.errors import (
+    ActorGoneError,
+    DriverError,
+    DriverRejectedError,
+    DriverUnavailableError,
+    PoolFullError,
+)
 from kagent_apply.model.instance import AgentName, Instance, PreparedMember, PreparedRevision
+from kagent_apply.operations.lease import system_clock
 from kagent_apply.operations.steps import DriverLookup
+from kagent_apply.operations.workers import start_together
 from kagent_apply.runtime.protocol import ACTOR_HEADER, ActorClient
 from kagent_apply.store.interface import Store
 from kagent_apply.substrate.driver import Actor, ActorDriver, ActorName, ActorState, ActorWaker, Route
@@ -25,7 +33,7 @@ from kagent_apply.substrate.transport import FileStamp, open_async_channel, tls_
 T = TypeVar("T")
 
 _THREADS: Final = 32
-_DRIVER_SECONDS: Final = 60.0
+_READ_SECONDS: Final = 60.0
 _CACHED_REVISIONS: Final = 256
 _RECREATE_HINT: Final = "create a new instance"
 
@@ -50,9 +58,15 @@ class Actors:
     Methods select an actor by `instance` and the binding path `path`, which is empty for the root agent. They
     raise StoreError if the database fails, and DriverError if the actor cannot be used. Of the DriverErrors,
     only DriverUnavailableError is worth retrying.
+
+    `timeout` is the number of seconds allowed for starting or suspending one actor. If `whole_instances` is
+    true, waking the root agent also wakes its Dedicated sub-agents. Otherwise root agents could occupy all
+    of Substrate's workers while they wait for sub-agents that cannot get one.
     """
 
-    def __init__(self, store: Store, drivers: DriverLookup) -> None:
+    def __init__(self, store: Store, drivers: DriverLookup, *, timeout: float, whole_instances: bool) -> None:
+        self._timeout = timeout
+        self._whole_instances = whole_instances
         self._store = store
         self._drivers = drivers
         self._executor = ThreadPoolExecutor(_THREADS, thread_name_prefix="actors")
@@ -67,9 +81,7 @@ class Actors:
     async def connect(self, instance: Instance, path: str) -> AsyncIterator[ActorConnection]:
         """Yield a connection to an actor that is ready for a task, resuming or restarting it if needed."""
         async with self._lock(instance, path):
-            name, member, route, reverted = await self._run(partial(self._wake, instance, path))
-        if reverted:
-            self._reverted.add(name)
+            name, member, route = await self._run(partial(self._wake, instance, path))
         async with self._channel(route) as channel:
             client = ActorClient(channel, [(ACTOR_HEADER, f"{name.atespace}/{name.name}")])
             if member.skills:
@@ -99,7 +111,7 @@ class Actors:
             raise ActorGoneError("the instance was deleted", _RECREATE_HINT)
         return revision
 
-    def _wake(self, instance: Instance, path: str) -> tuple[ActorName, PreparedMember, Route, bool]:
+    def _wake(self, instance: Instance, path: str) -> tuple[ActorName, PreparedMember, Route]:
         revision = self._revision(instance.agent, instance.revision)
         driver = self._drivers(revision.target)
         actor = _find_actor(driver, instance, path)
@@ -108,12 +120,31 @@ class Actors:
                 f"Substrate `{revision.target}` cannot route gRPC to its actors, which conversations require",
                 "use a newer Substrate and render target, or the local backend",
             )
-        member = next(member for member in revision.members if member.path == path)
-        return actor.name, member, *driver.wake(actor, member, _DRIVER_SECONDS)
+        members = {member.path: member for member in revision.members}
+        actors: dict[str, Actor] = {}
+        if self._whole_instances and not path and actor.state is not ActorState.RUNNING:
+            actors = _find_sub_agents(driver, instance)
+        actors[path] = actor
+        routes: dict[str, Route] = {}
+
+        def start(binding: str) -> Actor:
+            current = actors[binding]
+            try:
+                routes[binding], reverted = driver.wake(current, members[binding], self._timeout)
+            except DriverError as error:
+                if binding == path or isinstance(error, PoolFullError):
+                    raise
+                return current  # The root agent gets this error if it calls the sub-agent.
+            if reverted:
+                self._reverted.add(current.name)
+            return replace(current, state=ActorState.RUNNING)
+
+        start_together(actors, start, partial(self._suspend, instance), system_clock())
+        return actor.name, members[path], routes[path]
 
     def _suspend(self, instance: Instance, path: str) -> None:
         driver = self._drivers(self._revision(instance.agent, instance.revision).target)
-        driver.suspend(_find_actor(driver, instance, path), _DRIVER_SECONDS)
+        driver.suspend(_find_actor(driver, instance, path), self._timeout)
 
     @asynccontextmanager
     async def _channel(self, route: Route) -> AsyncIterator[grpc.aio.Channel]:
@@ -159,9 +190,21 @@ class Actors:
             ) from None
 
 
+def _find_sub_agents(driver: ActorDriver, instance: Instance) -> dict[str, Actor]:
+    """Return the actors of an instance's Dedicated sub-agents by binding path, each before its parent.
+
+    Missing and crashed actors are left out. The next call to such a sub-agent reports or restarts it.
+    """
+    actors = {}
+    for member in reversed(instance.members[1:]):
+        with suppress(ActorGoneError):
+            actors[member.path] = _find_actor(driver, instance, member.path)
+    return {path: actor for path, actor in actors.items() if actor.state is not ActorState.CRASHED}
+
+
 def _find_actor(driver: ActorDriver, instance: Instance, path: str) -> Actor:
     member = next(member for member in instance.members if member.path == path)
-    actor = driver.actor(ActorName(instance.agent.namespace, member.actor), _DRIVER_SECONDS)
+    actor = driver.actor(ActorName(instance.agent.namespace, member.actor), _READ_SECONDS)
     if actor is None or actor.uid != member.uid or actor.state is ActorState.DELETING:
         raise ActorGoneError("the agent's Actor was deleted or replaced", _RECREATE_HINT)
     return actor

@@ -132,6 +132,8 @@ class Scheduler:
             await asyncio.to_thread(self._tasks.release_idle, instance.id, idle, suspended)
 
     async def _suspend(self, instance: Instance, paths: list[str]) -> bool:
+        if self._limits.whole_instances and "" not in paths:
+            return True  # These sub-agents are listed again when the root agent becomes idle.
         succeeded = True
         for path in paths:
             try:

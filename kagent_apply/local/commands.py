@@ -227,7 +227,13 @@ def build_environment(
 
 
 def build_arguments(container: Container, command: Command, variables: Mapping[str, str]) -> Sequence[str]:
-    """Append the container's `args` to the command and expand `$(NAME)` as Kubernetes does."""
+    """Append the container's `args` to the command and expand `$(NAME)` as Kubernetes does.
+
+    If kagent-runtime runs in place of the image, `args` is omitted, because it is meant for the image's
+    own program.
+    """
+    if command.arguments == _RUNTIME:
+        return _RUNTIME
     return [_expand_references(text, variables) for text in (*command.arguments, *container.args)]
 
 
@@ -247,7 +253,6 @@ def _template_variables(template: ActorTemplate, ports: Ports) -> Iterator[tuple
     """
     private = {
         "PORT": str(ports.agent),
-        "KAGENT_PORT": str(ports.agent),
         "KAGENT_A2A_GRPC_ADDRESS": f"127.0.0.1:{ports.agent}",
     }
     absent = tuple(_system_paths(template))

@@ -93,6 +93,10 @@ class DriverUnavailableError(DriverError):
     """Substrate was unreachable or returned a transient error. The call may have taken effect."""
 
 
+class PoolFullError(DriverUnavailableError):
+    """An actor could not start, because no Substrate worker has room for it."""
+
+
 class DriverDeniedError(DriverError):
     """Substrate denied the call because of this service's credentials, role or API version.
 

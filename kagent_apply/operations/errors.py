@@ -8,7 +8,7 @@ from kagent_apply.errors import ApplyError
 from kagent_apply.model.errors import DriverDeniedError, DriverError, DriverRejectedError, Reason, StatusCode
 from kagent_apply.model.instance import Failure, FailureReason
 from kagent_apply.model.lifecycle import Rejected
-from kagent_apply.revisions.status import NotServed
+from kagent_apply.revisions.status import NotServed, unready_templates_hint
 from kagent_apply.store.interface import StoreError
 
 _RETRY_HINT: Final = "retry the request"
@@ -83,10 +83,11 @@ def abandoned_error() -> OperationError:
     return OperationError(StatusCode.UNAVAILABLE, Reason.OPERATION_ABANDONED, message, _RETRY_HINT)
 
 
-def templates_not_ready_error() -> OperationError:
+def templates_not_ready_error(target: str) -> OperationError:
     """Build the error for ActorTemplates that Substrate is still preparing."""
     message = "the instance's ActorTemplates are not ready"
-    return OperationError(StatusCode.UNAVAILABLE, Reason.TEMPLATES_NOT_READY, message, f"{_RETRY_HINT} later")
+    hint = f"{_RETRY_HINT} later; {unready_templates_hint(target)}"
+    return OperationError(StatusCode.UNAVAILABLE, Reason.TEMPLATES_NOT_READY, message, hint)
 
 
 def deadline_exceeded_error() -> OperationError:

@@ -27,8 +27,9 @@ class OperationLimits:
 
     Attributes:
         lease_seconds: How long a replica can be unresponsive before another may take over its operations.
-        rpc_timeout: Timeout of one Substrate call.
-        step_timeout: Total time for repeating a Substrate call that times out.
+        rpc_timeout: Timeout of a Substrate call that is expected to return at once, such as a read.
+        step_timeout: Timeout for starting or suspending an actor, and the total time for repeating any other
+            Substrate call that times out.
         workers: Number of worker threads.
         max_operations: Maximum number of running and queued operations.
         max_recovering: Maximum number of interrupted operations to resume in the background at once.

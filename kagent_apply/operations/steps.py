@@ -38,7 +38,12 @@ from kagent_apply.model.lifecycle import Rejected
 from kagent_apply.operations.errors import templates_not_ready_error
 from kagent_apply.operations.events import OnEvent, OperationEvent, Phase, PhaseResult, emit_event
 from kagent_apply.operations.lease import Clock, HeldLease, LeaseLostError, OperationLimits
+from kagent_apply.operations.workers import start_together
 from kagent_apply.substrate.driver import Actor, ActorDriver, ActorName, ActorState, ActorWaker
+from kagent_apply.substrate.transport import cancellable
+
+_LONG_PHASES: Final = {Phase.RESUME, Phase.SUSPEND}
+"""Steps that transfer a snapshot. Substrate discards its progress if such a call times out."""
 
 _STOPPED_STATES: Final = {ActorState.SUSPENDED, ActorState.CRASHED, ActorState.DELETING}
 
@@ -52,7 +57,7 @@ DrainTasks = Callable[[str], bool]
 
 _DRAIN_POLL_SECONDS: Final = 0.05
 
-_TIMEOUT_FRACTION: Final = 0.9
+_TIMEOUT_FRACTION: Final = 0.8
 """A failed call counts as timed out if it used at least this fraction of its timeout."""
 
 
@@ -81,7 +86,7 @@ _FAILURE_TEXT: Final = {
 def create(context: StepContext) -> Instance:
     """Create all actors, store their UIDs, set their egress policies and start them."""
     if not context.call_driver(Phase.PREPARE, partial(context.driver.prepare, context.revision)):
-        raise templates_not_ready_error()
+        raise templates_not_ready_error(context.revision.target)
     actors: Actors = {}
     for member in _leaves_first(context):
         actors[member.path] = _require_alive(member, _ensure_actor(context, member))
@@ -184,28 +189,51 @@ class StepContext:
         return next(prepared for prepared in self.revision.members if prepared.path == member.path)
 
     def call_driver(self, phase: Phase, call: Callable[[float], T]) -> T:
-        """Invoke `call` with a timeout that ends before the lease expires.
+        """Invoke `call` with a timeout in seconds, but only while this replica holds the lease.
 
-        A call that times out is repeated until `limits.step_timeout` passes or a request arrives to delete
-        the instance.
+        A step that transfers a snapshot gets all of `limits.step_timeout` for one call. Other steps get a
+        timeout that ends before the lease expires. If they time out, they are repeated until
+        `limits.step_timeout` passes or a request arrives to delete the instance.
         """
+        if phase in _LONG_PHASES:
+            return self._call_long(phase, call)
         deadline = self.clock.monotonic() + self.limits.step_timeout
         while True:
             timeout = self.lease.rpc_timeout(self.limits.rpc_timeout)
             started = self.clock.monotonic()
             try:
-                reply = call(timeout)
-            except DriverError as error:
-                self._emit(phase, started, ERROR_RESULTS.get(type(error), PhaseResult.UNAVAILABLE))
+                return self._call_and_report(phase, call, timeout)
+            except DriverUnavailableError:
                 now = self.clock.monotonic()
-                timed_out = (
-                    isinstance(error, DriverUnavailableError) and now - started >= timeout * _TIMEOUT_FRACTION
-                )
-                if not timed_out or now >= deadline or self.is_preempted():
+                if now - started < timeout * _TIMEOUT_FRACTION or now >= deadline or self.is_preempted():
                     raise
-            else:
-                self._emit(phase, started, PhaseResult.DONE)
-                return reply
+
+    def _call_long(self, phase: Phase, call: Callable[[float], T]) -> T:
+        """Make a call that can take longer than the lease, which is renewed in the meantime.
+
+        The call is canceled if the lease is lost or the server stops. After `limits.rpc_timeout`, it is also
+        canceled for a request to delete the instance.
+        """
+        preemptible_at = self.clock.monotonic() + self.limits.rpc_timeout
+
+        def check() -> None:
+            self.lease.rpc_timeout(self.limits.lease_margin)  # Renews the lease and checks for shutdown.
+            if self.is_preempted() and self.clock.monotonic() >= preemptible_at:
+                raise DriverUnavailableError("the instance is being deleted", "get it to check its state")
+
+        self.lease.rpc_timeout(self.limits.rpc_timeout)
+        with cancellable(check):
+            return self._call_and_report(phase, call, self.limits.step_timeout)
+
+    def _call_and_report(self, phase: Phase, call: Callable[[float], T], timeout: float) -> T:
+        started = self.clock.monotonic()
+        try:
+            reply = call(timeout)
+        except DriverError as error:
+            self._emit(phase, started, ERROR_RESULTS.get(type(error), PhaseResult.UNAVAILABLE))
+            raise
+        self._emit(phase, started, PhaseResult.DONE)
+        return reply
 
     def wait_for_earlier_calls(self) -> None:
         """Wait until Substrate calls from the previous lease holder have had time to finish or time out."""
@@ -391,15 +419,24 @@ def _ensure_actor(context: StepContext, member: Member) -> Actor | None:
 
 
 def _start_actors(context: StepContext, actors: Actors) -> None:
-    members = [member for member in _leaves_first(context) if member.path in actors]
-    for member in members:
-        call = partial(context.driver.restrict, actors[member.path], context.prepared_member(member))
-        actors[member.path] = _call_existing(context, member, Phase.RESTRICT, call)
-    for member in members:
-        running = _call_existing(
-            context, member, Phase.RESUME, partial(context.driver.resume, actors[member.path])
-        )
-        _require_state(member, running, ActorState.RUNNING)
+    """Set the actors' egress policies and start them. If workers are lacking, leave none of them running."""
+    members = {member.path: member for member in _leaves_first(context) if member.path in actors}
+    restricted: Actors = {}
+    for path, member in members.items():
+        call = partial(context.driver.restrict, actors[path], context.prepared_member(member))
+        restricted[path] = _call_existing(context, member, Phase.RESTRICT, call)
+
+    def start(path: str) -> Actor:
+        call = partial(context.driver.resume, restricted[path])
+        running = _call_existing(context, members[path], Phase.RESUME, call)
+        _require_state(members[path], running, ActorState.RUNNING)
+        return running
+
+    def release(path: str) -> None:
+        call = partial(context.driver.suspend, restricted[path])
+        _call_existing(context, members[path], Phase.SUSPEND, call)
+
+    start_together(restricted, start, release, context.clock)
 
 
 def _suspend_for_deletion(
@@ -411,7 +448,7 @@ def _suspend_for_deletion(
     except ActorGoneError:
         del actors[member.path]
     except DriverUnavailableError as error:
-        if context.clock.monotonic() - started < context.limits.step_timeout:
+        if context.clock.monotonic() - started < context.limits.step_timeout * _TIMEOUT_FRACTION:
             raise
         stuck[member.path] = error
 

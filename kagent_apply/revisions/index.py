@@ -33,6 +33,7 @@ from kagent_apply.revisions.status import (
     PairStatus,
     PairView,
     RevisionEvent,
+    unready_templates_hint,
 )
 from kagent_apply.revisions.verified import RevisionCache, ServedRevision, VerifiedRevision
 from kagent_render.git.errors import RefError
@@ -396,8 +397,8 @@ class ReadinessTracker:
         for start in range(0, len(waiting), PREPARE_WORKERS):
             batch = waiting[start : start + PREPARE_WORKERS]
             outcomes = pool.map(self._try_prepare, [revision for _, revision, _ in batch])
-            for (agent, _, before), (outcome, unreachable) in zip(batch, outcomes, strict=True):
-                self._attempts[agent] = self._next_attempt(before, outcome)
+            for (agent, revision, before), (outcome, unreachable) in zip(batch, outcomes, strict=True):
+                self._attempts[agent] = self._next_attempt(before, outcome, revision.target)
                 failures = failures + 1 if unreachable else 0
                 yield agent
             if failures >= OUTAGE_THRESHOLD:
@@ -420,21 +421,21 @@ class ReadinessTracker:
             name = type(error).__name__
             return DriverUnavailableError(f"unexpected `{name}`", "report this as a bug"), False
 
-    def _next_attempt(self, before: Attempt, outcome: bool | DriverError) -> Attempt:
+    def _next_attempt(self, before: Attempt, outcome: bool | DriverError, target: str) -> Attempt:
         if outcome is True:
             return Attempt(before.revision, before.commit, ready=True)
         if isinstance(outcome, DriverRejectedError):
-            problem = f"Substrate rejected the revision: {outcome.message}"
+            problem = f"Substrate rejected the revision: {outcome.message}; {outcome.hint}"
             return Attempt(before.revision, before.commit, rejected=True, problem=problem)
         message = _describe_error(outcome) if isinstance(outcome, DriverError) else None
         due = self._clock() + before.backoff.next_delay()
-        problem = message or "the ActorTemplates are not ready yet"
+        problem = message or f"the ActorTemplates are not ready yet; {unready_templates_hint(target)}"
         return Attempt(before.revision, before.commit, before.backoff, due, problem=problem)
 
 
 def _describe_error(error: DriverError) -> str:
     verb = "denied access" if isinstance(error, DriverDeniedError) else "is unavailable"
-    return f"Substrate {verb}: {error.message}"
+    return f"Substrate {verb}: {error.message}; {error.hint}"
 
 
 def open_repository(location: str, ref: str) -> Repository:

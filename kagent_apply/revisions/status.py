@@ -15,6 +15,18 @@ This is normal and brief, so no `PairProblem` event is emitted for it.
 """
 
 
+def unready_templates_hint(target: str) -> str:
+    """Name the likely causes of ActorTemplates that stay unready. Substrate's status does not give one."""
+    causes = (
+        "they were applied to the cluster, that Substrate's ServiceAccount (`ate-system/ate-api-server`) may"
+        " `get` the Secrets that they use, that a WorkerPool matches their selector and has a free worker"
+        if target == "ate.dev/v1alpha1"
+        else "a WorkerPool matches their selector and has a worker with room for their CPU and memory limits,"
+        " that Substrate can write to the snapshot location"
+    )
+    return f"if this persists, check that {causes}, and that the image and its command can start"
+
+
 @dataclass(frozen=True, slots=True)
 class NotServed:
     """The reason that a pair has no revision from which to create instances.

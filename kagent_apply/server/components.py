@@ -37,6 +37,7 @@ from kagent_apply.local.secrets import Secrets, read_secrets
 from kagent_apply.loop import run_on_loop
 from kagent_apply.model.errors import DriverError, DriverRejectedError
 from kagent_apply.model.instance import PreparedRevision
+from kagent_apply.operations.lease import OperationLimits
 from kagent_apply.operations.service import Operations
 from kagent_apply.operations.steps import DriverLookup
 from kagent_apply.revisions.index import PREPARE_SECONDS, RevisionIndex, is_local, open_repository
@@ -150,10 +151,18 @@ def _build_components(
     )
     tasks = instrument_store(TaskStore(database.database), metrics, NoOpTracer())  # Polls would flood traces.
     operations = Operations(
-        store, revisions, drivers, on_event=reporter.on_operation, drain_tasks=tasks.drain
+        store,
+        revisions,
+        drivers,
+        limits=OperationLimits(step_timeout=settings.substrate_timeout),
+        on_event=reporter.on_operation,
+        drain_tasks=tasks.drain,
     )
-    actors = Actors(store, drivers)
-    conversations = Conversations(tasks, store, actors, TaskLimits(idle_timeout=settings.idle_timeout))
+    whole_instances = not settings.embedded  # Only an external Substrate can run out of workers.
+    actors = Actors(store, drivers, timeout=settings.substrate_timeout, whole_instances=whole_instances)
+    conversations = Conversations(
+        tasks, store, actors, TaskLimits(idle_timeout=settings.idle_timeout, whole_instances=whole_instances)
+    )
 
     metrics.registry.register(InstanceMetrics(store.counts))
     metrics.registry.register(PairMetrics(revisions))

@@ -163,6 +163,9 @@ class Settings(BaseModel):
         "HOST:PORT",
         "Substrate router that forwards messages to actors. The --substrate-* TLS options apply.",
     )
+    substrate_timeout: Annotated[float, Field(ge=1, le=600, allow_inf_nan=False)] = _setting(
+        120.0, "SECONDS", "How long starting or suspending one actor may take."
+    )
     secrets: Path | None = _setting(
         None, "FILE", "Kubernetes Secret manifests with the agents' credentials. Local backend only."
     )

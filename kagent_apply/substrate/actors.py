@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
@@ -10,7 +11,13 @@ from typing import Any, Final, Protocol
 
 from google.protobuf.descriptor import EnumDescriptor
 
-from kagent_apply.model.errors import ActorGoneError, DriverDeniedError, DriverError, DriverUnavailableError
+from kagent_apply.model.errors import (
+    ActorGoneError,
+    DriverDeniedError,
+    DriverError,
+    DriverUnavailableError,
+    PoolFullError,
+)
 from kagent_apply.model.instance import PreparedMember
 from kagent_apply.substrate.calls import (
     AMBIGUOUS_CODES,
@@ -30,11 +37,20 @@ from kagent_apply.substrate.transport import StatusError, Transport
 
 _WAIT_ONLY_STATES: Final = frozenset({ActorState.PAUSING, ActorState.REVERTING})
 
-_POOL_IS_FULL: Final = "no free workers"
-"""The error text with which Substrate reports a full worker pool.
+_POOL_IS_FULL: Final = re.compile("no worker has room|no free workers", re.IGNORECASE)
+"""The error texts with which Substrate 1.0 and `ate.dev/v1alpha1` report a full worker pool.
 
-The text must be matched because the gRPC status, FAILED_PRECONDITION, is used for other errors too.
+The text must be matched because their statuses, RESOURCE_EXHAUSTED and FAILED_PRECONDITION, are used for
+other errors too. Substrate 1.0 sends the same text if an ActorTemplate's selector matches no pool.
 """
+
+_TIMEOUT_HINT: Final = (
+    "check Substrate's workers and logs; if they need more time, raise `--substrate-timeout`"
+)
+_POOL_HINT: Final = (
+    "retry when a worker is free, or add replicas to the WorkerPool; if it is idle, check that its labels"
+    " match the ActorTemplate's selector and that its workers are large enough"
+)
 
 PROBE_ATESPACE: Final = "kagent-apply"
 """The atespace that the API version check reads from. It need not exist."""
@@ -338,11 +354,15 @@ class Transition:
         If another attempt may succeed, read the actor again and return it. Otherwise raise DriverError.
         """
         driver_error = to_driver_error(method.value, describe_actor(actor.name), error)
+        if _POOL_IS_FULL.search(error.text):
+            raise PoolFullError(driver_error.message, _POOL_HINT)
+        if error.code == "DEADLINE_EXCEEDED" and self.deadline.is_read_back_due():
+            # Another call would start the restore or snapshot from the beginning, with no time to finish.
+            if (current := self.find()).state in FINAL_STATES[self.goal]:
+                return current
+            raise DriverUnavailableError(driver_error.message, _TIMEOUT_HINT)
         if error.code in AMBIGUOUS_CODES:
             return self._poll(driver_error)
-        if error.code == "FAILED_PRECONDITION" and _POOL_IS_FULL in error.text.lower():
-            hint = "wait for a free worker, or add replicas to the WorkerPool"
-            return self._poll(DriverUnavailableError(driver_error.message, hint))
         if error.code not in {"FAILED_PRECONDITION", "NOT_FOUND"}:
             raise driver_error
         current = self.find()

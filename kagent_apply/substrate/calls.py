@@ -22,7 +22,7 @@ from kagent_apply.model.errors import (
     DriverRejectedError,
     DriverUnavailableError,
 )
-from kagent_apply.substrate.transport import ReplyT, StatusError, Transport
+from kagent_apply.substrate.transport import CALL_CHECK, ReplyT, StatusError, Transport
 from kagent_render.api.credentials import looks_like_credential
 from kagent_render.net import Backoff, Deadline
 
@@ -30,6 +30,7 @@ _MIN_REMAINING_SECONDS: Final = 0.02
 _INITIAL_DELAY_SECONDS: Final = 0.05
 _MAX_DELAY_SECONDS: Final = 2.0
 _READ_BACK_FRACTION: Final = 0.1
+_MAX_READ_BACK_SECONDS: Final = 1.0
 
 _UNAVAILABLE: Final = "UNAVAILABLE"
 _DEADLINE_EXCEEDED: Final = "DEADLINE_EXCEEDED"
@@ -42,7 +43,6 @@ AMBIGUOUS_CODES: Final = frozenset(
 _RETRY_HINT: Final = "retry; if the error persists, check the Substrate API server's logs"
 _UNAVAILABLE_HINTS: Final = {
     "UNAVAILABLE": "check that the Substrate API server is running, and check its address and certificates",
-    "DEADLINE_EXCEEDED": "retry; if the error persists, check that Substrate has free workers",
     "NOT_FOUND": "check that the resource exists in Substrate; a retry recreates missing templates",
 }
 _REJECTED_HINTS: Final = {
@@ -98,6 +98,7 @@ class RetryBudget:
     def __init__(self, clock: DriverClock, seconds: float, rng: Callable[[], float] = random.random) -> None:
         self._clock = clock
         self._deadline = Deadline.after(seconds, clock.now)
+        self._read_back_seconds = min(seconds * _READ_BACK_FRACTION, _MAX_READ_BACK_SECONDS)
         self._backoff = Backoff(_INITIAL_DELAY_SECONDS, _MAX_DELAY_SECONDS, (0.5, 1.5), rng)
 
     def remaining(self) -> float:
@@ -106,7 +107,12 @@ class RetryBudget:
 
     def mutation_timeout(self) -> float:
         """Return a timeout, in seconds, for a write RPC, leaving time to check whether it took effect."""
-        return self.remaining() * (1 - _READ_BACK_FRACTION)
+        remaining = self.remaining()
+        return remaining - min(remaining * _READ_BACK_FRACTION, _MAX_READ_BACK_SECONDS)
+
+    def is_read_back_due(self) -> bool:
+        """Return whether little more than the time for checking the result of a write is left."""
+        return self.remaining() <= 2 * self._read_back_seconds
 
     def is_expired(self) -> bool:
         """Return whether the deadline has passed."""
@@ -167,6 +173,8 @@ def _invoke(transport: Transport, call: Call[ReplyT], timeout: float) -> ReplyT 
 
     The error is not raised, because its text comes from the server and could leak secrets into tracebacks.
     """
+    if check := CALL_CHECK.get():
+        check()
     try:
         return transport.call(call.method, call.request, call.reply, timeout)
     except StatusError as error:

@@ -82,7 +82,12 @@ class ActorDriver(Protocol):
         ...
 
     def resume(self, actor: Actor, timeout: float) -> Actor:
-        """Resume an actor and wait until it is RUNNING or CRASHED. Raise ActorGoneError if it is gone."""
+        """Resume an actor and wait until it is RUNNING or CRASHED.
+
+        Raises:
+            ActorGoneError: The actor is gone.
+            PoolFullError: No worker is free. The driver does not wait for one.
+        """
         ...
 
     def suspend(self, actor: Actor, timeout: float) -> Actor:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final, NoReturn
@@ -10,7 +11,7 @@ from typing import Any, Final, NoReturn
 from google.protobuf.message import Message
 from google.protobuf.unknown_fields import UnknownFieldSet
 
-from kagent_apply.model.errors import DriverRejectedError
+from kagent_apply.model.errors import DriverDeniedError, DriverRejectedError
 from kagent_apply.model.instance import PreparedMember, PreparedRevision
 from kagent_apply.substrate.actors import invalid_response_error
 from kagent_apply.substrate.calls import (
@@ -40,7 +41,8 @@ _DRIFT_HINT: Final = (
     " so that it is recreated from the committed manifest"
 )
 _SNAPSHOT_FAILED_HINT: Final = (
-    "check the logs of the template's golden Actor, then render the agent with a working image"
+    "check the logs of the template's golden Actor, then commit a working image and command; to try the same"
+    " template again, delete it with `kubectl ate delete actor-template` and restart kagent-apply"
 )
 
 _PAGE_SIZE: Final = 500
@@ -161,14 +163,15 @@ def ensure_template(
 
 def _explain_preview_gate(
     template: ateapi_v1_pb2.ActorTemplate, reply: StatusError
-) -> DriverRejectedError | None:
+) -> DriverDeniedError | None:
     """Build an error that names the missing preview gate, if that is why Substrate rejected a template."""
-    if reply.code != "INVALID_ARGUMENT" or "storage_location: Forbidden" not in reply.text:
+    if reply.code != "INVALID_ARGUMENT" or not re.search("storage_?location: forbidden", reply.text.lower()):
         return None
     subject = _describe_template(ActorName(template.metadata.atespace, template.metadata.name))
-    return DriverRejectedError(
+    return DriverDeniedError(
         f"{subject} sets a snapshot location, but the preview gate `PerTemplateSnapshotLocation` is off",
-        "add the gate to the `--preview` flag of Substrate's API server",
+        "add the gate to the `--preview` flag of Substrate's API server, or set"
+        " `spec.substrate.previewGates: []` in `kagent-render.yaml` and render again",
     )
 
 

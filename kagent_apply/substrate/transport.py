@@ -5,7 +5,8 @@ from __future__ import annotations
 import contextlib
 import re
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextvars import ContextVar
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final, Protocol, TypeVar
@@ -47,8 +48,9 @@ _CHANNEL_OPTIONS: Final[Sequence[tuple[str, int]]] = (
     ("grpc.min_reconnect_backoff_ms", 10_000),
     ("grpc.initial_reconnect_backoff_ms", 200),
     ("grpc.max_reconnect_backoff_ms", 2_000),
-    # Send keepalives only during calls. Servers close connections that ping while idle.
-    ("grpc.keepalive_time_ms", 30_000),
+    # Send keepalives only during calls, and rarely. By default, a gRPC server disconnects a client that
+    # pings more than once in five minutes, which would end a long restore or a silent task.
+    ("grpc.keepalive_time_ms", 360_000),
     ("grpc.keepalive_timeout_ms", 10_000),
     ("grpc.keepalive_permit_without_calls", 0),
     # The driver controls retries. Ignore proxy variables and service configuration from DNS.
@@ -58,6 +60,24 @@ _CHANNEL_OPTIONS: Final[Sequence[tuple[str, int]]] = (
     # Do not share connections between transports, which may use different certificates.
     ("grpc.use_local_subchannel_pool", 1),
 )
+
+CALL_CHECK: Final[ContextVar[Callable[[], object] | None]] = ContextVar("call_check", default=None)
+"""The function that `cancellable` has installed for the current thread's Substrate calls."""
+
+_CHECK_SECONDS: Final = 0.2
+
+
+@contextlib.contextmanager
+def cancellable(check: Callable[[], object]) -> Iterator[None]:
+    """Run `check` before each Substrate call in the block, and repeatedly while a gRPC call is waiting.
+
+    If `check` raises an exception, the call is canceled and the exception propagates.
+    """
+    token = CALL_CHECK.set(check)
+    try:
+        yield
+    finally:
+        CALL_CHECK.reset(token)
 
 
 class StatusError(ApplyError):
@@ -228,7 +248,11 @@ class GrpcTransport:
                 request_serializer=type(request).SerializeToString,
                 response_deserializer=reply_type.FromString,
             )
-            reply: ReplyT = stub(request, timeout=timeout, metadata=self._metadata(request))
+            options = {"timeout": timeout, "metadata": self._metadata(request)}
+            check = CALL_CHECK.get()
+            reply: ReplyT = (
+                _wait(stub.future(request, **options), check) if check else stub(request, **options)
+            )
         except grpc.RpcError as error:
             raise _to_status_error(error) from None
         except ValueError:  # grpcio raises this for a closed channel.
@@ -290,6 +314,17 @@ class _Connection:
         self.calls = 0
 
 
+def _wait(future: Any, check: Callable[[], object]) -> Any:
+    """Return the response of a gRPC call. Cancel the call if `check` raises an exception first."""
+    try:
+        while True:
+            with contextlib.suppress(grpc.FutureTimeoutError):
+                return future.result(_CHECK_SECONDS)
+            check()
+    finally:
+        future.cancel()
+
+
 def _open_channel(address: Address, tls: ClientTLS | None) -> Any:
     if tls is None:
         return grpc.insecure_channel(str(address), options=_CHANNEL_OPTIONS)
@@ -305,8 +340,6 @@ def open_async_channel(target: str, tls: ClientTLS | None) -> grpc.aio.Channel:
     Raise DriverRejectedError if the TLS files are invalid.
     """
     options: dict[str, int] = dict(_CHANNEL_OPTIONS)
-    # A task can be silent for a long time, and gRPC servers drop clients that ping more often than this.
-    options["grpc.keepalive_time_ms"] = 360_000
     options["grpc.max_send_message_length"] = options["grpc.max_receive_message_length"] = 64 << 20
     if tls is None:
         return grpc.aio.insecure_channel(target, tuple(options.items()))

@@ -31,8 +31,8 @@ class Messages:
 
 SUBSTRATE = Messages(
     "kagent_render.target.messages",
-    ("proto/ateapi", "proto/ateapi_v1", "proto/ateapi_june"),
-    ("ateapi.proto", "ateapi_v1.proto", "ateapi_june.proto"),
+    ("proto/ateapi_v1", "proto/ateapi_june"),
+    ("ateapi_v1.proto", "ateapi_june.proto"),
 )
 """The file names must differ, because protobuf identifies descriptors by file name."""
 

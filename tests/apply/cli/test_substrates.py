@@ -48,7 +48,7 @@ class Version:
 
 VERSIONS = {
     "v1-local": Version("ateapi/v1", V1_EXAMPLE, V1ALPHA1_EXAMPLE),
-    "v0.4-TLS": Version("ateapi/v1", V1_EXAMPLE, V1ALPHA1_EXAMPLE),
+    "v1-TLS": Version("ateapi/v1", V1_EXAMPLE, V1ALPHA1_EXAMPLE),
     "v1alpha1": Version("ate.dev/v1alpha1", V1ALPHA1_EXAMPLE, V1_EXAMPLE),
     "v1alpha1-TLS": Version("ate.dev/v1alpha1", V1ALPHA1_EXAMPLE, V1_EXAMPLE),
 }

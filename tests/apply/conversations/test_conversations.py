@@ -286,6 +286,25 @@ async def test_only_idle_members_are_suspended(h: Harness) -> None:
 
 
 @with_harness
+async def test_on_substrate_sub_agents_are_suspended_only_with_their_root(h: Harness) -> None:
+    await h.begin("wait")
+    claimed: list[list[str]] = []
+    claim_idle = h.tasks.claim_idle
+
+    def record_claim(*args: float) -> object:
+        if claim := claim_idle(*args):
+            claimed.append(claim[1])
+        return claim
+
+    with patch.object(type(h.tasks), "claim_idle", staticmethod(record_claim)):
+        await h.replica(idle_timeout=0.1, whole_instances=True)
+        await until(lambda: claimed.count([CHILD]) >= 2)
+    assert not h.suspended
+    h.engine.gate.set()
+    await until(lambda: set(h.suspended) == {"", CHILD})
+
+
+@with_harness
 async def test_message_waits_for_an_idle_suspension(h: Harness) -> None:
     assert h.tasks.claim_idle(0, 60)
     with patch.object(TaskStore, "is_suspending", side_effect=h.tasks.is_suspending) as checks:

@@ -110,7 +110,7 @@ def test_environment_uses_local_ports() -> None:
         "PATH", "LANG", "HOME", "TMPDIR", "KAGENT_READYZ_PORT"
     }  # fmt: skip
     changed = {name for name in set(got) & set(wanted) if got[name] != wanted[name]}
-    assert changed == {"PORT", "KAGENT_PORT", "KAGENT_A2A_GRPC_ADDRESS", "KAGENT_AGENT_CARD_JSON"}
+    assert changed == {"PORT", "KAGENT_A2A_GRPC_ADDRESS", "KAGENT_AGENT_CARD_JSON"}
     assert (got["PORT"], got["KAGENT_A2A_GRPC_ADDRESS"]) == ("4001", "127.0.0.1:4001")
     card, before = json.loads(got["KAGENT_AGENT_CARD_JSON"]), json.loads(wanted["KAGENT_AGENT_CARD_JSON"])
     assert card["supportedInterfaces"][0].pop("url") == "http://127.0.0.1:4001"

@@ -117,8 +117,8 @@ def _put(name: str, body: bytes) -> Callable[[Change], None]:
     return lambda change: change.put(_key(name), body)
 
 
-def _drop_all(change: Change) -> None:
-    change.drop_in_atespace("actor", "team")
+def _drop(change: Change) -> None:
+    change.drop(_key("a"))
 
 
 @pytest.mark.parametrize("together", [False, True], ids=["one by one", "in one batch"])
@@ -127,8 +127,6 @@ def _drop_all(change: Change) -> None:
     [
         ([_put("a", b"1"), _put("a", b"2")], b"2"),
         ([_put("a", b"1"), lambda change: change.drop(_key("a"))], None),
-        ([_put("a", b"1"), _drop_all], None),
-        ([_put("a", b"1"), _drop_all, _put("a", b"3")], b"3"),
         ([_put("a", b"1"), lambda change: change.drop(_key("a")), _put("a", b"2")], b"2"),
     ],
 )
@@ -199,12 +197,14 @@ def test_change_sees_earlier_writes_in_batch(database: ResourceDatabase) -> None
     seen: list[object] = []
 
     def look(change: Change) -> None:
-        seen.append((change.any_in("actor", "team"), change.any_referring("actor", "team", "x")))
+        seen.append(
+            (bool(change.page("actor", "team", ("", ""), 1)), change.any_referring("actor", "team", "x"))
+        )
 
     def put(change: Change) -> None:
         change.put(_key("a"), b"1", "x")
 
-    database._commit([BatchItem(_Work(do, ())) for do in (look, put, look, _drop_all, look)])
+    database._commit([BatchItem(_Work(do, ())) for do in (look, put, look, _drop, look)])
     assert seen == [(False, False), (True, True), (False, False)]
 
 

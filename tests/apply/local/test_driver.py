@@ -33,14 +33,15 @@ def test_conversion_matches_v1_rendering_on_shared_fields(echo: Client) -> None:
     assert isinstance(wanted, ateapi_v1_pb2.ActorTemplate)
     echo.atespace(got.metadata.atespace)
     created = echo.template(got)
-    names = {entry.name for entry in created.containers[0].env}
-    assert [entry for entry in wanted.containers[0].env if entry.name in names] == list(
-        created.containers[0].env
-    )
+    converted = {entry.name: entry.value for entry in created.containers[0].env}
+    rendered = {entry.name: entry.value for entry in wanted.containers[0].env}
+    # Substrate 1.0 needs full DNS names in URLs.
+    assert converted == {name: rendered[name].replace(".svc.cluster.local", "") for name in converted}
+    assert created.snapshot_config.preferred_fidelity == wanted.snapshot_config.preferred_fidelity
     for template in (created, wanted):
         del template.containers[0].env[:]
     del wanted.volumes[1:], wanted.containers[0].volume_mounts[1:]
-    for field in ("metadata", "status"):
+    for field in ("metadata", "status", "worker_selector", "snapshot_config"):
         created.ClearField(field)
         wanted.ClearField(field)
     assert created == wanted
@@ -56,8 +57,6 @@ def test_conversion_matches_v1_rendering_on_shared_fields(echo: Client) -> None:
         (("spec",), []),
         (("spec", "containers"), "x"),
         (("spec", "containers"), [None]),
-        (("spec", "sandboxClass"), "other"),
-        (("spec", "snapshotsConfig"), {"onCommit": "Full"}),
         (("spec", "snapshotsConfig", "onCommit"), "Some"),
         (("spec", "containers", 0, "readyz"), {"httpGet": {"port": "x"}}),
         (("spec", "containers", 0, "env"), [{"value": "x"}]),

@@ -68,9 +68,6 @@ def test_process_runs_between_resume_and_suspend(opened: _Opening, tmp_path: Pat
     client.suspend("a")
     assert living(tmp_path) == []
     client.resume("a")
-    client.pause("a")
-    assert living(tmp_path) == []
-    client.resume("a")
     assert len(living(tmp_path)) == 1
     client.delete("a")
     assert living(tmp_path) == []
@@ -87,7 +84,7 @@ def test_snapshot_follows_scope(opened: _Opening, everything: bool) -> None:
     directories = client.control.directories
     (directories.data(uid) / "kept").write_text("data")
     (directories.scratch(uid) / "tried").write_text("scratch")
-    assert client.suspend("a").status.external_snapshot.content_scope == scope
+    assert client.suspend("a").status.snapshots[0].fidelity == scope
     assert not directories.live(uid).exists()
     client.resume("a")
     assert (directories.data(uid) / "kept").read_text() == "data"

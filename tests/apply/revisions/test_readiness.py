@@ -40,7 +40,7 @@ STALLED = {"coordinator": 1, "researcher": 0, "reviewer": 1}
 @pytest.mark.parametrize(
     ("answer", "expected_text"),
     [
-        (False, "not ready yet"),
+        (False, "not ready yet; if this persists, check that "),
         (UNAVAILABLE, "unavailable: connection refused"),
         (DENIED, "denied access: it has no role"),
         (REJECTED, "rejected the revision: the template differs"),

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import itertools
-from collections.abc import Callable, Iterable, Iterator
+import threading
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextvars import ContextVar
 from dataclasses import dataclass
 from typing import Any
 
@@ -12,7 +14,17 @@ from google.protobuf.message import Message
 from kagent_apply.substrate.transport import ReplyT, StatusError
 from kagent_render.target.messages import call_path
 
-FULL_POOL = "no free workers available"
+
+@dataclass(frozen=True)
+class Caller:
+    """The gRPC metadata of a call. `wait` sleeps, and returns False if the call ended in the meantime."""
+
+    metadata: Mapping[str, str]
+    wait: Callable[[float], bool]
+
+
+CALLER: ContextVar[Caller] = ContextVar("caller")
+"""The call that the current thread is handling."""
 
 
 @dataclass(frozen=True)
@@ -23,6 +35,8 @@ class Fault:
     text: str = ""
     late: bool = False
 
+
+_RESUMING, _SUSPENDED = 1, 4  # The same in both API versions.
 
 HANG = Fault("HANG")
 """Sends no response until the caller times out."""
@@ -42,12 +56,21 @@ class FakeClock:
 
 
 class FakeControl:
-    """Dispatches calls to `handlers`, injects `faults` and lets `changed` modify responses."""
+    """Dispatches calls to `handlers`, injects `faults` and lets `changed` modify responses.
+
+    As observed on a real Substrate, each actor occupies one of `workers` unless it is suspended. Resuming
+    takes `restore_seconds`. If the call ends earlier, the restore is canceled, the actor stays RESUMING and
+    keeps its worker, and the next call starts over.
+    """
 
     service = ""
     """The gRPC service name. Calls to another service fail with UNIMPLEMENTED."""
 
     def __init__(self) -> None:
+        self.workers = 1_000_000
+        self.restore_seconds = 0.0
+        self.canceled_restores = 0
+        self._scheduling = threading.Lock()
         self.calls: list[str] = []
         self.faults: dict[str, Iterator[Fault | None]] = {}
         self.changed: dict[str, Callable[[Any], None]] = {}
@@ -77,6 +100,21 @@ class FakeControl:
             reply = copied
         return reply.SerializeToString()
 
+    def busy_workers(self) -> int:
+        """Count the actors that occupy a worker."""
+        raise NotImplementedError
+
+    def restore(self, status: Any, field: str, pool_full: StatusError) -> None:
+        """Assign a worker to an actor and wait for its restore. Its state is the `field` of `status`."""
+        with self._scheduling:
+            if getattr(status, field) == _SUSPENDED:
+                if self.busy_workers() >= self.workers:
+                    raise pool_full
+                setattr(status, field, _RESUMING)
+        if getattr(status, field) == _RESUMING and not CALLER.get().wait(self.restore_seconds):
+            self.canceled_restores += 1
+            raise StatusError("DEADLINE_EXCEEDED", "context deadline exceeded")
+
     def take_calls(self) -> list[str]:
         """Return and clear the list of called methods."""
         taken, self.calls = self.calls, []
@@ -92,6 +130,11 @@ class FakeTransport:
         self.closed = False
 
     def call(self, method: str, request: Message, reply_type: type[ReplyT], timeout: float) -> ReplyT:
+        def wait(seconds: float) -> bool:
+            self.clock.wait(min(seconds, timeout))
+            return seconds <= timeout
+
+        CALLER.set(Caller({"ate-preview-allowed": "true"}, wait))
         try:
             return reply_type.FromString(
                 self.control.answer(call_path(method, request), request.SerializeToString())

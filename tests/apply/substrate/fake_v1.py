@@ -10,7 +10,7 @@ from google.protobuf.message import Message
 
 from kagent_apply.substrate.transport import StatusError
 from kagent_render.target.messages import ateapi_v1_pb2 as api
-from tests.apply.substrate.fake_control import FakeControl
+from tests.apply.substrate.fake_control import CALLER, FakeControl
 
 Key = tuple[str, str]
 Resource = TypeVar("Resource", bound=Message)
@@ -34,6 +34,7 @@ class V1Control(FakeControl):
         self.actors: dict[Key, api.Actor] = {}
         self.policies: dict[Key, api.EgressPolicy] = {}
         self.golden = True
+        self.preview_gates = {"PerTemplateSnapshotLocation"}
         self.ends: dict[str, int] = {"ResumeActor": RUNNING, "SuspendActor": SUSPENDED}
         self.next_state: Callable[[int], int] = lambda state: state
         self._numbers = itertools.count(1)
@@ -54,6 +55,9 @@ class V1Control(FakeControl):
             ("UpdateActorEgressPolicy", self._update_policy),
         ):
             self.handlers[method] = (getattr(api, f"{method}Request"), handler)
+
+    def busy_workers(self) -> int:
+        return sum(actor.status.state not in {SUSPENDED, CRASHED} for actor in list(self.actors.values()))
 
     def _set_metadata(self, metadata: api.ResourceMetadata) -> None:
         number = next(self._numbers)
@@ -76,6 +80,15 @@ class V1Control(FakeControl):
         key = (template.metadata.atespace, template.metadata.name)
         if ("", key[0]) not in self.atespaces:
             raise StatusError("FAILED_PRECONDITION", f"Atespace {key[0]} not found")
+        if not (template.resources.limits.cpu_millicores and template.resources.limits.memory_bytes):
+            raise StatusError("INVALID_ARGUMENT", "actor_template.resources.limits: Required value")
+        if template.snapshot_config.storage_location and not (
+            "PerTemplateSnapshotLocation" in self.preview_gates
+            and CALLER.get().metadata.get("ate-preview-allowed") == "true"
+        ):
+            raise StatusError(
+                "INVALID_ARGUMENT", "actor_template.snapshot_config.storage_location: Forbidden"
+            )
         if key in self.templates:
             raise StatusError("ALREADY_EXISTS", f"ActorTemplate {key} already exists")
         self._set_metadata(template.metadata)
@@ -125,6 +138,8 @@ class V1Control(FakeControl):
         return actor
 
     def _resume(self, request: api.ResumeActorRequest) -> api.ResumeActorResponse:
+        status = _require(self.actors, _key(request.actor)).status
+        self.restore(status, "state", StatusError("RESOURCE_EXHAUSTED", "no worker has room for the actor"))
         actor = self._move(request.actor, "ResumeActor", {SUSPENDED, RESUMING, RUNNING})
         return api.ResumeActorResponse(actor=actor, resumed=True)
 

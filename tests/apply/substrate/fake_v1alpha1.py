@@ -30,6 +30,9 @@ class V1Alpha1Control(FakeControl):
         ):
             self.handlers[method] = (getattr(v1alpha1, f"{method}Request"), handler)
 
+    def busy_workers(self) -> int:
+        return sum(actor.status != SUSPENDED for actor in list(self.actors.values()))
+
     def _kept(self, ref: v1alpha1.ActorRef) -> v1alpha1.Actor:
         if (found := self.actors.get((ref.atespace, ref.name))) is None:
             raise StatusError("NOT_FOUND", "actor not found")
@@ -61,6 +64,7 @@ class V1Alpha1Control(FakeControl):
 
     def _resume(self, request: v1alpha1.ResumeActorRequest) -> v1alpha1.ResumeActorResponse:
         actor = self._kept(request.actor_ref)
+        self.restore(actor, "status", StatusError("FAILED_PRECONDITION", "no free workers available"))
         actor.status = RUNNING
         return v1alpha1.ResumeActorResponse(actor=actor)
 

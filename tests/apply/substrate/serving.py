@@ -13,7 +13,7 @@ import grpc
 from google.protobuf.message import DecodeError
 
 from kagent_apply.substrate.transport import StatusError
-from tests.apply.substrate.fake_control import HANG, FakeControl
+from tests.apply.substrate.fake_control import CALLER, HANG, Caller, FakeControl
 
 
 class Served(grpc.GenericRpcHandler):  # type: ignore[misc] # grpcio has no types
@@ -40,7 +40,11 @@ class Served(grpc.GenericRpcHandler):  # type: ignore[misc] # grpcio has no type
     def _answer(self, path: str, request: bytes, context: Any) -> bytes:
         names = context.auth_context().get("x509_subject_alternative_name", [b""])
         self.peers.append(names[0].decode())
-        self.metadata.append(dict(context.invocation_metadata()))
+        metadata = dict(context.invocation_metadata())
+        self.metadata.append(metadata)
+        ended = threading.Event()
+        context.add_callback(ended.set)
+        CALLER.set(Caller(metadata, lambda seconds: not (seconds and ended.wait(seconds))))
         if self.packed:
             context.set_compression(grpc.Compression.Gzip)
         return self._reply(path, request, context)

@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
-from kagent_apply.model.errors import ActorGoneError, DriverUnavailableError
+from kagent_apply.model.errors import ActorGoneError, DriverUnavailableError, PoolFullError
 from kagent_apply.substrate.driver import ActorState
 from tests.apply.substrate.fake_control import HANG, Fault, states_in_turn
-from tests.apply.substrate.harness import GET, TIMEOUT, DriverHarness, each_api, member, state_number, v1
+from tests.apply.substrate.harness import GET, KEY, TIMEOUT, DriverHarness, each_api, member, state_number, v1
 
 __all__ = ["each_api", "v1"]
 
@@ -70,16 +70,26 @@ def test_returns_actor_that_crashes_during_transition(v1: DriverHarness) -> None
     assert v1.driver.resume(actor, TIMEOUT).state is ActorState.CRASHED
 
 
-def test_waits_for_full_worker_pool(v1: DriverHarness) -> None:
-    actor = v1.create_actor()
-    full = Fault("FAILED_PRECONDITION", "no free workers available")
-    v1.control.fail("ResumeActor", full, forever=True)
-    with pytest.raises(DriverUnavailableError, match="no free workers available") as caught:
-        v1.driver.resume(actor, TIMEOUT)
+def test_full_worker_pool_is_reported_at_once(each_api: DriverHarness) -> None:
+    actor = each_api.create_actor()
+    each_api.control.workers = 0
+    with pytest.raises(PoolFullError) as caught:
+        each_api.driver.resume(actor, TIMEOUT)
     assert "replicas" in caught.value.hint
-    assert v1.clock.now() > TIMEOUT * 0.8
-    v1.control.fail("ResumeActor", full, full)
-    assert v1.driver.resume(actor, TIMEOUT).state is ActorState.RUNNING
+    assert each_api.control.take_calls() == ["ResumeActor"]
+
+
+def test_suspend_waits_for_the_upload_of_the_newest_snapshot(v1: DriverHarness) -> None:
+    """Only a synchronous suspend uploads at once. The newest snapshot need not be the last in the list."""
+    actor = v1.driver.suspend(v1.create_actor(state_number(ActorState.RUNNING)), TIMEOUT)
+    assert v1.control.take_calls() == ["SuspendActor"]
+    snapshots = v1.control.actors[KEY].status.snapshots
+    newest = snapshots.add(generation=99, durable_snapshot={"state": "SNAPSHOT_STORAGE_STATE_PENDING"})
+    snapshots.append(snapshots[0])
+    with pytest.raises(DriverUnavailableError, match="not been uploaded"):
+        v1.driver.suspend(actor, TIMEOUT)
+    newest.durable_snapshot.state = "SNAPSHOT_STORAGE_STATE_COMPLETED"
+    assert not v1.driver.suspend(actor, TIMEOUT).upload_pending
 
 
 @pytest.mark.parametrize("action", ["resume", "suspend"])

@@ -34,7 +34,7 @@ def test_first_call_checks_api_version() -> None:
     control = V1Control()
     harness = make_harness(control, probed=False)
     harness.driver.actor(NAME, 1)
-    assert control.take_calls() == ["GetActorTemplate", "GetActor"]
+    assert control.take_calls() == ["GetAtespace", "GetActor"]
     harness.driver.actor(NAME, 1)
     assert control.take_calls() == ["GetActor"]
 
@@ -120,24 +120,22 @@ MOVES: list[tuple[str, ActorState, list[str]]] = [
     ("resume", ActorState.RUNNING, [GET]),
     ("resume", ActorState.CRASHED, [GET]),
     ("resume", ActorState.SUSPENDED, [RESUME]),
-    ("resume", ActorState.PAUSED, [RESUME]),
     ("resume", ActorState.RESUMING, [RESUME]),
     ("resume", ActorState.SUSPENDING, [RESUME, GET, SUSPEND, GET, RESUME]),
     ("suspend", ActorState.SUSPENDED, [GET]),
     ("suspend", ActorState.CRASHED, [GET]),
     ("suspend", ActorState.RUNNING, [SUSPEND]),
-    ("suspend", ActorState.PAUSED, [SUSPEND]),
     ("suspend", ActorState.SUSPENDING, [SUSPEND]),
     ("suspend", ActorState.RESUMING, [SUSPEND, GET, RESUME, GET, SUSPEND]),
 ]
 
 
-@pytest.mark.parametrize("state", list(ActorState))
+@pytest.mark.parametrize("state", sorted(set(ActorState) - {ActorState.PAUSING, ActorState.PAUSED}))
 @pytest.mark.parametrize("method", ["resume", "suspend"])
 def test_transition_succeeds_from_stale_state(v1: DriverHarness, method: str, state: ActorState) -> None:
     seen = v1.create_actor(state_number(state))
     goal_state = ActorState.RUNNING if method == "resume" else ActorState.SUSPENDED
-    for now in (ActorState.RUNNING, ActorState.SUSPENDED, ActorState.PAUSED, ActorState.CRASHED):
+    for now in (ActorState.RUNNING, ActorState.SUSPENDED, ActorState.CRASHED):
         v1.put(state_number(now))
         moved = getattr(v1.driver, method)(seen, 10)
         assert moved.state is (now if now is ActorState.CRASHED else goal_state)
@@ -196,7 +194,6 @@ def test_deletes_crashed_or_deleting_actor(v1: DriverHarness, state: ActorState)
         (LOST, [RESUME, GET]),
         (DOWN, [RESUME, GET, RESUME]),
         (Fault("ABORTED", "another operation is in progress"), [RESUME, GET, RESUME]),
-        (Fault("FAILED_PRECONDITION", "no free workers available"), [RESUME, GET, RESUME]),
         (Fault("RESOURCE_EXHAUSTED"), [RESUME, GET, RESUME]),
     ],
 )
@@ -309,3 +306,12 @@ def test_close_only_closes_transport(each_api: DriverHarness) -> None:
     each_api.driver.close()
     assert each_api.transport.closed
     assert not each_api.control.take_calls()
+
+
+@pytest.mark.parametrize(("method", "call"), [("resume", RESUME), ("suspend", SUSPEND)])
+def test_paused_v1alpha1_actor_can_be_resumed_or_suspended(method: str, call: str) -> None:
+    harness = make_harness(V1Alpha1Control())
+    actor = harness.create_actor(6)
+    assert actor.state is ActorState.PAUSED
+    getattr(harness.driver, method)(actor, 10)
+    assert harness.control.take_calls() == [call]

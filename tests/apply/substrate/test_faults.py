@@ -124,16 +124,8 @@ def test_reports_failed_precondition(v1: DriverHarness, action: str) -> None:
     assert caught.value.hint
 
 
-def test_running_actor_is_not_deleted(each_api: DriverHarness) -> None:
-    actor = each_api.create_actor(state_number(ActorState.RUNNING))
-    with pytest.raises(DriverUnavailableError, match="is `running`") as caught:
-        each_api.driver.delete(actor, TIMEOUT)
-    assert "suspend" in caught.value.hint
-    assert each_api.control.actors
-
-
 @pytest.mark.parametrize("state", [ActorState.RUNNING, ActorState.RESUMING])
-def test_forced_deletion_requires_v1(each_api: DriverHarness, state: ActorState) -> None:
+def test_only_v1_deletes_running_actor(each_api: DriverHarness, state: ActorState) -> None:
     actor = each_api.create_actor(state_number(state))
     if isinstance(each_api.control, V1Control):
         each_api.driver.delete(actor, TIMEOUT)
@@ -241,7 +233,7 @@ WRONG_REPLIES: dict[str, Callable[[Any], None]] = {
 def test_rejects_invalid_response(v1: DriverHarness, wrong: str) -> None:
     v1.create_actor()
     v1.control.changed[GET] = WRONG_REPLIES[wrong]
-    with pytest.raises(DriverDeniedError, match=r"is not valid for Substrate v0\.4\.0"):
+    with pytest.raises(DriverDeniedError, match=r"is not valid for Substrate 1\.0"):
         v1.driver.actor(NAME, TIMEOUT)
 
 
@@ -253,7 +245,7 @@ def test_unknown_state_is_retryable(v1: DriverHarness) -> None:
 
 
 def test_both_versions_parse_crashed_state(each_api: DriverHarness) -> None:
-    actor = each_api.create_actor(7)
+    actor = each_api.create_actor(5 if each_api.target == "ateapi/v1" else 7)
     assert each_api.driver.suspend(actor, TIMEOUT).state is ActorState.CRASHED
 
 

@@ -4,17 +4,21 @@ from __future__ import annotations
 
 import copy
 from collections.abc import Callable, Mapping
+from contextlib import closing
 from typing import Any
 
 import pytest
 
 from kagent_apply.model.errors import DriverDeniedError, DriverRejectedError, DriverUnavailableError
 from kagent_apply.substrate.templates import committed_template, first_difference
+from kagent_apply.substrate.transport import GrpcTransport
 from kagent_apply.substrate.v1 import V1Driver
 from kagent_render.formats.yaml_writer import dump_yaml
 from kagent_render.target.messages import ateapi_v1_pb2 as api
 from tests.apply.substrate.fake_control import Fault
+from tests.apply.substrate.fake_v1 import V1Control
 from tests.apply.substrate.harness import DOCUMENT, EXAMPLE, TEMPLATE, DriverHarness, member, revision, v1
+from tests.apply.substrate.serving import serve
 from tests.target.wire import inner, number, text
 
 __all__ = ["v1"]
@@ -126,24 +130,22 @@ DIFFERENCES: list[tuple[str, Callable[[Any], None]]] = [
     ("containers[0].env", lambda live: live.containers[0].env.add(name="MORE", value="a secret")),
     ("containers[0].wakeupProbe.timeoutSeconds", _set("containers.0.wakeup_probe.timeout_seconds", 31)),
     ("containers[0].wakeupProbe.httpGet.path", _set("containers.0.wakeup_probe.http_get.path", "/")),
-    (
-        "containers[0].securityContext",
-        lambda live: live.containers[0].security_context.capabilities.add.append("SYS_ADMIN"),
-    ),
+    ("containers[0].field 8", lambda live: live.containers[0].MergeFromString(inner(8, inner(1)))),
     ("containers", lambda live: live.containers.add(name="sidecar")),
     ("volumes", lambda live: live.volumes.add(name="data").durable_dir.SetInParent()),
-    ("snapshotConfig.onCommit", _set("snapshot_config.preferred_fidelity", api.SNAPSHOT_FIDELITY_VOLUMES)),
-    ("snapshotConfig.onPause", _set("snapshot_config.on_pause", api.SNAPSHOT_FIDELITY_VOLUMES)),
     (
-        "snapshotConfig.onResume.fromData",
-        _set("snapshot_config.on_resume.from_data", api.RESUME_SOURCE_GOLDEN),
+        "snapshotConfig.preferredFidelity",
+        _set("snapshot_config.preferred_fidelity", api.SNAPSHOT_FIDELITY_VOLUMES),
+    ),
+    (
+        "snapshotConfig.goldenSnapshotConfig.mode",
+        _set("snapshot_config.golden_snapshot_config.mode", api.GOLDEN_SNAPSHOT_MODE_DISABLED),
     ),
     ("snapshotConfig.storageLocation", _set("snapshot_config.storage_location", "s3://elsewhere")),
-    ("sandboxConfig.configName", _set("sandbox_config.config_name", "other")),
-    ("resources", lambda live: live.resources.limits.add(name="cpu", quantity="64")),
+    ("resources.limits.cpuMillicores", _set("resources.limits.cpu_millicores", 64_000)),
     (
-        "defaultEgressPolicy",
-        lambda live: live.default_egress_policy.rules.add().https.hostnames.append("evil.example.com"),
+        "goldenEgressPolicy",
+        lambda live: live.golden_egress_policy.rules.add().https.hostnames.append("evil.example.com"),
     ),
     ("snapshotConfig.field 5", lambda live: live.snapshot_config.MergeFromString(number(5, 1))),
     ("field 99", lambda live: live.MergeFromString(inner(99, text(1, "x")))),
@@ -181,10 +183,8 @@ def test_detects_drift_after_cached_match(v1: DriverHarness) -> None:
 
 FILLED_IN: list[Callable[[Any], None]] = [
     _set("containers.0.wakeup_probe.timeout_seconds", 30),
-    _set("snapshot_config.on_pause", api.SNAPSHOT_FIDELITY_MEMORY),
     _set("snapshot_config.preferred_fidelity", api.SNAPSHOT_FIDELITY_MEMORY),
-    lambda live: live.snapshot_config.on_resume.SetInParent(),
-    _set("snapshot_config.on_resume.from_data", api.RESUME_SOURCE_COLD_BOOT),
+    _set("snapshot_config.golden_snapshot_config.mode", api.GOLDEN_SNAPSHOT_MODE_ENABLED),
     _set("metadata.uid", "other"),
     _set("metadata.version", 1 << 40),
     lambda live: live.metadata.update_time.FromSeconds(9),
@@ -200,20 +200,19 @@ def test_server_defaults_are_not_drift(change: Callable[[Any], None]) -> None:
     assert first_difference(committed, live) is None
 
 
-@pytest.mark.parametrize("path", ["/", "/readyz"])
-def test_default_probe_path_is_not_drift(path: str) -> None:
+def test_default_probe_path_is_not_drift() -> None:
     committed = committed_template(revision(), member())
     committed.containers[0].wakeup_probe.http_get.path = ""
     live = copy.deepcopy(committed)
-    live.containers[0].wakeup_probe.http_get.path = path
+    live.containers[0].wakeup_probe.http_get.path = "/"
     assert first_difference(committed, live) is None
     live.containers[0].wakeup_probe.http_get.path = "/other"
     assert first_difference(committed, live) == "containers[0].wakeupProbe.httpGet.path"
 
 
 def test_detects_field_dropped_on_create(v1: DriverHarness) -> None:
-    v1.control.changed["CreateActorTemplate"] = lambda created: created.ClearField("sandbox_config")
-    with pytest.raises(DriverRejectedError, match="at `sandboxConfig`"):
+    v1.control.changed["CreateActorTemplate"] = lambda created: created.ClearField("resources")
+    with pytest.raises(DriverRejectedError, match="at `resources`"):
         v1.driver.prepare(revision(), 1)
 
 
@@ -356,3 +355,17 @@ def test_number_of_templates_is_limited(v1: DriverHarness, monkeypatch: pytest.M
     with pytest.raises(DriverDeniedError):
         _names(v1)
     assert v1.control.take_calls().count("ListActorTemplates") == 10
+
+
+def test_snapshot_location_needs_the_preview_gate_and_header() -> None:
+    control = V1Control()
+    gates, control.preview_gates = control.preview_gates, set()
+    with serve(control) as (served, port), closing(V1Driver(GrpcTransport(f"127.0.0.1:{port}"))) as driver:
+        driver.prepare(revision(member({**DOCUMENT, "snapshotConfig": {}})), 10)
+        assert not any("ate-preview-allowed" in sent for sent in served.metadata)
+        driver.delete_template("team", TEMPLATE, 10)
+        with pytest.raises(DriverDeniedError, match="PerTemplateSnapshotLocation"):
+            driver.prepare(revision(), 10)
+        control.preview_gates = gates
+        driver.prepare(revision(), 10)
+    assert control.templates[KEY].snapshot_config.storage_location

@@ -1,4 +1,4 @@
-"""Test mutual TLS and certificate rotation."""
+"""Test mutual TLS, bearer tokens and their rotation."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import grpc
 import pytest
 import trustme
 
-from kagent_apply.model.errors import DriverUnavailableError
+from kagent_apply.model.errors import DriverRejectedError, DriverUnavailableError
 from kagent_apply.substrate.transport import ClientTLS, GrpcTransport
 from kagent_apply.substrate.v1 import V1Driver
 from tests.apply.substrate.fake_control import HANG
@@ -185,3 +185,26 @@ def test_recovers_when_key_is_rotated_after_certificate(authority: Authority) ->
         driver.ping(TIMEOUT)
         driver.close()
     assert served.peers[-1] == "second.clients.example"
+
+
+def test_token_is_reloaded_and_survives_an_incomplete_rotation(authority: Authority) -> None:
+    token = authority.directory / "token"
+    token.write_text("first.token\n")
+    with serve(V1Control(), authority.server("localhost")) as (served, port):
+        driver = V1Driver(GrpcTransport(f"localhost:{port}", authority.tls(), token_file=token))
+        for content in ("", "second.token"):
+            token.write_text(content)
+            driver.ping(TIMEOUT)
+        driver.close()
+    assert [sent["authorization"] for sent in served.metadata] == [
+        "Bearer first.token",
+        "Bearer second.token",
+    ]
+
+
+@pytest.mark.parametrize("content", [b"", b"Bearer hunter2", b"hunter2\nhunter2", b"hunter2\xff"])
+def test_invalid_token_file_is_rejected_without_quoting_it(tmp_path: Path, content: bytes) -> None:
+    (tmp_path / "token").write_bytes(content)
+    with pytest.raises(DriverRejectedError) as caught:
+        GrpcTransport("localhost:1", ClientTLS(), token_file=tmp_path / "token")
+    assert "hunter2" not in caught.value.message
