@@ -167,11 +167,11 @@ def _render(project: Project, color: str) -> Plan:
 
 
 def _top_level_pairs(plan: Plan) -> list[str]:
-    """Return the pairs that no other pair uses as a sub-agent."""
+    """Return the pairs that an Agent object declares or that no other pair uses as a sub-agent."""
     children = {
         f"{pair.rpartition('/')[0]}/{template.name}"
         for pair in plan.pairs
         for template in plan.revision(pair).lock.templates
         if template.path
     }
-    return [pair for pair in plan.pairs if pair not in children]
+    return [pair for pair in plan.pairs if pair not in children or plan.revision(pair).lock.agent]

@@ -53,8 +53,9 @@ HARNESSES: Final = ApiResource("kagent.dev", "harnesses", "Harness", ("v1alpha3"
 AGENT_TEMPLATES: Final = ApiResource(
     "kagent.dev", "agenttemplates", "AgentTemplate", ("v1alpha3", "v1alpha2")
 )
+AGENTS: Final = ApiResource("api.kagent.dev", "agents", "Agent", ("v1alpha3",))
 
-WATCHED_RESOURCES: Final = (ACTOR_TEMPLATES, WORKER_POOLS, HARNESSES, AGENT_TEMPLATES)
+WATCHED_RESOURCES: Final = (ACTOR_TEMPLATES, WORKER_POOLS, HARNESSES, AGENT_TEMPLATES, AGENTS)
 
 
 class KubernetesError(ApplyError):

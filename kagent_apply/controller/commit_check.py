@@ -99,6 +99,7 @@ def _check_roots(repository: Path, commit: str, root: str | None) -> CommitStatu
         dict(templates),
         frozenset(_agent_name(pair) for summary in summaries for pair in summary.rendered_pairs),
         "; ".join(problems[:3]),
+        {_agent_name(pair): image for summary in summaries for pair, image in summary.agent_images.items()},
     )
 
 

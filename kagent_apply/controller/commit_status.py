@@ -55,10 +55,11 @@ class CommitStatus:
     """The combined `kagent-render check` results of all projects in a commit.
 
     Attributes:
-        spec_digests: The spec digest of each Harness and AgentTemplate, or empty for an invalid object.
+        spec_digests: The spec digest of each object that has a status, or empty for an invalid object.
         actor_templates: The ActorTemplates named in the rendered output or `.kagent/in-use/`, by namespace.
         rendered_agents: The pairs that have a lock or an ActorTemplate in the rendered output.
         problem: Why these results may be incomplete, or empty if they are complete.
+        agent_images: The runtime image of each pair that a kagent 1.0 Agent declares.
     """
 
     commit: str
@@ -68,6 +69,7 @@ class CommitStatus:
     actor_templates: Mapping[str, frozenset[str]] = field(default_factory=dict)
     rendered_agents: frozenset[AgentName] = frozenset()
     problem: str = ""
+    agent_images: Mapping[AgentName, str] = field(default_factory=dict)
 
 
 class CommitStatusReader(Protocol):

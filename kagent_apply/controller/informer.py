@@ -106,7 +106,7 @@ class ClusterCache:
         return self._find(AGENT_TEMPLATES, namespace, name, LiveObject)
 
     def objects(self, resource: ApiResource) -> list[LiveObject]:
-        """Return all cached objects of a type, which must be Harness or AgentTemplate."""
+        """Return all cached objects of a type, which must be Agent, Harness or AgentTemplate."""
         return self._all(resource, LiveObject)
 
     def has_worker_pool(self, namespace: str, name: str) -> bool | None:

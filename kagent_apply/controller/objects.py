@@ -28,12 +28,14 @@ A list item is given by the list's name and the item's key, such as `("condition
 """
 
 _STATUS_LISTS: Final[Mapping[str, Mapping[str, str]]] = {
+    "Agent": {"conditions": "type"},
     "Harness": {"conditions": "type"},
     "AgentTemplate": {"harnesses": "harness"},
 }
 """The keyed lists in each kind's status, with the key field that the CRD declares."""
 
 _STATUS_FIELDS: Final[Mapping[str, tuple[str, ...]]] = {
+    "Agent": ("observedGeneration", "desiredRevision", "latestSuccessfulRevision", "workloadImage"),
     "Harness": ("observedGeneration", "capabilities"),
     "AgentTemplate": ("observedGeneration",),
 }
@@ -185,7 +187,7 @@ class LiveTemplate:
 
 @dataclass(frozen=True, slots=True)
 class LiveObject:
-    """A Harness or AgentTemplate in the cluster. `spec_digest` is empty if the spec is invalid."""
+    """An Agent, Harness or AgentTemplate in the cluster. `spec_digest` is empty if the spec is invalid."""
 
     identity: ObjectIdentity
     spec_digest: str
@@ -315,7 +317,7 @@ def has_content_hash_name(
 
 
 def object_digest(value: Mapping[str, Any]) -> str:
-    """Return the digest of a Harness or AgentTemplate spec with defaults applied, or "" if it is invalid."""
+    """Return the digest of an object's spec with defaults applied, or "" if it is invalid."""
     metadata = value.get("metadata")
     if not isinstance(metadata, dict):
         return ""

@@ -53,7 +53,7 @@ class ControllerOptions:
     Attributes:
         all_namespaces: Watch the whole cluster. By default, only namespaces that contain a pair or are
             listed in `gc.exclusive_namespaces` are watched.
-        write_status: Write the status of Harnesses and AgentTemplates.
+        write_status: Write the status of Agents, Harnesses and AgentTemplates.
         gc: Settings for deleting unused ActorTemplates, or None to keep them.
         interval: Seconds between reconciliations when nothing changes.
         pause: Minimum number of seconds between reconciliations.

@@ -1,4 +1,4 @@
-"""Compute the status of Harnesses and AgentTemplates, and write it with server-side apply.
+"""Compute the status of Agents, Harnesses and AgentTemplates, and write it with server-side apply.
 
 Writes are never forced, so fields that another manager owns are left unchanged.
 """
@@ -10,7 +10,14 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-from kagent_apply.controller.client import AGENT_TEMPLATES, HARNESSES, ApiResource, ApiResponse, KubernetesApi
+from kagent_apply.controller.client import (
+    AGENT_TEMPLATES,
+    AGENTS,
+    HARNESSES,
+    ApiResource,
+    ApiResponse,
+    KubernetesApi,
+)
 from kagent_apply.controller.commit_status import (
     CommitStatus,
     CommittedHarness,
@@ -81,6 +88,23 @@ def template_status(
     return fields
 
 
+def agent_status(
+    live: LiveObject, pair: CommittedPair, status: PairStatus | None, image: str, now: str
+) -> StatusFields:
+    """Return the desired status of a kagent 1.0 Agent whose live spec matches the commit."""
+    values = {
+        "observedGeneration": live.identity.generation,
+        "desiredRevision": pair.revision,
+        "latestSuccessfulRevision": status.serving if status is not None else "",
+        "workloadImage": image,
+    }
+    fields: StatusFields = {(name,): value for name, value in values.items() if value}
+    for condition in _pair_conditions(live, pair, status):
+        path = "conditions", condition.type
+        fields[path] = _format_condition(condition, live, [live.status.get(path)], now)
+    return fields
+
+
 def plan_status_patch(live: LiveObject, desired: StatusFields) -> StatusPatch:
     """Plan a patch that sets the `desired` status fields, except those owned by another field manager."""
     skipped = {path: other for path in desired if (other := live.owners.other_manager(path)) is not None}
@@ -146,9 +170,9 @@ def _placeholder_revision(live: LiveObject, pair: CommittedPair) -> str:
 def _pair_conditions(
     live: LiveObject, pair: CommittedPair, status: PairStatus | None
 ) -> Iterable[StatusCondition]:
-    """Return the conditions to report for a pair in its AgentTemplate's status.
+    """Return the conditions to report for a pair in the status of its Agent or AgentTemplate.
 
-    For a v1alpha3 AgentTemplate, kagent-render's `Prepared` condition is replaced by a `Ready` condition.
+    In v1alpha3, kagent-render's `Prepared` condition is replaced by a `Ready` condition.
     """
     if not live.identity.api_version.endswith(f"/{_UPSTREAM_VERSION}"):
         return pair.conditions
@@ -204,7 +228,7 @@ def _sort_conditions(value: Any) -> Any:
 
 
 class StatusWriter:
-    """Writes a commit's check results to the status of Harnesses and AgentTemplates in the cluster.
+    """Writes a commit's check results to the status of Agents, Harnesses and AgentTemplates in the cluster.
 
     If the API server permanently rejects an update, the same update is not sent again until the object
     changes.
@@ -247,17 +271,22 @@ class StatusWriter:
     ) -> Iterator[tuple[ApiResource, LiveObject, StatusFields]]:
         """Yield each object whose status this controller manages, with its desired status."""
         harnesses = {(harness.namespace, harness.name): harness for harness in committed.harnesses}
-        pairs = defaultdict(list)
+        pairs, agents = defaultdict(list), {}
         for pair in committed.pairs:
             key = pair.agent.namespace, pair.agent.agent_template
-            pairs[key].append((pair, statuses.get(pair.agent)))
-        for resource in (HARNESSES, AGENT_TEMPLATES):
+            if pair.agent in committed.agent_images:
+                agents[key] = pair, statuses.get(pair.agent), committed.agent_images[pair.agent]
+            else:
+                pairs[key].append((pair, statuses.get(pair.agent)))
+        for resource in (HARNESSES, AGENT_TEMPLATES, AGENTS):
             for live in self._cache.objects(resource):
                 key = live.identity.namespace, live.identity.name
                 match _compare_with_commit(resource, live, committed):
                     case "same" if resource is AGENT_TEMPLATES:
                         yield resource, live, template_status(live, pairs[key], now)
-                    case "same" if key in harnesses:
+                    case "same" if resource is AGENTS and key in agents:
+                        yield resource, live, agent_status(live, *agents[key], now)
+                    case "same" if resource is HARNESSES and key in harnesses:
                         pool = self._cache.has_worker_pool(key[0], harnesses[key].worker_pool)
                         yield resource, live, harness_status(live, harnesses[key], pool, now)
                     case "gone":
@@ -351,7 +380,7 @@ class StatusWriter:
 
 
 def _compare_with_commit(resource: ApiResource, live: LiveObject, committed: CommitStatus) -> str:
-    """Compare a Harness or AgentTemplate in the cluster with Git, to decide how to update its status.
+    """Compare an object in the cluster with Git, to decide how to update its status.
 
     Return "same" if its spec matches the commit, "gone" if it was removed from Git but still has status
     fields that this controller wrote, and "" if it should be left alone.

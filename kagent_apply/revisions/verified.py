@@ -72,7 +72,7 @@ def prepare_revision(agent: AgentName, loaded: Revision) -> PreparedRevision:
             tuple(
                 Credential(entry.env, entry.name, entry.key, entry.optional)
                 for entry in loaded.lock.credentials
-                if entry.boundary == boundary.path
+                if entry.boundary == boundary.path and entry.env  # an EgressPolicy sets no variable
             ),
             {
                 skill.digest: skill.name

@@ -188,7 +188,7 @@ def _explanation_json(entry: Explanation) -> dict[str, Any]:
         "sources": [
             {
                 "object": serialize_object_ref(source.document.ref),
-                "field": format_field(source.field),
+                "field": format_field(source.document.source_field(source.field)),
                 "source": dataclasses.asdict(source.position),
             }
             for source in entry.sources
@@ -210,7 +210,7 @@ def _print_explanations(explanations: Sequence[Explanation], root: Root, options
         for source in entry.sources:
             position = source.position
             path = os.path.relpath(Path(root.directory, position.path))
-            text = f"{source.document.ref} {format_field(source.field)}"
+            text = f"{source.document.ref} {format_field(source.document.source_field(source.field))}"
             click.echo(
                 f"      {style.dim(f'{path}:{position.line}:{position.column}')}  {printable(text)}",
                 color=color,
@@ -255,7 +255,7 @@ def _capability_json(line: CapabilityLine) -> dict[str, Any]:
         "neededBy": [
             {
                 "object": serialize_object_ref(source.document.ref),
-                "field": format_field(source.field),
+                "field": format_field(source.document.source_field(source.field)),
                 "source": dataclasses.asdict(source.document.position(source.field)),
             }
             for source in line.fields

@@ -312,6 +312,7 @@ def _pair_lines(pair: PairView, style: Style, *, brief: bool) -> Iterator[str]:
                 _row("Harness", pair.harness.label),
                 *_dependency_lines(pair.harness.uses),
                 *_runtime_lines(pair, ""),
+                *([_row("Template", root.template)] if root.template != root.name else []),
                 *_dependency_lines(root.uses),
             )
             yield from (style.dim(f"{margin}{line}") for line in rows)

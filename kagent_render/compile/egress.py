@@ -69,6 +69,11 @@ def egress_uses(bundle: Bundle, adapter: Adapter, policy: Policy | None = None) 
             yield from _skill_uses(skill, policy)
     for model in bundle.harness_models:
         yield from model_uses(model.provider, adapter)
+    yield from policy_uses(bundle)
+
+
+def policy_uses(bundle: Bundle) -> Iterator[EgressUse]:
+    """Yield the hosts that a boundary's EgressPolicies allow."""
     for egress_policy in bundle.egress_policies:
         for index, destination in enumerate(egress_policy.destinations):
             field = Provenance(egress_policy.document, ("spec", "destinations", index, "origin"))

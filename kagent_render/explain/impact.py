@@ -155,12 +155,16 @@ class DependencyGraph:
         self._graph.add_edge(harness, subject)
         self._add_object(harness, pair.harness.source)
         self._add_dependencies(pair.harness.uses, harness, namespace)
+        agent_object = (_OBJECT, namespace, "Agent", pair.pair.template)
+        if pair.has_agent_object:
+            self._graph.add_edge(agent_object, (_AGENT, name, "") if pair.agents else subject)
         for agent in pair.agents:
-            template = (_OBJECT, namespace, "AgentTemplate", agent.template)
+            template = (_OBJECT, namespace, agent.template_kind, agent.template)
             vertex = (_AGENT, name, agent.path)
             self._add_object(template, agent.source)
             self._graph.add_edge(template, vertex)
-            self._add_dependencies(agent.uses, template, namespace)
+            for use in agent.uses:  # Agents that share a template do not share their EgressPolicies
+                self._add_dependency(use, agent_object if use.kind == "EgressPolicy" else template, namespace)
 
     def _add_platform(self, view: PlatformView) -> None:
         namespace, name = view.agent.namespace, str(view.agent)

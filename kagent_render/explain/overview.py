@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 
 from kagent_render.agentplugin.model import AgentOutcome, CompiledAgent
 from kagent_render.api.hub import (
+    Agent,
     AgentPlugin,
     AgentTemplate,
     ArtifactSource,
@@ -24,6 +25,7 @@ from kagent_render.api.hub import (
     Origin,
     SecretKeyRef,
 )
+from kagent_render.compile.providers import Provider
 from kagent_render.compile.resolve import ResolvedTemplate
 from kagent_render.diagnostics.model import Diagnostic, PairRef, PlatformAgentRef
 from kagent_render.lock.inputs import CompiledPair
@@ -32,6 +34,9 @@ from kagent_render.pipeline.policy import effective_image, needs_pause_image
 from kagent_render.pipeline.prepare import PairOutcome, Preparation
 from kagent_render.pipeline.results import derive_conditions
 from kagent_render.source.config import RenderConfig
+
+ALL_TOOLS = "all tools"
+"""Shown in place of tool names for a binding that selects every tool of an MCP server."""
 
 Marked = frozenset[tuple[str, str]]
 """Nodes to highlight, as (pair, binding path) or (PlatformAgent, plugin name)."""
@@ -73,7 +78,7 @@ class AgentView:
     """An agent in a pair's tree, as shown by `kagent-render graph`.
 
     `path` is the agent's binding path, `parent` is that of its parent, and `boundary` is that of the top
-    agent in its sandbox.
+    agent in its sandbox. `template_kind` is `Agent` for an inline template.
     """
 
     path: str
@@ -84,6 +89,7 @@ class AgentView:
     boundary: str
     source: str
     uses: tuple[Dependency, ...]
+    template_kind: str = "AgentTemplate"
 
 
 @dataclass(frozen=True, slots=True)
@@ -117,13 +123,17 @@ class HarnessView:
 
 @dataclass(frozen=True, slots=True)
 class PairView:
-    """A pair with its agents and boundaries. If it failed to compile, `problem` is the reason code."""
+    """A pair with its agents and boundaries. If it failed to compile, `problem` is the reason code.
+
+    `has_agent_object` is true if a kagent 1.0 Agent declares the pair.
+    """
 
     pair: PairRef
     problem: str
     harness: HarnessView
     agents: tuple[AgentView, ...]
     runtimes: tuple[RuntimeView, ...]
+    has_agent_object: bool = False
 
     def children_of(self, path: str) -> tuple[AgentView, ...]:
         """Return the direct sub-agents of the agent at a binding path."""
@@ -210,6 +220,8 @@ def _pause_image(config: RenderConfig) -> str:
 
 def _declared_objects(inventory: Inventory) -> Iterator[DeclaredObject]:
     groups = (
+        inventory.agents,
+        inventory.egress_policies,
         inventory.harnesses,
         inventory.templates,
         inventory.model_configs,
@@ -244,11 +256,14 @@ def _pair_view(outcome: PairOutcome, preparation: Preparation) -> PairView:
                 node.parent,
                 node.boundary,
                 node.template.document.path,
-                template_dependencies(node.template, preparation.inventory, resolved.get(node.template.key)),
+                template_dependencies(node.template, preparation.inventory, resolved.get(node.template.key))
+                + _merge_duplicates(_policy_dependencies(node.agent, preparation.inventory)),
+                node.template.ref.kind,
             )
             for node in nodes
         ),
         _runtime_views(outcome, compiled),
+        outcome.graph.candidate.agent is not None,
     )
 
 
@@ -325,19 +340,27 @@ def template_dependencies(
     ConfigMap keys the prompt includes.
     """
     dependencies = [
-        *_model_dependencies(template, inventory, resolved),
+        *_model_dependencies(
+            template.model_config, template.namespace, inventory, resolved.provider if resolved else None
+        ),
         *_server_dependencies(template, inventory),
         *_prompt_dependencies(template, inventory, resolved),
         *_artifact_dependencies(template),
     ]
+    if isinstance(schema := template.output_schema, ConfigMapKeyRef):
+        dependencies.append(_config_map(schema.name, schema.key, template.namespace, inventory))
     return _merge_duplicates(dependencies)
 
 
 def harness_dependencies(harness: Harness, image: str, inventory: Inventory) -> tuple[Dependency, ...]:
-    """List a Harness's image and the Secrets in its environment."""
+    """List a Harness's image, the Secrets in its environment, and its models for memory and compaction."""
     secrets = (entry.credential for entry in harness.env if entry.credential is not None)
     direct = (_secret(reference, harness.namespace, inventory) for reference in secrets)
-    return _merge_duplicates([*image_dependency(image), *direct])
+    dependencies = [*image_dependency(image), *direct]
+    for settings in (harness.memory, harness.compaction):
+        if settings is not None:
+            dependencies += _model_dependencies(settings.model_config, harness.namespace, inventory, None)
+    return _merge_duplicates(dependencies)
 
 
 def plugin_dependencies(plugin: AgentPlugin, digest: str, inventory: Inventory) -> tuple[Dependency, ...]:
@@ -360,26 +383,40 @@ def image_dependency(reference: str, digest: str = "") -> Iterator[Dependency]:
         yield Dependency("Image", reference, details, aliases=(*aliases, *filter(None, (digest,))))
 
 
+def _policy_dependencies(agent: Agent | None, inventory: Inventory) -> Iterator[Dependency]:
+    if agent is None:
+        return
+    for name in agent.egress_policies:
+        policy = inventory.egress_policies.get((agent.namespace, name))
+        destinations = policy.destinations if policy else ()
+        origins = tuple(destination.origin for destination in destinations)
+        direct = Dependency("EgressPolicy", name, origins, path=policy.document.path if policy else None)
+        yield direct
+        for destination in destinations:
+            if isinstance(destination.credential, SecretKeyRef):
+                yield _secret(destination.credential, agent.namespace, inventory, direct.label)
+
+
 def _model_dependencies(
-    template: AgentTemplate, inventory: Inventory, resolved: ResolvedTemplate | None
+    name: str | None, namespace: str, inventory: Inventory, provider: Provider | None
 ) -> Iterator[Dependency]:
-    model = inventory.model_configs.get((template.namespace, template.model_config))
+    if name is None:
+        return
+    model = inventory.model_configs.get((namespace, name))
     if model is None:
-        yield Dependency("ModelConfig", template.model_config)
+        yield Dependency("ModelConfig", name)
         return
     direct = Dependency("ModelConfig", model.name, (model.model, model.provider), path=model.document.path)
     yield direct
-    for reference in _model_secrets(model, resolved):
+    for reference in _model_secrets(model, provider):
         yield _secret(reference, model.namespace, inventory, direct.label)
     if endpoint := _parse_key_ref((model.spec.get("foundry") or {}).get("endpointFrom")):
         yield _config_map(*endpoint, model.namespace, inventory, direct.label)
 
 
-def _model_secrets(model: ModelConfig, resolved: ResolvedTemplate | None) -> Iterator[SecretKeyRef]:
-    if resolved is not None:
-        yield from (
-            variable.value for variable in resolved.provider.env if isinstance(variable.value, SecretKeyRef)
-        )
+def _model_secrets(model: ModelConfig, provider: Provider | None) -> Iterator[SecretKeyRef]:
+    if provider is not None:
+        yield from (variable.value for variable in provider.env if isinstance(variable.value, SecretKeyRef))
     elif name := model.spec.get("apiKeySecret"):
         yield SecretKeyRef(str(name), str(model.spec.get("apiKeySecretKey") or ""))
     tls = model.spec.get("tls") or {}
@@ -394,7 +431,9 @@ def _server_dependencies(template: AgentTemplate, inventory: Inventory) -> Itera
         key = (binding.server_kind, template.namespace, binding.server_name)
         server = inventory.mcp_servers.get(key)
         path = server.document.path if server is not None else None
-        direct = Dependency(binding.server_kind, binding.server_name, binding.tools, path=path)
+        direct = Dependency(
+            binding.server_kind, binding.server_name, binding.tools or (ALL_TOOLS,), path=path
+        )
         yield direct
         for header in server.headers if server is not None else ():
             if isinstance(header.value, SecretKeyRef):

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from kagent_render.api.credentials import format_command, looks_like_credential
-from kagent_render.api.hub import ConfigMapKeyRef, Harness, Inventory, McpServer, SecretKeyRef
+from kagent_render.api.hub import ActorJwt, ConfigMapKeyRef, Harness, Inventory, McpServer, SecretKeyRef
 from kagent_render.compile.adapters import get_adapter
 from kagent_render.compile.adapters.base import (
     CARD_VARIABLE,
@@ -27,11 +27,13 @@ from kagent_render.compile.capabilities import (
     CapabilityRecord,
     format_capability,
 )
-from kagent_render.compile.credentials import CredentialBinding, secret_headers
+from kagent_render.compile.credentials import CredentialBinding, policy_headers, secret_headers
+from kagent_render.compile.egress import policy_uses
 from kagent_render.compile.env import EnvVar, Provenance
 from kagent_render.compile.origins import artifact_origin, parse_destination, url_origin
 from kagent_render.compile.policy import Policy
 from kagent_render.diagnostics.model import FieldPath, format_field
+from kagent_render.explain.overview import ALL_TOOLS
 from kagent_render.formats.json import compact_json
 from kagent_render.lock.inputs import CompiledPair
 from kagent_render.pipeline.policy import effective_snapshot_location, effective_worker_pool
@@ -250,10 +252,10 @@ class _BoundaryExplainer:
                 )
 
     def _metadata(self) -> Iterator[Explanation]:
-        template = self._compiled.nodes[0].template
+        template = self._compiled.nodes[0].owner
         name_source = Provenance(template.document, ("metadata", "name"))
         harness_source = Provenance(self._bundle.harness.document, ("metadata", "name"))
-        name_note = "the AgentTemplate name, Harness name and binding path, plus a content hash"
+        name_note = f"the {template.ref.kind} name, Harness name and binding path, plus a content hash"
         namespace = Provenance(template.document, ("metadata", "namespace"))
         sources = {
             "metadata.namespace": (namespace,),
@@ -331,13 +333,15 @@ class _BoundaryExplainer:
 
     def _agent(self, agent: AgentConfiguration, paths: ConfigPaths) -> Iterator[Explanation]:
         """Explain where an agent's settings, such as its prompt, model and tools, come from."""
-        model, chosen = agent.provider.model_name
         name_source, description_source = self._identity(agent)
         yield from self._container_entry(paths.name, paths.runtime_name, name_source)
         yield from self._container_entry(paths.description, agent.description, description_source)
-        yield from self._container_entry(
-            paths.model, model, Provenance(agent.provider.model.document, chosen)
-        )
+        if provider := agent.optional_provider:
+            model, chosen = provider.model_name
+            yield from self._container_entry(paths.model, model, Provenance(provider.model.document, chosen))
+        if output := agent.output_schema:
+            path = f"env[{CONFIG_VARIABLE}].output.json_schema"
+            yield from self._container_entry(path, compact_json(output.schema), output.provenance)
         yield from self._container_entry(paths.instruction, agent.instruction, *self._prompt(agent))
         for tool, path in zip(agent.tools, paths.tools, strict=True):
             yield from self._tool(tool, path, paths.headers)
@@ -353,7 +357,9 @@ class _BoundaryExplainer:
             yield from self._container_entry(path, f"invokes {tool.name}", tool.provenance)
             return
         server = tool.server.server
-        summary = f"{', '.join(tool.tools)} of {server.name}"
+        summary = f"{', '.join(tool.tools) or ALL_TOOLS} of {server.name}"
+        if tool.require_approval:
+            summary += ", with approval"
         yield from self._container_entry(path, summary, tool.provenance, server_address(server))
         last = {name: index for index, (name, _) in enumerate(tool.server.headers)}
         for name, index in last.items():
@@ -371,7 +377,8 @@ class _BoundaryExplainer:
         node = self._nodes[agent.path]
         if node.parent is None or node.tool is None:
             document = agent.template.document
-            return Provenance(document, ("metadata", "name")), Provenance(document, ("spec", "description"))
+            name = Provenance(node.owner.document, ("metadata", "name"))
+            return name, Provenance(document, ("spec", "description"))
         document = self._nodes[node.parent].template.document
         binding: FieldPath = ("spec", "tools", node.tool, "agent")
         return Provenance(document, (*binding, "name")), Provenance(document, (*binding, "description"))
@@ -403,8 +410,8 @@ class _BoundaryExplainer:
         """Explain each header into which the egress gateway injects a credential."""
         for binding, sources in binding_sources(self._boundary, self._adapter):
             field = f"bindings[{binding.header} of {binding.hostname}]"
-            variables = (f"{self._target.CONTAINER}.env[{name}]" for name in binding.variables)
-            note = f"replaces the placeholder in {' and '.join(variables)}"
+            variables = (f"{self._target.CONTAINER}.env[{name}]" for name in binding.variables if name)
+            note = f"replaces the placeholder in {' and '.join(variables) or 'this header'}"
             yield self._entry(field, _describe_injection(binding), *sources, note=note, credential=True)
 
     def _entry(
@@ -424,9 +431,11 @@ class _BoundaryExplainer:
 
 def egress_sources(bundle: Bundle, adapter: Adapter, policy: Policy, origin: str) -> Iterator[Provenance]:
     """Yield the manifest fields that make a boundary connect to `origin`, a `scheme://host:port`."""
+    for provider in bundle.providers:
+        if origin in adapter.origins(provider):
+            yield Provenance(provider.model.document, ("spec", "provider"))
+    yield from (use.field for use in policy_uses(bundle) if use.field and str(use.destination) == origin)
     for member in bundle.agent.members():
-        if origin in adapter.origins(member.provider):
-            yield Provenance(member.provider.model.document, ("spec", "provider"))
         for tool in member.tools:
             if not isinstance(tool, DedicatedTool) and tool.server.origin == origin:
                 yield server_address(tool.server.server)
@@ -464,6 +473,8 @@ def binding_sources(
     sources: dict[tuple[str, str], dict[Provenance, None]] = {}
     for use in secret_headers(boundary.bundle, adapter, _env_by_name(boundary)):
         sources.setdefault((use.destination.host, use.header), {})[use.origin] = None
+    for use in policy_headers(boundary.bundle):
+        sources.setdefault((use.destination.host, use.header), {use.origin: None})
     return [
         (binding, tuple(sources.get((binding.hostname, binding.header), ()))) for binding in boundary.bindings
     ]
@@ -499,7 +510,9 @@ def _env_by_name(boundary: CompiledBoundary) -> dict[str, EnvVar]:
     return {variable.name: variable for variable in boundary.env}
 
 
-def _describe_secret(secret: SecretKeyRef) -> str:
+def _describe_secret(secret: SecretKeyRef | ActorJwt) -> str:
+    if isinstance(secret, ActorJwt):
+        return f"an actor token for {', '.join(secret.audiences)}"
     return f"key {secret.key} of Secret {secret.name}"
 
 

@@ -21,7 +21,15 @@ from typing import Final
 from kagent_render.api.hub import Isolation
 from kagent_render.diagnostics.text import printable
 from kagent_render.diagnostics.wording import plural
-from kagent_render.explain.overview import AgentView, Dependency, Marked, Overview, PairView, PlatformView
+from kagent_render.explain.overview import (
+    ALL_TOOLS,
+    AgentView,
+    Dependency,
+    Marked,
+    Overview,
+    PairView,
+    PlatformView,
+)
 
 MIN_NODE_WIDTH: Final = 170.0
 """Indentation shrinks in deep trees so that nodes stay at least this wide."""
@@ -414,14 +422,18 @@ def _agent_picture(agent: AgentView, pair: PairView, marked: Marked) -> PictureN
 
 
 def _summarize_dependencies(uses: Iterable[Dependency]) -> tuple[str, ...]:
-    """Return the model name and the numbers of tools and skills."""
+    """Return the model name and the numbers of tools, skills and MCP servers that are bound in full."""
     dependencies = list(uses)
     models = [
         use.details[0] if use.details else use.name for use in dependencies if use.kind == "ModelConfig"
     ]
-    tools = sum(len(use.details) for use in dependencies if use.kind in ("RemoteMCPServer", "MCPServer"))
-    skills = sum(len(use.details) for use in dependencies if use.kind == "Artifact")
-    return (*models, *(plural(count, noun) for count, noun in ((tools, "tool"), (skills, "skill")) if count))
+    servers = [use for use in dependencies if use.kind in ("RemoteMCPServer", "MCPServer")]
+    counts = {
+        "tool": sum(len(use.details) for use in servers if ALL_TOOLS not in use.details),
+        "MCP server": sum(ALL_TOOLS in use.details for use in servers),
+        "skill": sum(len(use.details) for use in dependencies if use.kind == "Artifact"),
+    }
+    return (*models, *(plural(count, noun) for noun, count in counts.items() if count))
 
 
 def platform_picture(agent: PlatformView, marked: Marked = frozenset()) -> PictureNode:

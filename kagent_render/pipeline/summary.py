@@ -58,8 +58,9 @@ class ProjectSummary:
     """The result of `CheckResult.summarize`.
 
     Attributes:
-        harnesses: The status of each valid Harness.
-        spec_digests: The spec digest of each Harness and AgentTemplate, by kind, namespace and name.
+        harnesses: The status of each valid Harness. kagent 1.0 Harnesses have no status.
+        agent_images: The runtime image of each pair that a kagent 1.0 Agent declares, or "" if it has none.
+        spec_digests: The spec digest of each object that has a status, by kind, namespace and name.
             Invalid objects have an empty digest.
         actor_templates: The ActorTemplates named by locks, manifests and InUse documents, by namespace.
         rendered_pairs: The pairs that have a lock or a manifest in the output directory.
@@ -71,6 +72,7 @@ class ProjectSummary:
     actor_templates: defaultdict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
     rendered_pairs: set[PairRef] = field(default_factory=set)
     problems: list[str] = field(default_factory=list)
+    agent_images: dict[PairRef, str] = field(default_factory=dict)
 
 
 def summarize_root(report: RootReport, run: RootRun | None) -> ProjectSummary:
@@ -79,9 +81,20 @@ def summarize_root(report: RootReport, run: RootRun | None) -> ProjectSummary:
     if run is None:
         return ProjectSummary(problems=[f"the configuration of `{location}` is not valid"])
     inventory, digests = run.preparation.inventory, run.preparation.digested.digests.by_ref
-    summary = ProjectSummary([_summarize_harness(harness, run) for harness in inventory.harnesses.values()])
-    for resource in (*inventory.harnesses.values(), *inventory.templates.values()):
-        summary.spec_digests[resource.ref.kind, resource.namespace, resource.name] = digests[resource.ref]
+    policy = run.preparation.policy
+    harnesses = [harness for harness in inventory.harnesses.values() if not harness.is_v1]
+    templates = [template for template in inventory.templates.values() if not template.is_v1]
+    # On this target, kagent's controller runs the Agents and writes their status.
+    agents = [] if policy.target == "kagent/v1" else list(inventory.agents.values())
+    summary = ProjectSummary([_summarize_harness(harness, run) for harness in harnesses])
+    for agent in agents:
+        harness = inventory.harnesses.get((agent.namespace, agent.harness))
+        pair = PairRef(agent.namespace, agent.harness, agent.name)
+        summary.agent_images[pair] = effective_image(harness, policy) if harness else ""
+    for resource in (*harnesses, *templates, *agents):
+        summary.spec_digests[resource.ref.kind, resource.namespace, resource.name] = digests.get(
+            resource.ref, ""
+        )
     summary.spec_digests.update(dict.fromkeys(inventory.broken, ""))
     if any(diagnostic.reason is Reason.YAML_INVALID for diagnostic in run.diagnostics):
         summary.problems.append("a file cannot be read as YAML")

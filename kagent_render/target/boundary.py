@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from kagent_render.api.hub import AgentTemplate
 from kagent_render.compile.adapters import get_adapter
-from kagent_render.compile.adapters.base import Adapter, AdapterOutput
+from kagent_render.compile.adapters.base import Adapter, AdapterOutput, all_tools
 from kagent_render.compile.assemble import (
     check_collisions,
     check_harness_env,
@@ -15,7 +15,7 @@ from kagent_render.compile.assemble import (
     harness_variables,
     order_environment,
 )
-from kagent_render.compile.bundle import Bundle, ResolvedSkill
+from kagent_render.compile.bundle import Bundle, McpTool, ResolvedSkill
 from kagent_render.compile.capabilities import CapabilityRecord
 from kagent_render.compile.credentials import CredentialBinding, bind_credentials, check_without_gateway
 from kagent_render.compile.egress import check_egress, check_full_names
@@ -86,6 +86,7 @@ def compile_boundary(
         *check_collisions(output.models, frozenset(variable.name for variable in harness_env)),
         *_check_skills(bundle),
         *_check_output_schemas(bundle),
+        *_check_approvals(bundle),
         *(_check_v1alpha1_command(bundle, record) if policy.target == ate_v1alpha1.TARGET else ()),
         *gateway_diagnostics,
     ]
@@ -169,4 +170,16 @@ def _check_output_schemas(bundle: Bundle) -> Iterator[Diagnostic]:
                 f"the output schema of {member.template.title} does not apply when it is a sub-agent",
                 hint="describe the expected answer in the sub-agent's prompt",
                 severity=Severity.INFO,
+            )
+
+
+def _check_approvals(bundle: Bundle) -> Iterator[Diagnostic]:
+    """Report approvals in a Dedicated agent, whose caller is its parent and not a person."""
+    for tool in all_tools(bundle.agent) if bundle.path else ():
+        if isinstance(tool, McpTool) and tool.require_approval:
+            yield tool.provenance.document.diagnostic(
+                Reason.CAPABILITY_UNSUPPORTED,
+                (*tool.provenance.field, "requireApproval"),
+                f"the Dedicated agent `{bundle.path}` cannot ask the user for approval",
+                hint=f"set `isolation: Shared` on binding `{bundle.path}`",
             )
