@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import signal
 import sys
 from pathlib import Path
@@ -135,8 +136,18 @@ def command(
             )
         if message is None:
             click.echo(f"Logs: kagent-apply logs {instance.id[-8:]}", err=True)
+        again = ["kagent-apply", "run", "--continue", *(["--repo", repo] if repo != "." else [])]
+        again += [*(["--secrets", str(secrets)] if secrets else []), "-m"]
         converse(
-            Terminal(session.client, instance.namespace, instance.id, detect_screen(color), output), message
+            Terminal(
+                session.client,
+                instance.namespace,
+                instance.id,
+                detect_screen(color),
+                output,
+                shlex.join(again),
+            ),
+            message,
         )
 
 
@@ -156,11 +167,11 @@ def _render(project: Project, color: str) -> Plan:
 
 
 def _top_level_pairs(plan: Plan) -> list[str]:
-    """Return the pairs that no other pair uses as a sub-agent."""
+    """Return the pairs that an Agent object declares or that no other pair uses as a sub-agent."""
     children = {
         f"{pair.rpartition('/')[0]}/{template.name}"
         for pair in plan.pairs
         for template in plan.revision(pair).lock.templates
         if template.path
     }
-    return [pair for pair in plan.pairs if pair not in children]
+    return [pair for pair in plan.pairs if pair not in children or plan.revision(pair).lock.agent]

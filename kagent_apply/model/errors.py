@@ -34,6 +34,7 @@ class Reason(StrEnum):
 
     TASK_NOT_FOUND = "TASK_NOT_FOUND"
     TASK_IN_PROGRESS = "TASK_IN_PROGRESS"
+    INPUT_REQUIRED = "INPUT_REQUIRED"
     TASK_FINISHED = "TASK_FINISHED"
     MESSAGE_ID_USED = "MESSAGE_ID_USED"
     UNSUPPORTED_CONTENT = "UNSUPPORTED_CONTENT"
@@ -90,6 +91,10 @@ class DriverError(ApplyError):
 
 class DriverUnavailableError(DriverError):
     """Substrate was unreachable or returned a transient error. The call may have taken effect."""
+
+
+class PoolFullError(DriverUnavailableError):
+    """An actor could not start, because no Substrate worker has room for it."""
 
 
 class DriverDeniedError(DriverError):

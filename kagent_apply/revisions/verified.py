@@ -72,7 +72,7 @@ def prepare_revision(agent: AgentName, loaded: Revision) -> PreparedRevision:
             tuple(
                 Credential(entry.env, entry.name, entry.key, entry.optional)
                 for entry in loaded.lock.credentials
-                if entry.boundary == boundary.path
+                if entry.boundary == boundary.path and entry.env  # an EgressPolicy sets no variable
             ),
             {
                 skill.digest: skill.name
@@ -82,7 +82,7 @@ def prepare_revision(agent: AgentName, loaded: Revision) -> PreparedRevision:
         )
         for boundary in sorted(loaded.lock.boundaries, key=lambda boundary: boundary.path)
     )
-    labels = next(template.labels for template in loaded.lock.templates if not template.path)
+    labels = loaded.lock.labels
     return PreparedRevision(agent, loaded.lock.revision, loaded.lock.target, dict(labels), members)
 
 
