@@ -10,7 +10,6 @@ from kagent_render.compile.adapters import get_adapter
 from kagent_render.compile.adapters.base import (
     CARD_VARIABLE,
     CONFIG_VARIABLE,
-    FILES_VARIABLE,
     Adapter,
     ModelVariable,
 )
@@ -36,7 +35,7 @@ FIXED_NAMES = (
     TOOLS_URL,
 )
 """The variables that the renderer sets, in output order."""
-RESERVED_NAMES = frozenset({*FIXED_NAMES, CONFIG_VARIABLE, CARD_VARIABLE, FILES_VARIABLE})
+RESERVED_NAMES = frozenset({*FIXED_NAMES, CONFIG_VARIABLE, CARD_VARIABLE})
 
 
 def assemble_bundle(
@@ -65,7 +64,7 @@ def assemble_bundle(
         egress=(),
         requirements=derive_requirements(agent),
         # The `kagent` variant uses the same records, but runs kagent's own image.
-        on_kagent_runtime=harness.variant is Variant.PYTHON and runtime == "kagent-runtime",
+        on_kagent_runtime=harness.variant is not Variant.KAGENT and runtime == "kagent-runtime",
     )
     return replace(bundle, egress=tuple(sorted(set(_egress_origins(bundle, policy)))))
 

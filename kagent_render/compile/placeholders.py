@@ -1,7 +1,6 @@
 """Reject authored text that a runtime would replace with the value of an environment variable.
 
 kagent's runtimes expand `__KAGENT_ENV[NAME]__` in any configuration string, and the syntax has no escape.
-The `claude` and `codex` adapters separately reject `${` in MCP connections, the only place that expands it.
 """
 
 from __future__ import annotations
@@ -10,7 +9,6 @@ from collections.abc import Iterator
 from typing import Final
 
 from kagent_render.api.hub import SecretKeyRef
-from kagent_render.compile.adapters import python
 from kagent_render.compile.adapters.base import AdapterOutput, agent_strings, all_tools
 from kagent_render.compile.bundle import AgentConfiguration, McpTool
 from kagent_render.compile.env import Provenance
@@ -23,12 +21,12 @@ _MARKER: Final = "__KAGENT_ENV["
 def check_placeholders(agent: AgentConfiguration, output: AdapterOutput) -> Iterator[Diagnostic]:
     """Report user-written `__KAGENT_ENV[...]__` text, which could expose an environment variable.
 
-    The `python` adapter itself writes one such placeholder for each header that uses a Secret. If the
+    The adapter itself writes one such placeholder for each header that uses a Secret. If the
     generated configuration contains more than that, the rest came from the user. Checking the generated
     text also catches a placeholder that a prompt template builds from pieces.
     """
     found = sum(str(document.value).count(_MARKER) for document in output.documents)
-    if found > (_count_secret_headers(agent) if output.name == python.NAME else 0):
+    if found > _count_secret_headers(agent):
         source = next(_find_sources(agent), agent.provenance)
         yield source.document.diagnostic(
             Reason.CAPABILITY_UNSUPPORTED,

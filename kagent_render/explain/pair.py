@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
@@ -15,7 +14,6 @@ from kagent_render.compile.adapters import get_adapter
 from kagent_render.compile.adapters.base import (
     CARD_VARIABLE,
     CONFIG_VARIABLE,
-    FILES_VARIABLE,
     Adapter,
     ConfigPaths,
 )
@@ -57,8 +55,6 @@ _SETTINGS: Mapping[str, FieldPath] = {
 }
 _HIDDEN_CREDENTIAL = "the value looks like a credential, so it is not shown"
 _HIDDEN_LITERAL = "a literal, not shown"
-_MODEL_HEADERS: FieldPath = ("spec", "defaultHeaders")
-_FILES_NOTE = "configuration files for the runtime's CLI, generated from the same values"
 
 
 @dataclass(frozen=True, slots=True)
@@ -307,8 +303,6 @@ class _BoundaryExplainer:
         field = f"{self._target.CONTAINER}.env[{variable.name}]"
         if isinstance(value, str) and looks_like_credential(variable.name, value):
             text = _HIDDEN_CREDENTIAL
-        elif isinstance(value, str) and variable.origin and variable.origin.field == _MODEL_HEADERS:
-            text = _HIDDEN_LITERAL
         if variable.name in _SETTINGS:
             return self._config_entry(field, text, _SETTINGS[variable.name])
         if variable.origin is None:
@@ -319,9 +313,6 @@ class _BoundaryExplainer:
             return self._entry(field, PLACEHOLDER, variable.origin, note=note, credential=True)
         if variable.name == CARD_VARIABLE:
             return self._entry(field, text, *self._identity(self._bundle.agent))
-        if variable.name == FILES_VARIABLE:
-            files = ", ".join(json.loads(text))
-            return self._entry(field, f"{len(text.encode())} bytes: {files}", note=_FILES_NOTE)
         if variable.name == CONFIG_VARIABLE:
             # Show only the size, because the JSON may contain literal headers with credentials.
             return self._entry(

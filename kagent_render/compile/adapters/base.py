@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, Protocol
 
-from kagent_render.api.hub import ArtifactSource, ConfigMapKeyRef, GitSource, ModelConfig, OciSource, Variant
+from kagent_render.api.hub import ArtifactSource, ConfigMapKeyRef, GitSource, ModelConfig, OciSource
 from kagent_render.compile.bundle import (
     AgentConfiguration,
     Bundle,
@@ -17,7 +17,6 @@ from kagent_render.compile.bundle import (
 )
 from kagent_render.compile.capabilities import CapabilityRecord
 from kagent_render.compile.env import EnvVar, Provenance
-from kagent_render.compile.mcp import ResolvedServer, credential_env
 from kagent_render.compile.origins import s3_endpoint
 from kagent_render.compile.policy import Policy
 from kagent_render.compile.providers import Provider
@@ -29,7 +28,6 @@ KeyHeaders = Mapping[str, tuple[tuple[str, str], ...]]
 
 CONFIG_VARIABLE = "KAGENT_CONFIG_JSON"
 CARD_VARIABLE = "KAGENT_AGENT_CARD_JSON"
-FILES_VARIABLE = "KAGENT_FILES_JSON"
 
 INVOKE = "invoke"
 """The MCP tool through which a parent calls a Dedicated agent."""
@@ -159,59 +157,6 @@ def invoke_url(tool: DedicatedTool) -> str:
     return f"{_INVOKE_ENDPOINT}/{tool.path}"
 
 
-@dataclass(frozen=True, slots=True)
-class NamedServer:
-    """An MCP server or Dedicated agent, as configured in a Claude Code or Codex process.
-
-    All agents in the process share this entry, so `tools` lists every tool that any of them selects.
-    `provenance` is the manifest field of the first binding to the server.
-    """
-
-    name: str
-    server: ResolvedServer | DedicatedTool
-    tools: tuple[str, ...]
-    provenance: Provenance
-
-
-def server_name(tool: McpTool | DedicatedTool) -> str:
-    """Return an MCP server's name for Claude Code or Codex, with `.` replaced by `_`."""
-    name = tool.name if isinstance(tool, DedicatedTool) else tool.server.server.name
-    return name.replace(".", "_")
-
-
-def selected_tools(agent: AgentConfiguration) -> dict[str, tuple[str, ...]]:
-    """Return the tools that one agent selects, keyed by server name."""
-    found: dict[str, tuple[str, ...]] = {}
-    for tool in agent.tools:
-        names = (INVOKE,) if isinstance(tool, DedicatedTool) else tool.tools
-        name = server_name(tool)
-        found[name] = tuple(dict.fromkeys((*found.get(name, ()), *names)))
-    return found
-
-
-def named_servers(agent: AgentConfiguration) -> tuple[NamedServer, ...]:
-    """Return each MCP server and Dedicated agent that a boundary calls, once, in order of first use."""
-    found: dict[str, NamedServer] = {}
-    for tool in all_tools(agent):
-        name = server_name(tool)
-        server = tool if isinstance(tool, DedicatedTool) else tool.server
-        known = found.get(name, NamedServer(name, server, (), tool.provenance))
-        names = (INVOKE,) if isinstance(tool, DedicatedTool) else tool.tools
-        tools = tuple(dict.fromkeys((*known.tools, *names)))
-        found[name] = NamedServer(name, known.server, tools, known.provenance)
-    return tuple(found.values())
-
-
-def server_credentials(agent: AgentConfiguration, prefix: str) -> tuple[EnvVar, ...]:
-    """Return the Secret references for all MCP server headers, in server order."""
-    return tuple(
-        variable
-        for named in named_servers(agent)
-        if not isinstance(named.server, DedicatedTool)
-        for variable in credential_env(named.server, prefix)
-    )
-
-
 def all_tools(agent: AgentConfiguration) -> Iterator[McpTool | DedicatedTool]:
     """Iterate over the tool bindings of an agent and its Shared agents."""
     return (tool for member in agent.members() for tool in member.tools)
@@ -264,8 +209,7 @@ def document_variables(bundle: Bundle, documents: Mapping[str, Mapping[str, Any]
 def largest_field(bundle: Bundle) -> Provenance:
     """Return the source field that contributes the most bytes to a boundary's configuration."""
     texts = [text for member in bundle.agent.members() for text in agent_strings(member)]
-    if bundle.harness.variant is not Variant.CLAUDE:  # Claude keeps model headers in a separate variable
-        texts += (text for member in bundle.agent.members() for text in _model_headers(member.provider.model))
+    texts += (text for member in bundle.agent.members() for text in _model_headers(member.provider.model))
     return max(texts, key=lambda text: len(compact_json(text[0]).encode()))[1]
 
 

@@ -5,7 +5,7 @@ Key names and their order match the output of the kagent controller.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from kagent_render.api.hub import PROVIDER_BLOCKS, McpProtocol
@@ -118,7 +118,7 @@ _MODEL_FIELDS: Mapping[str, tuple[tuple[str, str, str], ...]] = {
     "Ollama": (("options", "options", "value"),),
     "Gemini": (("max_output_tokens", "maxOutputTokens", "value"),),
     "GeminiVertexAI": (("max_output_tokens", "maxOutputTokens", "value"),),
-    "AnthropicVertexAI": (),
+    "AnthropicVertexAI": (("max_tokens", "maxTokens", "value"),),
     "Bedrock": (
         ("region", "region", "value"),
         ("additional_model_request_fields", "additionalModelRequestFields", "value"),
@@ -152,16 +152,28 @@ def adapt(
     record: CapabilityRecord,  # noqa: ARG001 - required by the Adapter protocol
 ) -> AdapterOutput:
     """Build the AgentConfig and agent card for a boundary."""
-    diagnostics = list(check_agent_name(bundle))
+    return build_output(bundle, policy, NAME, FORMAT, check_agent_name(bundle))
+
+
+def build_output(
+    bundle: Bundle, policy: Policy, engine: str, version: int, problems: Iterable[Diagnostic]
+) -> AdapterOutput:
+    """Build the configuration for one of kagent-runtime's engines: `python`, `claude` or `codex`.
+
+    `version` is the calling adapter's FORMAT, and `problems` holds the results of its own checks.
+    """
+    diagnostics = list(problems)
     members = bundle.agent.members()
     config = _agent_config(bundle.agent, policy, diagnostics)
+    if engine != NAME:
+        config["engine"] = engine
     for member in members:
         diagnostics += check_tool_names(member, bundle)
         if bundle.on_kagent_runtime:
             diagnostics += check_runtime_limits(member)
     return AdapterOutput(
-        NAME,
-        FORMAT,
+        engine,
+        version,
         models=tuple(
             ModelVariable(variable, member.model_choice)
             for member in members
