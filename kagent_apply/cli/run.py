@@ -106,6 +106,7 @@ def command(
     from kagent_apply.cli.terminal import Terminal
     from kagent_apply.preview.agent import build_revision
     from kagent_apply.preview.session import Conversation, open_session
+    from kagent_apply.runtime import ENGINES
 
     pair = choose_agent(agent, plan.pairs) if agent else ""
     if resume:
@@ -116,8 +117,8 @@ def command(
     conversation.base_url = base_url or conversation.base_url
     pair = choose_agent(conversation.pair, plan.pairs)
     revision = build_revision(plan.revision(pair), pair, project.path, skills)
-    if variants := {member.adapter for member in revision.members} - {"python"}:
-        hint = "attach the template to a Harness of the `python` variant"
+    if variants := {member.adapter for member in revision.members} - ENGINES.keys():
+        hint = "attach the template to a Harness of the `kagent`, `python`, `claude` or `codex` variant"
         raise ConfigError(f"`run` does not support the `{min(variants)}` variant", hint)
 
     for number in (signal.SIGTERM, signal.SIGHUP):  # Unwind the stack, so that the actors are stopped.

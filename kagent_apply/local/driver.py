@@ -7,7 +7,6 @@ import os
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
-from importlib.util import find_spec
 from pathlib import Path
 from typing import Any, Final
 
@@ -24,6 +23,7 @@ from kagent_apply.local.secrets import Secrets
 from kagent_apply.model.errors import DriverRejectedError, DriverUnavailableError
 from kagent_apply.model.instance import AgentName, PreparedMember, PreparedRevision
 from kagent_apply.revisions.status import NotServed, PairStatus, Revisions
+from kagent_apply.runtime import ENGINES, missing_extra
 from kagent_apply.settings.model import Settings
 from kagent_apply.substrate.driver import Actor, ActorName, ActorState, Route
 from kagent_apply.substrate.templates import committed_document, committed_template, template_variables
@@ -46,7 +46,6 @@ Overrides = Callable[[PreparedMember, Mapping[str, str]], Mapping[str, str]]
 It receives the member and its current variables, including the credentials that were found.
 """
 
-_RUNTIME_ADAPTERS: Final = frozenset({"python"})
 _TOOLS_URL: Final = "KAGENT_TOOLS_URL"
 _V1ALPHA1: Final = "ate.dev/v1alpha1"
 
@@ -115,15 +114,15 @@ class LocalDriver(V1Driver):
         """Reject a revision if a member cannot run on this machine or lacks a credential."""
         for member in revision.members:
             if images := self.replaced_images(member):
-                if member.adapter not in _RUNTIME_ADAPTERS:
+                if member.adapter not in ENGINES:
                     raise DriverRejectedError(
                         f"kagent-runtime cannot run `{member.adapter}` agents, "
                         f"and no command is configured for the image `{images[0]}`",
                         "add the image to the `--commands` file, or use `--echo`",
                     )
-                if find_spec("pydantic_ai") is None:
+                if extra := missing_extra(member.adapter):
                     raise DriverRejectedError(
-                        "kagent-runtime is not installed", "install `kagent-gitops[runtime]`, or use `--echo`"
+                        f"kagent-runtime's `{member.adapter}` engine is not installed", f"install `{extra}`"
                     )
             self._variables(revision.agent.namespace, member)
 

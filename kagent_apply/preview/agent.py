@@ -88,7 +88,7 @@ class RunOverrides:
         agents = list(_walk(config))
         _update_skills(agents, member.skills)
         for agent in agents:
-            agent["model"] = self._override_model(agent["model"])
+            agent["model"] = self._override_model(agent["model"], member.adapter)
         supplied = {name for name, value in variables.items() if value != PLACEHOLDER}
         result = {_CONFIG: json.dumps(config, ensure_ascii=False, separators=(",", ":"))}
         if self.base_url:  # The original provider is not called, so its credentials are optional.
@@ -107,10 +107,12 @@ class RunOverrides:
                 _reject_if_required(member, names[0], host, trusted=trusted)
         return result
 
-    def _override_model(self, model: dict[str, Any]) -> dict[str, Any]:
+    def _override_model(self, model: dict[str, Any], adapter: str) -> dict[str, Any]:
         if self.base_url:
             model = {name: value for name, value in model.items() if name in _PORTABLE_OPTIONS}
             model |= {"type": "openai", "base_url": self.base_url}
+            if adapter == "claude":  # Claude Code speaks only Anthropic's API, and appends `/v1` itself.
+                model |= {"type": "anthropic", "base_url": self.base_url.rstrip("/").removesuffix("/v1")}
         if self.model:
             model |= {name: self.model for name in ("model", "deployment") if name in model}
         return model

@@ -1,1 +1,17 @@
 """kagent-runtime, which runs one boundary inside an actor. See docs/reference/runtimes.md."""
+
+from importlib.util import find_spec
+from typing import Final
+
+ENGINES: Final = {
+    "python": ("runtime", "pydantic_ai"),
+    "claude": ("claude", "claude_agent_sdk"),
+    "codex": ("codex", "openai_codex"),
+}
+"""For each engine, the extra that installs it and the module that it needs."""
+
+
+def missing_extra(engine: str) -> str | None:
+    """Return what to install for an engine, such as `kagent-gitops[claude]`, or None if it is installed."""
+    extra, module = ENGINES[engine]
+    return None if find_spec(module) else f"kagent-gitops[{extra}]"

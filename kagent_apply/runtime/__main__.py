@@ -3,6 +3,7 @@
 import argparse
 
 from kagent_apply.errors import ConfigError
+from kagent_apply.runtime import ENGINES
 from kagent_render import __version__
 
 
@@ -14,9 +15,8 @@ def main() -> None:
     parser.add_argument("--version", action="version", version=f"%(prog)s {__version__}")
     parser.add_argument(
         "--engine",
-        choices=["python", "echo"],
-        default="python",
-        help="`echo` repeats each message without calling a model (default: python)",
+        choices=[*ENGINES, "echo"],
+        help="`echo` repeats each message without calling a model (default: the Harness's variant)",
     )
     arguments = parser.parse_args()
     try:

@@ -13,6 +13,9 @@ from kagent_apply.errors import ApplyError
 from kagent_apply.runtime.approvals import Decision, ToolCall
 from kagent_apply.runtime.protocol import Activity, Failure
 
+MAX_MODEL_REQUESTS: Final = 50
+"""The most model requests allowed for answering one message, including those of Shared sub-agents."""
+
 _SECRET_NAME: Final = re.compile(r"(KEY|TOKEN|SECRET|PASSWORD|CREDENTIAL)S?(?![A-Z])")
 _MIN_SECRET_LENGTH: Final = 8
 """The minimum length of a credential to redact.
@@ -59,6 +62,32 @@ class Turn:
     token: str = field(default="", repr=False)
     decisions: Sequence[Decision] = ()
     media_type: str = ""
+
+
+@dataclass(slots=True)
+class Progress:
+    """The state that an agent and its Shared sub-agents have in common while they answer one message.
+
+    Attributes:
+        decisions: The user's approvals and denials that no agent has used yet.
+        waiting: The tool calls that need approval before the turn can continue.
+    """
+
+    turn: Turn
+    decisions: list[Decision]
+    waiting: list[ToolCall] = field(default_factory=list)
+    requests: int = 0
+    has_text: bool = False
+
+    def count_request(self) -> None:
+        """Count one model request. Raise TurnError if the message has needed too many."""
+        self.requests += 1
+        if self.requests > MAX_MODEL_REQUESTS:
+            raise TurnError(
+                "TOOL_LOOP_LIMIT",
+                f"the agent was still calling tools after the limit of {MAX_MODEL_REQUESTS} model requests",
+                "ask the agent to continue, or check its prompt and tools for a loop",
+            )
 
 
 class Engine(Protocol):

@@ -10,6 +10,8 @@ from jsonschema import Draft202012Validator
 from jsonschema.exceptions import best_match
 from referencing import Registry
 
+from kagent_apply.runtime.engine import TurnError
+
 
 def serialize_output(value: object, schema: Mapping[str, Any]) -> str:
     """Return `value` as JSON text.
@@ -24,3 +26,12 @@ def serialize_output(value: object, schema: Mapping[str, Any]) -> str:
     if error := best_match(validator.iter_errors(value)):
         raise ValueError(f"{error.json_path}: {error.message}")
     return json.dumps(value, ensure_ascii=False, allow_nan=False)
+
+
+def mismatch_error(problem: str) -> TurnError:
+    """Describe an answer that still does not match the schema after the model was asked to correct it."""
+    return TurnError(
+        "OUTPUT_SCHEMA_MISMATCH",
+        f"the model's answer does not match the output schema: {problem}",
+        "check that the prompt agrees with `outputSchema`, or use a model that supports structured output",
+    )

@@ -7,9 +7,11 @@ import contextlib
 import logging
 import os
 import signal
+from collections.abc import Mapping
 from pathlib import Path
 
 from kagent_apply.errors import ConfigError
+from kagent_apply.runtime import missing_extra
 from kagent_apply.runtime.engine import EchoEngine, Engine, redact
 from kagent_apply.runtime.server import CARD_VARIABLE, create_server
 from kagent_apply.runtime.tasks import Actor
@@ -17,7 +19,7 @@ from kagent_apply.runtime.tasks import Actor
 _logger = logging.getLogger(__name__)
 
 
-def run(engine_name: str) -> None:
+def run(engine_name: str | None) -> None:
     """Serve A2A and the readiness probe until the process is stopped.
 
     Raises:
@@ -29,18 +31,44 @@ def run(engine_name: str) -> None:
     logging.captureWarnings(True)
     logging.getLogger(__package__).setLevel(logging.DEBUG)
     directory = Path(os.environ.get("KAGENT_DATA_DIR", "/data"))
-    asyncio.run(_serve(Actor(_load_engine(engine_name), directory, os.environ.get(CARD_VARIABLE, "{}"))))
+    asyncio.run(
+        _serve(Actor(load_engine(engine_name, os.environ), directory, os.environ.get(CARD_VARIABLE, "{}")))
+    )
 
 
-def _load_engine(name: str) -> Engine:
+def load_engine(name: str | None, variables: Mapping[str, str]) -> Engine:
+    """Create the engine `name` from an actor's environment. If `name` is None, the configuration selects it.
+
+    Raises:
+        ConfigError: The configuration is invalid, or the engine's extra is not installed.
+    """
     if name == "echo":
         return EchoEngine()
-    from kagent_apply.runtime.python.config import parse_config
+    from kagent_apply.runtime.config import parse_config
 
-    config = parse_config(os.environ)  # report mistakes before the slow import
-    from kagent_apply.runtime.python.agent import PythonEngine
+    config = parse_config(variables)  # report mistakes before the slow imports
+    if name not in (None, config.engine):
+        raise ConfigError(
+            f"the agent was rendered for the `{config.engine}` engine, not `{name}`", "remove `--engine`"
+        )
+    if extra := missing_extra(config.engine):
+        raise ConfigError(
+            f"the `{config.engine}` engine is not installed",
+            f"install `{extra}`, or use the image for this engine",
+        )
+    if config.engine == "python":
+        from kagent_apply.runtime.python.agent import PythonEngine
 
-    return PythonEngine(config)
+        return PythonEngine(config)
+    from kagent_apply.runtime.sdk.agent import SdkEngine
+
+    if config.engine == "claude":
+        from kagent_apply.runtime.sdk.claude import ClaudeSession
+
+        return SdkEngine(config, ClaudeSession)
+    from kagent_apply.runtime.sdk.codex import CodexSession
+
+    return SdkEngine(config, CodexSession)
 
 
 async def _serve(actor: Actor) -> None:

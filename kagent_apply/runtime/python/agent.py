@@ -6,10 +6,10 @@ import asyncio
 import contextlib
 import copy
 from collections.abc import AsyncIterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from importlib import import_module
 from pathlib import Path
-from typing import Any, Final
+from typing import Any
 
 import pydantic_ai
 from pydantic import ValidationError
@@ -25,22 +25,26 @@ from pydantic_ai import (
 )
 from pydantic_ai.models import Model
 
-from kagent_apply.runtime.approvals import Decision, ToolCall
-from kagent_apply.runtime.engine import ApprovalRequiredError, Turn, TurnError, root_cause, write_durably
-from kagent_apply.runtime.python.config import AgentConfig, OutputConfig
+from kagent_apply.runtime.approvals import ToolCall
+from kagent_apply.runtime.config import AgentConfig, OutputConfig
+from kagent_apply.runtime.engine import (
+    ApprovalRequiredError,
+    Progress,
+    Turn,
+    TurnError,
+    root_cause,
+    write_durably,
+)
+from kagent_apply.runtime.providers import REJECTED_INPUT
 from kagent_apply.runtime.python.models import create_model, explain_error, import_provider
-from kagent_apply.runtime.python.tools import (
+from kagent_apply.runtime.tools import (
     TASK_SCHEMA,
     AgentTool,
+    ToolError,
     require_unique_names,
     skill_tool,
     task_argument,
 )
-
-MAX_MODEL_REQUESTS: Final = 50
-"""The most model requests allowed for answering one message, including those of Shared sub-agents."""
-
-_REJECTED_INPUT: Final = ("MODEL_CONTEXT_EXCEEDED", "MODEL_REQUEST_REJECTED")
 
 
 class PythonEngine:
@@ -48,43 +52,16 @@ class PythonEngine:
 
     def __init__(self, config: AgentConfig) -> None:
         pydantic_ai.BANNER_ENABLED = False
-        self.skills = {
-            skill.digest: skill.name for member in config.members() for skill in member.agent_plugins.skills
-        }
+        self.skills = config.skill_names()
         self._main = _Agent(config, binding="")
         self._replies_with_json = config.output is not None
 
     async def run(self, turn: Turn) -> None:
         """Answer a message."""
-        reply = await self._main.answer(turn.text, _Progress(turn, list(turn.decisions)))
+        reply = await self._main.answer(turn.text, Progress(turn, list(turn.decisions)))
         if self._replies_with_json:
             turn.media_type = "application/json"
             turn.write(reply)
-
-
-@dataclass(slots=True)
-class _Progress:
-    """The state that an agent and its Shared sub-agents have in common while they answer one message.
-
-    Attributes:
-        decisions: The user's approvals and denials that no agent has used yet.
-        waiting: The tool calls that need approval before the turn can continue.
-    """
-
-    turn: Turn
-    decisions: list[Decision]
-    waiting: list[ToolCall] = field(default_factory=list)
-    requests: int = 0
-    has_text: bool = False
-
-    def count_request(self) -> None:
-        self.requests += 1
-        if self.requests > MAX_MODEL_REQUESTS:
-            raise TurnError(
-                "TOOL_LOOP_LIMIT",
-                f"the agent was still calling tools after the limit of {MAX_MODEL_REQUESTS} model requests",
-                "ask the agent to continue, or check its prompt and tools for a loop",
-            )
 
 
 class _Agent:
@@ -105,15 +82,15 @@ class _Agent:
         if config.output:
             import_module("kagent_apply.runtime.output")
         if self._uses_mcp:
-            import_module("kagent_apply.runtime.python.mcp")
+            import_module("kagent_apply.runtime.mcp")
 
-    async def answer(self, prompt: str, progress: _Progress) -> str:
+    async def answer(self, prompt: str, progress: Progress) -> str:
         model = self._model = self._model or create_model(self._config.model)
         name = f"shared/{self._binding}.json" if self._binding else "main.json"
         history = _History(progress.turn.directory / "history" / name)
         async with self._busy, contextlib.AsyncExitStack() as stack:
             if self._binding and any(map(self._made, progress.waiting)):
-                raise exceptions.ToolFailed("The agent is busy with another call. Call it again afterwards.")
+                raise ToolError("The agent is busy with another call. Call it again afterwards.")
             tools = [self._bind(tool, progress) for tool in await self._tools(progress, stack)]
             output = self._config.output
             agent: Agent[None, Any] = Agent(
@@ -134,12 +111,12 @@ class _Agent:
                 if self._config.output and isinstance(error, exceptions.OutputRetriesExceeded):
                     raise _invalid_output(error.__cause__) from None
                 explained = explain_error(root_cause(error), model)
-                if explained.failure.reason in _REJECTED_INPUT:
+                if explained.failure.reason in REJECTED_INPUT:
                     history.drop_unanswered()
                 raise explained from None
 
     async def _converse(
-        self, agent: Agent[None, Any], prompt: str, history: _History, progress: _Progress
+        self, agent: Agent[None, Any], prompt: str, history: _History, progress: Progress
     ) -> str:
         """Run the model and its tools, saving the conversation before and after each round of tool calls.
 
@@ -177,7 +154,7 @@ class _Agent:
             raise ApprovalRequiredError(progress.waiting)
         return str(run.result.output)
 
-    async def _forward_text(self, events: AsyncIterable[object], progress: _Progress) -> None:
+    async def _forward_text(self, events: AsyncIterable[object], progress: Progress) -> None:
         """Append the model's streamed text to the reply that the user sees.
 
         A blank line separates successive model responses. Text from Shared sub-agents is not shown, and an
@@ -193,18 +170,18 @@ class _Agent:
                     progress.turn.write(separator + text)
                     separator, progress.has_text = "", True
 
-    async def _tools(self, progress: _Progress, stack: contextlib.AsyncExitStack) -> list[AgentTool]:
+    async def _tools(self, progress: Progress, stack: contextlib.AsyncExitStack) -> list[AgentTool]:
         tools = [child.as_tool(progress) for child in self._children]
         if skills := self._config.agent_plugins.skills:
             tools.append(skill_tool(skills, progress.turn.directory))
         if self._uses_mcp:
-            from kagent_apply.runtime.python.mcp import open_tools
+            from kagent_apply.runtime.mcp import open_tools
 
             tools += await open_tools(self._config, progress.turn, stack)
         require_unique_names(tools)
         return tools
 
-    def _bind(self, tool: AgentTool, progress: _Progress) -> Tool[None]:
+    def _bind(self, tool: AgentTool, progress: Progress) -> Tool[None]:
         """Wrap a tool for pydantic-ai, deferring the calls that need the user's approval."""
 
         async def call(context: RunContext[None], /, **arguments: Any) -> str:
@@ -215,6 +192,8 @@ class _Agent:
                 raise exceptions.ApprovalRequired
             try:
                 return await tool.invoke(arguments, progress.turn, self._binding)
+            except ToolError as error:
+                raise exceptions.ToolFailed(error.message) from None
             except ApprovalRequiredError:  # A Shared sub-agent has paused, so its caller must pause too.
                 raise exceptions.ApprovalRequired from None
 
@@ -224,7 +203,7 @@ class _Agent:
         """Return whether this agent or one of its Shared sub-agents made a tool call."""
         return call.agent == self._binding or any(child._made(call) for child in self._children)
 
-    def _take_decisions(self, history: _History, progress: _Progress) -> DeferredToolResults | None:
+    def _take_decisions(self, history: _History, progress: Progress) -> DeferredToolResults | None:
         """Return what to do with this agent's deferred tool calls, or None if it is starting a new turn."""
         if not any(self._made(decision.call) for decision in progress.decisions):
             return None
@@ -239,7 +218,7 @@ class _Agent:
             )
         return results
 
-    def as_tool(self, progress: _Progress) -> AgentTool:
+    def as_tool(self, progress: Progress) -> AgentTool:
         async def call(arguments: dict[str, Any]) -> str:
             return await self.answer(task_argument(arguments), progress)
 
@@ -269,14 +248,12 @@ def _validate_output(output: OutputConfig, value: object) -> str:
 
 
 def _invalid_output(cause: BaseException | None) -> TurnError:
+    from kagent_apply.runtime.output import mismatch_error
+
     while cause is not None and not isinstance(cause, exceptions.ModelRetry):
         cause = cause.__cause__
     problem = cause.message if cause else "it is not a JSON object"
-    return TurnError(
-        "OUTPUT_SCHEMA_MISMATCH",
-        f"the model's answer does not match the output schema: {problem}",
-        "check that the prompt agrees with `outputSchema`, or use a model that supports structured output",
-    )
+    return mismatch_error(problem)
 
 
 @dataclass(frozen=True, slots=True)

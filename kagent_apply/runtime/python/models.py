@@ -12,20 +12,18 @@ import os
 from collections.abc import Callable, Mapping
 from importlib import import_module
 from typing import Any, Final, cast
-from urllib.parse import urlsplit
 
 import httpx2
 from pydantic_ai import exceptions
 from pydantic_ai.models import Model
 from pydantic_ai.settings import ModelSettings
 
+from kagent_apply.runtime.config import ModelConfig
 from kagent_apply.runtime.engine import TurnError
-from kagent_apply.runtime.python.config import ModelConfig
+from kagent_apply.runtime.providers import NO_KEY, api_key, model_error
 
 _SAMPLING: Final = {"temperature", "top_p", "top_k", "seed", "frequency_penalty", "presence_penalty"}
 _DEFAULT_TIMEOUT: Final = 600.0
-_NO_KEY: Final = "none"
-"""A dummy API key for model endpoints that need none. The provider SDKs refuse to work without a key."""
 
 
 def import_provider(config: ModelConfig) -> None:
@@ -36,17 +34,6 @@ def import_provider(config: ModelConfig) -> None:
 def create_model(config: ModelConfig) -> Model:
     """Create a client for the configured model. Raise TurnError if a required API key is not set."""
     return _PROVIDERS[config.type][1](config)
-
-
-def _key(config: ModelConfig, variable: str) -> str:
-    key = os.environ.get(variable, "").strip()
-    if not key and not config.base_url:
-        raise TurnError(
-            "MODEL_KEY_MISSING",
-            f"model `{config.model}` needs an API key, but {variable} is not set",
-            "set `apiKeySecret` and `apiKeySecretKey` in the ModelConfig, and provide that Secret",
-        )
-    return key or _NO_KEY
 
 
 def _http_client(config: ModelConfig) -> httpx2.AsyncClient:
@@ -76,7 +63,7 @@ def _openai(config: ModelConfig) -> Model:
 
     client = AsyncOpenAI(
         base_url=config.base_url or None,
-        api_key=_key(config, "OPENAI_API_KEY"),
+        api_key=api_key(config, "OPENAI_API_KEY"),
         organization=os.environ.get("OPENAI_ORGANIZATION"),
         http_client=_http_client(config),
     )
@@ -108,7 +95,7 @@ def _mistral(config: ModelConfig) -> Model:
 
     provider = OpenAIProvider(
         base_url=config.base_url or "https://api.mistral.ai/v1",
-        api_key=_key(config, "MISTRAL_API_KEY"),
+        api_key=api_key(config, "MISTRAL_API_KEY"),
         http_client=_http_client(config),
     )
     settings = _settings(config, extra_body=_sampling(config))
@@ -123,7 +110,7 @@ def _azure(config: ModelConfig) -> Model:
     client = AsyncAzureOpenAI(
         azure_endpoint=config.endpoint,
         api_version=config.api_version,
-        api_key=_key(config, "FOUNDRY_API_KEY" if config.type == "foundry" else "AZURE_OPENAI_API_KEY"),
+        api_key=api_key(config, "FOUNDRY_API_KEY" if config.type == "foundry" else "AZURE_OPENAI_API_KEY"),
         http_client=_http_client(config),
     )
     settings = _settings(config, extra_body=_sampling(config))
@@ -137,7 +124,7 @@ def _ollama(config: ModelConfig) -> Model:
     from pydantic_ai.providers.ollama import OllamaProvider
 
     host = os.environ["OLLAMA_API_BASE"].rstrip("/").removesuffix("/v1")
-    provider = OllamaProvider(f"{host}/v1", _NO_KEY, http_client=_http_client(config))
+    provider = OllamaProvider(f"{host}/v1", NO_KEY, http_client=_http_client(config))
     settings = _settings(config, extra_body=config.options.model_dump(exclude_none=True))
     return OpenAIChatModel(config.model, provider=provider, settings=settings)
 
@@ -148,7 +135,7 @@ def _anthropic(config: ModelConfig) -> Model:
     from pydantic_ai.providers.anthropic import AnthropicProvider
 
     provider = AnthropicProvider(
-        api_key=_key(config, "ANTHROPIC_API_KEY"),
+        api_key=api_key(config, "ANTHROPIC_API_KEY"),
         base_url=config.base_url or None,
         http_client=_http_client(config),
     )
@@ -183,7 +170,7 @@ def _gemini(config: ModelConfig) -> Model:
     from pydantic_ai.models.google import GoogleModel
     from pydantic_ai.providers.google import GoogleProvider
 
-    provider = GoogleProvider(api_key=_key(config, "GOOGLE_API_KEY"), http_client=_http_client(config))
+    provider = GoogleProvider(api_key=api_key(config, "GOOGLE_API_KEY"), http_client=_http_client(config))
     return GoogleModel(config.model, provider=provider, settings=_settings(config))
 
 
@@ -234,33 +221,13 @@ _PROVIDERS: Final[Mapping[str, tuple[str, Callable[[ModelConfig], Model]]]] = {
     "bedrock": ("bedrock", _bedrock),
 }
 
-_PROBLEMS: Final = {
-    "MODEL_AUTHENTICATION_FAILED": ("rejected the credentials", "check the API key and its permissions"),
-    "MODEL_KEY_MISSING": ("has no usable credentials", "provide an API key or cloud credentials"),
-    "MODEL_RATE_LIMITED": ("is over its rate limit or quota", "try again later, or raise the limit"),
-    "MODEL_CONTEXT_EXCEEDED": ("exceeded its context window", "send less text, or start a new conversation"),
-    "MODEL_REQUEST_REJECTED": ("rejected the request", "check the model's name, URL and options"),
-    "MODEL_UNAVAILABLE": ("is unavailable", "check the URL and the network, or try again later"),
-    "MODEL_TOOL_CALL_INVALID": ("kept making invalid tool calls", "use a model that supports tools"),
-    "MODEL_OUTPUT_LIMIT": ("ran out of output tokens", "raise the token limit in the ModelConfig"),
-    "MODEL_RESPONSE_INVALID": ("sent an invalid response", "check that the URL serves the provider's API"),
-}
-
 
 def explain_error(error: BaseException, model: Model) -> TurnError:
     """Convert an exception from a model request to an error that names the model and the cause."""
     status = error.status_code if isinstance(error, exceptions.ModelHTTPError) else 0
-    reason = _classify(error, status)
-    problem, hint = _PROBLEMS[reason]
-    message = (
-        f"model `{model.model_name}` at {urlsplit(model.base_url or '').netloc.rpartition('@')[2]} {problem}"
+    return model_error(
+        _classify(error, status), model.model_name, model.base_url or "", status, _detail(error)
     )
-    if status:
-        message += f" (HTTP {status})"
-    # Providers quote parts of a rejected key, which `redact` would not find.
-    if reason != "MODEL_AUTHENTICATION_FAILED" and (detail := _detail(error)):
-        message += f": {detail}"
-    return TurnError(reason, message, hint)
 
 
 def _classify(error: BaseException, status: int) -> str:

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import json
 import logging
 import os
 from pathlib import Path
 from typing import Any, Final, cast
-from uuid import uuid4
 
 from claude_agent_sdk import (
     ClaudeAgentOptions,
@@ -22,7 +22,7 @@ from mcp import types
 from mcp.server import Server
 
 from kagent_apply.runtime.config import ModelConfig
-from kagent_apply.runtime.engine import TurnError
+from kagent_apply.runtime.engine import TurnError, redact
 from kagent_apply.runtime.providers import api_key, reason_for_status
 from kagent_apply.runtime.sdk.session import Session, ToolResult
 
@@ -166,8 +166,10 @@ class _TranscriptStore(SessionStore):
         return self._session.history.entries
 
     async def append(self, key: object, entries: list[Any]) -> None:  # noqa: ARG002
-        # Error messages can quote a credential, and are never sent to the model.
-        self._session.history.entries += [each for each in entries if not each.get("isApiErrorMessage")]
+        self._session.history.entries += [  # a provider's error message can quote the API key
+            json.loads(redact(json.dumps(each))) if each.get("isApiErrorMessage") or "error" in each else each
+            for each in entries
+        ]
         self._session.save()
 
 

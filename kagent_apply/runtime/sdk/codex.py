@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
-import os
 from pathlib import Path
 from typing import Any, Final
 
@@ -129,7 +128,9 @@ class CodexSession(Session):
             if self.history.entries:
                 await client.call("thread/inject_items", {**thread, "items": self.history.entries})
             message = [] if prompt is None else [{"type": "text", "text": prompt}]
-            await client.call("turn/start", {**thread, "input": message})
+            output = self.config.output  # Codex always asks the provider to enforce a schema strictly
+            schema = output.json_schema if output and output.strict else None
+            await client.call("turn/start", {**thread, "input": message, "outputSchema": schema})
             await reader.read()
         finally:
             reader.close()
@@ -149,7 +150,12 @@ class CodexSession(Session):
             "experimentalRawEvents": True,
             "baseInstructions": self.config.instruction,
             "dynamicTools": [
-                {"type": "function", "name": name, "description": tool.description, "inputSchema": tool.schema}
+                {
+                    "type": "function",
+                    "name": name,
+                    "description": tool.description,
+                    "inputSchema": tool.schema,
+                }
                 for name, tool in self.tools.items()
             ],
         }
@@ -236,7 +242,8 @@ class _TurnReader:
     async def _answer_requests(self) -> None:
         calls, self._calls = self._calls, {}
         self._entries += [
-            {"type": "function_call_output", "call_id": call_id, "output": INTERRUPTED.text} for call_id in calls
+            {"type": "function_call_output", "call_id": call_id, "output": INTERRUPTED.text}
+            for call_id in calls
         ]
         await asyncio.gather(*map(self._run, calls.values()))
         while self._requests and not self._session.should_stop:

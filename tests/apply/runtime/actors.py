@@ -14,6 +14,7 @@ from a2a.types import a2a_pb2
 
 from kagent_apply.loop import run_on_loop
 from kagent_apply.runtime import protocol
+from kagent_apply.runtime.process import load_engine
 from kagent_apply.runtime.server import create_server
 from kagent_apply.runtime.tasks import Actor
 
@@ -77,11 +78,8 @@ def connect(port: int) -> Iterator[Caller]:
 
 @contextlib.contextmanager
 def running(env: Mapping[str, str], directory: Path) -> Iterator[Caller]:
-    """Serve the python engine in this process, with `env` as its whole environment."""
-    from kagent_apply.runtime.python.agent import PythonEngine
-    from kagent_apply.runtime.python.config import parse_config
-
-    actor = Actor(PythonEngine(parse_config(env)), directory)
+    """Serve an engine in this process, with `env` as its whole environment."""
+    actor = Actor(load_engine(None, env), directory)
 
     async def resolve(_context: object) -> Actor:
         return actor

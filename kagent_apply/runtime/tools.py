@@ -13,11 +13,10 @@ from typing import Any, Final, Literal
 from uuid import uuid4
 
 import yaml
-from pydantic_ai.exceptions import ToolFailed
 
+from kagent_apply.runtime.config import SkillConfig
 from kagent_apply.runtime.engine import Turn, TurnError, redact
 from kagent_apply.runtime.protocol import Activity
-from kagent_apply.runtime.python.config import SkillConfig
 from kagent_apply.runtime.skills import read_skill
 
 TASK_SCHEMA: Final = {
@@ -31,11 +30,19 @@ TASK_SCHEMA: Final = {
 _SKILL_FILE: Final = "SKILL.md"
 
 
+class ToolError(Exception):
+    """A tool call failed. The model receives `message` as the result, and the turn continues."""
+
+    def __init__(self, message: str) -> None:
+        super().__init__(message)
+        self.message = message
+
+
 @dataclass(frozen=True, slots=True)
 class AgentTool:
     """Something that the model can call: an MCP tool, a sub-agent or the skill loader.
 
-    `call` raises ToolFailed to show an error to the model and continue, or TurnError to fail the whole task.
+    `call` raises ToolError to show an error to the model and continue, or TurnError to fail the whole task.
     """
 
     kind: Literal["tool", "skill", "shared", "dedicated"]
@@ -55,7 +62,7 @@ class AgentTool:
         turn.report(activity)
         try:
             result = redact(await self.call(arguments))
-        except (ToolFailed, TurnError) as error:
+        except (ToolError, TurnError) as error:
             error.message = redact(error.message)
             turn.report(replace(activity, phase="failed", detail=error.message))
             raise
@@ -85,10 +92,10 @@ def require_unique_names(tools: Sequence[AgentTool]) -> None:
 
 
 def task_argument(arguments: Mapping[str, Any]) -> str:
-    """Return the `task` text from a model's call to a sub-agent. Raise ToolFailed if there is none."""
+    """Return the `task` text from a model's call to a sub-agent. Raise ToolError if there is none."""
     task = arguments.get("task")
     if not isinstance(task, str) or not task.strip():
-        raise ToolFailed("`task` must be a non-empty string.")
+        raise ToolError("`task` must be a non-empty string.")
     return task
 
 
@@ -103,15 +110,15 @@ def skill_tool(configs: Sequence[SkillConfig], directory: Path) -> AgentTool:
     async def load(arguments: dict[str, Any]) -> str:
         files = skills.get(str(arguments.get("name")))
         if files is None:
-            raise ToolFailed(f"No such skill. Available skills: {', '.join(skills)}")
+            raise ToolError(f"No such skill. Available skills: {', '.join(skills)}")
         path = posixpath.normpath(str(arguments.get("path") or _SKILL_FILE))
         listing = f"Files in this skill: {', '.join(files)}"
         if path not in files:
-            raise ToolFailed(f"No such file. {listing}")
+            raise ToolError(f"No such file. {listing}")
         try:
             text = files[path].decode()
         except UnicodeDecodeError:
-            raise ToolFailed("This is not a text file.") from None
+            raise ToolError("This is not a text file.") from None
         return f"{text}\n\n{listing}" if path == _SKILL_FILE and len(files) > 1 else text
 
     catalog = "".join(f"\n- {name}: {_skill_description(files)}" for name, files in skills.items())

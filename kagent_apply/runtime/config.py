@@ -1,4 +1,4 @@
-"""Parse the configuration that the `python` adapter renders. Unsupported settings are errors."""
+"""Parse the configuration that kagent-render writes for an actor. Unsupported settings are errors."""
 
 from __future__ import annotations
 
@@ -129,6 +129,7 @@ class AgentConfig(_Strict):
     """
 
     name: str = Field(pattern=r"^\w+$")
+    engine: Literal["python", "claude", "codex"] = "python"
     model: ModelConfig
     description: str = ""
     instruction: str = ""
@@ -139,6 +140,12 @@ class AgentConfig(_Strict):
     output: OutputConfig | None = None
     stream: Literal[True] = True
     session_db_url: str = ""
+
+    def skill_names(self) -> dict[str, str]:
+        """Return the names of the skills of this agent and its Shared agents, by digest."""
+        return {
+            skill.digest: skill.name for member in self.members() for skill in member.agent_plugins.skills
+        }
 
     def members(self) -> Iterator[AgentConfig]:
         """Yield this agent and all Shared agents below it."""
@@ -152,9 +159,7 @@ def parse_config(variables: Mapping[str, str]) -> AgentConfig:
 
     Raises ConfigError if it is missing or invalid. The error names the field but never shows its value.
     """
-    hint = (
-        "use an ActorTemplate that was rendered for the `python` variant and this version of kagent-runtime"
-    )
+    hint = "use an ActorTemplate that was rendered for this version of kagent-runtime"
     if CONFIG_VARIABLE not in variables:
         raise ConfigError(f"{CONFIG_VARIABLE} is not set", hint)
     try:

@@ -18,12 +18,11 @@ import httpx2
 from mcp import Client, MCPError, types
 from mcp.client.sse import sse_client
 from mcp.client.streamable_http import streamable_http_client
-from pydantic_ai.exceptions import ToolFailed
 
+from kagent_apply.runtime.config import AgentConfig, ServerParams
 from kagent_apply.runtime.engine import Turn, TurnError, root_cause
 from kagent_apply.runtime.protocol import CALL_ID_KEY
-from kagent_apply.runtime.python.config import AgentConfig, ServerParams
-from kagent_apply.runtime.python.tools import TASK_SCHEMA, AgentTool, task_argument
+from kagent_apply.runtime.tools import TASK_SCHEMA, AgentTool, ToolError, task_argument
 
 _DEDICATED_PREFIX: Final = "http://127.0.0.1:8082/mcp/"
 """A configured MCP URL with this prefix stands for a Dedicated sub-agent, whose binding path follows."""
@@ -147,14 +146,14 @@ class _Session:
         except MCPError as error:
             if self._status > 400 or error.code in (types.CONNECTION_CLOSED, types.REQUEST_TIMEOUT):
                 raise self._unavailable(error) from None
-            raise ToolFailed(error.message) from None
+            raise ToolError(error.message) from None
         except Exception as error:
             raise self._unavailable(error) from None
         text = "\n".join(map(_content_text, result.content))
         if not text and result.structured_content is not None:
             text = json.dumps(result.structured_content)
         if result.is_error:
-            raise ToolFailed(text)
+            raise ToolError(text)
         return text
 
     async def _transport(self, stack: contextlib.AsyncExitStack) -> Any:
