@@ -111,14 +111,14 @@ spec:
 """
 
 
-def render(root: Path, *manifests: str, allow_everything: bool = False) -> Path:
+def render(root: Path, *manifests: str, variant: str = "python", allow_everything: bool = False) -> Path:
     """Render for kagent-runtime, or for a runtime whose capability record rejects nothing."""
     config = CONFIG
     if allow_everything:
         (root / "record.yaml").write_text(_OTHER_RUNTIME)
         config += "  capabilities: [record.yaml]\n"
     (root / "kagent-render.yaml").write_text(config)
-    (root / "agents.yaml").write_text(harness("python") + "".join(manifests))
+    (root / "agents.yaml").write_text(harness(variant) + "".join(manifests))
     done = run("render", "--offline", cwd=root)
     assert done.status == 0, done.err
     return root

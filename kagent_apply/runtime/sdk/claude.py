@@ -166,10 +166,13 @@ class _TranscriptStore(SessionStore):
         return self._session.history.entries
 
     async def append(self, key: object, entries: list[Any]) -> None:  # noqa: ARG002
-        self._session.history.entries += [  # a provider's error message can quote the API key
-            json.loads(redact(json.dumps(each))) if each.get("isApiErrorMessage") or "error" in each else each
-            for each in entries
-        ]
+        for entry in entries:
+            if entry.get("attachment", {}).get("type") == "hook_stopped_continuation":
+                entry["attachment"]["type"] = "hook_cancelled"  # a type that the model is not told about
+                entry.pop("rendered", None)
+            if entry.get("isApiErrorMessage") or "error" in entry:  # a provider's error can quote the API key
+                entry.update(json.loads(redact(json.dumps(entry))))
+        self._session.history.entries += entries
         self._session.save()
 
 

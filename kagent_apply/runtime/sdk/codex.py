@@ -70,6 +70,7 @@ _SETTINGS: Final = {
 
 _REASONS: Final = {
     "badRequest": "MODEL_REQUEST_REJECTED",
+    "context_length_exceeded": "MODEL_CONTEXT_EXCEEDED",
     "contextWindowExceeded": "MODEL_CONTEXT_EXCEEDED",
     "modelNotFound": "MODEL_REQUEST_REJECTED",
     "rateLimitExceeded": "MODEL_RATE_LIMITED",
@@ -180,6 +181,8 @@ class _TurnReader:
         self._results: dict[str, ToolResult] = {}
 
     async def read(self) -> None:
+        while (await self._client.receive())["method"] != "turn/started":
+            pass  # Codex first repeats the saved conversation
         while not self._session.should_stop:
             try:
                 async with asyncio.timeout(_BATCH_SECONDS if self._requests else None):
@@ -262,11 +265,15 @@ class _TurnReader:
         self._session.save()
 
     def _explain(self, error: dict[str, Any]) -> TurnError:
-        kind, status = error.get("codexErrorInfo"), 0
+        kind, status, detail = error.get("codexErrorInfo"), 0, error["message"]
         if isinstance(kind, dict):
             status = next(iter(kind.values())).get("httpStatusCode") or 0
-        reason = _REASONS.get(str(kind)) or reason_for_status(status)
-        return self._session.model_error(reason, status, error["message"])
+        elif detail.startswith("{"):  # Codex reports an HTTP 400 response as just its body
+            status = 400
+            with contextlib.suppress(ValueError, LookupError, TypeError):
+                body = json.loads(detail)["error"]
+                detail, kind = body["message"], body.get("code")
+        return self._session.model_error(_REASONS.get(str(kind)) or reason_for_status(status), status, detail)
 
 
 def _configure(model: ModelConfig, home: Path) -> CodexConfig:

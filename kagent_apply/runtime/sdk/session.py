@@ -113,7 +113,7 @@ class Session(ABC):
 
     @property
     def should_stop(self) -> bool:
-        """Whether the CLI must not call the model again, because a tool call is waiting or failed the task."""
+        """Whether the CLI must not call the model again, because a tool call paused or failed the task."""
         return bool(self.history.paused or self._error)
 
     def start_response(self) -> None:

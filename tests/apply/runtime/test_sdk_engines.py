@@ -1,0 +1,369 @@
+"""Tests of the `claude` and `codex` engines, with the real CLIs, a scripted model and real MCP servers."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import shutil
+import signal
+import ssl
+import subprocess
+import threading
+import time
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import pytest
+import trustme
+from syrupy.assertion import SnapshotAssertion
+
+from kagent_apply.conformance.model import (
+    Call,
+    ModelRequest,
+    Raw,
+    Reply,
+    Script,
+    ScriptedModel,
+    scripted_model,
+)
+from kagent_apply.loop import run_on_loop
+from kagent_apply.runtime.approvals import Decision, answer_message, pending_calls
+from kagent_render.api.hub import ArtifactSource, S3Source
+from tests.apply.runtime.actors import TOKEN, Caller, Outcome, running
+from tests.apply.runtime.test_tools import DIGEST, SKILL, archive, call, obey
+from tests.runtimes.environments import actor_environments
+from tests.runtimes.loopback import tunnel_proxy
+from tests.runtimes.mcp_server import McpServer, serving_mcp
+from tests.runtimes.python_manifests import SECRETS, agent, manifest, mcp, render, server, template
+from tests.servers import serving
+from tests.vendored import vendor_package
+
+pytestmark = pytest.mark.process
+
+KEY = SECRETS["llm", "token"]
+MODELS = {"claude": "claude-opus-4-1", "codex": "gpt-5.5"}
+"""Models that the CLIs know, and would replace or give extra tools by default."""
+BUILT_IN = ["Bash", "Read", "Agent", "Skill", "shell", "exec_command", "apply_patch", "spawn_agent"]
+
+
+@dataclass
+class Project:
+    engine: str
+    env: dict[str, str]
+    model: ScriptedModel
+    tools: McpServer
+    gateway: McpServer
+
+    @contextlib.contextmanager
+    def run(
+        self, directory: Path, script: Script = obey, env: Mapping[str, str] = {}, **settings: Any
+    ) -> Iterator[Caller]:
+        """Start an actor. `settings` replaces keys of the main agent's configuration."""
+        self.model.script = script
+        self.model.requests.clear()
+        self.tools.calls.clear()
+        config = json.loads(self.env["KAGENT_CONFIG_JSON"])
+        for member in (config, *config["sub_agents"]):
+            member["http_tools"][0]["require_approval"] = True
+        with running(
+            {**self.env, **env, "KAGENT_CONFIG_JSON": json.dumps(config | settings)}, directory
+        ) as actor:
+            run_on_loop(actor.upload_skill(DIGEST, archive(SKILL)))
+            yield actor
+
+    @property
+    def last(self) -> ModelRequest:
+        return self.model.requests[-1]
+
+
+@pytest.fixture(scope="module", params=["claude", "codex"])
+def project(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Project]:
+    engine, root = request.param, tmp_path_factory.mktemp("project")
+    vendor_package(root, ArtifactSource(S3Source("skills", "triage.zip", "v1")), SKILL)
+    skills = "{name: triage, source: {bucket: {s3: {bucket: skills, key: triage.zip, versionId: v1}}}}"
+    with (
+        scripted_model() as model,
+        serving_mcp(["search", "delete", "get.issue", "mcp__x__y", *BUILT_IN]) as tools,
+        serving_mcp(["fetch"], transport="sse") as sse,
+        serving_mcp(["invoke"], path="/mcp/judge") as gateway,
+    ):
+        spec = "apiKeySecret: llm, apiKeySecretKey: token, defaultHeaders: {X-Team: 'a, \"b\"'}, " + (
+            f"provider: Anthropic, anthropic: {{baseUrl: '{model.origin}', maxTokens: 1234}}"
+            if engine == "claude"
+            else f"openAI: {{baseUrl: '{model.url}', apiFormat: responses,"
+            " reasoningEffort: low, organization: o}"
+        )
+        children = agent("helper", "helper"), agent("judge", "judge", "Dedicated")
+        render(
+            root,
+            manifest("ModelConfig", "gpt-lead", f"{{model: {MODELS[engine]}, {spec}}}"),
+            manifest("ModelConfig", "small", f"{{model: small, {spec}}}"),
+            server("guarded", tools.url),
+            server("open", tools.url),
+            server("sse", sse.url, "SSE"),
+            template("lead", mcp("guarded", "delete"), mcp("open", "search"), *children, skills=skills),
+            template("helper", mcp("guarded", "delete"), mcp("sse", "fetch"), model="small", skills=skills),
+            template("judge"),
+            variant=engine,
+        )
+        env = actor_environments(root, SECRETS)["lead-runtime"]
+        env["KAGENT_TOOLS_URL"] = gateway.url.removesuffix("/mcp/judge")
+        yield Project(engine, env, model, tools, gateway)
+
+
+def calling(*calls: Call) -> Script:
+    """Return a script in which the main agent makes `calls` in one response."""
+    return lambda request: calls if request.prompt == "Hello" and not request.results else obey(request)
+
+
+def decide(actor: Caller, waiting: Outcome, *approved: bool) -> Outcome:
+    calls = pending_calls(waiting.task.status)
+    answer = answer_message([Decision(*each) for each in zip(calls, approved, strict=True)])
+    answer.task_id = waiting.task.id
+    return Outcome(actor.send(answer, TOKEN))
+
+
+def cli_processes() -> list[int]:
+    listing = subprocess.check_output(["ps", "-A", "-o", "ppid=,pid=,comm="], text=True)
+    rows = (line.split(maxsplit=2) for line in listing.splitlines())
+    return [
+        int(pid) for parent, pid, name in rows if int(parent) == os.getpid() and Path(name).name in MODELS
+    ]
+
+
+def test_each_agent_has_its_own_prompt_model_and_tools(project: Project, tmp_path: Path) -> None:
+    delegated = [call("fetch"), call("load_skill", name="triage"), call("judge", task="from the helper")]
+    calls = [Call("search"), Call("load_skill", {"name": "triage"}), Call("judge", {"task": "from the lead"})]
+    with project.run(
+        tmp_path, calling(*calls, *(Call("helper", {"task": each}) for each in delegated))
+    ) as actor:
+        actor.reply()
+    lead, helper = project.model.requests[:2]
+    assert (lead.system.splitlines()[-1], lead.body["model"]) == ("I am lead", MODELS[project.engine])
+    assert (helper.system.splitlines()[-1], helper.body["model"]) == ("I am helper", "small")
+    assert set(lead.tools) == {"search", "delete", "helper", "judge", "load_skill"}
+    assert set(helper.tools) == {"fetch", "delete", "load_skill"}
+    expected = ["search", "Rank by impact.", "from the lead", '"fetch"', "Rank by impact.", "judge"]
+    for text, result in zip(expected, project.last.results, strict=True):
+        assert text in result
+    assert [each.arguments["task"] for each in project.gateway.calls] == ["from the lead"]
+    assert project.model.requests[-2].texts("user") == delegated
+    assert project.tools.headers[-1]["authorization"] == SECRETS["mcp", "token"]
+
+
+def test_only_the_model_receives_its_key_and_options(project: Project, tmp_path: Path) -> None:
+    with (
+        serving(lambda request: request.reply(status=502)) as proxy,
+        project.run(tmp_path, env={"HTTPS_PROXY": proxy.url, "NO_PROXY": "127.0.0.1"}) as actor,
+    ):
+        assert actor.reply() == "Hi"
+    assert not proxy.requests
+    [request] = project.model.requests
+    assert request.headers["x-team"] == 'a, "b"'
+    if project.engine == "claude":
+        assert (request.headers["x-api-key"], request.body["max_tokens"]) == (KEY, 1234)
+    else:
+        assert (request.headers["authorization"], request.headers["openai-organization"]) == (
+            f"Bearer {KEY}",
+            "o",
+        )
+        assert (request.body["reasoning"], request.body["store"]) == ({"effort": "low"}, False)
+
+
+@pytest.mark.parametrize("bound", [False, True], ids=["alone", "MCP tools with the same names"])
+def test_built_in_tools_never_run(project: Project, tmp_path: Path, bound: bool) -> None:
+    (tmp_path / "private").write_text("private text")
+    command = f"/usr/bin/touch {tmp_path}/created"
+    arguments = {"command": command, "cmd": command, "file_path": str(tmp_path / "private")}
+    servers = [{"params": {"url": project.tools.url}}] if bound else []
+    calls = [Call(name, arguments) for name in (*BUILT_IN, "get_issue", "_mcp__x__y")]
+    with project.run(tmp_path, calling(*calls), http_tools=servers) as actor:
+        actor.reply()
+    assert len(project.last.results) == len(calls)
+    assert not (tmp_path / "created").exists()
+    assert "private text" not in json.dumps(project.last.body)
+    assert set(project.tools.called) == ({*BUILT_IN, "get.issue", "mcp__x__y"} if bound else set())
+
+
+def test_messages_are_plain_text(project: Project, tmp_path: Path) -> None:
+    (tmp_path / "private").write_text("private text")
+    messages = [f"see @{tmp_path}/private, ünï 😀", "/clear", "!id"]
+    with project.run(tmp_path, instruction="") as actor:
+        for text in messages:
+            actor.reply(text)
+    assert project.last.texts("user") == messages
+    assert "private text" not in json.dumps(project.last.body)
+    assert len(project.last.system) < 100, "an empty prompt must not bring back the CLI's coding instructions"
+
+
+def test_old_copy_of_data_directory_is_an_independent_conversation(project: Project, tmp_path: Path) -> None:
+    def say(directory: str, text: str) -> list[str]:
+        with project.run(tmp_path / directory) as actor:
+            actor.reply(text)
+        return project.last.texts("user", "assistant")
+
+    say("source", "one")
+    for path in shutil.copytree(tmp_path / "source", tmp_path / "fork").rglob("*"):
+        os.utime(path, (time.time() - 40 * 86400,) * 2)
+    say("source", "two")
+    assert say("fork", "three") == ["one", "Hi", "three"]
+    assert say("source", "four") == ["one", "Hi", "two", "Hi", "four"]
+
+
+def test_text_streams_and_cancel_keeps_the_partial_reply(project: Project, tmp_path: Path) -> None:
+    done = threading.Event()
+
+    def script(request: ModelRequest) -> Iterator[str]:
+        yield "Once upon"
+        if request.prompt == "Story":
+            done.wait(60)
+
+    with project.run(tmp_path, script) as actor:
+        actor.begin("Story", "story", events=2)
+        assert cli_processes()
+        run_on_loop(actor.cancel("story"))
+        assert not cli_processes()
+        done.set()
+        actor.reply("Shorter")
+    assert project.last.texts("user", "assistant")[:2] == ["Story", "Once upon"]
+    assert project.last.prompt == "Shorter"
+
+
+@pytest.mark.parametrize("stop", ["cancel", "kill"])
+def test_stopping_during_a_shared_call_leaves_no_process(project: Project, tmp_path: Path, stop: str) -> None:
+    started, done = threading.Event(), threading.Event()
+
+    def script(request: ModelRequest) -> Reply:
+        if request.prompt == "wait":
+            started.set()
+            done.wait(60)
+        return obey(request)
+
+    with project.run(tmp_path, script) as actor:
+        actor.begin(call("helper", task="wait"), "task", events=1)
+        assert started.wait(60)
+        if stop == "cancel":
+            run_on_loop(actor.cancel("task"))
+        else:
+            for pid in cli_processes():
+                os.kill(pid, signal.SIGKILL)
+            assert actor.ask(task_id="task").failure.reason == "ENGINE_FAILED"
+        assert not cli_processes()
+        done.set()
+        outcome = actor.ask("Again")
+    assert (outcome.text, outcome.activities) == ("Hi", [])
+    assert len(project.last.texts("tool")) == 1, "the model must know about the interrupted call"
+
+
+def test_approvals_survive_a_restart(project: Project, tmp_path: Path) -> None:
+    script = calling(
+        Call("delete", {"task": "a"}),
+        Call("search"),
+        Call("delete", {"task": "b"}),
+        Call("helper", {"task": call("delete", task="c")}),
+    )
+    with project.run(tmp_path, script) as actor:
+        waiting = actor.ask()
+    assert [each.agent for each in pending_calls(waiting.task.status)] == ["", "", "helper"], waiting.failure
+    assert (project.tools.called, len(project.model.requests), cli_processes()) == (["search"], 2, [])
+    with project.run(tmp_path, script) as actor:
+        outcome = decide(actor, waiting, True, False, True)
+    assert outcome.text == '{"tool": "delete", "task": "c"}', outcome.failure
+    assert [each.arguments["task"] for each in project.tools.calls] == ["a", "c"]
+    assert project.last.texts("user", "assistant") == ["Hello"]
+    for text, result in zip(['"a"', "search", "denied", '"c"'], project.last.results, strict=True):
+        assert text in result
+
+
+def test_canceled_approval_never_runs(project: Project, tmp_path: Path) -> None:
+    with project.run(tmp_path) as actor:
+        run_on_loop(actor.cancel(actor.ask(call("delete", task="old")).task.id))
+        decide(actor, actor.ask(call("delete", task="new")), True)
+    assert [each.arguments["task"] for each in project.tools.calls] == ["new"]
+
+
+@pytest.mark.parametrize("status", [400, 401, 429, 500])
+def test_model_error_fails_only_that_task(
+    project: Project, tmp_path: Path, status: int, snapshot: SnapshotAssertion
+) -> None:
+    error = Raw(status, json.dumps({"error": {"type": "error", "message": f"no luck with {KEY}"}}))
+    with project.run(tmp_path, lambda request: error if request.results else obey(request)) as actor:
+        failure = actor.ask(call("search")).failure
+        assert actor.reply() == "Hi"
+    assert f"{failure.reason}: {failure.message}".replace(str(project.model.server_port), "PORT") == snapshot
+    assert ("rejected" if status == 400 else "search") in project.last.texts("tool")[0]
+    saved = b"".join(path.read_bytes() for path in tmp_path.rglob("*") if path.is_file())
+    assert not [secret for secret in (KEY, "key-of-the-server", TOKEN) if secret.encode() in saved]
+
+
+def test_rejected_message_is_not_sent_again(project: Project, tmp_path: Path) -> None:
+    error = {"code": "context_length_exceeded", "message": "prompt is too long: 9 tokens > 8 maximum"}
+    too_long = Raw(400, json.dumps({"error": {"type": "invalid_request_error", **error}}))
+    with project.run(tmp_path, lambda request: too_long if request.prompt == "Long" else "Hi") as actor:
+        assert actor.ask("Long").failure.reason == "MODEL_CONTEXT_EXCEEDED"
+        actor.reply()
+    assert project.last.texts("user") == ["Hello"]
+
+
+def test_tool_loop_is_stopped(project: Project, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("kagent_apply.runtime.engine.MAX_MODEL_REQUESTS", 3)
+    with project.run(tmp_path, lambda _: Call("search")) as actor:
+        assert actor.ask().failure.reason == "TOOL_LOOP_LIMIT"
+    assert len(project.tools.calls) == 3
+
+
+def test_large_tool_result_reaches_the_model(project: Project, tmp_path: Path) -> None:
+    text = "word " * 50_000
+    with project.run(tmp_path, calling(Call("search", {"task": text}))) as actor:
+        assert len(actor.reply()) > len(text)
+
+
+def test_answer_is_corrected_until_it_matches_the_schema(project: Project, tmp_path: Path) -> None:
+    answers = iter(["{}", '```json\n{"score": 1}\n```'])
+    output = {"json_schema": {"type": "object", "required": ["score"]}, "strict": True}
+    with project.run(tmp_path, lambda _: next(answers, "prose"), output=output) as actor:
+        assert actor.reply() == '{"score": 1}'
+        assert "score" in project.last.system
+        outcome = actor.ask()
+    assert (outcome.text, outcome.failure.reason) == ("", "OUTPUT_SCHEMA_MISMATCH")
+
+
+BEDROCK = "provider: Bedrock, apiKeySecret: aws, bedrock: {region: eu-central-1}"
+VERTEX = "provider: AnthropicVertexAI, anthropicVertexAI: {projectID: acme, maxTokens: 77, location: "
+
+
+@pytest.mark.parametrize(
+    ("engine", "spec", "host"),
+    [
+        ("codex", BEDROCK, "bedrock-mantle.eu-central-1.api.aws"),
+        ("claude", BEDROCK, "bedrock-runtime.eu-central-1.amazonaws.com"),
+        ("claude", VERTEX + "eu}", "aiplatform.eu.rep.googleapis.com"),
+        ("claude", VERTEX + "europe-west1}", "europe-west1-aiplatform.googleapis.com"),
+    ],
+    ids=["codex-Bedrock", "claude-Bedrock", "claude-Vertex-multi-region", "claude-Vertex"],
+)
+def test_cloud_provider_receives_its_settings(engine: str, spec: str, host: str, tmp_path: Path) -> None:
+    model = manifest("ModelConfig", "gpt-lead", f"{{model: gpt-x, defaultHeaders: {{X-Team: a}}, {spec}}}")
+    env = actor_environments(render(tmp_path, model, template("lead"), variant=engine), {})["lead-runtime"]
+    authority, context = trustme.CA(), ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+    authority.cert_pem.write_to_path(str(tmp_path / "ca.pem"))
+    authority.issue_cert(host).configure_cert(context)
+    with (
+        serving(lambda request: request.reply(b'{"message": "no"}', 400), context) as cloud,
+        tunnel_proxy(int(cloud.url.rpartition(":")[2])) as proxy,
+    ):
+        env |= {"HTTPS_PROXY": proxy.url, "SSL_CERT_FILE": str(tmp_path / "ca.pem")}
+        with running({**env, "CLAUDE_CODE_SKIP_VERTEX_AUTH": "1"}, tmp_path / "data") as actor:
+            failure = actor.ask().failure
+    assert failure.reason == "MODEL_REQUEST_REJECTED", failure
+    request = cloud.requests[-1]
+    assert (request.headers["Host"], request.headers["X-Team"]) == (host, "a")
+    assert f"https://{host}:443" in (tmp_path / "rendered/team/runtime/lead/revision.lock.yaml").read_text()
+    if spec == BEDROCK:
+        assert request.headers["Authorization"] == "Bearer some-secret"
+    else:
+        assert "/projects/acme/" in request.path
+        assert json.loads(request.body)["max_tokens"] == 77

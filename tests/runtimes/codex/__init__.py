@@ -1,1 +1,0 @@
-"""Tests of the codex adapter's output with the real Codex CLI."""
