@@ -46,8 +46,9 @@ def _find_sources(agent: AgentConfiguration) -> Iterator[Provenance]:
     for member in agent.members():
         yield from (source for text, source in agent_strings(member) if _MARKER in text)
         servers = (tool.server.server for tool in member.tools if isinstance(tool, McpTool))
-        for manifest in (member.template, member.provider.model, *servers):
-            for field in _find_fields(manifest.document.value.get("spec"), ("spec",)):
+        models = [member.provider.model] if member.optional_provider else []
+        for manifest in (member.template, *models, *servers):
+            for field in _find_fields(manifest.spec, ("spec",)):
                 yield Provenance(manifest.document, field)
 
 

@@ -28,15 +28,7 @@ def claude(
     return compile_boundary(found, record() if proven else built_in, POLICY)
 
 
-def compile_valid(*texts: str, **more: Any) -> CompiledBoundary:
-    boundary, diagnostics = claude(*texts, **more)
-    assert diagnostics == []
-    return boundary
 
 
-def config_of(boundary: CompiledBoundary) -> Any:
-    return documents_of(boundary)[CONFIG_VARIABLE]
 
 
-def file_of(boundary: CompiledBoundary, path: str) -> Any:
-    return json.loads(documents_of(boundary)[FILES_VARIABLE][path])

@@ -29,10 +29,5 @@ def codex(
     return compile_boundary(found, record() if proven else built_in, POLICY)
 
 
-def config_of(boundary: CompiledBoundary) -> Any:
-    return documents_of(boundary)[CONFIG_VARIABLE]
 
 
-def file_of(boundary: CompiledBoundary, path: str) -> Any:
-    text = documents_of(boundary)[FILES_VARIABLE][path]
-    return tomllib.loads(text) if path.endswith(".toml") else json.loads(text)
