@@ -2,15 +2,11 @@
 
 from __future__ import annotations
 
-import json
-from typing import Any
-
-from kagent_render.compile.adapters.base import CONFIG_VARIABLE, FILES_VARIABLE
 from kagent_render.compile.capabilities import choose_record
 from kagent_render.compile.capabilities.loader import load_catalog
 from kagent_render.diagnostics.model import Diagnostic
 from kagent_render.target.boundary import CompiledBoundary, compile_boundary
-from tests.compile.boundaries import POLICY, Packages, bundle, documents_of, record
+from tests.compile.boundaries import POLICY, Packages, bundle, record
 from tests.manifests import model
 
 ANTHROPIC = "{provider: Anthropic, model: m, apiKeySecret: llm, apiKeySecretKey: token}"
@@ -26,9 +22,3 @@ def claude(
     built_in = choose_record(load_catalog(), "claude", "")
     assert built_in is not None
     return compile_boundary(found, record() if proven else built_in, POLICY)
-
-
-
-
-
-

@@ -2,16 +2,11 @@
 
 from __future__ import annotations
 
-import json
-import tomllib
-from typing import Any
-
-from kagent_render.compile.adapters.base import CONFIG_VARIABLE, FILES_VARIABLE
 from kagent_render.compile.capabilities import choose_record
 from kagent_render.compile.capabilities.loader import load_catalog
 from kagent_render.diagnostics.model import Diagnostic
 from kagent_render.target.boundary import CompiledBoundary, compile_boundary
-from tests.compile.boundaries import POLICY, Packages, bundle, documents_of, record
+from tests.compile.boundaries import POLICY, Packages, bundle, record
 from tests.manifests import model
 
 OPENAI = "{model: m, apiKeySecret: llm, apiKeySecretKey: token, openAI: {apiFormat: responses}}"
@@ -27,7 +22,3 @@ def codex(
     built_in = choose_record(load_catalog(), "codex", "")
     assert built_in is not None
     return compile_boundary(found, record() if proven else built_in, POLICY)
-
-
-
-

@@ -64,9 +64,16 @@ class ClaudeSession(Session):
 
     async def converse(self, prompt: str | None, home: Path) -> None:
         """Run Claude Code until the model has answered or `should_stop` is true."""
-        async with ClaudeSDKClient(self._options(home)) as client:
+        options = self._options(home)
+        if prompt is None:
+            options.env |= {
+                "CLAUDE_CODE_RESUME_INTERRUPTED_TURN": "1",
+                "CLAUDE_CODE_RESUME_PROMPT": _CONTINUE,
+            }
+        async with ClaudeSDKClient(options) as client:
             try:
-                await client.query(_CONTINUE if prompt is None else prompt)
+                if prompt is not None:
+                    await client.query(prompt)
                 result = await self._read_turn(client)
             except BaseException:
                 await _interrupt(client)

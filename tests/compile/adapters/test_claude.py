@@ -5,10 +5,9 @@ from __future__ import annotations
 import pytest
 from syrupy.assertion import SnapshotAssertion
 
-from kagent_render.diagnostics.model import Severity
 from tests.compile.boundaries import agent, template
 from tests.compile.claude import ANTHROPIC, claude
-from tests.manifests import model, server
+from tests.manifests import model
 
 UNSUPPORTED, PROVIDER = "CapabilityUnsupported", "ProviderUnsupported"
 TEMPLATE, CONFIG = "AgentTemplate/lead", "ModelConfig/claude"
@@ -24,24 +23,8 @@ def compile_errors(*texts: str, llm: str = ANTHROPIC) -> list[Summary]:
     ]
 
 
-
-
 def lead(*tools: str) -> str:
     return template("lead", f"tools: [{', '.join(tools)}]")
-
-
-
-
-
-
-
-
-
-
-
-
-
-
 
 
 BEDROCK = "{provider: Bedrock, model: m, bedrock: {region: eu-central-1}}"
@@ -115,16 +98,12 @@ def test_unsupported_provider_lists_alternatives(snapshot: SnapshotAssertion) ->
     assert (diagnostic.message, diagnostic.hint) == snapshot
 
 
-
-
 def test_shared_agent_can_use_another_provider_but_not_another_key() -> None:
     agents = lead(agent("near", of="aide")), template("aide").replace("{name: model}", "{name: other}")
     assert compile_errors(*agents, model(BEDROCK, "other")) == []
     assert compile_errors(*agents, model(ANTHROPIC.replace("llm", "other"), "other")) == [
         ("CredentialUnsupported", "AgentTemplate/aide", "spec.modelConfig.name")
     ]
-
-
 
 
 @pytest.mark.parametrize("option", ["temperature: '0.5'", "topP: '0.5'", "topK: 3"])

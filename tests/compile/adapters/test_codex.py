@@ -4,23 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from kagent_render.api.hub import ArtifactSource, OciSource
-from kagent_render.diagnostics.model import Severity
-from tests.compile.boundaries import agent, skill, template
-from tests.compile.codex import OPENAI, codex
-from tests.manifests import model, server
+from tests.compile.boundaries import template
+from tests.compile.codex import codex
 
 LEAD = template("lead")
 
 
-
-
 def openai(spec: str = "", block: str = "") -> str:
     return f"{{model: m{spec}, openAI: {{apiFormat: responses{block}}}}}"
-
-
-
-
 
 
 ERRORS = {
@@ -91,8 +82,6 @@ def test_rejects_unsupported_configuration(
     ]
 
 
-
-
 @pytest.mark.parametrize(
     ("llm", "field"),
     [
@@ -111,7 +100,3 @@ def test_warns_about_ignored_model_field(llm: str, field: str) -> None:
         (diagnostic.reason.value, diagnostic.field) for diagnostic in diagnostics
     ]
     assert not [diagnostic for diagnostic in diagnostics if diagnostic.is_error]
-
-
-
-

@@ -3,7 +3,7 @@ kind: CapabilityRecord
 metadata:
   name: kagent-runtime-codex
 spec:
-  version: '1'
+  version: "1"
   adapter: codex
   runtime:
     name: kagent-runtime
@@ -13,76 +13,76 @@ spec:
   capabilities:
     nativeAgentTools:
       value: true
-      evidence: tests/apply/runtime/test_sdk_engines.py::test_each_agent_has_its_own_prompt_model_and_tools
+      evidence: kagent-apply conformance
     maxNativeAgentDepth:
       value: 1
-      evidence: tests/apply/runtime/test_sdk_engines.py::test_each_agent_has_its_own_prompt_model_and_tools
+      evidence: kagent-apply conformance
     dedicatedAgentTools:
       value: true
-      evidence: tests/apply/runtime/test_sdk_engines.py::test_each_agent_has_its_own_prompt_model_and_tools
+      evidence: kagent-apply conformance
     mcpInjection:
       value: true
-      evidence: tests/apply/runtime/test_sdk_engines.py::test_each_agent_has_its_own_prompt_model_and_tools
+      evidence: kagent-apply conformance
     streaming:
       value: true
-      evidence: tests/apply/runtime/test_sdk_engines.py::test_text_streams_and_cancel_keeps_the_partial_reply
+      evidence: kagent-apply conformance
     interruption:
       value: true
-      evidence: tests/apply/runtime/test_sdk_engines.py::test_text_streams_and_cancel_keeps_the_partial_reply
+      evidence: kagent-apply conformance
     inputRequired:
-      value: false
-      evidence: not implemented
+      value: true
+      evidence: kagent-apply conformance
     approvals:
-      value: false
-      evidence: not implemented
+      value: true
+      evidence: kagent-apply conformance
     inputModalities:
-      value:
-      - text
-      evidence: tests/apply/runtime/test_sdk_engines.py::test_each_agent_has_its_own_prompt_model_and_tools
+      value: [text]
+      evidence: kagent-apply conformance
     outputModalities:
-      value:
-      - text
-      evidence: tests/apply/runtime/test_sdk_engines.py::test_each_agent_has_its_own_prompt_model_and_tools
+      value: [text]
+      evidence: kagent-apply conformance
     resume:
       value: true
-      evidence: tests/apply/runtime/test_sdk_engines.py::test_old_copy_of_data_directory_is_an_independent_conversation
+      evidence: kagent-apply conformance
     checkpoint:
-      value: unproven
+      value: true
+      evidence: kagent-apply conformance
     skills:
       value: true
-      evidence: tests/apply/runtime/test_sdk_engines.py::test_each_agent_has_its_own_prompt_model_and_tools
+      evidence: kagent-apply conformance
     childSkills:
       value: true
-      evidence: tests/apply/runtime/test_sdk_engines.py::test_each_agent_has_its_own_prompt_model_and_tools
+      evidence: kagent-apply conformance
     childTools:
-      value:
-      - own
-      - fewer
-      evidence: tests/apply/runtime/test_sdk_engines.py::test_each_agent_has_its_own_prompt_model_and_tools
+      value: [own, fewer]
+      evidence: kagent-apply conformance
     privateDedicatedTools:
       value: true
-      evidence: tests/apply/runtime/test_sdk_engines.py::test_each_agent_has_its_own_prompt_model_and_tools
+      evidence: kagent-apply conformance
     childModels:
       value: true
-      evidence: tests/apply/runtime/test_sdk_engines.py::test_each_agent_has_its_own_prompt_model_and_tools
+      evidence: kagent-apply conformance
     mcpTransports:
-      value:
-      - streamable-http
-      - sse
-      evidence: tests/apply/runtime/test_sdk_engines.py::test_each_agent_has_its_own_prompt_model_and_tools
+      value: [streamable-http, sse]
+      evidence: kagent-apply conformance
     mcpCredentials:
       value: true
-      evidence: tests/apply/runtime/test_sdk_engines.py::test_each_agent_has_its_own_prompt_model_and_tools
+      evidence: kagent-apply conformance
+    outputSchema:
+      value: true
+      evidence: kagent-apply conformance
     modelProviders:
       value:
       - OpenAI
       - Bedrock
-      evidence: tests/apply/runtime/test_sdk_engines.py::test_only_the_model_receives_its_key_and_options
-        and tests/apply/runtime/test_sdk_engines.py::test_cloud_provider_receives_its_settings
+      evidence:
+        tests/apply/runtime/test_sdk_engines.py::test_only_the_model_receives_its_key_and_options and
+        tests/apply/runtime/test_sdk_engines.py::test_cloud_provider_receives_its_settings
     modelOptions:
       value:
       - OpenAI.reasoningEffort
       - OpenAI.defaultHeaders
       - Bedrock.defaultHeaders
-      evidence: tests/apply/runtime/test_sdk_engines.py::test_only_the_model_receives_its_key_and_options
-        and tests/apply/runtime/test_sdk_engines.py::test_cloud_provider_receives_its_settings
+      evidence:
+        tests/apply/runtime/test_sdk_engines.py::test_only_the_model_receives_its_key_and_options and
+        tests/apply/runtime/test_sdk_engines.py::test_cloud_provider_receives_its_settings
