@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:f86e0960b1ba96b53c3a73358fffd5031f074c64f3afe32c49386a44970ba8e9
+  revision: sha256:136cba928ed9b160c4be3b01b75f9548df2aff109ee3a652d85f8d8698863369
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -90,25 +90,23 @@ spec:
     name: model-credentials
     key: token
   - boundary: ""
-    env: KAGENT_CLAUDE_MCP_CREDENTIAL_74079E65FEE32ADD
+    env: KAGENT_CREDENTIAL_74079E65FEE32ADD
     name: repository-tools
     key: authorization
   egress:
   - boundary: ""
     origins:
-    - http://kagent-controller.kagent:8083
-    - http://kagent-controller.kagent:8084
     - https://api.anthropic.com:443
     - https://repository-tools.example.com:443
   capabilities:
-    record: claude-code-2.1.332
+    record: kagent-runtime-claude
     version: "1"
-    digest: sha256:6375e8bf1f9e95a0dbef5635359970d1f1dedb41a22d6c5097dd8fb4ec7d49f7
+    digest: sha256:dcb58a624c207eec071e1a6291278fce3b9d8840937261424e32a4c635162072
   boundaries:
   - path: ""
     adapter:
       name: claude
-      format: "1"
+      format: "2"
     requirements:
     - inputModalities=text
     - mcpCredentials
@@ -116,7 +114,7 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=Anthropic
     - outputModalities=text
-    actorTemplate: change-summarizer-runtime-6b954116a79a
-    specDigest: sha256:d910d1ceab4ab69b8a9bc4004fbea0b02bc1ad1aa974c1da296119bb6e815dfe
-    manifest: actortemplates/change-summarizer-runtime-6b954116a79a.yaml
+    actorTemplate: change-summarizer-runtime-9ee41d1e3099
+    specDigest: sha256:250b90627017c2f51d977410519b4e4f5fbdd53f48e39f5a4181766a988d3f1e
+    manifest: actortemplates/change-summarizer-runtime-9ee41d1e3099.yaml
   retained: []

@@ -2,4 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/conclusion-reviewer-runtime-b742d59e4f9c.yaml
+- actortemplates/conclusion-reviewer-runtime-6e6dea06f083.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:9560e4d4b72d887d4ad5155e4c8e2260a33f129e67fe7feaa521af805b36b672
+  revision: sha256:d1230b5100c2c3e9b32ba991d85734fae16688735573809d1a9c84f74974642d
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -85,23 +85,21 @@ spec:
   egress:
   - boundary: ""
     origins:
-    - http://kagent-controller.kagent:8083
-    - http://kagent-controller.kagent:8084
     - https://api.anthropic.com:443
   capabilities:
-    record: claude-code-2.1.332
+    record: kagent-runtime-claude
     version: "1"
-    digest: sha256:6375e8bf1f9e95a0dbef5635359970d1f1dedb41a22d6c5097dd8fb4ec7d49f7
+    digest: sha256:dcb58a624c207eec071e1a6291278fce3b9d8840937261424e32a4c635162072
   boundaries:
   - path: ""
     adapter:
       name: claude
-      format: "1"
+      format: "2"
     requirements:
     - inputModalities=text
     - modelProviders=Anthropic
     - outputModalities=text
-    actorTemplate: conclusion-reviewer-runtime-b742d59e4f9c
-    specDigest: sha256:d15c254b4432a892bb09bb5a74a851a0eb23cfa4536687f5bac6cf534b6d922b
-    manifest: actortemplates/conclusion-reviewer-runtime-b742d59e4f9c.yaml
+    actorTemplate: conclusion-reviewer-runtime-6e6dea06f083
+    specDigest: sha256:63126b295c1b111208ea4607918121a03dafe43dfd95f631182ea101b974cc94
+    manifest: actortemplates/conclusion-reviewer-runtime-6e6dea06f083.yaml
   retained: []

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:4e613423772d4200a59c3f50e1661443e9010d70096bd48868708fe55660ef26
+  revision: sha256:722c3b64b89d9698d68ea22bb8d5cdc4f27a88175cbae0b1029788fedde75d30
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -163,7 +163,7 @@ spec:
     name: model-credentials
     key: token
   - boundary: ""
-    env: KAGENT_CLAUDE_MCP_CREDENTIAL_74079E65FEE32ADD
+    env: KAGENT_CREDENTIAL_74079E65FEE32ADD
     name: repository-tools
     key: authorization
   - boundary: reviewer
@@ -173,25 +173,21 @@ spec:
   egress:
   - boundary: ""
     origins:
-    - http://kagent-controller.kagent:8083
-    - http://kagent-controller.kagent:8084
     - https://api.anthropic.com:443
     - https://kagent-apply.kagent:8085
     - https://repository-tools.example.com:443
   - boundary: reviewer
     origins:
-    - http://kagent-controller.kagent:8083
-    - http://kagent-controller.kagent:8084
     - https://api.anthropic.com:443
   capabilities:
-    record: claude-code-2.1.332
+    record: kagent-runtime-claude
     version: "1"
-    digest: sha256:6375e8bf1f9e95a0dbef5635359970d1f1dedb41a22d6c5097dd8fb4ec7d49f7
+    digest: sha256:dcb58a624c207eec071e1a6291278fce3b9d8840937261424e32a4c635162072
   boundaries:
   - path: ""
     adapter:
       name: claude
-      format: "1"
+      format: "2"
     requirements:
     - dedicatedAgentTools
     - inputModalities=text
@@ -203,18 +199,18 @@ spec:
     - nativeAgentTools
     - outputModalities=text
     - privateDedicatedTools
-    actorTemplate: release-manager-runtime-a1df4961e7e9
-    specDigest: sha256:ce930f8011722795100a38323745ea565c7b8219f120c15b00a5ea10eeb7e2fc
-    manifest: actortemplates/release-manager-runtime-a1df4961e7e9.yaml
+    actorTemplate: release-manager-runtime-45956064090a
+    specDigest: sha256:3d19f21f470e5f15b4744a8fc74326119d34ef84a9e4c037012db6a89396e2b3
+    manifest: actortemplates/release-manager-runtime-45956064090a.yaml
   - path: reviewer
     adapter:
       name: claude
-      format: "1"
+      format: "2"
     requirements:
     - inputModalities=text
     - modelProviders=Anthropic
     - outputModalities=text
-    actorTemplate: release-manager-runtime-reviewer-45c68654f1e6
-    specDigest: sha256:0575ac92dc7c5c46bef49457be60a006d29d5902614deac12cb2eeb122878c5d
-    manifest: actortemplates/release-manager-runtime-reviewer-45c68654f1e6.yaml
+    actorTemplate: release-manager-runtime-reviewer-78df4835b49c
+    specDigest: sha256:db35f9bfda665be209ea6beb8c416cfdb10c3c79f9598ae6762c82c590645e51
+    manifest: actortemplates/release-manager-runtime-reviewer-78df4835b49c.yaml
   retained: []

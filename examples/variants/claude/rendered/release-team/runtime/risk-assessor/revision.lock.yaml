@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:3255a73212cc04f1486393046e169cc7734150b4f177fd5ee884ab3ba4dd9956
+  revision: sha256:18f41e328dcab2fe69e248703fed4645526fef5fb626021f9cec91b3e5c159ed
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -90,25 +90,23 @@ spec:
     name: model-credentials
     key: token
   - boundary: ""
-    env: KAGENT_CLAUDE_MCP_CREDENTIAL_74079E65FEE32ADD
+    env: KAGENT_CREDENTIAL_74079E65FEE32ADD
     name: repository-tools
     key: authorization
   egress:
   - boundary: ""
     origins:
-    - http://kagent-controller.kagent:8083
-    - http://kagent-controller.kagent:8084
     - https://api.anthropic.com:443
     - https://repository-tools.example.com:443
   capabilities:
-    record: claude-code-2.1.332
+    record: kagent-runtime-claude
     version: "1"
-    digest: sha256:6375e8bf1f9e95a0dbef5635359970d1f1dedb41a22d6c5097dd8fb4ec7d49f7
+    digest: sha256:dcb58a624c207eec071e1a6291278fce3b9d8840937261424e32a4c635162072
   boundaries:
   - path: ""
     adapter:
       name: claude
-      format: "1"
+      format: "2"
     requirements:
     - inputModalities=text
     - mcpCredentials
@@ -116,7 +114,7 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=Anthropic
     - outputModalities=text
-    actorTemplate: risk-assessor-runtime-4a3428fd90fd
-    specDigest: sha256:f48a1243f07b0ee52ad23333c2bbac86990e06e1675302325ebb2696e8076b7b
-    manifest: actortemplates/risk-assessor-runtime-4a3428fd90fd.yaml
+    actorTemplate: risk-assessor-runtime-7a88459c5dc1
+    specDigest: sha256:c91a2c2803006adb5d16059456599c797d86062653a24846a46cc99b20be9e3b
+    manifest: actortemplates/risk-assessor-runtime-7a88459c5dc1.yaml
   retained: []

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:cd0de8e3aacca9924d7229c1b80451083bb5def620b70ef5678643db0524aa13
+  revision: sha256:3cd2ece01b870ee31c6e3d07704808468a4910bdd607ea1099ea135a8ebdbdb8
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -90,25 +90,23 @@ spec:
     name: model-credentials
     key: token
   - boundary: ""
-    env: KAGENT_CODEX_MCP_CREDENTIAL_74079E65FEE32ADD
+    env: KAGENT_CREDENTIAL_74079E65FEE32ADD
     name: repository-tools
     key: authorization
   egress:
   - boundary: ""
     origins:
-    - http://kagent-controller.kagent:8083
-    - http://kagent-controller.kagent:8084
     - https://api.openai.com:443
     - https://repository-tools.example.com:443
   capabilities:
-    record: codex-0.171.0
+    record: kagent-runtime-codex
     version: "1"
-    digest: sha256:742e00607feb7ca937fee54bedb98778d6cbebc957c62d92dc61bcb5a2ba3c1c
+    digest: sha256:01306d257d04edb959042feb0bf58e15435552413f7c083e22a2c3b88ce0adeb
   boundaries:
   - path: ""
     adapter:
       name: codex
-      format: "1"
+      format: "2"
     requirements:
     - inputModalities=text
     - mcpCredentials
@@ -116,7 +114,7 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: change-summarizer-runtime-80b61ee19c8c
-    specDigest: sha256:97a38c65c3554add35ce56f763de94e302213251082251df01aabf5c44e27b4d
-    manifest: actortemplates/change-summarizer-runtime-80b61ee19c8c.yaml
+    actorTemplate: change-summarizer-runtime-3d8e106e98ce
+    specDigest: sha256:bd78ae7467e1e5f5769374546e7da976a28e433e4feec0efcac1cf94c470106c
+    manifest: actortemplates/change-summarizer-runtime-3d8e106e98ce.yaml
   retained: []

@@ -2,4 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/conclusion-reviewer-runtime-2f4d3f791b5b.yaml
+- actortemplates/conclusion-reviewer-runtime-124a46bb97f2.yaml

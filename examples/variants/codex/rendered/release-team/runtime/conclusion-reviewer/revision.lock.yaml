@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:1196d945fab43485cf1fc28a0bafb84bc957d1a7a4fed4a7fe6562b5683b0063
+  revision: sha256:a7968375148dbc296b6715fc178406e523c526988967afb32650a9923524f42b
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -85,23 +85,21 @@ spec:
   egress:
   - boundary: ""
     origins:
-    - http://kagent-controller.kagent:8083
-    - http://kagent-controller.kagent:8084
     - https://api.openai.com:443
   capabilities:
-    record: codex-0.171.0
+    record: kagent-runtime-codex
     version: "1"
-    digest: sha256:742e00607feb7ca937fee54bedb98778d6cbebc957c62d92dc61bcb5a2ba3c1c
+    digest: sha256:01306d257d04edb959042feb0bf58e15435552413f7c083e22a2c3b88ce0adeb
   boundaries:
   - path: ""
     adapter:
       name: codex
-      format: "1"
+      format: "2"
     requirements:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: conclusion-reviewer-runtime-2f4d3f791b5b
-    specDigest: sha256:457fd8e98004bfcfb928d7eb301a8e353d92c758b83117b88df1815c1c875115
-    manifest: actortemplates/conclusion-reviewer-runtime-2f4d3f791b5b.yaml
+    actorTemplate: conclusion-reviewer-runtime-124a46bb97f2
+    specDigest: sha256:5b810ed1102e7a313f1ddeb7ad4914aa77eaba236ecac7f24ffe7cbf84378b5e
+    manifest: actortemplates/conclusion-reviewer-runtime-124a46bb97f2.yaml
   retained: []

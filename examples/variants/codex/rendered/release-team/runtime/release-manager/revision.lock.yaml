@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:805206393f44895d1e6e68dba5f8e428ef7d0a5f5f304e109563cae073616f93
+  revision: sha256:c76814da12bd2981da98fb88b250505424cd6d3aff60302bd764beaf8431b187
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -163,7 +163,7 @@ spec:
     name: model-credentials
     key: token
   - boundary: ""
-    env: KAGENT_CODEX_MCP_CREDENTIAL_74079E65FEE32ADD
+    env: KAGENT_CREDENTIAL_74079E65FEE32ADD
     name: repository-tools
     key: authorization
   - boundary: reviewer
@@ -173,25 +173,21 @@ spec:
   egress:
   - boundary: ""
     origins:
-    - http://kagent-controller.kagent:8083
-    - http://kagent-controller.kagent:8084
     - https://api.openai.com:443
     - https://kagent-apply.kagent:8085
     - https://repository-tools.example.com:443
   - boundary: reviewer
     origins:
-    - http://kagent-controller.kagent:8083
-    - http://kagent-controller.kagent:8084
     - https://api.openai.com:443
   capabilities:
-    record: codex-0.171.0
+    record: kagent-runtime-codex
     version: "1"
-    digest: sha256:742e00607feb7ca937fee54bedb98778d6cbebc957c62d92dc61bcb5a2ba3c1c
+    digest: sha256:01306d257d04edb959042feb0bf58e15435552413f7c083e22a2c3b88ce0adeb
   boundaries:
   - path: ""
     adapter:
       name: codex
-      format: "1"
+      format: "2"
     requirements:
     - dedicatedAgentTools
     - inputModalities=text
@@ -203,18 +199,18 @@ spec:
     - nativeAgentTools
     - outputModalities=text
     - privateDedicatedTools
-    actorTemplate: release-manager-runtime-e97569804143
-    specDigest: sha256:0ff739ef4f01e5b889fec49baf6b4c01f65cc4e7c1bffa3a391d8d91f81d18c9
-    manifest: actortemplates/release-manager-runtime-e97569804143.yaml
+    actorTemplate: release-manager-runtime-32a51c27c465
+    specDigest: sha256:847b9da95e73eeadcebc935da3fa8ced89b09a7dbe4445d819c93a7b1cd242aa
+    manifest: actortemplates/release-manager-runtime-32a51c27c465.yaml
   - path: reviewer
     adapter:
       name: codex
-      format: "1"
+      format: "2"
     requirements:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: release-manager-runtime-reviewer-c173d1aa1e81
-    specDigest: sha256:861480d77d652cd05f8c030da9a4cfea94e5aae6f3c750d427d850f82a584fd6
-    manifest: actortemplates/release-manager-runtime-reviewer-c173d1aa1e81.yaml
+    actorTemplate: release-manager-runtime-reviewer-2a125e2f4978
+    specDigest: sha256:313aecdec36bbf60dbaf9e81cfe3f9d3d071e55bbfda977649f6c41a3eb1353a
+    manifest: actortemplates/release-manager-runtime-reviewer-2a125e2f4978.yaml
   retained: []

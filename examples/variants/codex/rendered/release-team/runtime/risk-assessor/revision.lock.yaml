@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:9efb91fdbbdd9c7f728d701cae6e42261c100e2d22ecbb0b39cf4f2a50011401
+  revision: sha256:4620ec40e94e467d1de256a2f5b53c9e76bb69cd35bf9639974e1d861788726d
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -90,25 +90,23 @@ spec:
     name: model-credentials
     key: token
   - boundary: ""
-    env: KAGENT_CODEX_MCP_CREDENTIAL_74079E65FEE32ADD
+    env: KAGENT_CREDENTIAL_74079E65FEE32ADD
     name: repository-tools
     key: authorization
   egress:
   - boundary: ""
     origins:
-    - http://kagent-controller.kagent:8083
-    - http://kagent-controller.kagent:8084
     - https://api.openai.com:443
     - https://repository-tools.example.com:443
   capabilities:
-    record: codex-0.171.0
+    record: kagent-runtime-codex
     version: "1"
-    digest: sha256:742e00607feb7ca937fee54bedb98778d6cbebc957c62d92dc61bcb5a2ba3c1c
+    digest: sha256:01306d257d04edb959042feb0bf58e15435552413f7c083e22a2c3b88ce0adeb
   boundaries:
   - path: ""
     adapter:
       name: codex
-      format: "1"
+      format: "2"
     requirements:
     - inputModalities=text
     - mcpCredentials
@@ -116,7 +114,7 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: risk-assessor-runtime-1dc378243381
-    specDigest: sha256:c8724330188245a046b76434b3ff1e00a21fdfabc112feee50eac4659a46116a
-    manifest: actortemplates/risk-assessor-runtime-1dc378243381.yaml
+    actorTemplate: risk-assessor-runtime-080cf0db5f12
+    specDigest: sha256:5271f7be06482f2036dbacfcf82d7c02cd86c3ba0c0f1ffff57078747ad690af
+    manifest: actortemplates/risk-assessor-runtime-080cf0db5f12.yaml
   retained: []

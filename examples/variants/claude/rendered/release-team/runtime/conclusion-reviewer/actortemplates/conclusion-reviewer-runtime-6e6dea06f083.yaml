@@ -1,13 +1,13 @@
 apiVersion: ate.dev/v1alpha1
 kind: ActorTemplate
 metadata:
-  name: conclusion-reviewer-runtime-b742d59e4f9c
+  name: conclusion-reviewer-runtime-6e6dea06f083
   namespace: release-team
   labels:
     app.kubernetes.io/managed-by: kagent
     kagent.dev/agent-template: conclusion-reviewer
     kagent.dev/harness: runtime
-    kagent.dev/revision: b742d59e4f9c
+    kagent.dev/revision: 6e6dea06f083
   annotations:
     argocd.argoproj.io/compare-options: IgnoreExtraneous
     argocd.argoproj.io/sync-options: Prune=false
@@ -26,8 +26,6 @@ spec:
         secretKeyRef:
           name: model-credentials
           key: token
-    - name: ANTHROPIC_BASE_URL
-      value: https://api.anthropic.com
     - name: KAGENT_NAME
       value: conclusion-reviewer-runtime
     - name: KAGENT_NAMESPACE
@@ -43,11 +41,9 @@ spec:
     - name: KAGENT_PRE_RESPONSE_TRACE_FLUSH
       value: "true"
     - name: KAGENT_CONFIG_JSON
-      value: '{"version":4,"claude_executable":"claude","expected_claude_version":"2.1.332","strict_version":true,"model":"claude-sonnet-5-5","append_system_prompt":"Name every claim that the evidence does not support.","max_event_bytes":1048576,"max_stderr_bytes":65536,"interrupt_grace_millis":2000}'
+      value: '{"model":{"type":"anthropic","model":"claude-sonnet-5-5"},"description":"","instruction":"Name every claim that the evidence does not support.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"conclusion_reviewer","engine":"claude"}'
     - name: KAGENT_AGENT_CARD_JSON
       value: '{"name":"conclusion_reviewer","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
-    - name: KAGENT_FILES_JSON
-      value: '{"agents.json":"{\"kagent.root\":{\"description\":\"conclusion-reviewer\",\"prompt\":\"Name every claim that the evidence does not support.\",\"tools\":[],\"model\":\"claude-sonnet-5-5\"}}","mcp.json":"{\"mcpServers\":{}}","settings.json":"{\"agent\":\"kagent.root\",\"env\":{\"CLAUDE_AGENT_SDK_DISABLE_BUILTIN_AGENTS\":\"1\",\"CLAUDE_CODE_DISABLE_AUTO_MEMORY\":\"1\",\"CLAUDE_CODE_DISABLE_BACKGROUND_TASKS\":\"1\",\"CLAUDE_CODE_DISABLE_CLAUDE_MDS\":\"1\",\"CLAUDE_CODE_DISABLE_FILE_MENTIONS\":\"1\",\"CLAUDE_CODE_DISABLE_LEGACY_MODEL_REMAP\":\"1\",\"CLAUDE_CODE_DISABLE_NONESSENTIAL_TRAFFIC\":\"1\",\"ENABLE_TOOL_SEARCH\":\"false\",\"ANTHROPIC_DEFAULT_FABLE_MODEL\":\"claude-sonnet-5-5\",\"ANTHROPIC_DEFAULT_HAIKU_MODEL\":\"claude-sonnet-5-5\",\"ANTHROPIC_DEFAULT_OPUS_MODEL\":\"claude-sonnet-5-5\",\"ANTHROPIC_DEFAULT_SONNET_MODEL\":\"claude-sonnet-5-5\"},\"permissions\":{\"defaultMode\":\"dontAsk\",\"allow\":[]},\"availableModels\":[\"claude-sonnet-5-5\"],\"disableAllHooks\":true,\"disableBundledSkills\":true,\"disableSkillShellExecution\":true,\"skillOverrides\":{\"doctor\":\"off\",\"plugin-authoring\":\"off\"}}"}'
     readyz:
       httpGet:
         path: /readyz
