@@ -10,7 +10,6 @@ from kagent_render.compile.adapters import get_adapter
 from kagent_render.compile.adapters.base import (
     CARD_VARIABLE,
     CONFIG_VARIABLE,
-    FILES_VARIABLE,
     Adapter,
     ModelVariable,
 )
@@ -36,7 +35,7 @@ FIXED_NAMES = (
     TOOLS_URL,
 )
 """The variables that the renderer sets, in output order."""
-RESERVED_NAMES = frozenset({*FIXED_NAMES, CONFIG_VARIABLE, CARD_VARIABLE, FILES_VARIABLE})
+RESERVED_NAMES = frozenset({*FIXED_NAMES, CONFIG_VARIABLE, CARD_VARIABLE})
 
 
 def assemble_bundle(
