@@ -222,6 +222,8 @@ def _is_committed(run: RootRun, at_commit: Root) -> bool:
         return False
     records, _ = find_record_files(commit, run.config)
     listing = list_source_files(commit, run.config)
+    if not set(listing.paths) <= set(list_source_files(files, run.config).paths):
+        return False
     paths = {CONFIG_FILE, *listing.paths, *listing.kustomizations.paths, *records, *_input_paths(run)}
     committed, verified = at_commit.checkout, run.root.checkout
     return all(committed.read_source(path) == verified.read_source(path) for path in paths)

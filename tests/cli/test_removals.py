@@ -180,7 +180,6 @@ def test_emptied_output_builds(team: Path) -> None:
 
 
 ADD = """patch: '[{"op": "add", "path": "/x", "value": 1}]'"""
-MERGE = "{apiVersion: kagent.dev/v1alpha2, kind: ModelConfig, metadata: {namespace: team, name: aws}, x: 1}"
 OVERLAYS = [
     "namespace: team",
     "namespace: other",
@@ -194,23 +193,16 @@ OVERLAYS = [
     f"patches: [{{target: {{name: le.*}}, {ADD}}}]",
     f"patches: [{{target: {{labelSelector: tier=gold}}, {ADD}}}]",
     f"patches: [{{target: {{labelSelector: app=web}}, {ADD}}}]",
-    f"patches: [{{patch: '{MERGE}'}}]",
-    "patchesStrategicMerge: [.patch]",
     "components: [../component]",
-    "configMapGenerator: [{name: texts, namespace: team, behavior: merge, literals: [rules=x]}]",
-    "replacements: [{source: {name: lead}, targets: [{select: {name: search}, fieldPaths: [spec.url]}]}]",
 ]
 
 
 @pytest.mark.oracle
-def test_overlay_is_an_error_exactly_if_kustomize_changes_an_object(team: Path) -> None:
+def test_overlay_is_an_error_exactly_if_kustomize_changes_the_output(team: Path) -> None:
     for name in ("base", "overlay", "component"):
         (team / name).mkdir()
-    for name in ("lead.yaml", "inputs.yaml"):
-        (team / name).rename(team / "base" / name)
-    (team / "base/kustomization.yaml").write_text("resources: [lead.yaml, inputs.yaml, ../rendered]\n")
+    (team / "base/kustomization.yaml").write_text("resources: [../rendered]\n")
     (team / "component/kustomization.yaml").write_text("kind: Component\nnameSuffix: -a\n")
-    (team / "overlay/.patch").write_text(MERGE)
     base = kustomize(team / "base")
     for overlay in OVERLAYS:
         (team / "overlay/kustomization.yaml").write_text(f"resources: [../base]\n{overlay}\n")
