@@ -12,6 +12,7 @@ from kagent_render.diagnostics.model import Diagnostic
 from kagent_render.errors import RenderError
 from kagent_render.pipeline.check import CheckResult, check_root
 from kagent_render.pipeline.options import Options, Progress, RunOptions, no_progress
+from kagent_render.pipeline.preview import preview_config
 from kagent_render.pipeline.render import PlannedRoot, plan_root, write_root
 from kagent_render.pipeline.results import RootReport
 from kagent_render.pipeline.roots import (
@@ -124,6 +125,18 @@ class Project:
                 plan_root(self._root, run_options, progress, keep_going=keep_going, allow_empty=allow_empty)
             )
 
+    def preview(self, options: Options | None = None) -> Plan:
+        """Return a plan whose revisions can run locally, as `kagent-apply run` needs.
+
+        This differs from `plan` only for the target `kagent/v1`. Its agents are compiled for kagent-runtime,
+        those that kagent-runtime cannot run are left out, and the plan cannot be written.
+        """
+        config = self._root.config
+        if config is None or not config.locks_only:
+            return self.plan(options)
+        root = dataclasses.replace(self._root, config=preview_config(config))
+        return Project(root, self._source).plan(options, keep_going=True)
+
     def diff(
         self, base: str = "HEAD", options: Options | None = None, *, progress: Progress = no_progress
     ) -> Review:
@@ -218,4 +231,6 @@ class Plan:
         """
         if not self.writable:
             raise RenderError("cannot write a plan that has errors", "fix the errors in `Plan.diagnostics`")
+        if (config := self.report.root.config) and config.preview:
+            raise RenderError("cannot write a preview", "use `Project.plan` instead")
         return write_root(self._planned, progress)

@@ -101,7 +101,7 @@ def command(
       kagent-apply run --base-url http://localhost:11434/v1 --model qwen3
     """  # noqa: D301
     project = kagent_render.Project.open(repo)
-    plan = _render(project, color)
+    plan = _render(project, agent, color)
 
     # Imported late so that --help and errors in manifests do not wait for the server's libraries.
     from kagent_apply.cli.terminal import Terminal
@@ -151,9 +151,9 @@ def command(
         )
 
 
-def _render(project: Project, color: str) -> Plan:
+def _render(project: Project, agent: str, color: str) -> Plan:
     """Compile the project and print its warnings. Exit if it has errors."""
-    plan = project.plan()
+    plan = project.preview()
     if shown := [it for it in plan.diagnostics if it.severity is not Severity.INFO]:
         colored = use_color(color, sys.stderr)
         lines = SourceExcerpts(plan.report.root.reader).line
@@ -161,8 +161,15 @@ def _render(project: Project, color: str) -> Plan:
             shown, Style(colored), lines, lambda path: os.path.relpath(project.path / path)
         )
         click.echo(f"{text}\n", err=True, color=colored)
-    if not plan.writable:
+    # The preview of a `kagent/v1` project omits failed agents, which matters only if the user may mean one.
+    failed = {str(report.pair) for report in plan.report.pairs}.difference(plan.pairs)
+    if not plan.writable or (failed and choose_agent(agent, sorted([*plan.pairs, *failed])) in failed):
         raise click.exceptions.Exit(ExitCode.FINDINGS)
+    if (config := plan.report.root.config) and config.preview:
+        click.echo(
+            "note: this run uses kagent-runtime, without the shell and file tools of kagent's own runtimes",
+            err=True,
+        )
     return plan
 
 

@@ -28,6 +28,7 @@ from kagent_render.fs import CONFIG_FILE
 from kagent_render.git.errors import ObjectError
 from kagent_render.git.objects import Commit, Repository, TreeEntry, read_tree
 from kagent_render.net import sanitize_text
+from kagent_render.source.config import CONTROLLER_TARGET
 
 Key = TypeVar("Key")
 Value = TypeVar("Value")
@@ -158,12 +159,14 @@ class Listing:
         locations: Each pair's directories. There are several if more than one project renders the pair.
         broken: The error for each project or namespace whose list of pairs could not be read.
         transient: Whether an error came from an unreadable Git object, so that a retry may succeed.
+        skipped: An explanation for each project whose agents are run by kagent's controller.
     """
 
     tree: str
     locations: dict[AgentName, list[PairLocation]] = field(default_factory=lambda: defaultdict(list))
     broken: dict[Scope, str] = field(default_factory=dict)
     transient: bool = False
+    skipped: list[str] = field(default_factory=list)
 
     def problem(self, agent: AgentName, root: str) -> str | None:
         """Return the error that prevented listing the pair's project or namespace, if any."""
@@ -185,7 +188,7 @@ class PairLister:
     def __init__(self, trees: TreeCache, root: str | None = None) -> None:
         self._root = root
         self._trees = trees
-        self._outputs: GenerationalCache[str, str] = GenerationalCache()
+        self._outputs: GenerationalCache[str, tuple[str, bool]] = GenerationalCache()
         self._lists: GenerationalCache[str, tuple[str, ...]] = GenerationalCache()
 
     def evict_unused(self) -> None:
@@ -222,7 +225,7 @@ class PairLister:
             self._prefetch((tree, name) for _, tree in level for name in (CONFIG_FILE, BRANCH_CONFIG))
             for path, tree in level:
                 with _record_errors(listing, Scope(path)):
-                    if output := self._read_output_setting(path, tree):
+                    if output := self._read_output_setting(path, tree, listing):
                         excluded.add(posixpath.join(path, output))
                         if found := self._trees.directory(tree, output):
                             yield _Output(path, posixpath.join(path, output), found)
@@ -246,14 +249,20 @@ class PairLister:
                 if entry.is_directory and not name.startswith(".") and below not in excluded:
                     yield below, entry.id
 
-    def _read_output_setting(self, path: str, tree: str) -> str | None:
+    def _read_output_setting(self, path: str, tree: str, listing: Listing) -> str | None:
         """Return the output directory of the project at `path`, or None if there is no project there."""
         name = self._trees.config_path(tree)
         blob = self._trees.file(tree, name)
         if blob is None:
             return None
         location = sanitize_text(posixpath.join(path, name))
-        return self._outputs.get(blob, lambda: _parse_output_directory(location, self._trees.blob(blob)))
+        output, locks_only = self._outputs.get(blob, lambda: _parse_config(location, self._trees.blob(blob)))
+        if locks_only:
+            listing.skipped.append(
+                f"`{location}` has the target `{CONTROLLER_TARGET}`, whose agents only kagent's controller"
+                " can serve; try them with `kagent-apply run`, or render for `ateapi/v1`"
+            )
+        return output
 
     def _namespaces(self, output: _Output, listing: Listing) -> Iterator[tuple[_Output, str, str]]:
         with _record_errors(listing, Scope(output.root)):
@@ -333,21 +342,25 @@ def _not_a_directory(path: str) -> str:
     return f"`{sanitize_text(path)}` is listed in a kustomization but is not a directory"
 
 
-def _parse_output_directory(path: str, data: bytes) -> str:
-    """Return `spec.output` from a `kagent-render.yaml`. Raise ValueError if the file is invalid.
+def _parse_config(path: str, data: bytes) -> tuple[str, bool]:
+    """Return `spec.output` from a `kagent-render.yaml`, and whether its target is `kagent/v1`.
 
     Other settings are ignored, so that configurations for a newer kagent-render still load.
+
+    Raises:
+        ValueError: The file is invalid.
     """
     value = _parse_mapping(path, data)
     if (value.get("apiVersion"), value.get("kind")) != (CONFIG_API_VERSION, CONFIG_KIND):
         raise ValueError(f"`{path}` is not a `{CONFIG_API_VERSION}` `{CONFIG_KIND}`")
     spec = value.get("spec")
     output = spec.get("output") if isinstance(spec, dict) else None
+    locks_only = isinstance(spec, dict) and spec.get("target") == CONTROLLER_TARGET
     if output is None:
-        return _DEFAULT_OUTPUT
+        return _DEFAULT_OUTPUT, locks_only
     if not isinstance(output, str) or not is_valid_output(output):
         raise ValueError(f"`{path}`: `spec.output` must be a subdirectory of the project root")
-    return output.removeprefix("./").rstrip("/")
+    return output.removeprefix("./").rstrip("/"), locks_only
 
 
 def _parse_resources(path: str, data: bytes) -> tuple[str, ...]:

@@ -106,7 +106,7 @@ class CommitReader:
             found |= _HistorySearch(self, tip, before).find_fallbacks(unusable, listing.broken)
         self._evict_unused()
         transient = listing.transient or any(state.transient for _, state in unusable.values())
-        return CommitSnapshot(tip.id, found, not transient, tuple(listing.broken.values()))
+        return CommitSnapshot(tip.id, found, not transient, (*listing.broken.values(), *listing.skipped))
 
     def list_pairs(self, commit: Commit) -> Listing:
         """List the pairs in a commit without verifying them."""

@@ -113,7 +113,9 @@ class EventReporter:
             case revisions.CommitRead(commit, pairs):
                 log.info("loaded commit", extra={"commit": commit, "pairs": pairs})
             case revisions.ListingProblem(problem, commit):
-                log.warning("cannot list all pairs in commit", extra={"problem": problem, "commit": commit})
+                log.warning(
+                    "cannot load all agents of the commit", extra={"problem": problem, "commit": commit}
+                )
             case revisions.InitialSyncDone():
                 self._log_initial_sync(event)
             case revisions.CacheWriteFailed(problem):

@@ -284,7 +284,7 @@ class RenderConfigSpec(StrictModel):
     """Settings of a kagent-render project."""
 
     target: Target | None = None
-    """Substrate API to render for. Required if the project has a Harness."""
+    """What runs the agents, which determines the output. Required if the project has a Harness."""
     sources: Annotated[list[Glob], Field(max_length=_MAX_ENTRIES)] | None = None
     """Glob patterns that select manifests. Prefix with `!` to exclude. Defaults to all YAML files."""
     output: OutputPath = DEFAULT_OUTPUT

@@ -205,6 +205,7 @@ def _print_explanations(explanations: Sequence[Explanation], root: Root, options
             boundary = entry.manifest
             kind = "" if entry.boundary is None else "ActorTemplate "
             heading = f"{kind}{entry.manifest}" + (f" ({entry.boundary})" if entry.boundary else "")
+            heading = heading if entry.manifest else "Run by kagent's controller"
             click.echo(style.bold(heading), color=color)
         click.echo(f"  {style.hint(entry.field)} = {printable(entry.value) or _EMPTY}", color=color)
         for source in entry.sources:

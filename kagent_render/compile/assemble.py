@@ -63,6 +63,7 @@ def assemble_bundle(
         image=image,
         agent=agent,
         egress=(),
+        stock=policy.stock_runtimes,
         harness_models=resolved[head.template.key].harness_models,
         egress_policies=resolved[head.template.key].egress_policies,
         requirements=derive_requirements(agent, harness),
@@ -111,9 +112,10 @@ def _configure_agent(
 
 def _egress_origins(bundle: Bundle, policy: Policy) -> Iterator[str]:
     if not bundle.on_kagent_runtime:
-        yield from filter(None, map(url_origin, (policy.controller_url, f"http://{policy.controller_grpc}")))
+        yield from filter(None, map(url_origin, policy.controller_urls))
+    yield from (origin for origin, _ in bundle.public_model_origins())
     for provider in bundle.providers:
-        yield from get_adapter(bundle.harness.variant).origins(provider)
+        yield from get_adapter(bundle.harness.variant, stock=bundle.stock).origins(provider)
     for egress_policy in bundle.egress_policies:
         yield from (destination.origin for destination in egress_policy.destinations)
     for member in bundle.agent.members():
@@ -175,15 +177,17 @@ def check_harness_env(
     harness: tuple[EnvVar, ...],
     adapter: Adapter,
     reserved: Mapping[str, str],
+    generated: frozenset[str] = RESERVED_NAMES,
 ) -> Iterator[Diagnostic]:
     """Report entries in a Harness's `spec.env` that would override generated configuration.
 
     `adapter_env` holds the variables generated for models and MCP servers. `reserved` maps each name that the
-    target forbids a Harness to set to the explanation to show.
+    target forbids a Harness to set to the explanation to show. `generated` names the variables that the
+    renderer sets for every runtime.
     """
     provided = {variable.name for variable in adapter_env}
     for variable in harness:
-        if variable.name in RESERVED_NAMES:
+        if variable.name in generated:
             yield _variable_diagnostic(
                 variable,
                 Reason.RESERVED_ENV_NAME,

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from kagent_render.api.hub import McpProtocol
+from kagent_render.api.hub import McpProtocol, OciSource, Variant
 from kagent_render.compile.env import Provenance
 
 if TYPE_CHECKING:
@@ -135,7 +135,7 @@ class Bundle:
 
     `path` is the binding path of the boundary's top agent, and is empty for the pair's root.
     `on_kagent_runtime` is true if the boundary runs on kagent-runtime, which neither calls the kagent
-    controller nor downloads skills.
+    controller nor downloads skills. `stock` is true if kagent's controller runs the boundary.
     """
 
     namespace: str
@@ -149,6 +149,7 @@ class Bundle:
     on_kagent_runtime: bool
     harness_models: tuple[HarnessModel, ...] = ()
     egress_policies: tuple[EgressPolicy, ...] = ()
+    stock: bool = False
 
     @property
     def providers(self) -> tuple[Provider, ...]:
@@ -158,7 +159,16 @@ class Bundle:
 
     def fetched_skills(self, member: AgentConfiguration) -> tuple[ResolvedSkill, ...]:
         """Return the agent's skills if this runtime downloads skills itself, and otherwise none."""
+        if self.stock:  # Substrate mounts OCI skills as volumes.
+            return tuple(skill for skill in member.skills if not isinstance(skill.source.origin, OciSource))
         return () if self.on_kagent_runtime else member.skills
+
+    def public_model_origins(self) -> Iterator[tuple[str, Provider]]:
+        """Yield the providers' public origins, which kagent's controller allows even if `baseUrl` is set."""
+        if self.stock and self.harness.variant in (Variant.KAGENT, Variant.BYO):
+            yield from (
+                (provider.public_origin, provider) for provider in self.providers if provider.public_origin
+            )
 
     @property
     def dedicated(self) -> tuple[DedicatedTool, ...]:

@@ -387,7 +387,8 @@ def secret_headers(bundle: Bundle, adapter: Adapter, env: Environment) -> Iterat
     agent gives that variable a different value in `env`, the container's final environment.
     """
     for provider in bundle.providers:
-        variable = _api_key_variable(provider, env)
+        # kagent's controller sends each model its own key, whatever the environment contains.
+        variable = _api_key_variable(provider, {it.name: it for it in provider.env} if bundle.stock else env)
         if variable is None or not _is_original_reference(variable, provider.env):
             continue
         for use in model_uses(provider, adapter):

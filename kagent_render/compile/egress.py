@@ -59,8 +59,8 @@ def egress_uses(bundle: Bundle, adapter: Adapter, policy: Policy | None = None) 
     Hosts set in `kagent-render.yaml` are included only if its settings are passed as `policy`.
     """
     if policy is not None and not bundle.on_kagent_runtime:
-        yield from _url_uses(policy.controller_url, None, None)
-        yield from _url_uses(f"http://{policy.controller_grpc}", None, None)
+        for url in policy.controller_urls:
+            yield from _url_uses(url, None, None)
     for member in bundle.agent.members():
         if member.optional_provider is not None:
             yield from model_uses(member.optional_provider, adapter)
@@ -151,9 +151,7 @@ def config_egress_problem(url: str) -> str | None:
 def config_schemes_problem(policy: Policy) -> str | None:
     """Return an error if `tools.url` uses HTTPS on a host and port where kagent's controller uses HTTP."""
     tools = parse_destination(url_origin(policy.tools_url) or policy.controller_url)
-    ports = [
-        parse_destination(url).port for url in (policy.controller_url, f"http://{policy.controller_grpc}")
-    ]
+    ports = [parse_destination(url).port for url in policy.controller_urls]
     if tools.scheme == "http" or tools.host != policy.controller_host or tools.port not in ports:
         return None
     return (

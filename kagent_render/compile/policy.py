@@ -25,6 +25,7 @@ class Policy:
     cpu_millicores: int = 1000
     memory_bytes: int = 1 << 30
     omit_snapshot_location: bool = False
+    stock_runtimes: bool = False
     service_suffix: str = ""
     """The text to append to `SERVICE.NAMESPACE` so that an actor can resolve the name."""
 
@@ -42,3 +43,12 @@ class Policy:
     def controller_grpc(self) -> str:
         """The controller's gRPC address, as `host:port`."""
         return f"{self.controller_host}:8084"
+
+    @property
+    def controller_urls(self) -> tuple[str, ...]:
+        """The controller addresses that a runtime may call. kagent 1.0 serves everything on one port."""
+        return (
+            (self.controller_url,)
+            if self.stock_runtimes
+            else (self.controller_url, f"http://{self.controller_grpc}")
+        )

@@ -94,6 +94,11 @@ class Provider:
         return provider_block(self.model)
 
     @property
+    def public_origin(self) -> str | None:
+        """The provider's own `scheme://host:port`, or None if the provider has no fixed address."""
+        return url_origin(_DEFAULT_ENDPOINTS.get(self.model.provider, ""))
+
+    @property
     def model_name(self) -> tuple[str, FieldPath]:
         """The model name for API requests, and the field that sets it. On Azure, it names a deployment."""
         if self.model.provider == "AzureOpenAI" and (deployment := self.block.get("azureDeployment")):

@@ -282,7 +282,7 @@ def _runtime_views(outcome: PairOutcome, compiled: CompiledPair | None) -> tuple
     return tuple(
         RuntimeView(
             boundary.bundle.path,
-            manifest.name,
+            manifest.name if manifest else "",
             boundary.bundle.egress,
             tuple(f"{binding.header} of {binding.hostname}" for binding in boundary.bindings),
         )

@@ -42,7 +42,7 @@ from kagent_render.target.ate_v1alpha1 import BINDING_PATH
 from kagent_render.target.ateapi_v1 import PLACEHOLDER
 from kagent_render.target.base import NO_SUBSTITUTION, Manifest, Setting
 from kagent_render.target.boundary import CompiledBoundary, container_command
-from kagent_render.target.registry import get_target
+from kagent_render.target.registry import get_substrate_target, get_target
 
 _ENV_INDEX = re.compile(r"env\[(\d+)\]")
 
@@ -152,7 +152,7 @@ class _BoundaryExplainer:
     def __init__(
         self,
         boundary: CompiledBoundary,
-        manifest: Manifest,
+        manifest: Manifest | None,
         policy: Policy,
         config: RenderConfig,
         compiled: CompiledPair,
@@ -160,7 +160,7 @@ class _BoundaryExplainer:
     ) -> None:
         self._boundary = boundary
         self._bundle = boundary.bundle
-        self._adapter = get_adapter(boundary.bundle.harness.variant)
+        self._adapter = get_adapter(boundary.bundle.harness.variant, stock=boundary.bundle.stock)
         self._manifest = manifest
         self._target = get_target(compiled.target)
         self._policy = policy
@@ -171,7 +171,13 @@ class _BoundaryExplainer:
 
     def explain(self) -> Iterator[Explanation]:
         """Explain where each value in the boundary's ActorTemplate comes from."""
-        yield from self._metadata()
+        if self._manifest is not None:
+            yield from self._metadata(self._manifest)
+        if tools := self._boundary.adapter.builtin_tools:
+            source = Provenance(self._bundle.harness.document, ("spec", self._bundle.harness.variant.value))
+            yield self._entry(
+                "builtinTools", ", ".join(tools), source, note="every agent on this runtime gets them"
+            )
         yield from self._infrastructure(self._bundle.harness)
         for variable in self._boundary.env:
             yield self._variable(variable)
@@ -251,7 +257,7 @@ class _BoundaryExplainer:
                     field, format_command(words), Provenance(harness.document, ("spec", "workload", name))
                 )
 
-    def _metadata(self) -> Iterator[Explanation]:
+    def _metadata(self, manifest: Manifest) -> Iterator[Explanation]:
         template = self._compiled.nodes[0].owner
         name_source = Provenance(template.document, ("metadata", "name"))
         harness_source = Provenance(self._bundle.harness.document, ("metadata", "name"))
@@ -263,7 +269,7 @@ class _BoundaryExplainer:
             "metadata.labels[kagent.dev/agent-template]": (name_source,),
             "metadata.labels[kagent.dev/harness]": (harness_source,),
         }
-        for field, value in self._target.identity_fields(self._manifest.built.value):
+        for field, value in get_substrate_target(self._compiled.target).identity_fields(manifest.built.value):
             annotation = field.removeprefix("metadata.annotations[").rstrip("]")
             if field == "metadata.name":
                 yield self._entry(field, value, name_source, harness_source, note=name_note)
@@ -273,7 +279,7 @@ class _BoundaryExplainer:
                 yield self._annotation(annotation, field, value)
             else:
                 yield self._entry(
-                    field, value, note=name_note if value == self._manifest.name[-12:] else _FIXED_NOTE
+                    field, value, note=name_note if value == manifest.name[-12:] else _FIXED_NOTE
                 )
 
     def _annotation(self, annotation: str, field: str, value: str) -> Explanation:
@@ -311,7 +317,7 @@ class _BoundaryExplainer:
             text = _HIDDEN_CREDENTIAL
         elif isinstance(value, str) and variable.origin and variable.origin.field == _MODEL_HEADERS:
             text = _HIDDEN_LITERAL
-        if variable.name in _SETTINGS:
+        if variable.name in _SETTINGS and variable.origin is None:
             return self._config_entry(field, text, _SETTINGS[variable.name])
         if variable.origin is None:
             from_target = variable in self._target.VARIABLES
@@ -321,7 +327,7 @@ class _BoundaryExplainer:
             return self._entry(field, PLACEHOLDER, variable.origin, note=note, credential=True)
         if variable.name == CARD_VARIABLE:
             return self._entry(field, text, *self._identity(self._bundle.agent))
-        if variable.name == FILES_VARIABLE:
+        if variable.name == FILES_VARIABLE and not self._bundle.stock:
             files = ", ".join(json.loads(text))
             return self._entry(field, f"{len(text.encode())} bytes: {files}", note=_FILES_NOTE)
         if variable.name == CONFIG_VARIABLE:
@@ -426,11 +432,22 @@ class _BoundaryExplainer:
         """Build an explanation whose value fits on one line."""
         shown = value if untruncated or len(value) <= _MAX_VALUE_LENGTH else f"{value[:_MAX_VALUE_LENGTH]}…"
         text = shown.replace("\n", "⏎")
-        return Explanation(self._bundle.path, self._manifest.name, field, text, sources, note, credential)
+        return Explanation(
+            self._bundle.path,
+            self._manifest.name if self._manifest else "",
+            field,
+            text,
+            sources,
+            note,
+            credential,
+        )
 
 
 def egress_sources(bundle: Bundle, adapter: Adapter, policy: Policy, origin: str) -> Iterator[Provenance]:
     """Yield the manifest fields that make a boundary connect to `origin`, a `scheme://host:port`."""
+    for public, provider in bundle.public_model_origins():
+        if public == origin:
+            yield Provenance(provider.model.document, ("spec", "provider"))
     for provider in bundle.providers:
         if origin in adapter.origins(provider):
             yield Provenance(provider.model.document, ("spec", "provider"))

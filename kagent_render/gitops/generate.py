@@ -60,6 +60,11 @@ class GenerateResult:
             RenderError: There are no objects and `allow_empty` is not set.
         """
         if not self.objects and not allow_empty:
+            if any(report.root.config and report.root.config.locks_only for report in self.reports):
+                raise RenderError(
+                    "the target `kagent/v1` produces no objects to apply",
+                    "deploy the source manifests, and run `kagent-render check` in CI",
+                )
             raise RenderError(
                 "no objects to apply; empty output would make Argo CD prune the application",
                 _EMPTY_HINT if not any(report.agents for report in self.reports) else _AGENTS_HINT,

@@ -222,7 +222,8 @@ def _is_committed(run: RootRun, commit: Reader) -> bool:
 def pair_dependencies(compiled: CompiledPair) -> Iterator[ResourceDescriptor]:
     """Yield a provenance entry for each runtime image and artifact that a pair uses."""
     for boundary, _ in compiled.boundaries:
-        yield describe_image(boundary.bundle.image)
+        if boundary.bundle.image:
+            yield describe_image(boundary.bundle.image)
     for resolved in compiled.resolved.values():
         for pinned in resolved.artifacts:
             yield describe_artifact(pinned.identity, pinned.tree_digest)

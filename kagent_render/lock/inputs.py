@@ -23,7 +23,7 @@ _FIELD_DIGEST_LENGTH: Final = 12
 
 @dataclass(frozen=True, slots=True)
 class CompiledPair:
-    """A compiled pair, with one ActorTemplate per boundary.
+    """A compiled pair, with one ActorTemplate per boundary unless the target is `kagent/v1`.
 
     `resolved` maps each template's `key` to its resolved model, prompt, tools and skills.
     """
@@ -33,8 +33,13 @@ class CompiledPair:
     harness: Harness
     nodes: tuple[AgentNode, ...]
     resolved: Mapping[str, ResolvedTemplate]
-    boundaries: tuple[tuple[CompiledBoundary, Manifest], ...]
+    boundaries: tuple[tuple[CompiledBoundary, Manifest | None], ...]
     record: CapabilityRecord
+
+    @property
+    def manifests(self) -> list[Manifest]:
+        """The pair's ActorTemplates, in boundary order."""
+        return [manifest for _, manifest in self.boundaries if manifest is not None]
 
 
 class SpecDigests:

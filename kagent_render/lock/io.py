@@ -47,6 +47,7 @@ from kagent_render.lock.model import (
     sorted_by,
 )
 from kagent_render.lock.retention import RetainedRevision
+from kagent_render.source.config import CONTROLLER_TARGET
 from kagent_render.target.base import manifest_path
 
 API_VERSION: Final = "render.kagent.dev/v1alpha1"
@@ -379,7 +380,8 @@ def to_document(lock: Lock) -> dict[str, Any]:
     spec = _PairSpec.encode(lock)
     spec["artifacts"].sort(key=lambda artifact: canonical_json(artifact["source"]))
     for boundary in spec["boundaries"]:
-        boundary["manifest"] = manifest_path(boundary["actorTemplate"])
+        if "actorTemplate" in boundary:
+            boundary["manifest"] = manifest_path(boundary["actorTemplate"])
     pair = lock.pair
     document = build_document(KIND, pair.namespace, f"{pair.template}-{pair.harness}", lock, spec)
     set_retained(document, lock.retained)
@@ -417,7 +419,8 @@ def document_revision(spec: Mapping[str, Any]) -> str:
     if spec.get("agent"):
         content["agent"] = _drop_informational(spec["agent"])
     content["boundaries"] = [
-        {"path": boundary["path"], "specDigest": boundary["specDigest"]} for boundary in spec["boundaries"]
+        {"path": boundary["path"], "specDigest": boundary.get("specDigest")}
+        for boundary in spec["boundaries"]
     ]
     return json_digest(content)
 
@@ -443,6 +446,8 @@ def _decode_pair(header: LockHeader, raw_spec: Mapping[str, Any]) -> Lock:
 def _check_manifest_names(spec: _PairSpec, raw_spec: Mapping[str, Any]) -> None:
     for index, boundary in enumerate(spec.boundaries):
         path = ("spec", "boundaries", index)
+        if spec.target == CONTROLLER_TARGET and not boundary.actor_template:
+            continue
         check_object_name(boundary.actor_template, (*path, "actorTemplate"))
         if raw_spec["boundaries"][index].get("manifest") != boundary.manifest:
             raise LockSchemaError((*path, "manifest"), f"must be `{boundary.manifest}`")

@@ -228,13 +228,17 @@ class LockedAdapter:
 
 @dataclass(frozen=True, slots=True)
 class LockedBoundary:
-    """A boundary, with the name and spec digest of its ActorTemplate."""
+    """A boundary, with the name and spec digest of its ActorTemplate.
+
+    On `kagent/v1` both are empty, and `builtin_tools` lists the tools that the stock runtime adds.
+    """
 
     path: str
     adapter: LockedAdapter
     requirements: SortedStrings
-    actor_template: str
-    spec_digest: str
+    actor_template: str = ""
+    spec_digest: str = ""
+    builtin_tools: tuple[str, ...] = ()
 
     @property
     def manifest(self) -> str:
@@ -275,4 +279,4 @@ class Lock:
     @property
     def actor_templates(self) -> tuple[str, ...]:
         """The names of the current revision's ActorTemplates, in boundary order."""
-        return tuple(boundary.actor_template for boundary in self.boundaries)
+        return tuple(boundary.actor_template for boundary in self.boundaries if boundary.actor_template)

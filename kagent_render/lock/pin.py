@@ -10,7 +10,7 @@ from typing import Any
 from kagent_render.api.hub import Agent, OciSource, S3Source, SecretKeyRef
 from kagent_render.artifacts.oci.reference import registry_host
 from kagent_render.compile.bundle import Bundle
-from kagent_render.compile.credentials import egress_rules
+from kagent_render.compile.credentials import CredentialBinding, egress_rules
 from kagent_render.compile.env import EnvVar
 from kagent_render.compile.policy import Policy
 from kagent_render.compile.resolve import ResolvedTemplate
@@ -204,19 +204,25 @@ def _pin_credentials(compiled: CompiledPair) -> Iterator[LockedCredential]:
                     value.optional,
                     _pin_headers(boundary, variable),
                 )
-        of_policies: defaultdict[SecretKeyRef, list[LockedHeader]] = defaultdict(list)
+        without_variable: defaultdict[SecretKeyRef, list[LockedHeader]] = defaultdict(list)
         for binding in boundary.bindings:
-            if isinstance(binding.secret, SecretKeyRef) and not any(binding.variables):
-                of_policies[binding.secret].append(
+            if isinstance(binding.secret, SecretKeyRef) and not any(
+                _is_sent_as(it, binding) for it in boundary.env
+            ):
+                without_variable[binding.secret].append(
                     LockedHeader(binding.hostname, binding.header, binding.prefix)
                 )
-        for secret, headers in of_policies.items():
+        for secret, headers in without_variable.items():
             yield LockedCredential(boundary.bundle.path, "", secret.name, secret.key, bindings=tuple(headers))
+
+
+def _is_sent_as(variable: EnvVar, binding: CredentialBinding) -> bool:
+    return variable.name in binding.variables and variable.value == binding.secret
 
 
 def _pin_headers(boundary: CompiledBoundary, variable: EnvVar) -> tuple[LockedHeader, ...]:
     """Return the HTTP headers in which the egress gateway sends an environment variable's credential."""
-    matching = (binding for binding in boundary.bindings if variable.name in binding.variables)
+    matching = (binding for binding in boundary.bindings if _is_sent_as(variable, binding))
     return tuple(LockedHeader(binding.hostname, binding.header, binding.prefix) for binding in matching)
 
 
@@ -228,9 +234,13 @@ def _pin_egress_rules(boundary: CompiledBoundary, target: str) -> tuple[dict[str
     return tuple(egress_rules(bundle.namespace, bundle.egress, boundary.bindings))
 
 
-def _pin_boundary(boundary: CompiledBoundary, manifest: Manifest) -> LockedBoundary:
+def _pin_boundary(boundary: CompiledBoundary, manifest: Manifest | None) -> LockedBoundary:
     adapter = LockedAdapter(boundary.adapter.name, str(boundary.adapter.format))
     requirements = tuple(dict.fromkeys(str(requirement) for requirement in boundary.bundle.requirements))
+    if manifest is None:
+        return LockedBoundary(
+            boundary.bundle.path, adapter, requirements, builtin_tools=boundary.adapter.builtin_tools
+        )
     return LockedBoundary(
         boundary.bundle.path, adapter, requirements, manifest.name, manifest.built.spec_digest
     )

@@ -17,6 +17,7 @@ from kagent_render.formats.yaml_writer import dump_yaml
 
 _REVISION_LINE: Final = re.compile(rb"^  revision: (sha256:[0-9a-f]{64})$", re.MULTILINE)
 _ACTOR_TEMPLATE_LINE: Final = re.compile(rb"^    actorTemplate: ([a-z0-9][-a-z0-9.]*)$", re.MULTILINE)
+_LOCK_ONLY_LINE: Final = b"\n  target: kagent/v1\n"
 _RETAINED_HEADING: Final = b"\n  retained:\n"
 _RETAINED_ENTRY: Final = re.compile(
     rb"  - revision: (sha256:[0-9a-f]{64})\n    actorTemplates:\n((?:    - [a-z0-9][-a-z0-9.]*\n)+)"
@@ -47,7 +48,7 @@ def read_history(text: bytes) -> LockHistory | None:
     has changed the lock, the original formatting is restored first.
     """
     history = _scan_history(text)
-    if history is not None and history.current.actor_templates:
+    if history is not None and (history.current.actor_templates or _LOCK_ONLY_LINE in text):
         listed = len(history.current.actor_templates) == text.count(b"actorTemplate:")
         rest = _RETAINED_ENTRY.sub(b"", text[text.rfind(b"\n  retained:") :])
         if listed and rest in (_RETAINED_HEADING, b"\n  retained: []\n"):
@@ -56,7 +57,11 @@ def read_history(text: bytes) -> LockHistory | None:
         spec = read_yaml(text)[0].value["spec"]
         canonical = {
             "revision": spec["revision"],
-            "boundaries": [{"path": "", "actorTemplate": it["actorTemplate"]} for it in spec["boundaries"]],
+            "boundaries": [
+                {"path": "", "actorTemplate": it["actorTemplate"]}
+                for it in spec["boundaries"]
+                if "actorTemplate" in it
+            ],
             "retained": [{key: it[key] for key in ("revision", "actorTemplates")} for it in spec["retained"]],
         }
         return _scan_history(dump_yaml({"spec": canonical}).encode())

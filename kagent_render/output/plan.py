@@ -137,6 +137,7 @@ def plan_output(
     agents: Iterable[AgentOutput] = (),
     *,
     packaged: bool = False,
+    locks_only: bool = False,
 ) -> OutputPlan:
     """Plan the output directory, adding kustomizations and `.gitattributes` to the rendered files.
 
@@ -145,6 +146,8 @@ def plan_output(
         kept: Pairs and PlatformAgents that failed but have earlier output, which stays in place.
         agents: The PlatformAgents that compiled. Users add these Components to their own kustomizations.
         packaged: Whether the target uses ConfigMap packaging. This matters only if no pair compiled.
+        locks_only: Whether the target has nothing to deploy. The only kustomization is then an empty one,
+            which stops Flux from applying the locks when it scans a parent directory for manifests.
 
     Raises:
         ValueError: A name cannot be used in a path.
@@ -154,6 +157,10 @@ def plan_output(
     kept_owners = frozenset(kept)
     kept_pairs = (owner for owner in kept_owners if isinstance(owner, PairRef))
     pairs = sorted({*kept_pairs, *(output.pair for output in outputs)})
+    if locks_only and pairs:
+        kustomizations = {KUSTOMIZATION: kustomization_text(()).encode()}
+    else:
+        kustomizations = _kustomizations(outputs, pairs)
     return OutputPlan(
         manifests=MappingProxyType(
             {
@@ -167,9 +174,7 @@ def plan_output(
             {layout.lock_path(output.pair): output.lock for output in outputs if output.lock is not None}
             | _component_files(components, (LOCK,))
         ),
-        kustomizations=MappingProxyType(
-            _kustomizations(outputs, pairs) | _component_files(components, (KUSTOMIZATION,))
-        ),
+        kustomizations=MappingProxyType(kustomizations | _component_files(components, (KUSTOMIZATION,))),
         attributes=MappingProxyType(
             {ATTRIBUTES: attributes_text(packaged=packaged or any(output.packaged for output in outputs))}
             if pairs or components or kept_owners

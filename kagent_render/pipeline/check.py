@@ -223,7 +223,7 @@ def prepare_root(root: Root, config: RenderConfig, options: RunOptions, progress
         preparation = prepare(
             sources.documents,
             config,
-            read_records(root.files, config, load_catalog()),
+            read_records(root.files, config, load_catalog(stock=config.locks_only)),
             fetch,
             resolve,
             strict=options.strict,

@@ -27,7 +27,7 @@ from kagent_render.output.plan import OutputPlan, attributes_text
 from kagent_render.output.sync import Comparison, compare_output, report_unmanaged
 from kagent_render.pipeline.plan import LockedPair, PlannedOutput
 from kagent_render.source.config import RenderConfig
-from kagent_render.target.registry import get_target
+from kagent_render.target.registry import get_substrate_target
 
 if TYPE_CHECKING:
     from kagent_render.agentplugin.component import LockedPlatformAgent
@@ -258,8 +258,8 @@ class DriftReport:
         """Yield the paths of ActorTemplates that are outdated only because of `retention.protect`."""
         compiled = locked.outcome.compiled
         assert compiled is not None
-        target = get_target(compiled.target)
-        for _, manifest in compiled.boundaries if self._files.paths_by_owner[pair] else ():
+        target = get_substrate_target(compiled.target)
+        for manifest in compiled.manifests if self._files.paths_by_owner[pair] else ():
             path = manifest_path(pair, manifest.name)
             if path in self._files.changed:
                 toggled = target.toggle_protection(manifest.built.value)

@@ -130,7 +130,7 @@ def index_objects(config: RenderConfig, preparation: Preparation) -> dict[str, l
     for document in (*primary, *config_maps):
         objects[document.path].append(document)
     for outcome in preparation.pairs:
-        for _, manifest in outcome.compiled.boundaries if outcome.compiled else ():
+        for manifest in outcome.compiled.manifests if outcome.compiled else ():
             packaged = uses_config_maps(config.target)
             value = PairConfigMap(outcome.pair, {}).document if packaged else manifest.built.value
             path = manifest_path(outcome.pair, manifest.name)

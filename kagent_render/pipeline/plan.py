@@ -35,6 +35,7 @@ from kagent_render.pipeline.cache import (
 from kagent_render.pipeline.history import History, effective_history
 from kagent_render.pipeline.prepare import PairOutcome, Preparation
 from kagent_render.source.config import RenderConfig
+from kagent_render.target import ateapi_v1
 from kagent_render.target.registry import detect_target, get_target, target_for_manifest
 
 if TYPE_CHECKING:
@@ -94,7 +95,9 @@ def plan_pairs(
     locked = {pair.outcome.pair: pair for pair in planner.lock(preparation.pairs)}
     orphans = [planner.plan_orphan(pair, names) for pair, names in orphans_in_use.items()]
     outputs = [*(pair.output for pair in locked.values()), *orphans]
-    plan = plan_output(outputs, kept, agents, packaged=uses_config_maps(config.target))
+    plan = plan_output(
+        outputs, kept, agents, packaged=uses_config_maps(config.target), locks_only=config.locks_only
+    )
     return PlannedOutput(locked, plan, tuple(planner.diagnostics))
 
 
@@ -162,8 +165,7 @@ class _PairPlanner:
 
     def _render_files(self, pending: _PendingPair) -> CachedPair:
         lock, text = pending.build_lock()
-        boundaries = pending.compiled.boundaries
-        manifests = {manifest.name: manifest.built.content for _, manifest in boundaries}
+        manifests = {manifest.name: manifest.built.content for manifest in pending.compiled.manifests}
         names = tuple(name for earlier in lock.retained for name in earlier.actor_templates)
         written = CachedPair(lock.revision, text, manifests, names)
         self._cache.put(pending.key, encode_pair(written))
@@ -320,7 +322,7 @@ def find_orphans_in_use(
 
 def uses_config_maps(target: str | None) -> bool:
     """Return True if the target's manifests are not Kubernetes objects and must be wrapped in ConfigMaps."""
-    return not get_target(target or "").IS_RESOURCE
+    return target == ateapi_v1.TARGET
 
 
 def _check_config_map_size(output: PairOutput, root_template: Document) -> Iterator[Diagnostic]:

@@ -13,7 +13,7 @@ from kagent_render.diagnostics.model import Diagnostic, FieldPath
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import format_choices
 from kagent_render.source.config import DEFAULT_TOOLS_URL, SNAPSHOT_LOCATION_GATE, TARGETS, RenderConfig
-from kagent_render.target import ateapi_v1
+from kagent_render.target import ateapi_v1, kagent_v1
 from kagent_render.target.base import Setting
 from kagent_render.target.registry import get_target
 
@@ -39,6 +39,7 @@ def build_policy(config: RenderConfig) -> Policy:
         cpu_millicores=config.substrate.cpu_millicores,
         memory_bytes=config.substrate.memory_bytes,
         omit_snapshot_location=config.target == ateapi_v1.TARGET and SNAPSHOT_LOCATION_GATE not in gates,
+        stock_runtimes=config.locks_only,
         service_suffix=suffix,
     )
 
@@ -110,7 +111,10 @@ def needs_pause_image(target: str | None) -> bool:
 
 def check_harness(harness: Harness, policy: Policy) -> Iterator[Diagnostic]:
     """Report Harness settings that are invalid, or that are missing and have no default in RenderConfig."""
-    if not effective_image(harness, policy):
+    if policy.stock_runtimes and not harness.is_v1:
+        yield from kagent_v1.check_api_version(harness)
+        return
+    if not effective_image(harness, policy) and not policy.stock_runtimes:
         yield _missing_setting_error(
             harness, ("workload", "image"), "the Harness has no image", f"images.{harness.variant}"
         )

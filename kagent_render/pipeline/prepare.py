@@ -48,6 +48,7 @@ from kagent_render.pipeline.policy import (
     effective_worker_pool,
     qualify_service_names,
 )
+from kagent_render.pipeline.preview import replace_stock_runtimes
 from kagent_render.pipeline.records import RecordSet, check_records_used
 from kagent_render.pipeline.usage import (
     check_in_use,
@@ -58,7 +59,7 @@ from kagent_render.pipeline.usage import (
 from kagent_render.source.config import RenderConfig
 from kagent_render.target.base import ActorTemplate, Manifest
 from kagent_render.target.boundary import CompiledBoundary, compile_boundary, container_command
-from kagent_render.target.registry import get_target
+from kagent_render.target.registry import get_substrate_target, get_target
 
 if TYPE_CHECKING:
     from kagent_render.compile.skills import Packages
@@ -146,6 +147,9 @@ def prepare(
         decode_one: Validates one document. Callers can pass a caching version.
     """
     decoded, diagnostics = decode_documents(documents, decode_one)
+    if config.preview:
+        decoded, omitted = replace_stock_runtimes(decoded)
+        diagnostics += omitted
     policy = build_policy(config)
     digested, errors = digest_specs(qualify_service_names(decoded, policy))
     inventory = digested.inventory
@@ -360,7 +364,8 @@ def _compile_boundaries(
     record = choose_record(context.records, get_adapter(harness.variant).NAME, image)
     assert record is not None, "every adapter must have a default capability record"
     target = get_target(policy.target)
-    diagnostics = list(target.check_names(graph.tree.root.owner, harness))
+    substrate = None if policy.stock_runtimes else get_substrate_target(policy.target)
+    diagnostics = list(substrate.check_names(graph.tree.root.owner, harness)) if substrate else []
     boundaries = []
     for boundary in graph.boundaries:
         binding = _find_binding(boundary.head, graph.tree)
@@ -371,9 +376,11 @@ def _compile_boundaries(
         diagnostics += boundary_diagnostics
         diagnostics += target.check_environment(compiled.env, compiled.adapter.documents)
         diagnostics += _check_secrets(compiled, context.inventory)
-        actor = _build_actor_template(compiled, policy)
-        build = partial(target.build_manifest, actor, protect=context.protect)
-        boundaries.append((compiled, Manifest(build)))
+        manifest = None
+        if substrate is not None:
+            actor = _build_actor_template(compiled, policy)
+            manifest = Manifest(partial(substrate.build_manifest, actor, protect=context.protect))
+        boundaries.append((compiled, manifest))
     nodes = graph.tree.nodes
     return CompiledPair(pair, policy.target, harness, nodes, resolved, tuple(boundaries), record), diagnostics
 

@@ -56,7 +56,7 @@ from kagent_render.pipeline.usage import (
     in_use_documents_valid,
     names_in_use,
 )
-from kagent_render.source.config import RenderConfig
+from kagent_render.source.config import CONTROLLER_TARGET, RenderConfig
 from kagent_render.source.readers import GitRevision
 from kagent_render.target.registry import newest_target
 
@@ -261,7 +261,12 @@ class _Pruner:
             else:
                 untouched.add(owner)
         outputs += self._prune_orphans()
-        return plan_output(outputs, untouched, packaged=uses_config_maps(self._policy.target))
+        return plan_output(
+            outputs,
+            untouched,
+            packaged=uses_config_maps(self._policy.target),
+            locks_only=self._policy.target == CONTROLLER_TARGET,
+        )
 
     def _index_manifests(self) -> dict[PairRef, list[str]]:
         """Map each pair that has any output file to the names of its ActorTemplates."""
@@ -360,6 +365,8 @@ class _Pruner:
         `current` and `earlier` name the current and retained ActorTemplates that should exist.
         """
         path = f"{pair_directory(pair)}/{KUSTOMIZATION}"
+        if not current:  # On `kagent/v1`, a pair has no kustomization.
+            return set(self._manifests(pair)) == set(earlier)
         if path not in self._paths or set(self._manifests(pair)) != {*current, *earlier}:
             return False
         expected = pair_kustomization(self._existing_output(pair, lock, current, earlier)).encode()

@@ -17,11 +17,11 @@ from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.lock.io import LockProblem, read_lock
 from kagent_render.lock.model import Lock, LockedBoundary
 from kagent_render.net import sanitize_text
-from kagent_render.source.config import TARGETS
+from kagent_render.source.config import CONTROLLER_TARGET, TARGETS
 from kagent_render.target.ate_v1alpha1 import validate_resource
 from kagent_render.target.ateapi_validation import read_rules, read_template
 from kagent_render.target.base import identity_hash
-from kagent_render.target.registry import get_target
+from kagent_render.target.registry import get_substrate_target
 
 MAX_BOUNDARIES: Final = 64
 """The maximum number of boundaries in a pair, which equals the maximum number of agents in its tree."""
@@ -42,7 +42,7 @@ class Revision:
 
     Attributes:
         lock: The parsed lock. `lock.revision` is the revision digest.
-        manifests: The content of each ActorTemplate manifest, by ActorTemplate name.
+        manifests: The content of each ActorTemplate manifest, by ActorTemplate name. Empty on `kagent/v1`.
     """
 
     lock: Lock
@@ -72,6 +72,8 @@ def load_revision(reader: Callable[[str], bytes | None], pair: str) -> Revision:
         raise InvalidRevisionError(f"`{LOCK}`: {lock.diagnostic.message}")
     if problem := _check_lock(lock, pair):
         raise InvalidRevisionError(f"`{LOCK}`: {problem}")
+    if lock.target == CONTROLLER_TARGET:
+        return Revision(lock, {})
     egress = {entry.boundary: entry.rules for entry in lock.egress}
     manifests = {}
     for boundary in sorted(lock.boundaries, key=lambda boundary: boundary.path):
@@ -113,7 +115,7 @@ def _check_manifest(content: bytes, lock: Lock, boundary: LockedBoundary) -> str
 def _check_integrity(
     content: bytes, value: dict[str, Any], lock: Lock, boundary: LockedBoundary
 ) -> str | None:
-    target = get_target(lock.target)
+    target = get_substrate_target(lock.target)
     spec = (
         value.get("spec") if target.IS_RESOURCE else {key: value[key] for key in value if key != "metadata"}
     )
@@ -128,7 +130,7 @@ def _check_integrity(
 
 
 def _check_schema(value: dict[str, Any], target: str) -> str | None:
-    result = validate_resource(value) if get_target(target).IS_RESOURCE else read_template(value)
+    result = validate_resource(value) if get_substrate_target(target).IS_RESOURCE else read_template(value)
     if not isinstance(result, list) or not result:
         return None
     location = f"`{result[0].path}`: " if result[0].path else ""
@@ -136,7 +138,7 @@ def _check_schema(value: dict[str, Any], target: str) -> str | None:
 
 
 def _check_egress(rules: tuple[Mapping[str, Any], ...] | None, lock: Lock) -> str | None:
-    if (rules is not None) != get_target(lock.target).INJECTS_CREDENTIALS:
+    if (rules is not None) != get_substrate_target(lock.target).INJECTS_CREDENTIALS:
         return "are missing" if rules is None else f"are not supported by `{lock.target}`"
     if rules is None:
         return None

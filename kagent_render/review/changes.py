@@ -17,7 +17,7 @@ from kagent_render.artifacts.package import Package, PackageFile
 from kagent_render.diagnostics.wording import format_size
 from kagent_render.lock.model import Lock
 from kagent_render.review import topics
-from kagent_render.review.facts import REDACTED, Fact
+from kagent_render.review.facts import ALL_TOOLS_SUFFIX, REDACTED, Fact
 from kagent_render.review.textdiff import REDACTED_LINE, unified_diff
 from kagent_render.review.topics import BINDING, CREDENTIAL, LIMIT, PROMPT, RANK, Effect, Topic
 
@@ -38,11 +38,12 @@ CONTENT_UNAVAILABLE_NOTE: Final = "only digests were compared, because the files
 # The topics that fully describe each manifest field. If a listed field changes but none of its topics do,
 # the edit has no effect. An edit to an unlisted field has an unknown effect.
 _HARNESS_TOPICS: Final[TopicsByField] = {
-    "workload": (topics.IMAGE,),
+    "workload": (topics.IMAGE, topics.COMMAND),
     "env": (topics.VARIABLE, topics.CREDENTIAL),
     "substrate": (topics.SUBSTRATE,),
     "allowedAgentTemplates": (),
-    **dict.fromkeys(("python", "kagent", "claude", "codex"), (topics.VARIANT,)),
+    **dict.fromkeys(("python", "byo", "claude", "codex"), (topics.VARIANT,)),
+    "kagent": (topics.VARIANT, topics.MEMORY, topics.LIMIT, topics.TUNING, topics.MODEL, topics.PROMPT),
 }
 _TEMPLATE_TOPICS: Final[TopicsByField] = {
     "description": (topics.DESCRIPTION,),
@@ -50,10 +51,24 @@ _TEMPLATE_TOPICS: Final[TopicsByField] = {
     "systemPrompt": (topics.PROMPT,),
     "systemPromptFrom": (topics.PROMPT,),
     "promptTemplate": (topics.PROMPT,),
-    "tools": (topics.TOOL, topics.SERVER, topics.AGENT, topics.ISOLATION, topics.DESCRIPTION),
+    "tools": (
+        topics.TOOL,
+        topics.APPROVAL,
+        topics.SERVER,
+        topics.AGENT,
+        topics.ISOLATION,
+        topics.DESCRIPTION,
+    ),
     "skills": (topics.SKILL, topics.SOURCE),
     "plugins": (topics.SKILL, topics.SOURCE, topics.PACKAGE),
     "harnesses": (),
+    **dict.fromkeys(("outputSchema", "outputSchemaFrom", "outputSchemaStrict"), (topics.OUTPUT_SCHEMA,)),
+}
+_POLICY_TOPICS: Final = (topics.HOST, topics.CREDENTIAL, topics.BINDING)
+_V1_AGENT_TOPICS: Final[TopicsByField] = {
+    "template": {topic for group in _TEMPLATE_TOPICS.values() for topic in group},
+    "harnessRef": (),
+    "egressPolicyRefs": _POLICY_TOPICS,
 }
 _CONNECTION_TOPICS: Final = (topics.TLS, topics.LIMIT, topics.SETTING, topics.CREDENTIAL)
 _SERVER_TOPICS: Final = (*_CONNECTION_TOPICS, topics.SERVER, topics.HEADER, topics.DESCRIPTION)
@@ -61,7 +76,8 @@ _INPUT_TOPICS: Final[TopicsByField] = {
     "ModelConfig": (*_CONNECTION_TOPICS, topics.MODEL, topics.ENDPOINT, topics.TUNING),
     "RemoteMCPServer": _SERVER_TOPICS,
     "MCPServer": _SERVER_TOPICS,
-    "ConfigMap": (topics.PROMPT, topics.HEADER, topics.ENDPOINT),
+    "ConfigMap": (topics.PROMPT, topics.HEADER, topics.ENDPOINT, topics.OUTPUT_SCHEMA),
+    "EgressPolicy": _POLICY_TOPICS,
     **dict.fromkeys(("Secret", "SealedSecret", "ExternalSecret"), (topics.CREDENTIAL,)),
     "RenderConfig": (
         topics.ADDRESS,
@@ -142,6 +158,7 @@ def compare_facts(before: Iterable[Fact], after: Iterable[Fact]) -> tuple[Change
     example, a timeout that is removed along with its server does not count as a lifted limit.
     """
     old, new = _index_facts(before), _index_facts(after)
+    old, new = _expand_all_tools(old, new), _expand_all_tools(new, old)
     old_scopes = {fact.scope for fact in old.values()}
     new_scopes = {fact.scope for fact in new.values()}
     old_credentials = {(fact.path, fact.value) for fact in old.values() if fact.topic == CREDENTIAL}
@@ -154,6 +171,20 @@ def compare_facts(before: Iterable[Fact], after: Iterable[Fact]) -> tuple[Change
         *_classify_changed(old, new),
     ]
     return tuple(sorted(_drop_redundant_merged(changes), key=change_sort_key))
+
+
+def _expand_all_tools(facts: FactsByKey, others: FactsByKey) -> dict[tuple[str, str, str], Fact]:
+    """Return `facts` plus each tool that `others` names and that `facts` grants by binding a whole server.
+
+    Replacing all tools with a list then adds no tool, and each listed tool's approval can be compared.
+    """
+    expanded = dict(facts)
+    for key, fact in others.items():
+        if fact.topic in (topics.TOOL, topics.APPROVAL) and key not in facts:
+            server = fact.name.partition(": ")[0]
+            if whole := facts.get((fact.topic.name, fact.path, server + ALL_TOOLS_SUFFIX)):
+                expanded[key] = replace(fact, value=whole.value)
+    return expanded
 
 
 def _drop_redundant_merged(changes: list[Change]) -> list[Change]:
@@ -288,9 +319,13 @@ def lock_fields(lock: Lock) -> dict[str, TrackedField]:
         f"spec.{name} of Harness {harness.name}": TrackedField(digest, _HARNESS_TOPICS.get(name))
         for name, digest in harness.fields.items()
     }
+    if agent := lock.agent:
+        for name, digest in agent.fields.items():
+            fields[f"spec.{name} of Agent {agent.name}"] = TrackedField(digest, _V1_AGENT_TOPICS.get(name))
     for template in lock.templates:
+        prefix = "spec.template.inline" if template.inline else "spec"
         for name, digest in template.fields.items():
-            fields[f"spec.{name} of AgentTemplate {template.name}"] = TrackedField(
+            fields[f"{prefix}.{name} of {template.kind} {template.name}"] = TrackedField(
                 digest, _TEMPLATE_TOPICS.get(name)
             )
     for used in lock.inputs:

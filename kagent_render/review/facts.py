@@ -12,7 +12,7 @@ import json
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from kagent_render.agentplugin.config import ALLOWED_SUBTREES
@@ -20,7 +20,7 @@ from kagent_render.agentplugin.configmap import config_map_values
 from kagent_render.agentplugin.environment import operator_defaults
 from kagent_render.agentplugin.lock import AgentLock, LockedPlugin
 from kagent_render.agentplugin.model import DEFAULT_PROFILE, CompiledAgent
-from kagent_render.api.credentials import may_be_credential
+from kagent_render.api.credentials import format_command, may_be_credential
 from kagent_render.api.hub import (
     AgentPlugin,
     ConfigMapKeyRef,
@@ -31,9 +31,9 @@ from kagent_render.api.hub import (
     Variant,
 )
 from kagent_render.api.source_identity import format_source, parse_safe_identity
-from kagent_render.compile.assemble import RESERVED_NAMES
-from kagent_render.compile.bundle import AgentConfiguration, DedicatedTool, McpTool
-from kagent_render.compile.origins import s3_endpoint
+from kagent_render.compile.bundle import AgentConfiguration, Bundle, DedicatedTool, McpTool
+from kagent_render.compile.credentials import policy_headers
+from kagent_render.compile.origins import parse_destination, s3_endpoint
 from kagent_render.compile.policy import Policy
 from kagent_render.compile.providers import Provider
 from kagent_render.formats.json import compact_json
@@ -43,14 +43,16 @@ from kagent_render.net import redact_url
 from kagent_render.pipeline.policy import effective_snapshot_location, effective_worker_pool
 from kagent_render.review import topics
 from kagent_render.review.topics import DEDICATED, EGRESS_ENFORCED, MOUNTED, PLACEHOLDER_SUFFIX, READY, Topic
-from kagent_render.source.config import RenderConfig
+from kagent_render.source.config import CONTROLLER_TARGET, RenderConfig
 from kagent_render.target.base import Setting, Target
 from kagent_render.target.boundary import CompiledBoundary
 from kagent_render.target.registry import get_target
 
 REDACTED: Final = "(not shown)"
+ALL_TOOLS_SUFFIX: Final = " (all tools)"
 
 _BOOLEANS: Final = ("true", "false")
+_DEFAULT_MEMORY_DAYS: Final = 15
 _MAX_DEPTH: Final = 32
 _TOO_DEEP: Final = "(nested too deeply to display)"
 _PLAIN_KEY: Final = re.compile(r"[^.\[\]\"\\]+")
@@ -219,13 +221,18 @@ def lock_facts(lock: Lock) -> Iterator[Fact]:
     yield Fact(topics.TARGET, "", "", lock.target)
     variant = lock.harness.variant
     yield Fact(topics.VARIANT, "", "", _ADK_LABEL if variant in _ADK_VARIANTS else variant)
-    yield Fact(topics.IMAGE, "", "", lock.harness.image)
+    yield Fact(topics.IMAGE, "", "", lock.harness.image or "the default of the kagent installation")
+    for name, value in lock.agent.labels.items() if lock.agent else ():
+        yield Fact(topics.LABEL, "", f"{name} of the Agent", value)
     yield Fact(topics.VERSION, "", f"Harness {lock.harness.name}", lock.harness.api_version)
     record = lock.capabilities
     yield Fact(topics.RECORD, "", "", f"{record.record} {record.version}", record.digest)
     yield from _tree_facts(lock)
     for artifact in lock.artifacts:
         yield from _artifact_facts(artifact)
+        if lock.target == CONTROLLER_TARGET and artifact.manifest is not None:
+            # The runtime gets the whole package, including any MCP servers and scripts outside its skills.
+            yield Fact(topics.PLUGIN_FILES, "", artifact.manifest.name, artifact.tree_digest)
     yield from _boundary_facts(lock)
     for earlier in lock.retained:
         yield Fact(topics.RETAINED, "", earlier.revision, " ".join(sorted(earlier.actor_templates)))
@@ -235,7 +242,7 @@ def _tree_facts(lock: Lock) -> Iterator[Fact]:
     for template in lock.templates:
         if template.path:
             yield Fact(topics.AGENT, template.path, "", template.name)
-        yield Fact(topics.VERSION, template.path, f"AgentTemplate {template.name}", template.api_version)
+        yield Fact(topics.VERSION, template.path, f"{template.kind} {template.name}", template.api_version)
         if template.description:
             yield Fact(topics.DESCRIPTION, template.path, "of the template", template.description)
         for name, value in template.labels.items():
@@ -271,6 +278,10 @@ def _boundary_facts(lock: Lock) -> Iterator[Fact]:
         parent = _boundary_scope(boundary.path)
         adapter = f"{boundary.adapter.name} {boundary.adapter.format}"
         yield Fact(topics.VERSION, boundary.path, "adapter", adapter, parent=parent)
+        if boundary.builtin_tools:
+            yield Fact(
+                topics.BUILTIN_TOOLS, boundary.path, "", ", ".join(boundary.builtin_tools), parent=parent
+            )
         for requirement in boundary.requirements:
             yield Fact(topics.REQUIREMENT, boundary.path, requirement, parent=parent)
     injected = get_target(lock.target).INJECTS_CREDENTIALS
@@ -280,7 +291,13 @@ def _boundary_facts(lock: Lock) -> Iterator[Fact]:
         )
         parent = _boundary_scope(credential.boundary)
         description = f"{secret}{PLACEHOLDER_SUFFIX if injected else ''}"
-        yield Fact(topics.CREDENTIAL, credential.boundary, credential.env, description, parent=parent)
+        yield Fact(
+            topics.CREDENTIAL,
+            credential.boundary,
+            credential.env or f"{credential.name}/{credential.key}",
+            description,
+            parent=parent,
+        )
         for binding in credential.bindings:
             value = f"{binding.prefix}{secret}"
             name = f"{binding.header} of {binding.hostname}"
@@ -293,9 +310,23 @@ def _egress_facts(egress: LockedEgress) -> Iterator[Fact]:
     parent = _boundary_scope(egress.boundary)
     for origin in egress.origins:
         yield Fact(topics.HOST, egress.boundary, origin, parent=parent)
+    # A lock that was edited by hand may have rules of any shape.
+    for rule in egress.rules or ():
+        match rule.get("https") or rule.get("http"):
+            case {"hostnames": [host], "effects": {"replaceHeaders": [*headers]}}:
+                yield from _actor_token_facts(egress.boundary, host, headers)
     enforcement = EGRESS_ENFORCED if egress.rules is not None else "not enforced"
     hosts = ", ".join(egress.origins)
     yield Fact(topics.EGRESS, egress.boundary, "", enforcement, parent=parent, detail=hosts)
+
+
+def _actor_token_facts(path: str, host: str, headers: Iterable[Any]) -> Iterator[Fact]:
+    for header in headers:
+        match header:
+            case {"header": name, "actorJwt": {"audiences": [*audiences], "expirationSeconds": seconds}}:
+                token = f"actor token for {compact_json(audiences)}, valid for {seconds} s"
+                value = f"{header.get('prefix', '')}{token}"
+                yield Fact(topics.BINDING, path, f"{name} of {host}", value, parent=_boundary_scope(path))
 
 
 def _boundary_scope(path: str) -> str:
@@ -319,21 +350,50 @@ def pair_facts(compiled: CompiledPair, policy: Policy) -> Iterator[Fact]:
         if boundary.bundle.dedicated:
             parent = _boundary_scope(boundary.bundle.path)
             yield _url_fact(topics.ADDRESS, boundary.bundle.path, "tools", policy.tools_url, parent)
-        yield from _env_facts(boundary, frozenset(variable.name for variable in target.VARIABLES))
+        yield from _env_facts(boundary)
+        yield from _memory_and_compaction_facts(boundary.bundle)
+        yield from _credential_port_facts(boundary.bundle)
         for agent in boundary.bundle.agent.members():
             yield from _member_facts(agent, policy)
+            yield from _tool_facts(agent, boundary.bundle)
+    for name, words in (("", harness.command), ("args", harness.args)):
+        if words:
+            yield Fact(topics.COMMAND, "", name, format_command(words), _hash_nested(words))
 
 
-def _env_facts(boundary: CompiledBoundary, builtin_names: frozenset[str]) -> Iterator[Fact]:
-    """Yield a boundary's literal environment variables for the review to compare.
-
-    Variables that kagent-render itself sets for every runtime, such as `KAGENT_NAME`, are skipped.
-    """
+def _env_facts(boundary: CompiledBoundary) -> Iterator[Fact]:
+    """Yield the literal environment variables that come from a boundary's manifests."""
     path = boundary.bundle.path
     for variable in boundary.env:
-        if isinstance(variable.value, str) and variable.name not in RESERVED_NAMES | builtin_names:
+        if isinstance(variable.value, str) and variable.origin and variable not in boundary.adapter.documents:
             parent = _boundary_scope(path)
             yield literal_fact(topics.VARIABLE, path, variable.name, variable.value, parent)
+
+
+def _memory_and_compaction_facts(bundle: Bundle) -> Iterator[Fact]:
+    if memory := bundle.harness.memory:
+        yield Fact(topics.MEMORY, "", "", "kept across conversations", parent="memory")
+        yield Fact(
+            topics.LIMIT, "", "memory ttlDays", str(memory.ttl_days or _DEFAULT_MEMORY_DAYS), parent="memory"
+        )
+    if bundle.harness.compaction:
+        for field, value in flatten(bundle.harness.spec["kagent"]["compaction"]):
+            topic = topics.PROMPT if field.endswith("promptTemplate") else topics.TUNING
+            yield Fact(topic, "", f"compaction {field}", value, parent="compaction")
+    for model in bundle.harness_models:
+        for fact in _model_facts("", model.provider):
+            yield replace(fact, name=f"{model.purpose} {fact.name}".strip(), parent=model.purpose)
+
+
+def _credential_port_facts(bundle: Bundle) -> Iterator[Fact]:
+    """Yield the port of each EgressPolicy credential whose host is allowed on several ports.
+
+    A lock records credentials by host, but kagent's controller sends each one to a single port.
+    """
+    for use in policy_headers(bundle) if bundle.stock else ():
+        if sum(parse_destination(origin).host == use.destination.host for origin in bundle.egress) > 1:
+            name = f"{use.header} of {use.destination}"
+            yield Fact(topics.BINDING, bundle.path, name, "from an EgressPolicy", f"{use.prefix}{use.secret}")
 
 
 def _member_facts(agent: AgentConfiguration, policy: Policy) -> Iterator[Fact]:
@@ -344,10 +404,20 @@ def _member_facts(agent: AgentConfiguration, policy: Policy) -> Iterator[Fact]:
             yield _url_fact(
                 topics.S3_ENDPOINT, agent.path, skill.name, url, _skill_scope(agent.path, skill.name)
             )
-    yield from _model_facts(agent.path, agent.provider)
+    if agent.optional_provider is not None:
+        yield from _model_facts(agent.path, agent.optional_provider)
+    if output := agent.output_schema:
+        yield Fact(
+            topics.OUTPUT_SCHEMA,
+            agent.path,
+            "",
+            json.dumps(output.schema, indent=2, sort_keys=True, ensure_ascii=False) + "\n",
+        )
+        if output.strict:
+            yield Fact(topics.OUTPUT_SCHEMA, agent.path, "strict", "true")
     for tool in agent.tools:
         if not isinstance(tool, DedicatedTool):
-            yield from _tool_facts(agent.path, tool)
+            yield from _connection_facts(agent.path, tool)
 
 
 def _model_facts(path: str, provider: Provider) -> Iterator[Fact]:
@@ -357,6 +427,14 @@ def _model_facts(path: str, provider: Provider) -> Iterator[Fact]:
     yield _url_fact(topics.ENDPOINT, path, "", provider.endpoint or "")
     if (model.spec.get("tls") or {}).get("disableVerify"):
         yield Fact(topics.TLS, path, "model")
+    if model.provider == "Ollama" and model.is_v1 and (secret := model.spec.get("apiKeySecret")):
+        # kagent's controller may send this key to Ollama's cloud service.
+        yield Fact(
+            topics.CREDENTIAL,
+            path,
+            "Ollama API key",
+            f"Secret {secret}, key {model.spec.get('apiKeySecretKey')}",
+        )
     for field, value in flatten(model.spec):
         last = field.rpartition(".")[2]
         if field in _MODEL_FIELDS_WITH_TOPIC:
@@ -367,15 +445,34 @@ def _model_facts(path: str, provider: Provider) -> Iterator[Fact]:
             yield literal_fact(model_topic(field), path, f"model {field}", value)
 
 
-def _tool_facts(path: str, tool: McpTool) -> Iterator[Fact]:
+def _tool_facts(agent: AgentConfiguration, bundle: Bundle) -> Iterator[Fact]:
+    """Yield each MCP tool that an agent can really call, and whether a call needs approval."""
+    # kagent's stock Claude runtime exposes the whole server, whichever tools a binding lists.
+    ignores_lists = bundle.stock and bundle.harness.variant is Variant.CLAUDE
+    approvals: defaultdict[tuple[str, str | None], list[bool]] = defaultdict(list)
+    for tool in agent.tools:
+        if isinstance(tool, McpTool):
+            label = f"{tool.server.server.ref.kind} {tool.server.server.name}"
+            for name in tool.tools if tool.tools and not ignores_lists else (None,):
+                approvals[label, name].append(tool.require_approval)
+    # If bindings overlap, kagent-runtime asks when any of them says so. Other runtimes do not promise that.
+    combine = any if bundle.on_kagent_runtime else all
+    for (label, name), flags in approvals.items():
+        required = combine((*flags, *approvals.get((label, None), ())))
+        title = label + ALL_TOOLS_SUFFIX if name is None else f"{label}: {name}"
+        detail = "needs approval" if required else ""
+        yield Fact(topics.TOOL, agent.path, title, parent=f"server {agent.path} {label}", detail=detail)
+        value = topics.APPROVAL_REQUIRED if required else "not required"
+        yield Fact(topics.APPROVAL, agent.path, title, value, parent=f"tool {agent.path} {title}")
+
+
+def _connection_facts(path: str, tool: McpTool) -> Iterator[Fact]:
     server = tool.server.server
     parent = f"server {path} {server.ref.kind} {server.name}"
     label = f"{server.ref.kind} {server.name}"
     yield from _server_facts(path, label, server, parent)
     for name, value in tool.server.headers:
         yield _header_fact(path, f"{label}: {name}", value, parent)
-    for name in tool.tools:
-        yield Fact(topics.TOOL, path, f"{label}: {name}", parent=parent)
 
 
 def _server_facts(path: str, label: str, server: McpServer, parent: str) -> Iterator[Fact]:
@@ -416,7 +513,7 @@ def model_topic(path: str) -> Topic:
     name = match[1] if match else ""
     if name in LIMIT_PARAMETERS:
         return topics.LIMIT
-    return topics.TUNING if name in TUNING_PARAMETERS else topics.SETTING
+    return topics.TUNING if name in TUNING_PARAMETERS or path == "stream" else topics.SETTING
 
 
 def agent_topic(path: str) -> Topic:
@@ -557,6 +654,9 @@ def target_facts(policy: Policy) -> Iterator[Fact]:
 
     They are the same for all pairs, so the review reports them once per project.
     """
+    if policy.stock_runtimes:
+        yield _target_fact("manifests", "none, because kagent's controller builds the ActorTemplates")
+        return
     target = get_target(policy.target)
     for name, value in _describe_target(target):
         yield _target_fact(name, value)

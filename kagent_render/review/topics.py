@@ -15,6 +15,7 @@ from typing import Final
 DEDICATED: Final = "Dedicated"
 MOUNTED: Final = "mounted"
 READY: Final = "Ready"
+APPROVAL_REQUIRED: Final = "required"
 PROTECTED: Final = "true"
 EGRESS_ENFORCED: Final = "enforced"
 PLACEHOLDER_SUFFIX: Final = ", injected by the gateway"
@@ -103,6 +104,9 @@ REFERENCE_CHANGE: Final = Classifier("neutral if only the tag differs, otherwise
 EGRESS_CHANGE: Final = _on_transition_to(
     EGRESS_ENFORCED, Effect.NARROWS, "narrows if now enforced, otherwise widens"
 )
+APPROVAL_CHANGE: Final = _on_transition_to(
+    APPROVAL_REQUIRED, Effect.NARROWS, "narrows if now required, otherwise widens"
+)
 ISOLATION_CHANGE: Final = _on_transition_to(
     DEDICATED, Effect.NARROWS, "narrows if now Dedicated, otherwise widens"
 )
@@ -159,6 +163,7 @@ ISOLATION: Final = Topic(
 )
 PLUGIN: Final = Topic("plugin", "plugin", "an AgentPlugin", GRANT)
 IMAGE: Final = Topic("image", "image", "a runtime image or plugin image digest", GRANT)
+COMMAND: Final = Topic("command", "command", "the command or arguments of a Harness", ALWAYS_WIDENS)
 VARIANT: Final = Topic("variant", "variant", "the runtime variant of the Harness", GRANT)
 CREDENTIAL: Final = Topic(
     "credential",
@@ -177,7 +182,21 @@ EGRESS: Final = Topic(
 )
 ENDPOINT: Final = Topic("endpoint", "endpoint", "a model's URL", GRANT)
 SERVER: Final = Topic("server", "MCP server", "an MCP server's URL and transport", GRANT)
-TOOL: Final = Topic("tool", "tool", "an enabled MCP tool", GRANT)
+TOOL: Final = Topic("tool", "tool", "an enabled MCP tool, or all tools of a server", GRANT)
+APPROVAL: Final = Topic(
+    "approval",
+    "approval",
+    "whether a person must approve each call of a tool",
+    EffectRule(NEUTRAL, NEUTRAL, APPROVAL_CHANGE),
+    implied_by_scope=True,
+)
+BUILTIN_TOOLS: Final = Topic(
+    "builtinTools", "built-in tools", "the shell and file tools of a stock runtime", GRANT
+)
+PLUGIN_FILES: Final = Topic(
+    "pluginFiles", "plugin files", "a whole plugin package that a stock runtime receives", GRANT
+)
+MEMORY: Final = Topic("memory", "memory", "memory that outlasts a conversation", GRANT)
 HEADER: Final = Topic("header", "header", "a header sent to an MCP server", ALWAYS_WIDENS)
 TLS: Final = Topic("tls", "TLS unchecked", "disabled certificate verification", GRANT)
 SKILL: Final = Topic("skill", "skill", "a skill's content", GRANT)
@@ -197,7 +216,7 @@ REFERENCE: Final = Topic(
 LIMIT: Final = Topic(
     "limit",
     "limit",
-    "a token, turn, time or revision limit",
+    "a token, turn, time, resource or revision limit",
     EffectRule(WIDENS, WIDENS, LIMIT_CHANGE),
 )
 VARIABLE: Final = Topic("variable", "variable", "a literal environment variable", ALWAYS_WIDENS)
@@ -236,8 +255,13 @@ PROTECTION: Final = Topic(
     EffectRule(WIDENS, NARROWS, PROTECTION_CHANGE),
 )
 PROMPT: Final = Topic("prompt", "prompt", "the expanded system prompt", ALWAYS_NEUTRAL, is_text=True)
+OUTPUT_SCHEMA: Final = Topic(
+    "outputSchema", "output schema", "the JSON Schema of an agent's answers", ALWAYS_NEUTRAL, is_text=True
+)
 MODEL: Final = Topic("model", "model", "provider and name of the model", ALWAYS_NEUTRAL)
-TUNING: Final = Topic("tuning", "tuning", "sampling and reasoning parameters", ALWAYS_NEUTRAL)
+TUNING: Final = Topic(
+    "tuning", "tuning", "sampling, reasoning, streaming and compaction parameters", ALWAYS_NEUTRAL
+)
 DESCRIPTION: Final = Topic(
     "description", "description", "a template or binding description", ALWAYS_NEUTRAL, is_text=True
 )
@@ -246,7 +270,7 @@ PULL_POLICY: Final = Topic("pullPolicy", "pull policy", "a plugin image's pull p
 REQUIREMENT: Final = Topic(
     "requirement", "requirement", "a capability that agents need", ALWAYS_NEUTRAL, implied_by_scope=True
 )
-LABEL: Final = Topic("label", "label", "an AgentTemplate label", ALWAYS_NEUTRAL)
+LABEL: Final = Topic("label", "label", "a label of an Agent or AgentTemplate", ALWAYS_NEUTRAL)
 VERSION: Final = Topic(
     "version",
     "version",
@@ -268,7 +292,7 @@ RETAINED: Final = Topic("retained", "retained", "a retained revision", ALWAYS_NE
 TOPICS: Final = tuple(topic for topic in tuple(globals().values()) if isinstance(topic, Topic))
 """All categories of change, most important first."""
 
-PRIORITY: Final = (SKILL, SOURCE, S3_ENDPOINT, TOOL, CREDENTIAL, BINDING)
+PRIORITY: Final = (SKILL, SOURCE, S3_ENDPOINT, TOOL, APPROVAL, BUILTIN_TOOLS, CREDENTIAL, BINDING)
 """The categories of change that a review shows first and always names in a summary."""
 
 RANK: Final = {topic.name: rank for rank, topic in enumerate(TOPICS)}

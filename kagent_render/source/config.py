@@ -25,7 +25,10 @@ _NOTHING = re.compile(r"(?!)")
 DEFAULT_OUTPUT: Final = "rendered"
 DEFAULT_TOOLS_URL: Final = "https://kagent-apply.kagent:8085"
 
-TARGETS: Final = ("ateapi/v1", "ate.dev/v1alpha1")
+CONTROLLER_TARGET: Final = "kagent/v1"
+"""The target for agents that kagent's controller runs."""
+
+TARGETS: Final = ("ateapi/v1", CONTROLLER_TARGET, "ate.dev/v1alpha1")
 """Valid values of `spec.target`."""
 
 SNAPSHOT_LOCATION_GATE: Final = "PerTemplateSnapshotLocation"
@@ -199,6 +202,13 @@ class RenderConfig:
     retention: RetentionConfig = RetentionConfig()
     kube_version: str | None = None
     capabilities: tuple[str, ...] = ()
+    preview: bool = False
+    """True if kagent-runtime replaces kagent's stock runtimes. Only `Project.preview` sets this."""
+
+    @property
+    def locks_only(self) -> bool:
+        """Whether kagent's controller runs the agents, so that no ActorTemplates are rendered."""
+        return self.target == CONTROLLER_TARGET
 
 
 def find_roots(reader: Reader, directory: str = "") -> tuple[str, ...]:

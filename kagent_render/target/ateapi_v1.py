@@ -138,7 +138,9 @@ def check_environment(env: tuple[EnvVar, ...], documents: tuple[EnvVar, ...]) ->
 
     `documents` are the variables that hold the runtime's JSON configuration. They must be last in `env`.
     """
-    return check_env_limits(EnvLimits(TARGET, _characters, MAX_VALUE, "characters", MAX_NAME), env, documents)
+    return check_env_limits(
+        EnvLimits(TARGET, count_characters, MAX_VALUE, "characters", MAX_NAME), env, documents
+    )
 
 
 def setting_problem(setting: Setting, text: str) -> SettingProblem | None:
@@ -169,7 +171,8 @@ def substrate_problem(setting: Setting, text: str) -> SettingProblem | None:
     return argument_problem(setting, text)
 
 
-def _characters(variable: EnvVar) -> int:
+def count_characters(variable: EnvVar) -> int:
+    """Return the length of a variable's value, or 0 if the value comes from a Secret."""
     return len(variable.value) if isinstance(variable.value, str) else 0
 
 

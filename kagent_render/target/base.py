@@ -1,4 +1,4 @@
-"""The interface, naming rules and limits shared by all targets (supported Substrate API versions)."""
+"""The interface, naming rules and limits shared by all targets."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ class SettingProblem(NamedTuple):
 
 
 class Target(Protocol):
-    """The interface of a module that builds ActorTemplates for one Substrate API version."""
+    """The interface of a module that holds the limits of one target."""
 
     TARGET: str
     """The value of `spec.target` in RenderConfig."""
@@ -80,6 +80,24 @@ class Target(Protocol):
 
     VARIABLES: tuple[EnvVar, ...]
     """The environment variables that this target adds to every container."""
+
+    def check_environment(
+        self, env: tuple[EnvVar, ...], documents: tuple[EnvVar, ...]
+    ) -> Iterator[Diagnostic]:
+        """Report environment variables that exceed the target's limits.
+
+        `documents` are the variables that hold the runtime's JSON configuration. They must be last in
+        `env`.
+        """
+        ...
+
+    def setting_problem(self, setting: Setting, text: str) -> SettingProblem | None:
+        """Explain why this target rejects a value for a setting such as the image, or return None."""
+        ...
+
+
+class SubstrateTarget(Target, Protocol):
+    """The interface of a module that builds ActorTemplates for one Substrate API version."""
 
     def build_manifest(self, actor: ActorTemplate, *, protect: bool) -> BuiltManifest:
         """Build a boundary's manifest. `protect` prevents GitOps tools from pruning it."""
@@ -107,20 +125,6 @@ class Target(Protocol):
 
     def check_names(self, template: ManifestObject, harness: Harness) -> Iterator[Diagnostic]:
         """Report template and Harness names that the target does not allow."""
-        ...
-
-    def check_environment(
-        self, env: tuple[EnvVar, ...], documents: tuple[EnvVar, ...]
-    ) -> Iterator[Diagnostic]:
-        """Report environment variables that exceed the target's limits.
-
-        `documents` are the variables that hold the runtime's JSON configuration. They must be last in
-        `env`.
-        """
-        ...
-
-    def setting_problem(self, setting: Setting, text: str) -> SettingProblem | None:
-        """Explain why this target rejects a value for a setting such as the image, or return None."""
         ...
 
 

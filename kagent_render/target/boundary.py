@@ -9,6 +9,7 @@ from kagent_render.api.hub import AgentTemplate
 from kagent_render.compile.adapters import get_adapter
 from kagent_render.compile.adapters.base import Adapter, AdapterOutput, all_tools
 from kagent_render.compile.assemble import (
+    RESERVED_NAMES,
     check_collisions,
     check_harness_env,
     fixed_variables,
@@ -25,7 +26,7 @@ from kagent_render.compile.policy import Policy
 from kagent_render.compile.requirements import check_requirements
 from kagent_render.diagnostics.model import Diagnostic, Severity
 from kagent_render.diagnostics.reasons import Reason
-from kagent_render.target import ate_v1alpha1
+from kagent_render.target import ate_v1alpha1, kagent_v1
 from kagent_render.target.base import base_name
 from kagent_render.target.registry import get_target
 
@@ -54,7 +55,11 @@ class CompiledBoundary:
 
 def container_command(bundle: Bundle) -> tuple[str, ...]:
     """Return the Harness's command, else kagent-runtime's. For other runtimes, the default is empty."""
-    if bundle.harness.command or (not bundle.on_kagent_runtime and bundle.harness.variant == "python"):
+    if (
+        bundle.harness.command
+        or bundle.stock
+        or (not bundle.on_kagent_runtime and bundle.harness.variant == "python")
+    ):
         return bundle.harness.command
     return (RUNTIME_PROGRAM,)
 
@@ -63,16 +68,21 @@ def compile_boundary(
     bundle: Bundle, record: CapabilityRecord, policy: Policy
 ) -> tuple[CompiledBoundary, list[Diagnostic]]:
     """Build a boundary's environment and check its capabilities, variables and credentials."""
-    adapter = get_adapter(bundle.harness.variant)
+    adapter, target = get_adapter(bundle.harness.variant, stock=bundle.stock), get_target(policy.target)
     output = adapter.adapt(bundle, policy, record)
     harness_env = harness_variables(bundle.harness)
-    name = base_name(bundle.root_template, bundle.harness.name, bundle.path)
-    target = get_target(policy.target)
-    fixed = (
-        *fixed_variables(name, bundle.namespace, policy, tools=bool(bundle.dedicated)),
-        *target.VARIABLES,
-    )
-    env = (*order_environment(output.env, harness_env, fixed), *output.documents)
+    if bundle.stock:
+        # The controller adds its own variables, and lets models with different keys share a variable.
+        env, generated = order_environment(output.env, harness_env, ()), frozenset[str]()
+        exclusive = [model for model in output.models if isinstance(model.variable.value, str)]
+    else:
+        name = base_name(bundle.root_template, bundle.harness.name, bundle.path)
+        fixed = (
+            *fixed_variables(name, bundle.namespace, policy, tools=bool(bundle.dedicated)),
+            *target.VARIABLES,
+        )
+        env = (*order_environment(output.env, harness_env, fixed), *output.documents)
+        generated, exclusive = RESERVED_NAMES, list(output.models)
     bindings, gateway_diagnostics = (
         _bind_and_check_egress(bundle, adapter, env, policy)
         if target.INJECTS_CREDENTIALS
@@ -82,15 +92,23 @@ def compile_boundary(
         *output.diagnostics,
         *check_placeholders(bundle.agent, output),
         *_drop_already_reported(output.diagnostics, check_requirements(bundle.requirements, record, adapter)),
-        *check_harness_env(output.env, harness_env, adapter, target.RESERVED),
-        *check_collisions(output.models, frozenset(variable.name for variable in harness_env)),
+        *check_harness_env(output.env, harness_env, adapter, target.RESERVED, generated),
+        *check_collisions(exclusive, frozenset(variable.name for variable in harness_env)),
         *_check_skills(bundle),
         *_check_output_schemas(bundle),
         *_check_approvals(bundle),
         *(_check_v1alpha1_command(bundle, record) if policy.target == ate_v1alpha1.TARGET else ()),
+        *(_check_api_versions(bundle) if bundle.stock else ()),
         *gateway_diagnostics,
     ]
     return CompiledBoundary(bundle, output, env, bindings), diagnostics
+
+
+def _check_api_versions(bundle: Bundle) -> Iterator[Diagnostic]:
+    members = bundle.agent.members()
+    servers = (tool.server.server for member in members for tool in member.tools if isinstance(tool, McpTool))
+    for resource in (*(it.template for it in members), *(it.model for it in bundle.providers), *servers):
+        yield from kagent_v1.check_api_version(resource)
 
 
 def _check_v1alpha1_command(bundle: Bundle, record: CapabilityRecord) -> Iterator[Diagnostic]:

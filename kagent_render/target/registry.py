@@ -5,12 +5,19 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from kagent_render.target import ate_v1alpha1, ateapi_v1
-from kagent_render.target.base import Target
+from kagent_render.target import ate_v1alpha1, ateapi_v1, kagent_v1
+from kagent_render.target.base import SubstrateTarget, Target
 
 
 def get_target(target: str) -> Target:
-    """Return the module that implements a target.
+    """Return the module that implements a target."""
+    if target == kagent_v1.TARGET:
+        return kagent_v1
+    return get_substrate_target(target)
+
+
+def get_substrate_target(target: str) -> SubstrateTarget:
+    """Return the module that builds a target's ActorTemplates. `kagent/v1` has none.
 
     An unknown name falls back to `ate.dev/v1alpha1`, so that other checks can run after RenderConfig
     validation has reported it.
@@ -35,6 +42,6 @@ def newest_target(manifests: Iterable[bytes]) -> str:
     return ate_v1alpha1.TARGET if all(map(is_kubernetes_object, manifests)) else ateapi_v1.TARGET
 
 
-def target_for_manifest(value: Mapping[str, Any]) -> Target:
+def target_for_manifest(value: Mapping[str, Any]) -> SubstrateTarget:
     """Return the target module for a parsed manifest."""
-    return get_target(ate_v1alpha1.TARGET if "apiVersion" in value else ateapi_v1.TARGET)
+    return get_substrate_target(ate_v1alpha1.TARGET if "apiVersion" in value else ateapi_v1.TARGET)

@@ -10,8 +10,15 @@ if TYPE_CHECKING:
     from kagent_render.compile.adapters.base import Adapter
 
 
-def get_adapter(variant: Variant) -> Adapter:
-    """Return the adapter for a Harness variant, importing it on first use."""
+def get_adapter(variant: Variant, *, stock: bool = False) -> Adapter:
+    """Return the adapter for a Harness variant, importing it on first use.
+
+    With `stock`, return the adapter for the runtime that kagent's controller starts.
+    """
+    if stock:
+        from kagent_render.compile.adapters.stock import ADAPTERS
+
+        return ADAPTERS[variant]
     match variant:
         case Variant.PYTHON | Variant.KAGENT:
             from kagent_render.compile.adapters import python as python

@@ -60,6 +60,7 @@ class AdapterOutput:
         models: Model settings and credentials, root agent first.
         servers: Credentials for MCP server headers, in tool order.
         documents: JSON documents, which go last in the container's environment.
+        builtin_tools: The tools, such as a shell, that the runtime adds to those in the manifests.
     """
 
     name: str
@@ -68,6 +69,7 @@ class AdapterOutput:
     servers: tuple[EnvVar, ...]
     documents: tuple[EnvVar, ...]
     diagnostics: tuple[Diagnostic, ...] = ()
+    builtin_tools: tuple[str, ...] = ()
 
     @property
     def env(self) -> tuple[EnvVar, ...]:

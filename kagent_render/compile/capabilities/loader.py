@@ -111,9 +111,10 @@ class _DerivedSpec(_CommonSpec):
     capabilities: dict[str, _Entry] | None = None
 
 
-def load_catalog() -> tuple[CapabilityRecord, ...]:
-    """Load the built-in records, sorted by name."""
-    entries = sorted((files(__package__) / "catalog").iterdir(), key=lambda entry: entry.name)
+def load_catalog(*, stock: bool = False) -> tuple[CapabilityRecord, ...]:
+    """Load the built-in records, sorted by name. `stock` selects those of kagent's own runtimes."""
+    directory = files(__package__) / ("catalog/stock" if stock else "catalog")
+    entries = sorted(directory.iterdir(), key=lambda entry: entry.name)
     documents = (read_yaml(entry.read_bytes())[0].value for entry in entries if entry.name.endswith(".yaml"))
     return tuple(read_record(document, json_digest(document)) for document in documents)
 

@@ -1,0 +1,39 @@
+apiVersion: render.kagent.dev/v1alpha1
+kind: CapabilityRecord
+metadata:
+  name: stock-byo-1.0
+spec:
+  version: "1"
+  adapter: byo
+  runtime:
+    name: the byo runtime of kagent
+    version: "1.0"
+  images: []
+  default: true
+  capabilities:
+    nativeAgentTools: {value: true, evidence: &read read in kagent's documentation and source; not run}
+    maxNativeAgentDepth: {value: 1, evidence: *read}
+    dedicatedAgentTools: {value: false, evidence: *read}
+    mcpInjection: {value: true, evidence: *read}
+    streaming: {value: unproven}
+    interruption: {value: unproven}
+    inputRequired: {value: unproven}
+    approvals: {value: true, evidence: *read}
+    inputModalities: {value: [text], evidence: *read}
+    outputModalities: {value: [text], evidence: *read}
+    resume: {value: unproven}
+    checkpoint: {value: unproven}
+    skills: {value: true, evidence: *read}
+    childSkills: {value: true, evidence: *read}
+    childTools: {value: [own, fewer], evidence: *read}
+    privateDedicatedTools: {value: false, evidence: *read}
+    childModels: {value: true, evidence: *read}
+    mcpTransports: {value: [streamable-http, sse], evidence: *read}
+    mcpCredentials: {value: true, evidence: *read}
+    modelProviders: {value: [OpenAI, Anthropic, Bedrock, AzureOpenAI, Gemini, Mistral, Ollama, Foundry], evidence: *read}
+    modelOptions: {value: true, evidence: *read}
+    outputSchema: {value: false, evidence: *read}
+    memory: {value: false, evidence: *read}
+    compaction: {value: false, evidence: *read}
+    tokenPassthrough: {value: true, evidence: *read}
+    actorJwt: {value: true, evidence: *read}

@@ -1,0 +1,39 @@
+apiVersion: render.kagent.dev/v1alpha1
+kind: CapabilityRecord
+metadata:
+  name: stock-codex-1.0
+spec:
+  version: "1"
+  adapter: codex
+  runtime:
+    name: the codex runtime of kagent
+    version: "1.0"
+  images: []
+  default: true
+  capabilities:
+    nativeAgentTools: {value: true, evidence: &read read in kagent's documentation and source; not run}
+    maxNativeAgentDepth: {value: 1, evidence: *read}
+    dedicatedAgentTools: {value: false, evidence: *read}
+    mcpInjection: {value: true, evidence: *read}
+    streaming: {value: true, evidence: *read}
+    interruption: {value: unproven}
+    inputRequired: {value: true, evidence: *read}
+    approvals: {value: true, evidence: *read}
+    inputModalities: {value: [text], evidence: *read}
+    outputModalities: {value: [text], evidence: *read}
+    resume: {value: true, evidence: *read}
+    checkpoint: {value: true, evidence: *read}
+    skills: {value: true, evidence: *read}
+    childSkills: {value: false, evidence: *read}
+    childTools: {value: [fewer], evidence: a sub-agent lists no tools but may inherit its parent's; not run}
+    privateDedicatedTools: {value: false, evidence: *read}
+    childModels: {value: true, evidence: *read}
+    mcpTransports: {value: [streamable-http], evidence: *read}
+    mcpCredentials: {value: true, evidence: *read}
+    modelProviders: {value: [OpenAI, Bedrock], evidence: *read}
+    modelOptions: {value: false, evidence: *read}
+    outputSchema: {value: false, evidence: *read}
+    memory: {value: false, evidence: *read}
+    compaction: {value: false, evidence: *read}
+    tokenPassthrough: {value: false, evidence: *read}
+    actorJwt: {value: true, evidence: *read}
