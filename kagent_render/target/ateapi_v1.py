@@ -72,7 +72,7 @@ _SETTING_RULES = {
 }
 _HEADING = "# binding path: "
 
-_STOCK_IMAGE = re.compile(
+STOCK_IMAGE = re.compile(
     r"(^|/)kagent-dev/kagent/(golang-adk|kagent-adk|claude-harness|codex-harness)(-full)?[:@]"
     # The digests of kagent 1.0.0's images also identify copies under other names.
     "|@sha256:f62e9f2820d3325ca147a5d39802dc3e9c914bee97b3e021bd38f6f5df10e3bf"
@@ -145,7 +145,7 @@ def check_environment(env: tuple[EnvVar, ...], documents: tuple[EnvVar, ...]) ->
 
 def setting_problem(setting: Setting, text: str) -> SettingProblem | None:
     """Explain why this target rejects `text` as an image, worker pool or similar setting, or return None."""
-    if setting is Setting.IMAGE and _STOCK_IMAGE.search(text):
+    if setting is Setting.IMAGE and STOCK_IMAGE.search(text):
         return SettingProblem(
             "this is one of kagent's stock images, which cannot start without kagent's controller",
             "set `target: kagent/v1` in `kagent-render.yaml`, or use a kagent-runtime image",

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
-from kagent_render.api.hub import AgentTemplate
+from kagent_render.api.hub import AgentTemplate, Variant
 from kagent_render.compile.adapters import get_adapter
 from kagent_render.compile.adapters.base import Adapter, AdapterOutput, all_tools
 from kagent_render.compile.assemble import (
@@ -27,6 +27,7 @@ from kagent_render.compile.requirements import check_requirements
 from kagent_render.diagnostics.model import Diagnostic, Severity
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.target import ate_v1alpha1, kagent_v1
+from kagent_render.target.ateapi_v1 import STOCK_IMAGE
 from kagent_render.target.base import base_name
 from kagent_render.target.registry import get_target
 
@@ -55,13 +56,12 @@ class CompiledBoundary:
 
 def container_command(bundle: Bundle) -> tuple[str, ...]:
     """Return the Harness's command, else kagent-runtime's. For other runtimes, the default is empty."""
-    if (
-        bundle.harness.command
-        or bundle.stock
-        or (not bundle.on_kagent_runtime and bundle.harness.variant == "python")
-    ):
-        return bundle.harness.command
-    return (RUNTIME_PROGRAM,)
+    harness = bundle.harness
+    if harness.command or STOCK_IMAGE.search(bundle.image):
+        return harness.command
+    # The `kagent` variant before 1.0 is configured for either runtime, so it gets the default too.
+    is_ours = bundle.on_kagent_runtime or (harness.variant is Variant.KAGENT and not harness.is_v1)
+    return (RUNTIME_PROGRAM,) if is_ours else ()
 
 
 def compile_boundary(
@@ -97,7 +97,7 @@ def compile_boundary(
         *_check_skills(bundle),
         *_check_output_schemas(bundle),
         *_check_approvals(bundle),
-        *(_check_v1alpha1_command(bundle, record) if policy.target == ate_v1alpha1.TARGET else ()),
+        *(_check_v1alpha1_command(bundle) if policy.target == ate_v1alpha1.TARGET else ()),
         *(_check_api_versions(bundle) if bundle.stock else ()),
         *gateway_diagnostics,
     ]
@@ -111,15 +111,14 @@ def _check_api_versions(bundle: Bundle) -> Iterator[Diagnostic]:
         yield from kagent_v1.check_api_version(resource)
 
 
-def _check_v1alpha1_command(bundle: Bundle, record: CapabilityRecord) -> Iterator[Diagnostic]:
+def _check_v1alpha1_command(bundle: Bundle) -> Iterator[Diagnostic]:
     """Report a command line that is missing or too long for the single `command` field of this target."""
     command, harness = container_command(bundle), bundle.harness
     if not command:
         yield harness.document.diagnostic(
             Reason.INVALID_SPEC,
             ("spec", "workload", "command"),
-            f"{record.runtime_name} needs a command, because `{ate_v1alpha1.TARGET}` ignores the image's"
-            " entrypoint",
+            f"this image needs a command, because `{ate_v1alpha1.TARGET}` ignores the image's entrypoint",
             hint="set `spec.workload.command` to the absolute path of the runtime's program",
             severity=Severity.WARNING,
         )
