@@ -108,7 +108,7 @@ class EventReporter:
             case revisions.RefRead():
                 self._metrics.record_ref_read(time.time())
             case revisions.CommitRead(commit, 0):
-                hint = "commit the output of `kagent-render render`, and check `--ref` and `--root`"
+                hint = "commit the rendered output, and check its target, `--ref` and `--root`"
                 log.warning("the commit has no agents to serve", extra={"commit": commit, "hint": hint})
             case revisions.CommitRead(commit, pairs):
                 log.info("loaded commit", extra={"commit": commit, "pairs": pairs})

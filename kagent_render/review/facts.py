@@ -640,6 +640,10 @@ def config_facts(config: RenderConfig) -> Iterator[Fact]:
     yield Fact(topics.LIMIT, "", "retention.revisions", str(config.retention.revisions))
     yield Fact(topics.PROTECTION, "", "retention.protect", "true" if config.retention.protect else "false")
     spec = config.document.value.get("spec")
+    if config.locks_only and isinstance(spec, dict):
+        # The cluster gets the source manifests, so an agent that the project no longer reads keeps running.
+        selection = {name: spec[name] for name in ("sources", "entrypoints", "namespace") if name in spec}
+        yield Fact(topics.COVERAGE, "", "", compact_json(selection) if selection else "all manifests")
     for field, value in flatten(spec if isinstance(spec, dict) else {}):
         if field == "target":  # target names can resemble credentials but are safe to show
             yield Fact(topics.CONFIGURATION, "", field, value)

@@ -241,6 +241,9 @@ ADDRESS: Final = Topic("address", "address", "the controller URL or tools URL", 
 TARGET: Final = Topic("target", "target", "the render target", GRANT)
 RECORD: Final = Topic("record", "record", "the capability record of the runtime", GRANT)
 OUTPUT: Final = Topic("output", "output", "the output directory", ALWAYS_WIDENS)
+COVERAGE: Final = Topic(
+    "coverage", "reviewed files", "which deployed manifests a `kagent/v1` project reads", ALWAYS_WIDENS
+)
 EARLIER: Final = Topic(
     "earlier", "earlier ActorTemplate", "an ActorTemplate listed as retained but not deployed before", GRANT
 )
