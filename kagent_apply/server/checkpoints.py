@@ -1,0 +1,97 @@
+"""The handlers of CheckpointService.
+
+A checkpoint belongs to the creator of its instance. Share tokens grant no access to it.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from kagent_apply.api.v1alpha1 import checkpoints_pb2 as api
+from kagent_apply.auth.model import Verb
+from kagent_apply.model.checkpoint import Checkpoint
+from kagent_apply.model.requests import (
+    parse_checkpoint_name,
+    parse_create_checkpoint,
+    parse_fork,
+    parse_list_checkpoints,
+)
+from kagent_apply.operations.checkpoints import Checkpoints
+from kagent_apply.server.instances import instance_message, paginate
+from kagent_apply.server.rpc import RpcContext, RpcMethod, require_valid, unary_method
+
+
+@dataclass(frozen=True, slots=True)
+class CheckpointHandlers:
+    """Implements the RPCs that manage checkpoints and fork them."""
+
+    checkpoints: Checkpoints
+
+    def methods(self) -> tuple[RpcMethod, ...]:
+        """Return each CheckpointService RPC with its handler, for registration with the gRPC listener."""
+        return (
+            unary_method(api.CreateCheckpointRequest, self.create, waits=True),
+            unary_method(api.GetCheckpointRequest, self.get),
+            unary_method(api.ListCheckpointsRequest, self.list),
+            unary_method(api.DeleteCheckpointRequest, self.delete, waits=True),
+            unary_method(api.ForkAgentInstanceRequest, self.fork, waits=True),
+        )
+
+    def create(self, request: api.CreateCheckpointRequest, call: RpcContext) -> api.CreateCheckpointResponse:
+        """Create a checkpoint, or return the existing one with the same `request_id`."""
+        parsed = require_valid(
+            parse_create_checkpoint(request.namespace, request.agent_instance_id, request.request_id)
+        )
+        call.request_id = parsed.request_id
+        caller = call.authorize(Verb.UPDATE, parsed.instance.namespace, f"{parsed.instance.id}/checkpoints")
+        checkpoint = self.checkpoints.create(caller.subject, parsed, call.timeout())
+        return api.CreateCheckpointResponse(checkpoint=_checkpoint_message(checkpoint))
+
+    def get(self, request: api.GetCheckpointRequest, call: RpcContext) -> api.GetCheckpointResponse:
+        """Return one of the caller's checkpoints."""
+        name = require_valid(parse_checkpoint_name(request.namespace, request.checkpoint_id))
+        caller = call.authorize(Verb.GET, name.namespace, f"checkpoints/{name.id}")
+        checkpoint = self.checkpoints.get(caller.subject, name)
+        return api.GetCheckpointResponse(checkpoint=_checkpoint_message(checkpoint))
+
+    def list(self, request: api.ListCheckpointsRequest, call: RpcContext) -> api.ListCheckpointsResponse:
+        """Return a page of the caller's checkpoints, oldest first."""
+        page = request.page
+        parsed = require_valid(
+            parse_list_checkpoints(
+                request.namespace, request.agent_instance_id, limit=page.limit, token=page.page_token
+            )
+        )
+        name = parsed.instance
+        caller = call.authorize(Verb.LIST, name.namespace, f"{name.id}/checkpoints".removeprefix("/"))
+        items, next_page = paginate(self.checkpoints.list(caller.subject, parsed), parsed.page.limit)
+        return api.ListCheckpointsResponse(checkpoints=map(_checkpoint_message, items), page=next_page)
+
+    def delete(self, request: api.DeleteCheckpointRequest, call: RpcContext) -> api.DeleteCheckpointResponse:
+        """Delete one of the caller's checkpoints."""
+        name = require_valid(parse_checkpoint_name(request.namespace, request.checkpoint_id))
+        caller = call.authorize(Verb.DELETE, name.namespace, f"checkpoints/{name.id}")
+        self.checkpoints.delete(caller.subject, name, call.timeout())
+        return api.DeleteCheckpointResponse()
+
+    def fork(self, request: api.ForkAgentInstanceRequest, call: RpcContext) -> api.ForkAgentInstanceResponse:
+        """Create an instance from a checkpoint, or return the existing one with the same `request_id`."""
+        parsed = require_valid(parse_fork(request.namespace, request.checkpoint_id, request.request_id))
+        call.request_id = parsed.request_id
+        name = parsed.checkpoint
+        caller = call.authorize(Verb.CREATE, name.namespace, f"checkpoints/{name.id}")
+        instance = self.checkpoints.fork(caller.subject, parsed, call.timeout())
+        return api.ForkAgentInstanceResponse(agent_instance=instance_message(instance))
+
+
+def _checkpoint_message(checkpoint: Checkpoint) -> api.Checkpoint:
+    message = api.Checkpoint(
+        id=checkpoint.id,
+        namespace=checkpoint.agent.namespace,
+        agent_instance_id=checkpoint.instance,
+        head_task_id=checkpoint.head_task_id,
+        history_sequence=checkpoint.history_sequence,
+        state=f"CHECKPOINT_STATE_{checkpoint.state.name}",
+    )
+    message.created_at.FromDatetime(checkpoint.created_at)
+    return message

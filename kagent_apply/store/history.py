@@ -1,0 +1,64 @@
+"""Share conversation history between an instance, its checkpoints and its forks without copying tasks.
+
+A task always belongs to the instance that ran it. A checkpoint or fork holds one reference for each instance
+that it descends from, which covers that instance's tasks up to a certain key. Keys increase over time, so
+inherited tasks sort before a fork's own.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from sqlalchemy import Connection, bindparam, delete, func, insert, literal, select, union_all
+
+from kagent_apply.model.instance import State
+from kagent_apply.store.schema import COUNT, HISTORY_REFERENCE, INSTANCE, TASK, PlainText
+
+_REFERENCE: Final = HISTORY_REFERENCE.c
+_INSTANCE_ID: Final = bindparam("instance_id", type_=PlainText)
+_MAX_KEY: Final = 2**63 - 1
+
+_RANGES: Final = union_all(
+    select(_REFERENCE.instance, _REFERENCE.last_task).where(_REFERENCE.owner == _INSTANCE_ID),
+    select(_INSTANCE_ID, literal(_MAX_KEY, COUNT)),
+).subquery("history")
+
+IN_HISTORY: Final = (TASK.c.instance == _RANGES.c.instance) & (TASK.c.key <= _RANGES.c.last_task)
+"""An SQL condition that selects the own and inherited tasks of the bind parameter `instance_id`."""
+
+_DELETE_REFERENCES: Final = (
+    delete(HISTORY_REFERENCE)
+    .where(_REFERENCE.owner == bindparam("owner_id"))
+    .returning(_REFERENCE.last_task, _REFERENCE.instance)
+)
+_LOCK_INSTANCE: Final = select(INSTANCE.c.state).where(INSTANCE.c.id == _INSTANCE_ID).with_for_update()
+_LAST_REFERENCED: Final = select(func.coalesce(func.max(_REFERENCE.last_task), 0)).where(
+    _REFERENCE.instance == _INSTANCE_ID
+)
+_DELETE_UNREFERENCED: Final = delete(TASK).where(
+    TASK.c.instance == _INSTANCE_ID, TASK.c.key > _LAST_REFERENCED.scalar_subquery()
+)
+
+
+def inherit(connection: Connection, owner: str, source: str) -> None:
+    """Give the checkpoint or fork `owner` the history that the instance or checkpoint `source` has now."""
+    inherited = select(literal(owner), _REFERENCE.instance, _REFERENCE.last_task).where(
+        _REFERENCE.owner == source
+    )
+    own = (
+        select(literal(owner), TASK.c.instance, func.max(TASK.c.key))
+        .where(TASK.c.instance == source)
+        .group_by(TASK.c.instance)
+    )
+    connection.execute(insert(HISTORY_REFERENCE).from_select(list(_REFERENCE), union_all(inherited, own)))
+
+
+def release(connection: Connection, owner: str) -> None:
+    """Drop the history of a deleted instance or checkpoint, keeping the tasks that others still refer to."""
+    connection.execute(_DELETE_UNREFERENCED, {"instance_id": owner})
+    references = connection.execute(_DELETE_REFERENCES, {"owner_id": owner}).all()
+    # Without the lock, two concurrent deletions could each keep the tasks for the other. Locking the newest
+    # ancestor first gives all transactions the same lock order.
+    for _, ancestor in sorted(references, reverse=True):
+        if connection.scalar(_LOCK_INSTANCE, {"instance_id": ancestor}) == State.DELETED:
+            connection.execute(_DELETE_UNREFERENCED, {"instance_id": ancestor})
