@@ -26,7 +26,7 @@ class Verb(StrEnum):
     GET = "get"
     LIST = "list"
     UPDATE = "update"
-    """Suspend and resume instances, send messages and cancel tasks."""
+    """Suspend and resume instances, create checkpoints, send messages and cancel tasks."""
     DELETE = "delete"
     SHARE = "share"
     """Create, list and revoke shares."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import copy
 import hashlib
 import re
 import secrets
@@ -14,6 +15,7 @@ from uuid import uuid4
 from a2a.types import a2a_pb2
 from a2a.types.a2a_pb2 import AgentCard, ListTasksRequest, ListTasksResponse, Message, StreamResponse, Task
 from google.protobuf import json_format
+from google.protobuf.message import Message as ProtobufMessage
 
 from kagent_apply.gateway import errors
 from kagent_apply.gateway.actors import Actors
@@ -102,7 +104,11 @@ class Conversations:
             # If the client disconnects during the commit, the task must still start.
             match await asyncio.shield(self._admit(instance, new)):
                 case StoredTask() as stored:
-                    return first.task if stored.id == new.id else await asyncio.to_thread(self._build, stored)
+                    return (
+                        first.task
+                        if stored.id == new.id
+                        else await asyncio.to_thread(self._build, instance, stored)
+                    )
                 case LifecycleStatus() as status:
                     raise errors.wrong_state(status)
                 case Conflict.BUSY if parent:
@@ -125,14 +131,15 @@ class Conversations:
         """
         stored = await asyncio.to_thread(self._find, instance, path, task_id)
         if after is None:
-            current = StreamResponse(task=await asyncio.to_thread(self._build, stored))
+            current = StreamResponse(task=await asyncio.to_thread(self._build, instance, stored))
             yield current
             if is_final(current):
                 return
             after = event_number(current)
         async with aclosing(self._log.follow(stored, max(after, 0))) as events:
             async for event in events:
-                yield event
+                # Inherited tasks have always ended, so the events of an open task need no change.
+                yield _in_context(event, instance.id) if instance.forked_from and stored.result else event
 
     async def wait(self, instance: Instance, task_id: str, *, path: str = "") -> Task:
         """Return a task once it has ended."""
@@ -142,7 +149,7 @@ class Conversations:
 
     async def get(self, instance: Instance, task_id: str, *, path: str = "") -> Task:
         """Return a task in its current state, without contacting the actor."""
-        return await asyncio.to_thread(lambda: self._build(self._find(instance, path, task_id)))
+        return await asyncio.to_thread(lambda: self._build(instance, self._find(instance, path, task_id)))
 
     async def cancel(self, instance: Instance, task_id: str, *, path: str = "") -> Task:
         """Stop an open task and return its final state, which is COMPLETED if the agent finished first."""
@@ -203,13 +210,15 @@ class Conversations:
             )
         return stored
 
-    def _build(self, stored: StoredTask) -> Task:
+    def _build(self, instance: Instance, stored: StoredTask) -> Task:
         if stored.result is not None:
             task = Task.FromString(stored.result)
         elif events := self._tasks.events(stored.key):
             task = build_task(events)
         else:
             raise errors.instance_not_found()
+        if task.context_id != instance.id:
+            _set_context_id(task, instance.id)
         if stored.lost:
             task.metadata[LOST_KEY] = True
         return task
@@ -221,10 +230,16 @@ class Conversations:
         if request.context_id not in {"", instance.id}:
             return page
         found, page.total_size = self._tasks.page(
-            instance.id, path, page.page_size + 1, before=request.page_token, matching=matching
+            instance.id,
+            path,
+            page.page_size + 1,
+            before=request.page_token,
+            matching=matching,
+            inherited=bool(instance.forked_from),
         )
         size = 0
-        for task in map(self._build, found):
+        for stored in found:
+            task = self._build(instance, stored)
             if not request.include_artifacts:
                 del task.artifacts[:]
             if request.HasField("history_length"):
@@ -259,6 +274,23 @@ def _first_event(instance: Instance, message: Message) -> StreamResponse:
     event = StreamResponse(task=task)
     set_event_number(event, 1)
     return event
+
+
+def _in_context(event: StreamResponse, context_id: str) -> StreamResponse:
+    """Return a copy of an event with another context ID."""
+    copied = copy.deepcopy(event)
+    _set_context_id(copied, context_id)
+    return copied
+
+
+def _set_context_id(message: ProtobufMessage, context_id: str) -> None:
+    """Replace every context ID in an A2A message, so that a fork presents inherited tasks as its own."""
+    for field, value in message.ListFields():
+        if field.name == "context_id":
+            setattr(message, field.name, context_id)
+        elif field.message_type and field.message_type.file == a2a_pb2.DESCRIPTOR:
+            for child in [value] if isinstance(value, ProtobufMessage) else value:
+                _set_context_id(child, context_id)
 
 
 def _invalid(message: str, hint: str) -> ConversationError:

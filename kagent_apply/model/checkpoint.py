@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from enum import StrEnum
 
@@ -64,3 +64,9 @@ def plan_checkpoint(checkpoint_id: str, instance: Instance, now: datetime) -> Ch
             for index, member in enumerate(instance.members)
         },
     )
+
+
+def as_fork(instance: Instance, source: Checkpoint) -> Instance:
+    """Return the record of a new instance, changed so that its actors start from a checkpoint's snapshots."""
+    members = tuple(replace(member, source=source.snapshots[member.path]) for member in instance.members)
+    return replace(instance, members=members, labels=source.labels, forked_from=source.id)

@@ -24,6 +24,7 @@ class Reason(StrEnum):
 
     INSTANCE_NOT_FOUND = "INSTANCE_NOT_FOUND"
     SHARE_NOT_FOUND = "SHARE_NOT_FOUND"
+    CHECKPOINT_NOT_FOUND = "CHECKPOINT_NOT_FOUND"
 
     REQUEST_ID_USED = "REQUEST_ID_USED"
     NO_REVISION_SERVES = "NO_REVISION_SERVES"
@@ -31,6 +32,8 @@ class Reason(StrEnum):
     WRONG_STATE = "WRONG_STATE"
     OPERATION_IN_PROGRESS = "OPERATION_IN_PROGRESS"
     OPERATION_SUPERSEDED = "OPERATION_SUPERSEDED"
+    TOO_MANY_CHECKPOINTS = "TOO_MANY_CHECKPOINTS"
+    ACTOR_UNUSABLE = "ACTOR_UNUSABLE"
 
     TASK_NOT_FOUND = "TASK_NOT_FOUND"
     TASK_IN_PROGRESS = "TASK_IN_PROGRESS"
@@ -74,6 +77,7 @@ class StatusCode(StrEnum):
     ALREADY_EXISTS = "ALREADY_EXISTS"
     FAILED_PRECONDITION = "FAILED_PRECONDITION"
     ABORTED = "ABORTED"
+    RESOURCE_EXHAUSTED = "RESOURCE_EXHAUSTED"
     UNAVAILABLE = "UNAVAILABLE"
     DEADLINE_EXCEEDED = "DEADLINE_EXCEEDED"
     INTERNAL = "INTERNAL"
@@ -104,6 +108,10 @@ class DriverRejectedError(DriverError):
 
     For example, an ActorTemplate in Substrate differs from its committed manifest.
     """
+
+
+class SnapshotUnusableError(DriverError):
+    """A checkpoint's snapshot is missing, was replaced or is damaged, so no actor can start from it."""
 
 
 class ActorGoneError(DriverError):

@@ -55,6 +55,8 @@ class Operation(IntEnum):
     SUSPEND = 2
     RESUME = 3
     DELETE = 4
+    CHECKPOINT = 5
+    """kagent's protobuf enum has no such value, so API responses show no operation."""
 
 
 class Permission(IntEnum):
@@ -72,6 +74,8 @@ class FailureReason(StrEnum):
     ACTOR_CRASHED = "ActorCrashed"
     ACTOR_REFUSED = "ActorRefused"
     """Substrate permanently rejected the request to create or start the Actor."""
+    SNAPSHOT_UNUSABLE = "SnapshotUnusable"
+    """The snapshot from which a fork's Actor should start is missing or damaged."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -174,14 +178,29 @@ class MemberProgress(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
+class Snapshot:
+    """A named copy of a suspended actor's state, which Substrate calls a tag.
+
+    `uid` is empty until the copy is durable.
+    """
+
+    name: str
+    uid: str = ""
+
+
+@dataclass(frozen=True, slots=True)
 class Member:
-    """One actor of an instance. `uid` is empty until Substrate assigns it, and then never changes."""
+    """One actor of an instance. `uid` is empty until Substrate assigns it, and then never changes.
+
+    In a fork, `source` is the snapshot from which the actor starts.
+    """
 
     path: str
     actor: str
     actor_template: str
     uid: str = ""
     progress: MemberProgress = MemberProgress.PLANNED
+    source: Snapshot | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -201,6 +220,7 @@ class Instance:
     """A stored agent instance, updated by compare-and-swap on `version`.
 
     `revision` is the digest of the revision it was created from and never changes. Timestamps are in UTC.
+    If the instance is a fork, `forked_from` is the ID of its checkpoint.
     """
 
     id: str
@@ -215,6 +235,7 @@ class Instance:
     updated_at: datetime
     lease: Lease | None = None
     version: int = 0
+    forked_from: str = ""
 
     @property
     def authority(self) -> str:

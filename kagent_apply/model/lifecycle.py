@@ -24,13 +24,14 @@ from kagent_apply.model.instance import (
     State,
 )
 
-ChangeOperation = Literal[Operation.SUSPEND, Operation.RESUME, Operation.DELETE]
+ChangeOperation = Literal[Operation.SUSPEND, Operation.RESUME, Operation.DELETE, Operation.CHECKPOINT]
 """An operation on an existing instance."""
 
 START_STATES: Final = {
     Operation.SUSPEND: frozenset({State.READY}),
     Operation.RESUME: frozenset({State.SUSPENDED}),
     Operation.DELETE: frozenset({State.READY, State.SUSPENDED, State.FAILED}),
+    Operation.CHECKPOINT: frozenset({State.READY, State.SUSPENDED}),
 }
 """The states in which each operation may begin, provided no other operation is in progress."""
 
@@ -40,13 +41,16 @@ END_STATES: Final = {
     Operation.RESUME: State.READY,
     Operation.DELETE: State.DELETED,
 }
-"""The state after each operation succeeds."""
+"""The state after each operation succeeds. CHECKPOINT does not change the state."""
+
+_CREATION_FAILURES: Final = frozenset({FailureReason.ACTOR_REFUSED, FailureReason.SNAPSHOT_UNUSABLE})
 
 FAILURE_REASONS: Final = {
     Operation.CREATE: frozenset(FailureReason),
-    Operation.SUSPEND: frozenset(FailureReason) - {FailureReason.ACTOR_REFUSED},
-    Operation.RESUME: frozenset(FailureReason) - {FailureReason.ACTOR_REFUSED},
+    Operation.SUSPEND: frozenset(FailureReason) - _CREATION_FAILURES,
+    Operation.RESUME: frozenset(FailureReason) - _CREATION_FAILURES,
     Operation.DELETE: frozenset({FailureReason.ACTOR_MISMATCH}),
+    Operation.CHECKPOINT: frozenset[FailureReason](),
 }
 """The reasons for which each operation may mark an instance FAILED.
 
@@ -197,7 +201,7 @@ def finish(current: LifecycleStatus, claimed: LifecycleStatus) -> LifecycleStatu
     """
     if claimed.operation is None:
         raise ValueError("cannot finish an operation that was not claimed")
-    end = END_STATES[claimed.operation]
+    end = END_STATES.get(claimed.operation, current.state)
     if is_in_progress(current, claimed):
         return LifecycleStatus(end, claim=current.claim)
     return current if current.state is end else _SUPERSEDED

@@ -13,6 +13,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Final
 
+from kagent_apply.model.checkpoint import Checkpoint
 from kagent_apply.model.errors import FieldViolation
 from kagent_apply.model.instance import AgentName, InstanceName, Permission
 from kagent_render.api.syntax import is_dns_label, is_dns_subdomain, is_label_key, is_label_value
@@ -75,10 +76,14 @@ class Page:
 
 @dataclass(frozen=True, slots=True)
 class CreateRequest:
-    """A request to create an instance. `request_id` is the caller's idempotency key."""
+    """A request to create an instance. `request_id` is the caller's idempotency key.
+
+    If `source` is set, the instance is a fork of that checkpoint.
+    """
 
     agent: AgentName
     request_id: str
+    source: Checkpoint | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -117,7 +122,7 @@ class CreateCheckpointRequest:
 
 @dataclass(frozen=True, slots=True)
 class ListCheckpointsRequest:
-    """A request to list the checkpoints of an instance."""
+    """A request to list the checkpoints of an instance, or of all instances if `instance.id` is empty."""
 
     instance: InstanceName
     page: Page
@@ -239,8 +244,12 @@ def parse_checkpoint_name(namespace: str, checkpoint_id: str) -> CheckpointName 
 def parse_list_checkpoints(
     namespace: str, agent_instance_id: str, *, limit: int, token: str
 ) -> ListCheckpointsRequest | list[FieldViolation]:
-    """Parse a ListCheckpoints request."""
-    violations = [*_validate_instance_name(namespace, agent_instance_id), *validate_page(limit, token)]
+    """Parse a ListCheckpoints request, in which `agent_instance_id` is optional."""
+    violations = [
+        *validate_namespace(namespace),
+        *(validate_id("agent_instance_id", agent_instance_id) if agent_instance_id else ()),
+        *validate_page(limit, token),
+    ]
     return violations or ListCheckpointsRequest(
         _instance_name(namespace, agent_instance_id), _parse_page(limit, token)
     )

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Final
 
 from kagent_apply.errors import ApplyError
@@ -27,6 +29,17 @@ class OperationError(ApplyError):
 
     def __str__(self) -> str:
         return self.message
+
+
+@contextmanager
+def convert_errors() -> Iterator[None]:
+    """Convert store and driver exceptions to OperationError."""
+    try:
+        yield
+    except StoreError as error:
+        raise from_store_error(error) from error
+    except DriverError as error:
+        raise from_driver_error(error) from error
 
 
 def from_rejection(rejection: Rejected) -> OperationError:
@@ -72,6 +85,30 @@ def from_failure(failure: Failure, instance: str) -> OperationError:
     """Build the error for an operation that left the instance FAILED."""
     hint = _failure_hint(failure, instance)
     return OperationError(StatusCode.FAILED_PRECONDITION, failure.reason, failure.message, hint)
+
+
+def checkpoint_not_found_error() -> OperationError:
+    """Build the error for a checkpoint that is unknown, unfinished, deleted or owned by another user."""
+    message, hint = "checkpoint not found", "list your checkpoints to check the ID"
+    return OperationError(StatusCode.NOT_FOUND, Reason.CHECKPOINT_NOT_FOUND, message, hint)
+
+
+def checkpoints_unsupported_error(target: str) -> OperationError:
+    """Build the error for a Substrate API version that cannot copy an actor's snapshot."""
+    return OperationError(
+        StatusCode.FAILED_PRECONDITION,
+        Reason.CHECKPOINTS_NOT_SERVED,
+        f"Substrate `{target}` has no snapshot tags, which checkpoints require",
+        "use Substrate 1.0 with the target `ateapi/v1`, or the local backend",
+    )
+
+
+def different_source_error() -> OperationError:
+    """Build the error for a `request_id` that is reused for another checkpoint, or for both fork and create."""
+    message = "`request_id` was already used to create or fork a different instance"
+    return OperationError(
+        StatusCode.ALREADY_EXISTS, Reason.REQUEST_ID_USED, message, "use a new `request_id`"
+    )
 
 
 def abandoned_error() -> OperationError:
@@ -120,6 +157,8 @@ def internal_error() -> OperationError:
 
 def _failure_hint(failure: Failure, instance: str) -> str:
     recreate = f"delete the instance `{instance}` and create another with a new `request_id`"
+    if failure.reason is FailureReason.SNAPSHOT_UNUSABLE:
+        return f"delete the failed fork `{instance}`, and fork another checkpoint"
     if failure.reason is FailureReason.ACTOR_MISMATCH:
         return f"find out who created the Actor; after it is removed, {recreate}"
     if failure.reason is FailureReason.ACTOR_CRASHED:

@@ -22,6 +22,7 @@ class Phase(StrEnum):
     RESTRICT = "restrict"
     RESUME = "resume"
     SUSPEND = "suspend"
+    SNAPSHOT = "snapshot"
     DELETE = "delete"
     WHOLE = "whole"
     TAKE_OVER = "take-over"

@@ -76,6 +76,8 @@ class OperationExecutor:
     submit: Submit
     on_event: OnEvent
     drain_tasks: DrainTasks
+    steps: dict[Operation, Callable[[StepContext], Instance]] = field(default_factory=STEPS.copy)
+    """The function that executes each kind of operation."""
     stop: Event = field(default_factory=Event)
     """Set during shutdown to stop operations before their next driver call."""
 
@@ -238,7 +240,7 @@ class OperationExecutor:
             self.drain_tasks,
         )
         try:
-            return STEPS[leased_operation(lease)](context)
+            return self.steps[leased_operation(lease)](context)
         except MemberFailedError as error:
             return context.fail(error.failure)
         except DriverRejectedError as refused:

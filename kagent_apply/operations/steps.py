@@ -20,6 +20,7 @@ from kagent_apply.model.errors import (
     DriverError,
     DriverRejectedError,
     DriverUnavailableError,
+    SnapshotUnusableError,
 )
 from kagent_apply.model.instance import (
     Failure,
@@ -35,10 +36,17 @@ from kagent_apply.model.instance import (
     State,
 )
 from kagent_apply.model.lifecycle import Rejected
-from kagent_apply.operations.errors import templates_not_ready_error
+from kagent_apply.operations.errors import checkpoints_unsupported_error, templates_not_ready_error
 from kagent_apply.operations.events import OnEvent, OperationEvent, Phase, PhaseResult, emit_event
 from kagent_apply.operations.lease import Clock, HeldLease, LeaseLostError, OperationLimits
-from kagent_apply.substrate.driver import Actor, ActorDriver, ActorName, ActorState, ActorWaker
+from kagent_apply.substrate.driver import (
+    Actor,
+    ActorDriver,
+    ActorName,
+    ActorState,
+    ActorWaker,
+    SnapshotDriver,
+)
 
 _STOPPED_STATES: Final = {ActorState.SUSPENDED, ActorState.CRASHED, ActorState.DELETING}
 
@@ -65,6 +73,7 @@ ERROR_RESULTS: Final[dict[type[DriverError], PhaseResult]] = {
     DriverDeniedError: PhaseResult.DENIED,
     DriverRejectedError: PhaseResult.REFUSED,
     ActorGoneError: PhaseResult.GONE,
+    SnapshotUnusableError: PhaseResult.REFUSED,
 }
 """The outcome to report in logs and metrics for each type of failed Substrate call."""
 
@@ -241,12 +250,14 @@ class StepContext:
         if issued != self.instance.status:
             self.lease.update(issued, members)
 
-    def finish(self, progress: MemberProgress) -> Instance:
-        """Record that the operation succeeded, and release its lease.
+    def finish(self, progress: MemberProgress | None = None) -> Instance:
+        """Record that the operation has ended, and release its lease.
 
-        `progress`, such as RUNNING or SUSPENDED, is stored as every member's last completed step.
+        `progress`, such as RUNNING or SUSPENDED, is stored as every member's last completed step if given.
         """
-        members = tuple(replace(member, progress=progress) for member in self.instance.members)
+        members = tuple(
+            replace(member, progress=progress or member.progress) for member in self.instance.members
+        )
         ended = lifecycle.finish(self.instance.status, self.lease.claimed)
         return self.lease.release(_require_status(ended), members)
 
@@ -286,6 +297,14 @@ def leased_operation(lease: HeldLease) -> Operation:
     if held is None:
         raise ValueError("no operation is in progress")
     return held
+
+
+def require_snapshots(drivers: DriverLookup, revision: PreparedRevision) -> SnapshotDriver:
+    """Return the driver for a revision. Raise OperationError if it cannot take snapshots."""
+    driver = drivers(revision.target)
+    if not isinstance(driver, SnapshotDriver):
+        raise checkpoints_unsupported_error(revision.target)
+    return driver
 
 
 def _require_alive(member: Member, actor: Actor | None) -> Actor:
@@ -337,7 +356,7 @@ def _call_existing(context: StepContext, member: Member, phase: Phase, call: Cal
 
 def _require_state(member: Member, actor: Actor, state: ActorState) -> None:
     if _require_alive(member, actor).state is not state:
-        message = f"the Actor for {_describe_member(member)} is `{actor.state}`, expected `{state}`"
+        message = f"the Actor for {describe_member(member)} is `{actor.state}`, expected `{state}`"
         raise DriverUnavailableError(message, "retry the request")
 
 
@@ -349,11 +368,12 @@ def _get_actor(context: StepContext, member: Member) -> Actor | None:
 
 def _member_failure(member: Member, reason: FailureReason) -> MemberFailedError:
     return MemberFailedError(
-        Failure(reason, f"the Actor for {_describe_member(member)} {_FAILURE_TEXT[reason]}")
+        Failure(reason, f"the Actor for {describe_member(member)} {_FAILURE_TEXT[reason]}")
     )
 
 
-def _describe_member(member: Member) -> str:
+def describe_member(member: Member) -> str:
+    """Name a member in an error message."""
     return f"`{member.path}`" if member.path else "the root agent"
 
 
@@ -386,8 +406,18 @@ def _ensure_actor(context: StepContext, member: Member) -> Actor | None:
     """
     if member.progress is not MemberProgress.PLANNED:
         return _get_actor(context, member)
-    call = partial(context.driver.create, _actor_name(context, member), context.prepared_member(member))
-    return _check_identity(context, member, context.call_driver(Phase.CREATE, call))
+    name, prepared = _actor_name(context, member), context.prepared_member(member)
+    if member.source is None:
+        call = partial(context.driver.create, name, prepared)
+    else:
+        call = partial(
+            require_snapshots(context.drivers, context.revision).restore, name, prepared, member.source
+        )
+    try:
+        return _check_identity(context, member, context.call_driver(Phase.CREATE, call))
+    except SnapshotUnusableError as error:
+        message = f"cannot restore {describe_member(member)} from the checkpoint: {error.message}"
+        raise MemberFailedError(Failure(FailureReason.SNAPSHOT_UNUSABLE, message)) from None
 
 
 def _start_actors(context: StepContext, actors: Actors) -> None:

@@ -37,6 +37,7 @@ from kagent_apply.local.secrets import Secrets, read_secrets
 from kagent_apply.loop import run_on_loop
 from kagent_apply.model.errors import DriverError, DriverRejectedError
 from kagent_apply.model.instance import PreparedRevision
+from kagent_apply.operations.checkpoints import Checkpoints
 from kagent_apply.operations.service import Operations
 from kagent_apply.operations.steps import DriverLookup
 from kagent_apply.revisions.index import PREPARE_SECONDS, RevisionIndex, is_local, open_repository
@@ -47,6 +48,7 @@ from kagent_apply.server.rpc import Dependencies, RpcRecord
 from kagent_apply.server.tls import ServerTls
 from kagent_apply.settings.loader import SettingProblem, SettingsError
 from kagent_apply.settings.model import Settings, store_url
+from kagent_apply.store.checkpoints import CheckpointStore
 from kagent_apply.store.interface import Store, StoreError
 from kagent_apply.store.sql import open_store
 from kagent_apply.store.tasks import TaskStore
@@ -69,6 +71,8 @@ from kagent_render.net import Deadline
 if TYPE_CHECKING:
     from kagent_apply.controller.informer import TemplateNotifier
     from kagent_apply.controller.run import Cluster, Controller
+
+    _Worker = Checkpoints | Controller | TemplateNotifier
 
 _LOGGER: Final = logging.getLogger(__name__)
 
@@ -152,6 +156,8 @@ def _build_components(
     operations = Operations(
         store, revisions, drivers, on_event=reporter.on_operation, drain_tasks=tasks.drain
     )
+    checkpoint_store = CheckpointStore(database.database, settings.max_checkpoints)
+    checkpoints = Checkpoints(operations, instrument_store(checkpoint_store, metrics, NoOpTracer()))
     actors = Actors(store, drivers)
     conversations = Conversations(tasks, store, actors, TaskLimits(idle_timeout=settings.idle_timeout))
 
@@ -163,7 +169,7 @@ def _build_components(
         routes = probe_pages(metrics.registry, checks, revisions)
         stack.callback(_open_probe_server(settings.metrics_listen, routes).close)
 
-    workers: list[Controller | TemplateNotifier] = []
+    workers: list[_Worker] = [checkpoints]
     if cluster is not None:
         workers.append(cluster.create_controller(settings, directory, index, store, driver))
         workers.append(cluster.create_notifier(index))
@@ -200,6 +206,7 @@ def _build_components(
         access.authorizer,
         observe=partial(_record_rpc, access.audit, reporter),
         conversations=conversations,
+        checkpoints=checkpoints,
         admit=access.limits.admit,
         measure=partial(measure_rpc, metrics, tracer),
     )
@@ -215,7 +222,7 @@ def _bind_tools_listener(settings: Settings) -> HttpListener:
     return HttpListener(settings.tools_listen, "--tools-listen", tls and ServerTls(tls.certificate, tls.key))
 
 
-def _drain(operations: Operations, workers: list[Controller | TemplateNotifier], timeout: float) -> bool:
+def _drain(operations: Operations, workers: list[_Worker], timeout: float) -> bool:
     deadline = Deadline.after(timeout)
     finished = operations.drain(timeout)
     for worker in reversed(workers):

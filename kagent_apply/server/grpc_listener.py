@@ -38,18 +38,13 @@ The client's timer expires slightly before the server's.
 """
 
 _UNIMPLEMENTED: Final = {
-    "kagent.api.v1alpha1.CheckpointService": RpcFailure(
-        "UNIMPLEMENTED",
-        Reason.CHECKPOINTS_NOT_SERVED,
-        "checkpoints and forks are not supported",
-        "create a new AgentInstance instead",
-    ),
-    "kagent.api.v1alpha1.AgentInstanceService": RpcFailure(
+    f"kagent.api.v1alpha1.{service}": RpcFailure(
         "UNIMPLEMENTED",
         Reason.CALL_NOT_SERVED,
-        "this AgentInstanceService method is not supported",
+        f"this {service} method is not supported",
         "use a client for kagent's API of August 2026",
-    ),
+    )
+    for service in ("AgentInstanceService", "CheckpointService")
 }
 """For each kagent service, the error that explains an unsupported method better than "Method not found"."""
 

@@ -23,8 +23,9 @@ from kagent_apply.api.v1alpha1.agent_instances_pb2 import (
 )
 from kagent_apply.api.v1alpha1.common_pb2 import PageResponse, ResourceReference
 from kagent_apply.auth.model import Verb
+from kagent_apply.model.checkpoint import Checkpoint
 from kagent_apply.model.errors import FieldViolation
-from kagent_apply.model.instance import Instance, InstanceName, Share, State, new_share_token
+from kagent_apply.model.instance import Instance, InstanceName, Operation, Share, State, new_share_token
 from kagent_apply.model.requests import (
     encode_page_token,
     parse_create,
@@ -42,7 +43,7 @@ _UNSUPPORTED_FILTERS: Final = {5: "agent_template", 6: "harness"}
 
 _FILTER_HINT: Final = "omit the filter, and filter the results in your client"
 
-Item = TypeVar("Item", Instance, Share)
+Item = TypeVar("Item", Instance, Share, Checkpoint)
 
 _ADDRESSABLE_STATES: Final = frozenset({State.READY, State.SUSPENDED})
 """The instance states in which API responses include the agent's A2A address (`a2a_authority`)."""
@@ -230,6 +231,7 @@ def instance_message(instance: Instance) -> AgentInstance:
     As in kagent, `prepared_revision` is left empty if the instance was deleted.
     """
     agent, status = instance.agent, instance.status
+    operation = None if status.operation is Operation.CHECKPOINT else status.operation
     message = AgentInstance(
         id=instance.id,
         namespace=agent.namespace,
@@ -239,7 +241,7 @@ def instance_message(instance: Instance) -> AgentInstance:
         prepared_revision="" if status.state is State.DELETED else instance.revision,
         a2a_authority=instance.authority if status.state in _ADDRESSABLE_STATES else "",
         state=f"AGENT_INSTANCE_STATE_{status.state.name}",
-        operation=f"AGENT_INSTANCE_OPERATION_{status.operation.name if status.operation else _NO_OPERATION}",
+        operation=f"AGENT_INSTANCE_OPERATION_{operation.name if operation else _NO_OPERATION}",
         created_at=_to_timestamp(instance.created_at),
         updated_at=_to_timestamp(instance.updated_at),
         labels=dict(instance.labels),

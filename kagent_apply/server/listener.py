@@ -7,13 +7,14 @@ from dataclasses import dataclass
 from typing import Final
 
 from kagent_apply.api.gitops.v1alpha1 import revisions_pb2
-from kagent_apply.api.v1alpha1 import agent_instances_pb2
+from kagent_apply.api.v1alpha1 import agent_instances_pb2, checkpoints_pb2
 from kagent_apply.errors import ConfigError
 from kagent_apply.loop import run_on_loop
 from kagent_apply.server.a2a import A2A, A2AHandlers
 from kagent_apply.server.a2a_access import ConversationAccess
 from kagent_apply.server.a2a_http import A2AHttpApp
 from kagent_apply.server.cards import PublicEndpoint
+from kagent_apply.server.checkpoints import CheckpointHandlers
 from kagent_apply.server.dispatch import Dispatcher, ServerLimits
 from kagent_apply.server.grpc_listener import GrpcListener
 from kagent_apply.server.http_listener import HttpListener
@@ -24,6 +25,7 @@ from kagent_apply.server.tls import ServerTls
 from kagent_apply.settings.model import Settings
 
 INSTANCES: Final = agent_instances_pb2.DESCRIPTOR.services_by_name["AgentInstanceService"]
+CHECKPOINTS: Final = checkpoints_pb2.DESCRIPTOR.services_by_name["CheckpointService"]
 REVISIONS: Final = revisions_pb2.DESCRIPTOR.services_by_name["RevisionService"]
 
 _HTTP_FLUSH_SECONDS: Final = 0.5
@@ -86,6 +88,7 @@ async def _build_server(dependencies: Dependencies, settings: Settings, limits: 
     endpoint = PublicEndpoint(settings, grpc.port, http.url)
     a2a = A2AHandlers(dependencies.conversations, access, endpoint).methods()
     grpc.add_service(INSTANCES, InstanceHandlers(dependencies, access.on_revoked).methods())
+    grpc.add_service(CHECKPOINTS, CheckpointHandlers(dependencies.checkpoints).methods())
     grpc.add_service(REVISIONS, RevisionHandlers(dependencies).methods())
     grpc.add_service(A2A, a2a)
     app = A2AHttpApp(dependencies, dispatcher, a2a, loopback_only=not settings.authenticated)

@@ -25,6 +25,7 @@ from kagent_apply.gateway.conversations import Conversations
 from kagent_apply.model.errors import FieldViolation
 from kagent_apply.model.instance import Instance, InstanceName, RandomBytes
 from kagent_apply.model.requests import CreateRequest
+from kagent_apply.operations.checkpoints import Checkpoints
 from kagent_apply.revisions.status import Revisions
 from kagent_apply.server.errors import (
     deadline_exceeded,
@@ -121,6 +122,7 @@ class Dependencies:
     authorizer: Authorizer
     observe: Observe
     conversations: Conversations
+    checkpoints: Checkpoints
     admit: Admit = _admit_all
     measure: Callable[[str | None, str, Headers], AbstractContextManager[RpcOutcome]] = _measure_nothing
     now: Callable[[], datetime] = _now

@@ -221,6 +221,7 @@ class Settings(BaseModel):
         None, "NUMBER", "Maximum requests per second per caller. The burst size is ten times this value."
     )
     max_rpcs_per_caller: Count | None = _setting(None, "NUMBER", "Maximum concurrent requests per caller.")
+    max_checkpoints: Count = _setting(100, "NUMBER", "Maximum checkpoints per instance.")
     max_concurrent_rpcs: Count = _setting(1_000, "NUMBER", "Maximum concurrent requests in total.")
     max_streams: Count = _setting(
         4_000, "NUMBER", "Maximum requests that follow a task. Not counted in --max-concurrent-rpcs."

@@ -24,6 +24,10 @@ class StoreOpenError(StoreError):
         super().__init__(message, hint)
 
 
+class CheckpointGoneError(ApplyError):
+    """A fork cannot be created, because its checkpoint has been deleted."""
+
+
 @dataclass(frozen=True, slots=True)
 class LeaseRequest:
     """A request by the replica `holder` for a lease that lasts `seconds`."""
@@ -43,6 +47,9 @@ class Store(Protocol):
         """Insert a new instance and its revision. Return False if the `request_id` is already used.
 
         A `request_id` is unique per creator and namespace, even after the instance is deleted.
+
+        Raises:
+            CheckpointGoneError: The instance is a fork of a checkpoint that has been deleted.
         """
         ...
 
@@ -91,7 +98,7 @@ class Store(Protocol):
         ...
 
     def revision(self, agent: AgentName, revision: str) -> PreparedRevision | None:
-        """Look up a revision. Revisions are kept until their last instance is deleted."""
+        """Look up a revision. Revisions are kept until their last instance or checkpoint is deleted."""
         ...
 
     def skill(self, agent: AgentName, revision: str, digest: str) -> bytes | None:
@@ -99,7 +106,7 @@ class Store(Protocol):
         ...
 
     def actor_templates(self) -> Mapping[str, Sequence[str]]:
-        """Return the names of the ActorTemplates used by non-deleted instances, by namespace."""
+        """Return the names of the ActorTemplates that instances and checkpoints use, by namespace."""
         ...
 
     def add_share(self, share: Share) -> bool:

@@ -42,6 +42,7 @@ from kagent_apply.model.instance import (
 from kagent_apply.model.requests import Page, ShareName
 from kagent_apply.store.interface import LeaseRequest
 from kagent_apply.store.schema import (
+    CHECKPOINT,
     INSTANCE,
     LISTING,
     MUTABLE_COLUMNS,
@@ -205,11 +206,6 @@ def release_all_leases(connection: Connection) -> None:
     connection.execute(update(TASK).where(TASK.c.ended_at.is_(None)).values(holder=None, held_until=0))
 
 
-def delete_tasks(connection: Connection, instance: str) -> None:
-    """Delete the conversations of an instance."""
-    connection.execute(delete(TASK).where(TASK.c.instance == instance))
-
-
 def find_instance(connection: Connection, name: InstanceName) -> Instance | None:
     """Look up an instance by namespace and ID."""
     found = connection.execute(_BY_NAME, {"id": name.id, "namespace": name.namespace}).mappings().first()
@@ -360,7 +356,9 @@ _LOCK_REVISION_SHARED: Final = (
 )
 _LOCK_REVISION: Final = select(PREPARED_REVISION.c.key).where(_REVISION_BY_KEY).with_for_update()
 _DELETE_UNUSED_REVISION: Final = delete(PREPARED_REVISION).where(
-    _REVISION_BY_KEY, ~exists().where(INSTANCE.c.revision_key == bindparam("target_key"))
+    _REVISION_BY_KEY,
+    ~exists().where(INSTANCE.c.revision_key == bindparam("target_key")),
+    ~exists().where(CHECKPOINT.c.revision_key == bindparam("target_key")),
 )
 _INSERT_SKILL: Final = InsertIfAbsent(PREPARED_SKILL, *PREPARED_SKILL.primary_key)
 _SKILLS_OF_REVISION: Final = PREPARED_SKILL.c.revision_key == bindparam("target_key")
@@ -404,7 +402,7 @@ def find_skill(connection: Connection, agent: AgentName, revision: str, digest: 
 
 
 def delete_revision_if_unused(connection: Connection, agent: AgentName, revision: str) -> None:
-    """Delete a stored revision if no instance uses it.
+    """Delete a stored revision if no instance or checkpoint uses it.
 
     The revision's row is locked first, which waits for any transaction that is creating an instance of it.
     The DELETE is a separate statement, so that it sees such a new instance and keeps the revision.

@@ -54,6 +54,7 @@ from kagent_apply.model.instance import (
     PreparedMember,
     PreparedRevision,
     Share,
+    Snapshot,
     State,
 )
 from kagent_apply.store.interface import StoreError
@@ -159,7 +160,7 @@ PREPARED_REVISION: Final = Table(
     Column("target", PlainText, nullable=False),
     Column("labels", JSON_VALUE, nullable=False),
 )
-"""Revisions in use. A row is deleted together with the last instance that uses it."""
+"""Revisions in use. A row is deleted together with the last instance or checkpoint that uses it."""
 
 PREPARED_MEMBER: Final = Table(
     "prepared_member",
@@ -213,6 +214,7 @@ INSTANCE: Final = Table(
     Column("updated_at", UtcTime, nullable=False),
     Column("active_at", SECONDS),
     Column("suspending_until", SECONDS),
+    Column("forked_from", PlainText),
 )
 """All instances. A deleted instance keeps its row, with a null `revision_key`.
 
@@ -233,6 +235,12 @@ Index(
     INSTANCE.c.held_until,
     sqlite_where=text("operation IS NOT NULL"),
     postgresql_where=text("operation IS NOT NULL"),
+)
+Index(
+    "ix_instance_forked_from",
+    INSTANCE.c.forked_from,
+    sqlite_where=INSTANCE.c.forked_from.is_not(None),
+    postgresql_where=INSTANCE.c.forked_from.is_not(None),
 )
 
 LISTING: Final = Table(
@@ -281,7 +289,7 @@ TASK: Final = Table(
     Column("result", LargeBinary),
     sqlite_autoincrement=True,
 )
-"""The tasks of non-deleted instances. A task is open until `ended_at` and `result` are set."""
+"""The tasks of all conversations. A task is open until `ended_at` and `result` are set."""
 
 _OPEN: Final = text("ended_at IS NULL")
 Index("ix_task_instance", TASK.c.instance, TASK.c.path, TASK.c.key)
@@ -296,6 +304,32 @@ TASK_EVENT: Final = Table(
     Column("data", LargeBinary, nullable=False),
 )
 """Serialized A2A events, numbered from 1 without gaps in each task."""
+
+CHECKPOINT: Final = Table(
+    "checkpoint",
+    METADATA,
+    Column("id", PlainText, primary_key=True),
+    Column("instance", ForeignKey("instance.id"), nullable=False, index=True),
+    Column("listing_key", DIGEST, nullable=False, index=True),
+    Column("request_key", DIGEST, unique=True),
+    Column("revision_key", ForeignKey("prepared_revision.key"), index=True),
+    Column("state", PlainText, nullable=False, index=True),
+    Column("snapshots", JSON_VALUE, nullable=False),
+    Column("head_task_id", PlainText, nullable=False),
+    Column("history_sequence", COUNT, nullable=False),
+    Column("created_at", UtcTime, nullable=False),
+    Column("failed_at", SECONDS),
+)
+"""All checkpoints. A deleted one keeps its row, with a null `revision_key` once its snapshots are gone."""
+
+HISTORY_REFERENCE: Final = Table(
+    "history_reference",
+    METADATA,
+    Column("owner", PlainText, primary_key=True),
+    Column("instance", PlainText, primary_key=True, index=True),
+    Column("last_task", COUNT, nullable=False),
+)
+"""Inherited history: the checkpoint or fork `owner` has the tasks of `instance` up to the key `last_task`."""
 
 
 def message_key(instance: str, path: str, parent: str, message_id: str) -> bytes:
@@ -361,6 +395,7 @@ def immutable_values(instance: Instance) -> Values:
         "revision": instance.revision,
         "labels": dict(instance.labels),
         "created_at": instance.created_at,
+        "forked_from": instance.forked_from or None,
     }
 
 
@@ -400,6 +435,7 @@ def read_instance(row: RowMapping) -> Instance:
         updated_at=row["updated_at"],
         lease=None if row["holder"] is None else Lease(row["holder"], bool(row["expired"])),
         version=row["version"],
+        forked_from=row["forked_from"] or "",
     )
 
 
@@ -482,11 +518,13 @@ def _member_value(member: Member) -> Values:
         "actor_template": member.actor_template,
         "uid": member.uid,
         "progress": member.progress.value,
+        **({"source": dataclasses.asdict(member.source)} if member.source else {}),
     }
 
 
 def _read_member(value: Mapping[str, Any]) -> Member:
-    return Member(**{**value, "progress": MemberProgress(value["progress"])})
+    source = Snapshot(**value["source"]) if "source" in value else None
+    return Member(**{**value, "progress": MemberProgress(value["progress"]), "source": source})
 
 
 def _read_prepared_member(row: RowMapping) -> PreparedMember:

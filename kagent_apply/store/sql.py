@@ -10,9 +10,17 @@ from typing import Final
 
 from sqlalchemy import Connection, select
 
-from kagent_apply.model.instance import AgentName, Instance, InstanceName, PreparedRevision, Share, State
+from kagent_apply.model.instance import (
+    AgentName,
+    Instance,
+    InstanceName,
+    Operation,
+    PreparedRevision,
+    Share,
+    State,
+)
 from kagent_apply.model.requests import Page, ShareName
-from kagent_apply.store import queries
+from kagent_apply.store import checkpoints, history, queries
 from kagent_apply.store.database import Database
 from kagent_apply.store.interface import LeaseRequest, StoreOpenError
 
@@ -66,13 +74,18 @@ class SqlStore:
     ) -> Instance | None:
         """Update an instance, or return None if it was modified since `before` was read.
 
-        If the new state is DELETED, also remove the instance's shares and tasks, and its revision unless
-        another instance uses that revision.
+        If the new state is DELETED, also remove the instance's shares, and its tasks and revision unless
+        another instance or a checkpoint uses them. If the update ends a CHECKPOINT operation, also publish or
+        discard the checkpoint.
         """
         _check_replacement(before, after)
         if after.status.state is State.DELETED:
             return self.database.write(
                 partial(_delete, before=before, after=after, lease_request=lease_request)
+            )
+        if before.status.operation is Operation.CHECKPOINT is not after.status.operation:
+            return self.database.write(
+                partial(_end_checkpoint, before=before, after=after, lease_request=lease_request)
             )
         statement = partial(queries.replace_instance, before=before, after=after, lease_request=lease_request)
         return self.database.write_one(statement)
@@ -155,6 +168,8 @@ def _reserve(
 ) -> bool:
     if not queries.insert_instance(connection, instance, lease_request):
         return False
+    if instance.forked_from:
+        checkpoints.attach_fork(connection, instance)
     queries.index_instance(connection, instance)
     queries.ensure_revision(connection, revision)
     queries.ensure_skills(connection, revision)
@@ -168,8 +183,17 @@ def _delete(
     if stored is not None:
         queries.unindex_instance(connection, stored)
         queries.delete_shares(connection, stored.id)
-        queries.delete_tasks(connection, stored.id)
+        history.release(connection, stored.id)
         queries.delete_revision_if_unused(connection, stored.agent, stored.revision)
+    return stored
+
+
+def _end_checkpoint(
+    connection: Connection, before: Instance, after: Instance, lease_request: LeaseRequest | None
+) -> Instance | None:
+    stored = queries.replace_instance(connection, before, after, lease_request)
+    if stored is not None:
+        checkpoints.publish_or_discard(connection, stored.id)
     return stored
 
 
@@ -183,5 +207,5 @@ def _check_replacement(before: Instance, after: Instance) -> None:
 def _immutable_fields(instance: Instance) -> tuple[object, ...]:
     return (
         *(instance.id, instance.agent, instance.creator, instance.request_id),
-        *(instance.revision, instance.labels, instance.created_at),
+        *(instance.revision, instance.labels, instance.created_at, instance.forked_from),
     )

@@ -25,6 +25,7 @@ from sqlalchemy import (
 
 from kagent_apply.model.instance import Instance, LifecycleStatus, State, admits_messages
 from kagent_apply.store.database import Database
+from kagent_apply.store.history import IN_HISTORY
 from kagent_apply.store.interface import LeaseRequest
 from kagent_apply.store.queries import SELECT_INSTANCE
 from kagent_apply.store.schema import INSTANCE, SECONDS, TASK, TASK_EVENT, Now, message_key, read_instance
@@ -120,7 +121,9 @@ _SUSPENDING: Final = func.coalesce(INSTANCE.c.suspending_until, 0) > Now()
 _SELECT: Final = select(
     *TASK.c["key", "id", "path"], TASK.c.token_digest.is_not(None), *TASK.c["stop", "lost", "result"]
 )
-_FIND: Final = _SELECT.where(_OF_MEMBER, TASK.c.id == bindparam("task_id"))
+_FIND: Final = _SELECT.where(
+    IN_HISTORY, TASK.c.path == bindparam("member"), TASK.c.id == bindparam("task_id")
+)
 _FIND_MESSAGE: Final = _SELECT.add_columns(TASK.c.message_digest).where(
     TASK.c.message_key == bindparam("message_key")
 )
@@ -185,7 +188,7 @@ class TaskStore:
         return self.database.write(lambda connection: _admit(connection, new, lease))
 
     def find(self, instance_id: str, path: str, task_id: str) -> StoredTask | None:
-        """Look up a task in a member's conversation."""
+        """Look up a task in a member's conversation, including the tasks that a fork inherited."""
         rows = self._read(_FIND, instance_id=instance_id, member=path, task_id=task_id)
         return StoredTask(*rows[0]) if rows else None
 
@@ -198,14 +201,22 @@ class TaskStore:
         return self._find_open(TASK.c.token_digest == digest)
 
     def page(
-        self, instance_id: str, path: str, limit: int, *, before: str = "", matching: Status | None = None
+        self,
+        instance_id: str,
+        path: str,
+        limit: int,
+        *,
+        before: str = "",
+        matching: Status | None = None,
+        inherited: bool = False,
     ) -> tuple[list[StoredTask], int]:
         """Return one page of tasks, newest first, and the total number of matching tasks.
 
         `before` is the ID of the last task on the previous page.
         `matching` gives the required state (0 for any) and the earliest status time.
+        `inherited` includes the tasks that a fork got from its checkpoint.
         """
-        filters = [TASK.c.instance == instance_id, TASK.c.path == path]
+        filters = [IN_HISTORY if inherited else _OF_INSTANCE, TASK.c.path == path]
         if matching is not None:
             filters.append(TASK.c.status_micros >= matching.status_micros)
             if matching.state:
@@ -214,8 +225,8 @@ class TaskStore:
         if before:
             position = select(TASK.c.key).where(TASK.c.id == before).correlate(None)
             query = query.where(TASK.c.key < position.scalar_subquery())
-        tasks = [StoredTask(*row) for row in self._read(query)]
-        return tasks, self._read(select(func.count()).where(*filters))[0][0]
+        tasks = [StoredTask(*row) for row in self._read(query, instance_id=instance_id)]
+        return tasks, self._read(select(func.count()).where(*filters), instance_id=instance_id)[0][0]
 
     def events(self, key: int, after: int = 0, limit: int = 2**31 - 1) -> list[bytes]:
         """Return a task's events in order, starting with number `after + 1`."""

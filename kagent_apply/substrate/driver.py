@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import TYPE_CHECKING, Protocol, runtime_checkable
 
-from kagent_apply.model.instance import PreparedMember, PreparedRevision
+from kagent_apply.model.instance import PreparedMember, PreparedRevision, Snapshot
 
 if TYPE_CHECKING:
     from kagent_apply.substrate.transport import ClientTLS
@@ -133,4 +133,28 @@ class ActorWaker(Protocol):
 
     def wake(self, actor: Actor, member: PreparedMember, timeout: float) -> tuple[Route, bool]:
         """Start a suspended or crashed actor. Return its route and whether it lost state in a crash."""
+        ...
+
+
+@runtime_checkable
+class SnapshotDriver(Protocol):
+    """A driver that can copy an actor's state and start other actors from the copy. Checkpoints need this.
+
+    The methods follow the same rules as those of `ActorDriver`.
+    """
+
+    def save_snapshot(self, actor: Actor, name: str, timeout: float) -> Snapshot:
+        """Copy a suspended actor's state, and return once the copy is durable. It outlives the actor."""
+        ...
+
+    def restore(self, name: ActorName, member: PreparedMember, source: Snapshot, timeout: float) -> Actor:
+        """Create a suspended actor from a snapshot, or return the existing actor with that name.
+
+        Raises:
+            SnapshotUnusableError: The snapshot is missing, was replaced or is damaged.
+        """
+        ...
+
+    def delete_snapshot(self, atespace: str, snapshot: Snapshot, timeout: float) -> None:
+        """Delete a snapshot, unless it is already gone or was replaced by another with the same name."""
         ...
