@@ -15,6 +15,7 @@ from google.rpc import error_details_pb2, status_pb2
 
 from kagent_apply.api.gitops.v1alpha1 import revisions_pb2
 from kagent_apply.api.v1alpha1 import agent_instances_pb2 as api
+from kagent_apply.api.v1alpha1 import checkpoints_pb2
 from kagent_apply.errors import ConfigError, RequestError, ServerUnreachableError, describe_os_error
 from kagent_apply.settings.loopback import is_loopback_address
 from kagent_render.diagnostics.text import printable
@@ -30,12 +31,6 @@ _MAX_RESPONSE_BYTES: Final = 64 << 20
 _PAGE_SIZE: Final = 100
 _TRUNCATED: Final = "truncated"
 """A dummy `next_page_token` that shows that `limit` cut off a list merged from several namespaces."""
-
-_SERVICES: Final = {
-    "kagent.api.v1alpha1": "AgentInstanceService",
-    "kagent.gitops.v1alpha1": "RevisionService",
-    "lf.a2a.v1": "A2AService",
-}
 
 _RETRYABLE_CODES: Final = frozenset({"UNAVAILABLE", "CANCELLED"})
 """The gRPC statuses worth retrying. A server that is shutting down answers new requests with CANCELLED."""
@@ -152,18 +147,7 @@ class Client:
             agent_template=template,
             request_id=str(uuid.uuid4()) if request_id is None else request_id,
         )
-        deadline, backoff = Deadline.after(self._timeout), Backoff(0.25, 5.0, jitter=(1, 1))
-        while True:
-            try:
-                timeout = max(0.001, deadline.remaining())
-                return self._call(request, api.CreateAgentInstanceResponse, timeout).agent_instance
-            except RequestError as error:
-                delay = backoff.next_delay()
-                if not error.retryable or delay >= deadline.remaining():
-                    raise
-                if on_retry:
-                    on_retry(error)
-            time.sleep(delay)
+        return self._call_with_retries(request, api.CreateAgentInstanceResponse, on_retry).agent_instance
 
     def get(self, namespace: str, instance_id: str) -> api.AgentInstance:
         """Return one of the caller's instances."""
@@ -198,20 +182,13 @@ class Client:
         If `labels` is given, an instance must have all of them. Without `namespace`, the list covers every
         namespace that the caller may list.
         """
-        merged = api.ListAgentInstancesResponse()
-        for name in [namespace] if namespace else self.list_namespaces():
-            request = api.ListAgentInstancesRequest(
-                namespace=name, match_labels=labels, all_creators=all_creators
-            )
-            merged.MergeFrom(self._list(request, api.ListAgentInstancesResponse, "agent_instances", limit))
-            if 0 < limit < len(merged.agent_instances):
-                del merged.agent_instances[limit:]
-                merged.page.next_page_token = _TRUNCATED
-                break
-        return merged
+        request = api.ListAgentInstancesRequest(
+            namespace=namespace, match_labels=labels, all_creators=all_creators
+        )
+        return self._list_namespaced(request, api.ListAgentInstancesResponse, "agent_instances", limit)
 
     def list_namespaces(self) -> list[str]:
-        """Return the namespaces that have instances and that the caller may list."""
+        """Return the namespaces that have instances or checkpoints and that the caller may list."""
         request = revisions_pb2.ListNamespacesRequest()
         return list(self._call(request, revisions_pb2.ListNamespacesResponse).namespaces)
 
@@ -303,6 +280,65 @@ class Client:
             if not page.next_page_token or 0 < limit <= len(merged.tasks):
                 return merged
 
+    def create_checkpoint(
+        self,
+        namespace: str,
+        instance_id: str,
+        *,
+        request_id: str | None = None,
+        on_retry: Callable[[RequestError], None] | None = None,
+    ) -> checkpoints_pb2.Checkpoint:
+        """Save an instance's conversation and the state of all its agents. No task may be running.
+
+        `request_id` and `on_retry` work as in `create`.
+        """
+        request = checkpoints_pb2.CreateCheckpointRequest(
+            namespace=namespace,
+            agent_instance_id=instance_id,
+            request_id=str(uuid.uuid4()) if request_id is None else request_id,
+        )
+        return self._call_with_retries(request, checkpoints_pb2.CreateCheckpointResponse, on_retry).checkpoint
+
+    def get_checkpoint(self, namespace: str, checkpoint_id: str) -> checkpoints_pb2.Checkpoint:
+        """Return one of the caller's checkpoints."""
+        request = checkpoints_pb2.GetCheckpointRequest(namespace=namespace, checkpoint_id=checkpoint_id)
+        return self._call(request, checkpoints_pb2.GetCheckpointResponse).checkpoint
+
+    def list_checkpoints(
+        self, namespace: str = "", instance_id: str = "", *, limit: int = 0
+    ) -> checkpoints_pb2.ListCheckpointsResponse:
+        """List the caller's checkpoints in all namespaces, in one, or of one instance in that namespace."""
+        request = checkpoints_pb2.ListCheckpointsRequest(namespace=namespace, agent_instance_id=instance_id)
+        return self._list_namespaced(request, checkpoints_pb2.ListCheckpointsResponse, "checkpoints", limit)
+
+    def delete_checkpoint(
+        self, namespace: str, checkpoint_id: str
+    ) -> checkpoints_pb2.DeleteCheckpointResponse:
+        """Delete a checkpoint. Instances that were forked from it keep working."""
+        request = checkpoints_pb2.DeleteCheckpointRequest(namespace=namespace, checkpoint_id=checkpoint_id)
+        return self._call(request, checkpoints_pb2.DeleteCheckpointResponse)
+
+    def fork(
+        self,
+        namespace: str,
+        checkpoint_id: str,
+        *,
+        request_id: str | None = None,
+        on_retry: Callable[[RequestError], None] | None = None,
+    ) -> api.AgentInstance:
+        """Create an instance from a checkpoint and wait until it is ready.
+
+        `request_id` and `on_retry` work as in `create`.
+        """
+        request = checkpoints_pb2.ForkAgentInstanceRequest(
+            namespace=namespace,
+            checkpoint_id=checkpoint_id,
+            request_id=str(uuid.uuid4()) if request_id is None else request_id,
+        )
+        return self._call_with_retries(
+            request, checkpoints_pb2.ForkAgentInstanceResponse, on_retry
+        ).agent_instance
+
     def create_share(
         self, namespace: str, instance_id: str, *, writable: bool = False
     ) -> api.CreateAgentInstanceShareResponse:
@@ -338,9 +374,24 @@ class Client:
         return self._list(request, revisions_pb2.ListRevisionsResponse, "pairs", limit)
 
     def list_templates_in_use(self, namespace: str) -> list[str]:
-        """Return the names of the ActorTemplates that a namespace's instances use, whoever created them."""
+        """Return the names of the ActorTemplates that anyone's instances and checkpoints use."""
         request = revisions_pb2.ListActorTemplatesInUseRequest(namespace=namespace)
         return list(self._call(request, revisions_pb2.ListActorTemplatesInUseResponse).actor_templates)
+
+    def _list_namespaced(
+        self, request: Any, response_type: type[ResponseT], field: str, limit: int
+    ) -> ResponseT:
+        """Call `_list` for the request's namespace, or for every namespace if the request has none."""
+        response = response_type()
+        merged: Any = response
+        for namespace in [request.namespace] if request.namespace else self.list_namespaces():
+            request.namespace, request.page.page_token = namespace, ""
+            merged.MergeFrom(self._list(request, response_type, field, limit))
+            if 0 < limit < len(items := getattr(merged, field)):
+                del items[limit:]
+                merged.page.next_page_token = _TRUNCATED
+                break
+        return response
 
     def _list(self, request: Any, response_type: type[ResponseT], field: str, limit: int) -> ResponseT:
         """Call a list RPC page by page and return one merged response.
@@ -362,12 +413,33 @@ class Client:
             items.extend(getattr(following, field))
         return response
 
+    def _call_with_retries(
+        self,
+        request: Message,
+        response_type: type[ResponseT],
+        on_retry: Callable[[RequestError], None] | None,
+    ) -> ResponseT:
+        """Send an idempotent request, and repeat it after temporary failures until the timeout."""
+        deadline, backoff = Deadline.after(self._timeout), Backoff(0.25, 5.0, jitter=(1, 1))
+        while True:
+            try:
+                timeout = max(0.001, deadline.remaining())
+                return self._call(request, response_type, timeout)
+            except RequestError as error:
+                delay = backoff.next_delay()
+                if not error.retryable or delay >= deadline.remaining():
+                    raise
+                if on_retry:
+                    on_retry(error)
+            time.sleep(delay)
+
     def _call(
         self, request: Message, response_type: type[ResponseT], timeout: float | None = None
     ) -> ResponseT:
-        package, name = request.DESCRIPTOR.file.package, request.DESCRIPTOR.name.removesuffix("Request")
+        (service,) = request.DESCRIPTOR.file.services_by_name.values()
+        name = request.DESCRIPTOR.name.removesuffix("Request")
         method = self._channel.unary_unary(
-            f"/{package}.{_SERVICES[package]}/{name}",
+            f"/{service.full_name}/{name}",
             request_serializer=type(request).SerializeToString,
             response_deserializer=response_type.FromString,
         )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import uuid
+from collections.abc import Callable
 from datetime import UTC, datetime
 from functools import partial
 
@@ -22,13 +23,38 @@ from kagent_apply.cli.options import (
 from kagent_apply.cli.output import format_instance, format_instances, format_share, format_shares
 from kagent_apply.errors import RequestError
 
+request_id_option = click.option(
+    "--request-id", metavar="ID", help="Idempotency key. By default, one is generated and printed."
+)
+
+
+def ensure_request_id(request_id: str | None) -> str:
+    """Return `request_id`, or generate one and print it so that the user can repeat the request safely."""
+    if request_id is None:
+        request_id = str(uuid.uuid4())
+        click.echo(f"request id: {request_id}", err=True)
+    return request_id
+
+
+def retry_reporter() -> Callable[[RequestError], None]:
+    """Return a callback that prints why a request is being retried, each time the cause changes."""
+    last_message = ""
+
+    def report_retry(error: RequestError) -> None:
+        nonlocal last_message
+        if error.message != last_message:
+            click.echo(f"{error.message}; retrying", err=True)
+        last_message = error.message
+
+    return report_retry
+
 
 @click.command()
 @click.argument("agent", default="")
 @namespace_option
 @click.option("--harness", default="", metavar="NAME", help="Name of the Harness. Use with --template.")
 @click.option("--template", default="", metavar="NAME", help="Name of the AgentTemplate, instead of AGENT.")
-@click.option("--request-id", metavar="ID", help="Idempotency key. By default, one is generated and printed.")
+@request_id_option
 @client_options
 def create(
     options: ClientOptions, agent: str, namespace: str, harness: str, template: str, request_id: str | None
@@ -45,25 +71,18 @@ def create(
     source = click.get_current_context().get_parameter_source("namespace")
     if source is ParameterSource.COMMANDLINE and agent.count("/") == 2 and agent.split("/")[0] != namespace:
         raise click.UsageError(f"`{agent}` is not in the namespace `{namespace}`")
-    last_message = ""
-
-    def report_retry(error: RequestError) -> None:
-        nonlocal last_message
-        if error.message != last_message:
-            click.echo(f"{error.message}; retrying", err=True)
-        last_message = error.message
-
     with options.connect() as client:
         if not (namespace and harness):
             name = f"{harness}/{template}" if harness else agent or template
             namespace, harness, template = resolve_agent(client, namespace, name)
-        if request_id is None:
-            request_id = str(uuid.uuid4())
-            click.echo(f"request id: {request_id}", err=True)
         instance = client.create(
-            namespace, harness=harness, template=template, request_id=request_id, on_retry=report_retry
+            namespace,
+            harness=harness,
+            template=template,
+            request_id=ensure_request_id(request_id),
+            on_retry=retry_reporter(),
         )
-    _print_instance(options, instance)
+    print_instance(options, instance)
 
 
 @click.command(epilog=INSTANCE_HELP)
@@ -73,7 +92,7 @@ def create(
 def get(options: ClientOptions, namespace: str, instance_id: str) -> None:
     """Show an instance."""
     with options.connect() as client:
-        _print_instance(options, client.get(*resolve_instance(client, namespace, instance_id)))
+        print_instance(options, client.get(*resolve_instance(client, namespace, instance_id)))
 
 
 @click.command(epilog=INSTANCE_HELP)
@@ -83,7 +102,7 @@ def get(options: ClientOptions, namespace: str, instance_id: str) -> None:
 def suspend(options: ClientOptions, namespace: str, instance_id: str) -> None:
     """Suspend an instance and wait until it has stopped."""
     with options.connect() as client:
-        _print_instance(options, client.suspend(*resolve_instance(client, namespace, instance_id)))
+        print_instance(options, client.suspend(*resolve_instance(client, namespace, instance_id)))
 
 
 @click.command(epilog=INSTANCE_HELP)
@@ -93,7 +112,7 @@ def suspend(options: ClientOptions, namespace: str, instance_id: str) -> None:
 def resume(options: ClientOptions, namespace: str, instance_id: str) -> None:
     """Resume an instance and wait until it is ready."""
     with options.connect() as client:
-        _print_instance(options, client.resume(*resolve_instance(client, namespace, instance_id)))
+        print_instance(options, client.resume(*resolve_instance(client, namespace, instance_id)))
 
 
 @click.command(epilog=INSTANCE_HELP)
@@ -101,12 +120,13 @@ def resume(options: ClientOptions, namespace: str, instance_id: str) -> None:
 @namespace_option
 @client_options
 def delete(options: ClientOptions, namespace: str, instance_id: str) -> None:
-    """Delete an instance and all its actors."""
+    """Delete an instance and all its actors. Its checkpoints and their forks remain."""
     with options.connect() as client:
-        _print_instance(options, client.delete(*resolve_instance(client, namespace, instance_id)))
+        print_instance(options, client.delete(*resolve_instance(client, namespace, instance_id)))
 
 
-def _print_instance(options: ClientOptions, instance: AgentInstance) -> None:
+def print_instance(options: ClientOptions, instance: AgentInstance) -> None:
+    """Print an instance in the selected output format."""
     # All responses that contain a single instance have the same JSON form.
     response = GetAgentInstanceResponse(agent_instance=instance)
     options.print_response(response, partial(format_instance, instance, datetime.now(UTC)))

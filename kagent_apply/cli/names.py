@@ -1,4 +1,4 @@
-"""Resolve the short forms of agent names, instance IDs and namespaces."""
+"""Resolve the short forms of agent names, instance IDs, checkpoint IDs and namespaces."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def resolve_instance(client: Client, namespace: str, name: str) -> tuple[str, st
     `name` is an ID, a shortened ID or an agent name, and must match exactly one of the caller's instances. A
     full ID with a namespace is not looked up, so it also works for callers who may not list instances.
     """
-    if namespace and [len(group) for group in name.split("-")] == _UUID_GROUPS:
+    if namespace and _is_full_id(name):
         return namespace, name
     matches = [
         instance
@@ -70,6 +70,46 @@ def resolve_instance(client: Client, namespace: str, name: str) -> tuple[str, st
     return matches[0].namespace, matches[0].id
 
 
+def resolve_saved_instance(client: Client, namespace: str, name: str) -> tuple[str, str]:
+    """Do the same as `resolve_instance`, but also accept the ID of a deleted instance with checkpoints."""
+    try:
+        return resolve_instance(client, namespace, name)
+    except RequestError as error:
+        if error.reason != "INSTANCE_NOT_FOUND":
+            raise
+        saved = {
+            (it.namespace, it.agent_instance_id) for it in client.list_checkpoints(namespace).checkpoints
+        }
+        if found := _match_one(name, saved, "instances"):
+            return found
+        raise
+
+
+def resolve_checkpoint(client: Client, namespace: str, name: str) -> tuple[str, str]:
+    """Return the namespace and full ID of the caller's checkpoint whose full or shortened ID is `name`."""
+    if namespace and _is_full_id(name):
+        return namespace, name
+    checkpoints = {(it.namespace, it.id) for it in client.list_checkpoints(namespace).checkpoints}
+    if found := _match_one(name, checkpoints, "checkpoints"):
+        return found
+    raise RequestError(
+        f"none of your checkpoints matches `{printable(name)}` (NOT_FOUND)",
+        f"run `kagent-apply checkpoint list`, and use at least {_MIN_SHORT_ID} characters of an ID",
+        code="NOT_FOUND",
+        reason="CHECKPOINT_NOT_FOUND",
+    )
+
+
+def _match_one(name: str, candidates: set[tuple[str, str]], plural: str) -> tuple[str, str] | None:
+    """Return the `(namespace, ID)` whose ID matches `name`, if any. Raise `ConfigError` if several do."""
+    matches = sorted((namespace, full) for namespace, full in candidates if matches_id(name, full))
+    if len(matches) > 1:
+        raise ConfigError(
+            f"`{name}` matches {len(matches)} {plural}", _format_choices([full for _, full in matches])
+        )
+    return matches[0] if matches else None
+
+
 def resolve_namespace(client: Client, namespace: str) -> str:
     """Return `namespace` if it is set, or else the only namespace with instances that the caller may list.
 
@@ -87,6 +127,10 @@ def matches_id(short: str, full: str) -> bool:
     Suffixes are accepted because IDs start with a timestamp, so many IDs share a prefix.
     """
     return len(short) >= _MIN_SHORT_ID and (full.startswith(short.lower()) or full.endswith(short.lower()))
+
+
+def _is_full_id(name: str) -> bool:
+    return [len(group) for group in name.split("-")] == _UUID_GROUPS
 
 
 def _agent_name(instance: AgentInstance) -> str:

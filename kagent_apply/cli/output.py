@@ -20,6 +20,7 @@ from rich.style import Style
 
 from kagent_apply.api.gitops.v1alpha1 import revisions_pb2
 from kagent_apply.api.v1alpha1 import agent_instances_pb2 as api
+from kagent_apply.api.v1alpha1.checkpoints_pb2 import Checkpoint
 from kagent_render.diagnostics.text import printable
 
 if TYPE_CHECKING:
@@ -119,6 +120,36 @@ def format_task_state(task: Task) -> str:
 def _excerpt(text: str, width: int) -> str:
     line = " ".join(text.split())
     return line if cell_len(line) <= width else set_cell_size(line, width - 1) + "…"
+
+
+def format_checkpoints(checkpoints: Sequence[Checkpoint], now: datetime, screen: Screen) -> str:
+    """Format a table of checkpoints. On a terminal, the IDs of instances and tasks are shortened."""
+    start = -8 if screen.width else 0
+    rows = [
+        [
+            Cell(checkpoint.id),
+            Cell(checkpoint.namespace),
+            Cell(checkpoint.agent_instance_id[start:]),
+            Cell(checkpoint.head_task_id[start:] or "none", "dim"),
+            Cell(format_age(_to_datetime(checkpoint.created_at), now)),
+        ]
+        for checkpoint in checkpoints
+    ]
+    return format_table(["ID", "NAMESPACE", "INSTANCE", "LAST-TASK", "AGE"], rows, screen, ("LAST-TASK",))
+
+
+def format_checkpoint(checkpoint: Checkpoint, now: datetime, screen: Screen) -> str:
+    """Format the details of one checkpoint."""
+    return _format_fields(
+        [
+            ("id", Cell(checkpoint.id)),
+            ("namespace", Cell(checkpoint.namespace)),
+            ("instance", Cell(checkpoint.agent_instance_id)),
+            ("last task", Cell(checkpoint.head_task_id or "none")),
+            ("created", Cell(format_time(_to_datetime(checkpoint.created_at), now))),
+        ],
+        screen,
+    )
 
 
 def format_shares(shares: Sequence[api.AgentInstanceShare], now: datetime, screen: Screen) -> str:

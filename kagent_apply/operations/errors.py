@@ -104,7 +104,7 @@ def checkpoints_unsupported_error(target: str) -> OperationError:
 
 
 def different_source_error() -> OperationError:
-    """Build the error for a `request_id` that is reused for another checkpoint, or for both fork and create."""
+    """Build the error for a `request_id` whose instance was not created from the requested source."""
     message = "`request_id` was already used to create or fork a different instance"
     return OperationError(
         StatusCode.ALREADY_EXISTS, Reason.REQUEST_ID_USED, message, "use a new `request_id`"

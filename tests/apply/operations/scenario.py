@@ -39,6 +39,9 @@ BEFORE: dict[Operation, list[Operation]] = {
     Operation.RESUME: [Operation.CREATE, Operation.SUSPEND],
     Operation.DELETE: [Operation.CREATE],
 }
+OPERATIONS = list(BEFORE)
+"""The operations that change an instance's state. CHECKPOINT is tested in `tests/apply/checkpoints`."""
+
 ENDS = {
     Operation.CREATE: State.READY,
     Operation.SUSPEND: State.SUSPENDED,

@@ -25,7 +25,7 @@ from kagent_apply.operations.service import _result_or_raise
 from kagent_apply.revisions.status import NotServed
 from kagent_apply.store.interface import StoreError
 from tests.apply.operations.memory_driver import Fault
-from tests.apply.operations.scenario import CREATION, CREATOR, TIMEOUT, Scenario
+from tests.apply.operations.scenario import CREATION, CREATOR, OPERATIONS, TIMEOUT, Scenario
 
 Arrange = Callable[[], object]
 """Runs a scenario that raises OperationError."""
@@ -141,7 +141,7 @@ def with_a_bug() -> object:
 
 
 CLAIMED = LifecycleStatus(State.READY, Operation.SUSPEND, 2)
-CREATE, SUSPEND, RESUME, DELETE = Operation
+CREATE, SUSPEND, RESUME, DELETE = OPERATIONS
 CASES: list[tuple[Arrange, StatusCode, Reason | FailureReason]] = [
     (no_revision, StatusCode.FAILED_PRECONDITION, Reason.NO_REVISION_SERVES),
     (ref_not_read, StatusCode.UNAVAILABLE, Reason.REVISION_UNKNOWN),
@@ -189,9 +189,10 @@ RPC_REASONS = {
     Reason.VERSION_NOT_SUPPORTED,
     *(Reason.INVALID_REQUEST, Reason.MALFORMED_REQUEST, Reason.NOT_ALLOWED, Reason.LIMIT_EXCEEDED),
     *(Reason.UNAUTHENTICATED, Reason.AUTHENTICATION_UNAVAILABLE, Reason.SHARE_NOT_FOUND),
+    *(Reason.CHECKPOINT_NOT_FOUND, Reason.TOO_MANY_CHECKPOINTS, Reason.ACTOR_UNUSABLE),
     *(Reason.CHECKPOINTS_NOT_SERVED, Reason.CALL_NOT_SERVED),
 }
-"""Reasons returned before an operation begins. They are tested in `tests/apply/server`."""
+"""Reasons that are tested in `tests/apply/server` and `tests/apply/checkpoints`."""
 
 
 @pytest.mark.parametrize(

@@ -16,7 +16,7 @@ from kagent_apply.operations.events import OperationEvent, Phase, PhaseResult
 from kagent_apply.operations.service import Operations
 from kagent_apply.substrate.driver import ActorDriver, ActorState
 from tests.apply.operations.memory_driver import Fault
-from tests.apply.operations.scenario import ENDS, Scenario, run_inline
+from tests.apply.operations.scenario import ENDS, OPERATIONS, Scenario, run_inline
 
 ACTOR_FAULTS = {
     Fault.CRASHED: FailureReason.ACTOR_CRASHED,
@@ -61,7 +61,7 @@ def _calls(operation: Operation) -> list[str]:
 
 
 def _cases() -> Iterator[Case]:
-    for operation in Operation:
+    for operation in OPERATIONS:
         for index, call in enumerate(_calls(operation)):
             for fault in Fault:
                 if (fault is Fault.NOT_READY) <= (call == "prepare"):
@@ -193,7 +193,7 @@ def test_event_reports_outcome_of_attempt(fault: Fault | None, outcome: PhaseRes
     assert (events[-1].phase, events[-1].outcome, events[-1].problem) == (Phase.WHOLE, outcome, reported)
 
 
-@pytest.mark.parametrize("operation", Operation)
+@pytest.mark.parametrize("operation", OPERATIONS)
 def test_replica_with_wrong_target_does_not_fail_instance(operation: Operation) -> None:
     """After a mistyped `--target` is corrected, the operation must be able to continue."""
     scenario = Scenario(2)
@@ -235,7 +235,7 @@ def test_resumed_create_detects_lost_actor() -> None:
     assert scenario.driver.created[gone] == 1
 
 
-@pytest.mark.parametrize("operation", Operation)
+@pytest.mark.parametrize("operation", OPERATIONS)
 def test_persistent_error_is_returned_to_every_caller(operation: Operation) -> None:
     scenario = Scenario()
     scenario.advance_to(operation)

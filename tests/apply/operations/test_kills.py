@@ -9,7 +9,7 @@ import pytest
 from kagent_apply.model.instance import Operation, State
 from kagent_apply.operations.errors import OperationError
 from tests.apply.operations.memory_driver import Fault
-from tests.apply.operations.scenario import ENDS, Kill, Killed, Scenario, arm, disarm
+from tests.apply.operations.scenario import ENDS, OPERATIONS, Kill, Killed, Scenario, arm, disarm
 
 NEVER = 10_000
 
@@ -37,7 +37,7 @@ def _steps(operation: Operation, members: int) -> int:
     return kill.steps
 
 
-CASES = [(operation, members) for operation in Operation for members in (1, 2, 4)]
+CASES = [(operation, members) for operation in OPERATIONS for members in (1, 2, 4)]
 
 
 @pytest.mark.parametrize(("operation", "members"), CASES)
@@ -74,7 +74,7 @@ def test_retry_completes_killed_operation(operation: Operation, members: int) ->
         scenario.assert_consistent()
 
 
-@pytest.mark.parametrize("operation", Operation)
+@pytest.mark.parametrize("operation", OPERATIONS)
 def test_survives_kill_during_recovery(operation: Operation) -> None:
     steps = _steps(operation, 2)
     for first in range(1, steps, 2):

@@ -16,7 +16,7 @@ from kagent_apply.operations.service import Operations
 from kagent_apply.store.interface import StoreError
 from tests.apply.operations.memory_driver import Fault
 from tests.apply.operations.memory_store import no_hook
-from tests.apply.operations.scenario import CREATION, ENDS, Scenario
+from tests.apply.operations.scenario import CREATION, ENDS, OPERATIONS, Scenario
 
 
 @dataclass
@@ -41,7 +41,7 @@ class Sleep:
             self.scenario.driver.hook = self.hook
 
 
-@pytest.mark.parametrize("operation", Operation)
+@pytest.mark.parametrize("operation", OPERATIONS)
 def test_replica_makes_no_calls_after_losing_lease(operation: Operation) -> None:
     calls = len(_expected_calls(operation))
     for at in range(calls):
@@ -56,7 +56,7 @@ def test_replica_makes_no_calls_after_losing_lease(operation: Operation) -> None
         scenario.assert_consistent()
 
 
-@pytest.mark.parametrize("operation", Operation)
+@pytest.mark.parametrize("operation", OPERATIONS)
 def test_renewal_defeats_concurrent_takeover(
     operation: Operation,
 ) -> None:
@@ -128,7 +128,7 @@ def test_expired_lease_is_renewed_if_not_taken_over() -> None:
     assert scenario.request(scenario.process(), Operation.CREATE).status.state is State.READY
 
 
-@pytest.mark.parametrize("operation", Operation)
+@pytest.mark.parametrize("operation", OPERATIONS)
 def test_request_waits_for_other_replicas_lease_to_expire(operation: Operation) -> None:
     scenario = _orphan_operation(operation)
     started = scenario.seconds.now
@@ -150,7 +150,7 @@ def _orphan_operation(operation: Operation) -> Scenario:
     return scenario
 
 
-@pytest.mark.parametrize("operation", Operation)
+@pytest.mark.parametrize("operation", OPERATIONS)
 def test_request_timeout_keeps_operation(operation: Operation) -> None:
     scenario = _orphan_operation(operation)
     process = scenario.process()
@@ -172,7 +172,7 @@ def _taken_over(scenario: Scenario, process_of: Callable[[list[OperationEvent]],
 
 
 @pytest.mark.parametrize("released", [False, True])
-@pytest.mark.parametrize("operation", Operation)
+@pytest.mark.parametrize("operation", OPERATIONS)
 def test_takeover_emits_event(operation: Operation, released: bool) -> None:
     scenario = _orphan_operation(operation)
     if released:
@@ -257,7 +257,7 @@ def test_operation_over_limit_stores_nothing() -> None:
 
 
 @pytest.mark.parametrize("moment", ["before", "after"])
-@pytest.mark.parametrize("operation", Operation)
+@pytest.mark.parametrize("operation", OPERATIONS)
 def test_store_error_is_internal_and_retryable(operation: Operation, moment: str) -> None:
     for at in range(3):
         scenario = Scenario(2)

@@ -12,9 +12,9 @@ from kagent_apply.model.instance import Instance, Operation, State
 from kagent_apply.operations.errors import OperationError
 from tests.apply.operations.clocks import Scheduler
 from tests.apply.operations.memory_store import no_hook
-from tests.apply.operations.scenario import ENDS, Kill, Killed, Scenario, arm, disarm
+from tests.apply.operations.scenario import ENDS, OPERATIONS, Kill, Killed, Scenario, arm, disarm
 
-CREATE, SUSPEND, RESUME, DELETE = Operation
+CREATE, SUSPEND, RESUME, DELETE = OPERATIONS
 PAIRS = [
     (CREATE, CREATE),
     (SUSPEND, SUSPEND),
@@ -84,7 +84,7 @@ def test_concurrent_creates_return_same_instance() -> None:
 
 
 @pytest.mark.parametrize("apart", [False, True], ids=["one process", "two processes"])
-@pytest.mark.parametrize("operation", Operation)
+@pytest.mark.parametrize("operation", OPERATIONS)
 def test_only_one_concurrent_recovery_takes_over(operation: Operation, apart: bool) -> None:
     for first, second in product(range(0, 20, 3), range(1, 16, 3)):
         scenario = _expired_operation(operation)

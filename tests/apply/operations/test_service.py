@@ -29,7 +29,7 @@ from kagent_apply.operations.lease import HeldLease
 from kagent_apply.operations.service import _await_operation, _result_or_raise, _start_waiter, new_instance_id
 from kagent_apply.revisions.status import NotServed
 from tests.apply.operations.memory_driver import MemoryDriver
-from tests.apply.operations.scenario import CREATION, CREATOR, ENDS, TIMEOUT, Scenario, revision
+from tests.apply.operations.scenario import CREATION, CREATOR, ENDS, OPERATIONS, TIMEOUT, Scenario, revision
 
 CALLS = {
     Operation.CREATE: "prepare; create -2 -1 .; restrict -2 -1 .; resume -2 -1 .",
@@ -76,7 +76,7 @@ def _writes(scenario: Scenario) -> str:
     )
 
 
-@pytest.mark.parametrize("operation", Operation)
+@pytest.mark.parametrize("operation", OPERATIONS)
 def test_operation_makes_three_writes_and_ordered_calls(operation: Operation) -> None:
     scenario = Scenario(members=3)
     scenario.advance_to(operation)

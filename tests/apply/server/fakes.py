@@ -287,6 +287,7 @@ class Fakes:
             self.policy,
             self.records,
             conversations=Mock(spec=[]),
+            checkpoints=Mock(spec=[]),
             now=lambda: NOW,
             new_id=lambda: uuid(99),
             random_bytes=lambda length: b"\7" * length,

@@ -272,8 +272,7 @@ def test_rejects_two_tokens(client: Client) -> None:
 @pytest.mark.parametrize(
     ("path", "expected"),
     [
-        ("kagent.api.v1alpha1.CheckpointService/CreateCheckpoint", "checkpoints"),
-        ("kagent.api.v1alpha1.CheckpointService/Whatever", "checkpoints"),
+        ("kagent.api.v1alpha1.CheckpointService/Whatever", "this CheckpointService"),
         ("kagent.api.v1alpha1.AgentInstanceService/RenameAgentInstance", "this AgentInstanceService"),
         ("kagent.api.v1alpha1.Other/Call", "Method not found!"),
     ],

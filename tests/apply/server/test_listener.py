@@ -38,7 +38,7 @@ STATUS = health_pb2.HealthCheckResponse.ServingStatus
 HEALTH = "/grpc.health.v1.Health/Check"
 GET = "/kagent.api.v1alpha1.AgentInstanceService/GetAgentInstance"
 CREATE_PATH = "/kagent.api.v1alpha1.AgentInstanceService/CreateAgentInstance"
-UNSERVED = "/kagent.api.v1alpha1.CheckpointService/GetCheckpoint"
+UNSERVED = "/kagent.api.v1alpha1.CheckpointService/RenameCheckpoint"
 WATCH = "/grpc.health.v1.Health/Watch"
 REFLECTION = "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo"
 
@@ -206,8 +206,7 @@ def test_health_follows_the_store(service: str) -> None:
 def test_unknown_service_health() -> None:
     with serving(Fakes()) as (_, client):
         assert (
-            STATUS.Name(next(watch(client, "kagent.api.v1alpha1.CheckpointService")).status)
-            == "SERVICE_UNKNOWN"
+            STATUS.Name(next(watch(client, "kagent.api.v1alpha1.SessionService")).status) == "SERVICE_UNKNOWN"
         )
 
 
