@@ -17,6 +17,7 @@ from kagent_apply.local.database import ControlError, Key, ResourceDatabase
 from kagent_apply.local.directories import ActorDirectories, lock_directory
 from kagent_apply.local.lifecycle import ActorLifecycle, ActorLocks, Runner, RunSpec
 from kagent_apply.local.resources import Actors, ActorTemplates, Atespaces, EgressPolicies
+from kagent_apply.local.tags import Tags
 from kagent_apply.substrate.driver import Route
 from kagent_render.target.messages import ateapi_v1_pb2
 
@@ -106,7 +107,9 @@ class LocalControl:
 
     def _build_handlers(self) -> Mapping[str, Callable[[Any, float], Message]]:
         atespaces, templates = Atespaces(self._database), ActorTemplates(self._database)
-        actors, policies, lifecycle = Actors(self._database), EgressPolicies(self._database), self._lifecycle
+        lifecycle = self._lifecycle
+        tags = Tags(self._database, self.directories, lifecycle.locks)
+        actors, policies = Actors(self._database, tags.seed), EgressPolicies(self._database)
         immediate: Mapping[str, Callable[[Any], Message]] = {
             "CreateAtespace": atespaces.create,
             "GetAtespace": atespaces.get,
@@ -120,6 +123,9 @@ class LocalControl:
             "CreateActorEgressPolicy": policies.create,
             "GetActorEgressPolicy": policies.get,
             "UpdateActorEgressPolicy": policies.update,
+            "GetTag": tags.get,
+            "ListTags": tags.list,
+            "DeleteTag": tags.delete,
         }
         return {
             **{method: _without_deadline(handler) for method, handler in immediate.items()},
@@ -127,21 +133,23 @@ class LocalControl:
             "SuspendActor": lifecycle.suspend,
             "RevertActor": lifecycle.revert,
             "DeleteActor": lifecycle.delete,
+            "CreateTag": tags.create,
         }
 
     def _recover(self) -> None:
-        known = set()
-        for actor in self._actors():
+        known = {tag.metadata.uid for tag in self._list_all(ateapi_v1_pb2.ListTagsRequest(), "tags")}
+        for actor in self._list_all(ateapi_v1_pb2.ListActorsRequest(), "actors"):
             known.add(actor.metadata.uid)
             with contextlib.suppress(OSError):  # The next call on this actor reports the error.
                 self._lifecycle.recover(actor)
         self.directories.sweep(known.__contains__)
 
-    def _actors(self) -> Iterator[ateapi_v1_pb2.Actor]:
-        request = ateapi_v1_pb2.ListActorsRequest(options={"page_size": _PAGE_SIZE})
+    def _list_all(self, request: Any, field: str) -> Iterator[Any]:
+        """Yield the items in the response field `field` from every page of a List request."""
+        request.options.page_size = _PAGE_SIZE
         while True:
-            page = self.call("ListActors", request, ateapi_v1_pb2.ListActorsResponse, 0)
-            yield from page.actors
+            page: Any = self._handlers[request.DESCRIPTOR.name.removesuffix("Request")](request, 0)
+            yield from getattr(page, field)
             if not page.next_page_token:
                 return
             request.options.page_token = page.next_page_token

@@ -4,6 +4,7 @@
     actors/UID/live/scratch   temporary files
     actors/UID/snapshot/      the `live` directory of a suspended actor
     actors/UID/log/           process output
+    tags/UID/                 a copy of an actor's data directory, saved for a checkpoint
     logs/NAME.log             a link to the current log of the actor with that name
 
 Suspending and resuming rename the directory atomically, so a crash never leaves a partial snapshot.
@@ -36,8 +37,9 @@ class ActorDirectories:
     root: Path
 
     def prepare(self) -> None:
-        """Create the root directory."""
+        """Create the directories for actors and tags."""
         self.root.mkdir(mode=0o700, parents=True, exist_ok=True)
+        self._tags().mkdir(mode=0o700, exist_ok=True)
 
     def live(self, uid: str) -> Path:
         """Return the directory that contains a running actor's files."""
@@ -46,6 +48,14 @@ class ActorDirectories:
     def data(self, uid: str) -> Path:
         """Return the directory for an actor's persistent data."""
         return self.live(uid) / "data"
+
+    def saved_data(self, uid: str) -> Path:
+        """Return the directory for an actor's persistent data while the actor is suspended."""
+        return self._snapshot(uid) / "data"
+
+    def tag(self, uid: str) -> Path:
+        """Return the directory for the files of the tag with this UID."""
+        return self._tags() / uid
 
     def scratch(self, uid: str) -> Path:
         """Return the directory for an actor's temporary files.
@@ -103,8 +113,8 @@ class ActorDirectories:
         remove_directory(self._actor_root(uid))
 
     def sweep(self, is_known: Callable[[str], bool]) -> None:
-        """Remove the directories of deleted actors, ignoring errors."""
-        for directory in self.root.iterdir():
+        """Remove the directories of unknown actors and tags, ignoring errors."""
+        for directory in (*self.root.iterdir(), *self._tags().iterdir()):
             if _UID.fullmatch(directory.name) and not is_known(directory.name):
                 with contextlib.suppress(OSError):
                     remove_directory(directory)
@@ -113,6 +123,9 @@ class ActorDirectories:
         if not _UID.fullmatch(uid):
             raise ControlError("INTERNAL", "the actor's UID is invalid")
         return self.root / uid
+
+    def _tags(self) -> Path:
+        return self.root.parent / "tags"
 
     def _snapshot(self, uid: str) -> Path:
         return self._actor_root(uid) / "snapshot"

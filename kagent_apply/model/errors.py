@@ -113,6 +113,9 @@ class DriverRejectedError(DriverError):
 class SnapshotUnusableError(DriverError):
     """A checkpoint's snapshot is missing, was replaced or is damaged, so no actor can start from it."""
 
+    def __init__(self, message: str) -> None:
+        super().__init__(message, "fork another checkpoint")
+
 
 class ActorGoneError(DriverError):
     """The actor does not exist, is being deleted or was replaced by another with the same name."""

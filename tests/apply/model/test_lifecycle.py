@@ -44,6 +44,7 @@ STATUSES = {
     "ready": LifecycleStatus(State.READY, None, 1),
     "ready, to be suspended": LifecycleStatus(State.READY, Operation.SUSPEND, 2),
     "ready, to be deleted": LifecycleStatus(State.READY, Operation.DELETE, 2),
+    "ready, being saved": LifecycleStatus(State.READY, Operation.CHECKPOINT, 2),
     "suspended": LifecycleStatus(State.SUSPENDED, None, 2),
     "suspended, to be resumed": LifecycleStatus(State.SUSPENDED, Operation.RESUME, 3),
     "suspended, to be deleted": LifecycleStatus(State.SUSPENDED, Operation.DELETE, 3),
@@ -55,19 +56,20 @@ STATUSES = {
 """Every reachable combination of state and operation."""
 
 TABLE = """
-                          | create again        | suspend   | resume    | delete
-none                      | claimed             | NOT_FOUND | NOT_FOUND | NOT_FOUND
-creating                  | joined              | ABORTED   | ABORTED   | ABORTED
-ready                     | alreadydone         | claimed   | ABORTED   | claimed
-ready, to be suspended    | alreadydone         | joined    | ABORTED   | ABORTED
-ready, to be deleted      | alreadydone         | ABORTED   | ABORTED   | joined
-suspended                 | FAILED_PRECONDITION | ABORTED   | claimed   | claimed
-suspended, to be resumed  | FAILED_PRECONDITION | ABORTED   | joined    | ABORTED
-suspended, to be deleted  | FAILED_PRECONDITION | ABORTED   | ABORTED   | joined
-failed                    | FAILED_PRECONDITION | ABORTED   | ABORTED   | claimed
-failed, to be deleted     | FAILED_PRECONDITION | ABORTED   | ABORTED   | joined
-deleting                  | FAILED_PRECONDITION | ABORTED   | ABORTED   | joined
-deleted                   | FAILED_PRECONDITION | NOT_FOUND | NOT_FOUND | NOT_FOUND
+                          | create again        | suspend   | resume    | delete    | checkpoint
+none                      | claimed             | NOT_FOUND | NOT_FOUND | NOT_FOUND | NOT_FOUND
+creating                  | joined              | ABORTED   | ABORTED   | ABORTED   | ABORTED
+ready                     | alreadydone         | claimed   | ABORTED   | claimed   | claimed
+ready, to be suspended    | alreadydone         | joined    | ABORTED   | ABORTED   | ABORTED
+ready, to be deleted      | alreadydone         | ABORTED   | ABORTED   | joined    | ABORTED
+ready, being saved        | alreadydone         | ABORTED   | ABORTED   | ABORTED   | joined
+suspended                 | FAILED_PRECONDITION | ABORTED   | claimed   | claimed   | claimed
+suspended, to be resumed  | FAILED_PRECONDITION | ABORTED   | joined    | ABORTED   | ABORTED
+suspended, to be deleted  | FAILED_PRECONDITION | ABORTED   | ABORTED   | joined    | ABORTED
+failed                    | FAILED_PRECONDITION | ABORTED   | ABORTED   | claimed   | ABORTED
+failed, to be deleted     | FAILED_PRECONDITION | ABORTED   | ABORTED   | joined    | ABORTED
+deleting                  | FAILED_PRECONDITION | ABORTED   | ABORTED   | joined    | ABORTED
+deleted                   | FAILED_PRECONDITION | NOT_FOUND | NOT_FOUND | NOT_FOUND | NOT_FOUND
 """
 ROWS = [[cell.strip() for cell in line.split("|")] for line in TABLE.strip("\n").splitlines()]
 CASES = [

@@ -21,7 +21,7 @@ from kagent_apply.model.instance import (
 from kagent_apply.model.requests import CreateRequest
 from kagent_apply.operations.errors import OperationError
 from kagent_apply.operations.lease import OperationLimits
-from kagent_apply.operations.service import _result_or_raise
+from kagent_apply.operations.waiting import _result_or_raise
 from kagent_apply.revisions.status import NotServed
 from kagent_apply.store.interface import StoreError
 from tests.apply.operations.memory_driver import Fault
