@@ -378,7 +378,7 @@ def test_other_users_and_share_holders_cannot_reach_a_checkpoint(
                 call_on_instance(NAMESPACE, source)
         assert not other.list_checkpoints().checkpoints
         forked = fork(client, checkpoint)
-        with rejected("NOT_FOUND", "INSTANCE_NOT_FOUND"):
+        with pytest.raises(RequestError, match="PERMISSION_DENIED" if shared else "NOT_FOUND"):
             history(other, forked)
     with rejected("NOT_FOUND", "CHECKPOINT_NOT_FOUND"):
         client.get_checkpoint("elsewhere", checkpoint)

@@ -44,7 +44,6 @@ STATUSES = {
     "ready": LifecycleStatus(State.READY, None, 1),
     "ready, to be suspended": LifecycleStatus(State.READY, Operation.SUSPEND, 2),
     "ready, to be deleted": LifecycleStatus(State.READY, Operation.DELETE, 2),
-    "ready, being saved": LifecycleStatus(State.READY, Operation.CHECKPOINT, 2),
     "suspended": LifecycleStatus(State.SUSPENDED, None, 2),
     "suspended, to be resumed": LifecycleStatus(State.SUSPENDED, Operation.RESUME, 3),
     "suspended, to be deleted": LifecycleStatus(State.SUSPENDED, Operation.DELETE, 3),
@@ -53,7 +52,7 @@ STATUSES = {
     "deleting": LifecycleStatus(State.DELETING, Operation.DELETE, 3, issued=True),
     "deleted": LifecycleStatus(State.DELETED, None, 3),
 }
-"""Every reachable combination of state and operation."""
+"""Every reachable combination of state and operation, except CHECKPOINT, which has its own test."""
 
 TABLE = """
                           | create again        | suspend   | resume    | delete    | checkpoint
@@ -62,7 +61,6 @@ creating                  | joined              | ABORTED   | ABORTED   | ABORTE
 ready                     | alreadydone         | claimed   | ABORTED   | claimed   | claimed
 ready, to be suspended    | alreadydone         | joined    | ABORTED   | ABORTED   | ABORTED
 ready, to be deleted      | alreadydone         | ABORTED   | ABORTED   | joined    | ABORTED
-ready, being saved        | alreadydone         | ABORTED   | ABORTED   | ABORTED   | joined
 suspended                 | FAILED_PRECONDITION | ABORTED   | claimed   | claimed   | claimed
 suspended, to be resumed  | FAILED_PRECONDITION | ABORTED   | joined    | ABORTED   | ABORTED
 suspended, to be deleted  | FAILED_PRECONDITION | ABORTED   | ABORTED   | joined    | ABORTED
@@ -266,3 +264,13 @@ def test_stale_worker_cannot_end_later_operation(status: str) -> None:
 @pytest.mark.parametrize("status", [current for current in STATUSES.values() if current])
 def test_admits_messages_only_when_ready_and_idle(status: LifecycleStatus) -> None:
     assert admits_messages(status) == (status == STATUSES["ready"])
+
+
+@pytest.mark.parametrize("state", [State.READY, State.SUSPENDED])
+def test_checkpoint_keeps_the_state_and_gives_way_only_to_a_deletion(state: State) -> None:
+    saving = LifecycleStatus(state, Operation.CHECKPOINT, 2)
+    deleting = LifecycleStatus(state, Operation.DELETE, 3)
+    assert finish(saving, saving) == LifecycleStatus(state, None, 2)
+    assert isinstance(begin(Operation.DELETE, saving), Rejected)
+    assert begin(Operation.DELETE, saving, stalled=True) == Claimed(deleting)
+    assert finish(deleting, saving) == deleting
