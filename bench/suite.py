@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from bench import committed_revisions, git_plugins, instance_store, service_suite, yaml_positions
 from bench.first_reply import first_reply
+from bench.forks import forks
 from bench.gateway import gateway
 from bench.measure import PROGRAM, PYTHON, SERVICE_PROGRAM, Result, alternate, ratio_result, run
 from bench.workspace import kustomize_gateways, make_platform_repository, make_repository
@@ -217,6 +218,7 @@ BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {
     "revisions": revisions,
     "store": store,
     "run": first_reply,
+    "fork": forks,
     "create": service_suite.create,
     "leaks": service_suite.leaks,
     "pages": service_suite.pages,

@@ -97,7 +97,13 @@ def chat(options: ClientOptions, namespace: str, instance_id: str) -> None:
     """Chat with an instance.
 
     Ctrl-C cancels a turn, and Ctrl-D exits. If stdin is not a terminal, each line is one message.
-    """
+
+    \b
+    Commands in the chat:
+      /checkpoint         save the conversation
+      /fork [CHECKPOINT]  continue in a fork; by default, of the last /checkpoint
+      /switch ID          continue in another instance
+    """  # noqa: D301
     with _open_terminal(options, namespace, instance_id) as terminal:
         converse(terminal, None)
 

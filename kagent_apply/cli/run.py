@@ -107,6 +107,7 @@ def command(
     from kagent_apply.cli.terminal import Terminal
     from kagent_apply.preview.agent import build_revision
     from kagent_apply.preview.session import Conversation, open_session
+    from kagent_apply.runtime import ENGINES
 
     pair = choose_agent(agent, plan.pairs) if agent else ""
     if resume:
@@ -117,8 +118,8 @@ def command(
     conversation.base_url = base_url or conversation.base_url
     pair = choose_agent(conversation.pair, plan.pairs)
     revision = build_revision(plan.revision(pair), pair, project.path, skills)
-    if variants := {member.adapter for member in revision.members} - {"python"}:
-        hint = "attach the template to a Harness of the `python` variant"
+    if variants := {member.adapter for member in revision.members} - ENGINES.keys():
+        hint = "attach the template to a Harness of the `kagent`, `python`, `claude` or `codex` variant"
         raise ConfigError(f"`run` does not support the `{min(variants)}` variant", hint)
 
     for number in (signal.SIGTERM, signal.SIGHUP):  # Unwind the stack, so that the actors are stopped.
@@ -146,6 +147,7 @@ def command(
                 detect_screen(color),
                 output,
                 shlex.join(again),
+                conversation.switch_to,
             ),
             message,
         )
@@ -167,11 +169,11 @@ def _render(project: Project, color: str) -> Plan:
 
 
 def _top_level_pairs(plan: Plan) -> list[str]:
-    """Return the pairs that no other pair uses as a sub-agent."""
+    """Return the pairs that an Agent object declares or that no other pair uses as a sub-agent."""
     children = {
         f"{pair.rpartition('/')[0]}/{template.name}"
         for pair in plan.pairs
         for template in plan.revision(pair).lock.templates
         if template.path
     }
-    return [pair for pair in plan.pairs if pair not in children]
+    return [pair for pair in plan.pairs if pair not in children or plan.revision(pair).lock.agent]
