@@ -147,6 +147,7 @@ def command(
                 detect_screen(color),
                 output,
                 shlex.join(again),
+                conversation.switch_to,
             ),
             message,
         )

@@ -6,7 +6,8 @@ import base64
 import binascii
 import datetime
 import uuid
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field
 from typing import Any, Final, TypeVar
 
@@ -43,6 +44,7 @@ _KIND_NAMES: Final = {
     "atespace": "atespace",
     "template": "actor template",
     "actor": "actor",
+    "tag": "tag",
     "policy": "egress policy for actor",
 }
 
@@ -180,9 +182,13 @@ def _process_strings(template: ateapi_v1_pb2.ActorTemplate) -> list[bytes]:
 
 @dataclass(frozen=True, slots=True)
 class Actors:
-    """Handlers for creating and reading actors. `ActorLifecycle` handles state changes."""
+    """Handlers for creating and reading actors. `ActorLifecycle` handles state changes.
+
+    `seed` copies the files of a new actor's `source_tag`, and removes them if the actor cannot be stored.
+    """
 
     database: ResourceDatabase
+    seed: Callable[[ateapi_v1_pb2.Actor], AbstractContextManager[None]]
 
     def create(self, request: ateapi_v1_pb2.CreateActorRequest) -> ateapi_v1_pb2.Actor:
         """Create a suspended actor."""
@@ -196,7 +202,8 @@ class Actors:
             put_actor(change, created)
             return created
 
-        return self.database.change(write, key)
+        with self.seed(created) if created.HasField("source_tag") else nullcontext():
+            return self.database.change(write, key)
 
     def get(self, request: ateapi_v1_pb2.GetActorRequest) -> ateapi_v1_pb2.Actor:
         """Return an actor."""
@@ -235,9 +242,9 @@ def _new_actor(requested: ateapi_v1_pb2.Actor) -> ateapi_v1_pb2.Actor:
     check_names("actor.actor_template", requested.actor_template)
     if requested.actor_template.atespace != requested.metadata.atespace:
         raise ControlError("INVALID_ARGUMENT", "an actor must be in the same atespace as its template")
-    if requested.HasField("source_tag"):
-        raise ControlError("UNIMPLEMENTED", "the local backend does not support `source_tag`")
     created = ateapi_v1_pb2.Actor(actor_template=requested.actor_template)
+    if requested.HasField("source_tag"):
+        created.source_tag.CopyFrom(requested.source_tag)
     created.metadata.atespace, created.metadata.name = requested.metadata.atespace, requested.metadata.name
     init_metadata(created.metadata)
     created.status.state = ateapi_v1_pb2.ACTOR_STATE_SUSPENDED

@@ -17,6 +17,7 @@ from kagent_apply.model.errors import (
     DriverError,
     DriverUnavailableError,
     PoolFullError,
+    SnapshotUnusableError,
 )
 from kagent_apply.model.instance import PreparedMember
 from kagent_apply.substrate.calls import (
@@ -29,6 +30,7 @@ from kagent_apply.substrate.calls import (
     call_with_retry,
     is_safe_name,
     read_resource,
+    sanitize_text,
     to_driver_error,
     unconfirmed_error,
 )
@@ -192,8 +194,16 @@ class ControlDriver:
     def create(self, name: ActorName, member: PreparedMember, timeout: float) -> Actor:
         """Create a suspended actor, or return the existing actor with that name."""
         deadline = self._begin(timeout)
-        call = self._messages.create_actor(name, member.actor_template)
+        return self._create(name, self._messages.create_actor(name, member.actor_template), deadline)
+
+    def _create(
+        self, name: ActorName, call: Call[Any], deadline: RetryBudget, *, from_snapshot: bool = False
+    ) -> Actor:
         while isinstance(reply := call_once(self._transport, call, deadline), StatusError):
+            if from_snapshot and reply.code == "DATA_LOSS":
+                raise SnapshotUnusableError(
+                    f"its snapshot is damaged ({sanitize_text(reply.text) or reply.code})"
+                )
             if reply.code not in AMBIGUOUS_CODES and reply.code != "ALREADY_EXISTS":
                 raise to_driver_error(call.method, call.subject, reply)
             if found := self._get_actor(name, deadline):

@@ -7,7 +7,7 @@ from functools import partial
 from typing import Any, Final, Generic, TypeVar
 
 from kagent_apply.model.errors import DriverError, DriverRejectedError, DriverUnavailableError
-from kagent_apply.model.instance import PreparedMember, PreparedRevision
+from kagent_apply.model.instance import PreparedMember, PreparedRevision, Snapshot
 from kagent_apply.substrate.actors import ControlDriver, Goal, describe_actor, parse_state, validate_actor
 from kagent_apply.substrate.calls import (
     AMBIGUOUS_CODES,
@@ -20,6 +20,7 @@ from kagent_apply.substrate.calls import (
     unconfirmed_error,
 )
 from kagent_apply.substrate.driver import Actor, ActorName, ActorState, Route
+from kagent_apply.substrate.tags import create_tag, delete_tag, require_tag
 from kagent_apply.substrate.templates import (
     API_NAME,
     TemplateMatcher,
@@ -153,6 +154,21 @@ class V1Driver(ControlDriver):
             raise to_driver_error(call.method, call.subject, reply)
         return found
 
+    def save_snapshot(self, actor: Actor, name: str, timeout: float) -> Snapshot:
+        """Copy a suspended actor's snapshot to a tag, and return once the copy is durable."""
+        return create_tag(self._transport, actor.name, name, self._begin(timeout))
+
+    def restore(self, name: ActorName, member: PreparedMember, source: Snapshot, timeout: float) -> Actor:
+        """Create a suspended actor from a snapshot's tag, or return the existing actor with that name."""
+        deadline = self._begin(timeout)
+        tag = require_tag(self._transport, name.atespace, source, deadline)
+        call = V1Messages().create_actor(name, member.actor_template, tag)
+        return self._create(name, call, deadline, from_snapshot=True)
+
+    def delete_snapshot(self, atespace: str, snapshot: Snapshot, timeout: float) -> None:
+        """Delete a snapshot's tag if it exists."""
+        delete_tag(self._transport, atespace, snapshot, self._begin(timeout))
+
     def templates(self, namespace: str, timeout: float) -> Sequence[str]:
         """List the ActorTemplate names in an atespace. The list is empty if the atespace is missing."""
         return list_templates(self._transport, namespace, self._begin(timeout))
@@ -199,11 +215,14 @@ class V1Messages:
         request = ateapi_v1_pb2.GetActorRequest(actor=object_ref(name))
         return Call("GetActor", describe_actor(name), request, ateapi_v1_pb2.Actor)
 
-    def create_actor(self, name: ActorName, actor_template: str) -> Call[ateapi_v1_pb2.Actor]:
+    def create_actor(
+        self, name: ActorName, actor_template: str, source_tag: ateapi_v1_pb2.ObjectRef | None = None
+    ) -> Call[ateapi_v1_pb2.Actor]:
         """Build a CreateActor call for a template in the actor's atespace."""
         actor = ateapi_v1_pb2.Actor(
             metadata=ateapi_v1_pb2.ResourceMetadata(atespace=name.atespace, name=name.name),
             actor_template=ateapi_v1_pb2.ObjectRef(atespace=name.atespace, name=actor_template),
+            source_tag=source_tag,
         )
         request = ateapi_v1_pb2.CreateActorRequest(actor=actor)
         return Call("CreateActor", describe_actor(name), request, ateapi_v1_pb2.Actor)

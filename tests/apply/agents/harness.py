@@ -46,10 +46,15 @@ def _example(name: str) -> Any:
 
 
 def commit_agents(
-    place: Path, model_url: str, *objects: dict[str, Any], target: str = "ate.dev/v1alpha1"
+    place: Path,
+    model_url: str,
+    *objects: dict[str, Any],
+    target: str = "ate.dev/v1alpha1",
+    variant: str = "python",
 ) -> None:
     """Render `objects` into the repository `place/repo`, and write `place/secrets.yaml`."""
     harness = _example("python-runtime")
+    harness["spec"][variant] = harness["spec"].pop("python")
     # If these were applied, the runtime would fail to start or to reach the model.
     harness["spec"]["env"] = [
         {"name": "PYTHONHOME", "value": "/nonexistent"},
@@ -58,6 +63,15 @@ def commit_agents(
     model = manifest(
         "ModelConfig", "model", **_example("default-model")["spec"], openAI={"baseUrl": model_url}
     )
+    if variant == "claude":
+        del model["spec"]["openAI"]
+        model["spec"].update(
+            provider="Anthropic",
+            model="claude-sonnet-4-5",
+            anthropic={"baseUrl": model_url.removesuffix("/v1")},
+        )
+    elif variant == "codex":
+        model["spec"]["openAI"]["apiFormat"] = "responses"
     files = {path: data for path, data in tree(_EXAMPLE).items() if path.startswith(".kagent/")}
     config = yaml.safe_load((_EXAMPLE / "kagent-render.yaml").read_text())
     if config["spec"]["target"] != target:

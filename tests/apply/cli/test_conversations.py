@@ -139,3 +139,21 @@ def test_cancel_without_a_running_task_lists_tasks(client: Client) -> None:
     instance = _create()
     task = client.send("red", instance, "hello")
     assert [it["id"] for it in _json("tasks", instance, "--cancel")["tasks"]] == [task.id]
+
+
+def test_checkpoint_commands_accept_short_ids_after_the_instance_is_deleted() -> None:
+    source, other = _create(), _json("checkpoint", "create", _create("blue/assistant"))["checkpoint"]
+    assert call("send", source, "remember me").status == 0
+    saved = _json("checkpoint", "create", "red/assistant")["checkpoint"]
+    assert call("delete", source).status == 0
+
+    assert _json("checkpoint", "list")["checkpoints"] == [other, saved]
+    assert _json("checkpoint", "list", source[-8:])["checkpoints"] == [saved]
+    assert saved["headTaskId"] in call("checkpoint", "list", source).out
+    assert source in call("checkpoint", "get", saved["id"][-8:]).out
+    assert "matches 2 checkpoints" in call("fork", saved["id"][:4]).err
+    assert "remember me" in call("tasks", _json("fork", saved["id"][-8:])["agentInstance"]["id"]).out
+
+    for checkpoint in (saved, other):
+        assert call("checkpoint", "delete", checkpoint["id"]).status == 0
+        assert call("checkpoint", "get", checkpoint["id"]).status == 1

@@ -24,7 +24,7 @@ from kagent_apply.settings.model import Settings
 from kagent_apply.store.sql import open_store
 from tests.apply.control_server import serve_control
 from tests.apply.e2e.composition import run_in_process
-from tests.apply.e2e.kill_points import KillingTransport, KillSwitch, killing_store
+from tests.apply.e2e.kill_points import KillingTransport, KillSwitch, count_checkpoint_writes, killing_store
 
 _WARM = ("alembic.command", "dulwich.repo", "grpc", "psycopg", "sqlalchemy.dialects.postgresql.psycopg")
 
@@ -48,6 +48,7 @@ class Child:
 def serve(child: Child, settings: dict[str, Any]) -> None:
     """Run a server that can be killed at any step."""
     fatal, controls = KillSwitch(child.directory / "armed"), list[tuple[Any, int]]()
+    count_checkpoint_writes(fatal)
 
     def listening(control: LocalControl) -> LocalControl:
         controls.append(serve_control(control, "127.0.0.1:0"))  # Keep a reference, or it would stop.

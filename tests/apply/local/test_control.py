@@ -144,7 +144,7 @@ def test_actor_requires_template_in_same_atespace(echo: Client, fields: dict[str
         }
     )
     code = code_of(lambda: echo.call("CreateActor", ateapi_v1_pb2.CreateActorRequest(actor=actor)))
-    assert code in ("UNIMPLEMENTED", "INVALID_ARGUMENT")
+    assert code in ("NOT_FOUND", "INVALID_ARGUMENT")
 
 
 def test_overwrites_server_managed_fields(echo: Client) -> None:

@@ -123,7 +123,7 @@ def test_create_retry_is_rejected_during_deletion() -> None:
 
 def test_waiting_deletion_stops_on_shutdown_and_is_recovered() -> None:
     scenario, process = _stall(Operation.CREATE, 1, Fault.REQUEST_LOST)
-    process._executor.stop.set()
+    process.executor.stop.set()
     with pytest.raises(OperationError) as reported:
         scenario.request(process, Operation.DELETE)
     assert reported.value.reason is Reason.SERVER_STOPPING

@@ -33,6 +33,7 @@ class V1Control(FakeControl):
         self.templates: dict[Key, api.ActorTemplate] = {}
         self.actors: dict[Key, api.Actor] = {}
         self.policies: dict[Key, api.EgressPolicy] = {}
+        self.tags: dict[Key, api.Tag] = {}
         self.golden = True
         self.preview_gates = {"PerTemplateSnapshotLocation"}
         self.ends: dict[str, int] = {"ResumeActor": RUNNING, "SuspendActor": SUSPENDED}
@@ -53,6 +54,9 @@ class V1Control(FakeControl):
             ("CreateActorEgressPolicy", self._create_policy),
             ("GetActorEgressPolicy", self._get_policy),
             ("UpdateActorEgressPolicy", self._update_policy),
+            ("CreateTag", self._create_tag),
+            ("GetTag", self._get_tag),
+            ("DeleteTag", self._delete_tag),
         ):
             self.handlers[method] = (getattr(api, f"{method}Request"), handler)
 
@@ -127,6 +131,10 @@ class V1Control(FakeControl):
             raise StatusError("FAILED_PRECONDITION", "actor template not found")
         if key in self.actors:
             raise StatusError("ALREADY_EXISTS", f"Actor {key} already exists")
+        if actor.HasField("source_tag"):
+            tag = _require(self.tags, _key(actor.source_tag))
+            if tag.status.actor_template_uid != self.templates[_key(actor.actor_template)].metadata.uid:
+                raise StatusError("FAILED_PRECONDITION", "the tag belongs to another template")
         self._set_metadata(actor.metadata)
         actor.status.state = SUSPENDED
         self.actors[key] = actor
@@ -166,6 +174,26 @@ class V1Control(FakeControl):
         _check_uid(request.options, actor.metadata)
         self.policies.pop(_key(request.actor), None)
         return self.actors.pop(_key(request.actor))
+
+    def _create_tag(self, request: api.CreateTagRequest) -> api.Tag:
+        tag, actor = request.tag, _require(self.actors, _key(request.tag.source_actor))
+        key = (tag.metadata.atespace, tag.metadata.name)
+        if key in self.tags:
+            raise StatusError("ALREADY_EXISTS", f"Tag {key} already exists")
+        if actor.status.state != SUSPENDED or not actor.status.snapshots:
+            raise StatusError("FAILED_PRECONDITION", "the actor must be suspended and have a snapshot")
+        self._set_metadata(tag.metadata)
+        tag.status.actor_template_uid = self.templates[_key(actor.actor_template)].metadata.uid
+        tag.status.snapshot.durable_snapshot.state = api.SNAPSHOT_STORAGE_STATE_COMPLETED
+        self.tags[key] = tag
+        return tag
+
+    def _get_tag(self, request: api.GetTagRequest) -> api.Tag:
+        return _require(self.tags, _key(request.tag))
+
+    def _delete_tag(self, request: api.DeleteTagRequest) -> api.Tag:
+        _check_uid(request.options, _require(self.tags, _key(request.tag)).metadata)
+        return self.tags.pop(_key(request.tag))
 
     def _create_policy(self, request: api.CreateActorEgressPolicyRequest) -> api.EgressPolicy:
         key = _key(request.actor)

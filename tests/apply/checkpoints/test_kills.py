@@ -1,0 +1,148 @@
+"""Kill the server with SIGKILL after each step of creating, forking and deleting a checkpoint.
+
+A step is a store write or a Substrate call. The restarted server must finish the work by itself.
+"""
+
+from __future__ import annotations
+
+import itertools
+import sqlite3
+from collections.abc import Callable, Iterator
+from contextlib import closing
+from functools import partial
+from pathlib import Path
+
+import pytest
+
+from kagent_apply import RequestError
+from kagent_apply.api.v1alpha1 import agent_instances_pb2 as api
+from tests.apply.checkpoints.harness import MEMBERS, connect, delete_everything, history, no_retry, start
+from tests.apply.e2e import agents
+from tests.apply.e2e.client import until
+from tests.apply.e2e.conftest import tokens_file
+from tests.apply.e2e.fork_server import ForkServer, KillableServer, run_fork_server
+from tests.apply.revisions.harness import NAMESPACE
+from tests.apply.store.conftest import BOTH
+
+pytestmark = pytest.mark.process
+
+
+class Deployment:
+    """A server with echo agents that can be killed, and a client for it."""
+
+    def __init__(self, server: KillableServer) -> None:
+        self.server = server
+        self.backend = server.directory / "state" / "substrate"
+        self.start()
+
+    def start(self) -> None:
+        self.server.address = ""  # A new port avoids gRPC's delay before it reconnects.
+        self.server.start()
+        self.client = connect(self.server.address, self.server.directory)
+
+    def is_killed(self, step: int, request: Callable[[], object]) -> bool:
+        """Kill and restart the server after `step` steps. Return False if the request has fewer steps."""
+        self.server.arm(step)
+        try:
+            request()
+        except RequestError:
+            self.server.died()
+            self.client.close()
+            self.start()
+            return True
+        self.server.disarm()
+        return False
+
+    def count(self, kind: str) -> int:
+        with closing(sqlite3.connect(self.backend / "control.sqlite")) as database:
+            return len(database.execute("SELECT 1 FROM resource WHERE kind = ?", (kind,)).fetchall())
+
+    def wait_until_consistent(self) -> None:
+        """Wait until every tag belongs to a visible checkpoint, and every actor to a READY instance."""
+
+        def is_consistent() -> bool:
+            instances = self.client.list_instances(NAMESPACE).agent_instances
+            needed = MEMBERS * len(self.client.list_checkpoints(NAMESPACE).checkpoints)
+            assert self.count("tag") >= needed, "a partial checkpoint is visible"
+            return (
+                all(instance.state == api.AGENT_INSTANCE_STATE_READY for instance in instances)
+                and self.count("actor") == MEMBERS * len(instances)
+                and self.count("tag") == len(list(self.backend.glob("tags/*"))) == needed
+            )
+
+        until(is_consistent)
+
+
+@pytest.fixture(scope="module")
+def forking() -> Iterator[ForkServer]:
+    with run_fork_server() as running:
+        yield running
+
+
+@pytest.fixture(params=BOTH)
+def deployment(request: pytest.FixtureRequest, forking: ForkServer, tmp_path: Path) -> Iterator[Deployment]:
+    upstream = agents.upstream(tmp_path / "repository", "substrate-v1")
+    settings = {
+        "repo": str(upstream.directory),
+        "ref": "main",
+        "tokens": str(tokens_file(tmp_path / "tokens", 1)),
+    }
+    if request.param == "postgresql":
+        settings["store"] = request.getfixturevalue("postgresql_server").fresh_database()
+    running = Deployment(KillableServer(forking, tmp_path, settings, socket=False))
+    try:
+        yield running
+        delete_everything(running.client)
+        running.wait_until_consistent()
+        assert list(running.backend.glob("actors/*")) == []
+    finally:
+        running.client.close()
+        running.server.kill()
+
+
+def test_kill_during_checkpoint(deployment: Deployment) -> None:
+    source, sent = start(deployment.client), []
+
+    def save(key: str) -> str:
+        return deployment.client.create_checkpoint(NAMESPACE, source, request_id=key, on_retry=no_retry).id
+
+    for step in itertools.count():
+        # Start all actors, so that each checkpoint has the same steps.
+        deployment.client.suspend(NAMESPACE, source)
+        deployment.client.resume(NAMESPACE, source)
+        sent.append(str(step))
+        deployment.client.send(NAMESPACE, source, sent[-1])
+        if not deployment.is_killed(step, partial(save, str(step))):
+            break
+        deployment.wait_until_consistent()
+        fork = deployment.client.fork(NAMESPACE, save(str(step)))
+        assert history(deployment.client, fork.id) == sent
+        assert len(deployment.client.list_checkpoints(NAMESPACE).checkpoints) == len(sent)
+    assert step > 3 + 3 * MEMBERS  # Three writes, and for each member a read, a suspend and a tag.
+
+
+def test_kill_during_fork(deployment: Deployment) -> None:
+    checkpoint = deployment.client.create_checkpoint(NAMESPACE, start(deployment.client, "one")).id
+
+    def fork(key: str) -> str:
+        return deployment.client.fork(NAMESPACE, checkpoint, request_id=key, on_retry=no_retry).id
+
+    for step in itertools.count():
+        if not deployment.is_killed(step, partial(fork, str(step))):
+            break
+        deployment.wait_until_consistent()
+        assert history(deployment.client, fork(str(step))) == ["one"]
+        # The source and each fork have the echo agent's record of the first task.
+        assert len(list(deployment.backend.glob("actors/*/*/data/tasks/*"))) == step + 2
+    assert step > 3 + 4 * MEMBERS
+
+
+def test_kill_during_deletion(deployment: Deployment) -> None:
+    source = start(deployment.client, "one")
+    for step in range(2 + 2 * MEMBERS):  # A write, and for each member a read and a deletion.
+        checkpoint = deployment.client.create_checkpoint(NAMESPACE, source)
+        assert deployment.is_killed(
+            step, partial(deployment.client.delete_checkpoint, NAMESPACE, checkpoint.id)
+        )
+        deployment.wait_until_consistent()
+        assert (checkpoint in deployment.client.list_checkpoints(NAMESPACE).checkpoints) == (step == 0)
