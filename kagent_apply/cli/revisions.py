@@ -55,7 +55,7 @@ def revisions(options: ClientOptions, namespace: str, limit: int) -> None:
 @click.option("--dry-run", is_flag=True, help="Print the documents instead of writing them.")
 @client_options
 def in_use(options: ClientOptions, namespaces: tuple[str, ...], root: Path, dry_run: bool) -> None:
-    """Record the ActorTemplates that instances still use.
+    """Record the ActorTemplates that instances and checkpoints still use.
 
     Writes .kagent/in-use/NAMESPACE.yaml. Commit the file to stop kagent-render from pruning these templates.
     """

@@ -1,4 +1,4 @@
-"""Store the local backend's atespaces, ActorTemplates, actors and egress policies in SQLite.
+"""Store the local backend's atespaces, ActorTemplates, actors, tags and egress policies in SQLite.
 
 Concurrent writes share one commit, and recently written resources are cached in memory.
 """
@@ -19,6 +19,7 @@ from kagent_apply.substrate.transport import StatusError
 Code = Literal[
     "ABORTED",
     "ALREADY_EXISTS",
+    "DATA_LOSS",
     "DEADLINE_EXCEEDED",
     "FAILED_PRECONDITION",
     "INTERNAL",
@@ -29,7 +30,7 @@ Code = Literal[
     "UNIMPLEMENTED",
 ]
 
-Kind = Literal["atespace", "template", "actor", "policy"]
+Kind = Literal["atespace", "template", "actor", "policy", "tag"]
 
 
 Query = Callable[[str, "tuple[object, ...]"], list[Any]]

@@ -11,6 +11,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
+from kagent_apply.store.checkpoints import CheckpointStore
+
 if TYPE_CHECKING:
     from google.protobuf.message import Message
 
@@ -65,6 +67,12 @@ class KillingTransport:
     def close(self) -> None:
         """Close the wrapped transport."""
         self.transport.close()
+
+
+def count_checkpoint_writes(fatal: KillSwitch) -> None:
+    """Make each write to a checkpoint count as a step, for the rest of this process's life."""
+    for name in ("begin", "record_snapshots", "mark_deleting", "mark_deleted"):
+        setattr(CheckpointStore, name, fatal.step()(getattr(CheckpointStore, name)))
 
 
 def killing_store(fatal: KillSwitch, store: Store) -> Store:

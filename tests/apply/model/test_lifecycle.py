@@ -52,22 +52,22 @@ STATUSES = {
     "deleting": LifecycleStatus(State.DELETING, Operation.DELETE, 3, issued=True),
     "deleted": LifecycleStatus(State.DELETED, None, 3),
 }
-"""Every reachable combination of state and operation."""
+"""Every reachable combination of state and operation, except CHECKPOINT, which has its own test."""
 
 TABLE = """
-                          | create again        | suspend   | resume    | delete
-none                      | claimed             | NOT_FOUND | NOT_FOUND | NOT_FOUND
-creating                  | joined              | ABORTED   | ABORTED   | ABORTED
-ready                     | alreadydone         | claimed   | ABORTED   | claimed
-ready, to be suspended    | alreadydone         | joined    | ABORTED   | ABORTED
-ready, to be deleted      | alreadydone         | ABORTED   | ABORTED   | joined
-suspended                 | FAILED_PRECONDITION | ABORTED   | claimed   | claimed
-suspended, to be resumed  | FAILED_PRECONDITION | ABORTED   | joined    | ABORTED
-suspended, to be deleted  | FAILED_PRECONDITION | ABORTED   | ABORTED   | joined
-failed                    | FAILED_PRECONDITION | ABORTED   | ABORTED   | claimed
-failed, to be deleted     | FAILED_PRECONDITION | ABORTED   | ABORTED   | joined
-deleting                  | FAILED_PRECONDITION | ABORTED   | ABORTED   | joined
-deleted                   | FAILED_PRECONDITION | NOT_FOUND | NOT_FOUND | NOT_FOUND
+                          | create again        | suspend   | resume    | delete    | checkpoint
+none                      | claimed             | NOT_FOUND | NOT_FOUND | NOT_FOUND | NOT_FOUND
+creating                  | joined              | ABORTED   | ABORTED   | ABORTED   | ABORTED
+ready                     | alreadydone         | claimed   | ABORTED   | claimed   | claimed
+ready, to be suspended    | alreadydone         | joined    | ABORTED   | ABORTED   | ABORTED
+ready, to be deleted      | alreadydone         | ABORTED   | ABORTED   | joined    | ABORTED
+suspended                 | FAILED_PRECONDITION | ABORTED   | claimed   | claimed   | claimed
+suspended, to be resumed  | FAILED_PRECONDITION | ABORTED   | joined    | ABORTED   | ABORTED
+suspended, to be deleted  | FAILED_PRECONDITION | ABORTED   | ABORTED   | joined    | ABORTED
+failed                    | FAILED_PRECONDITION | ABORTED   | ABORTED   | claimed   | ABORTED
+failed, to be deleted     | FAILED_PRECONDITION | ABORTED   | ABORTED   | joined    | ABORTED
+deleting                  | FAILED_PRECONDITION | ABORTED   | ABORTED   | joined    | ABORTED
+deleted                   | FAILED_PRECONDITION | NOT_FOUND | NOT_FOUND | NOT_FOUND | NOT_FOUND
 """
 ROWS = [[cell.strip() for cell in line.split("|")] for line in TABLE.strip("\n").splitlines()]
 CASES = [
@@ -264,3 +264,13 @@ def test_stale_worker_cannot_end_later_operation(status: str) -> None:
 @pytest.mark.parametrize("status", [current for current in STATUSES.values() if current])
 def test_admits_messages_only_when_ready_and_idle(status: LifecycleStatus) -> None:
     assert admits_messages(status) == (status == STATUSES["ready"])
+
+
+@pytest.mark.parametrize("state", [State.READY, State.SUSPENDED])
+def test_checkpoint_keeps_the_state_and_gives_way_only_to_a_deletion(state: State) -> None:
+    saving = LifecycleStatus(state, Operation.CHECKPOINT, 2)
+    deleting = LifecycleStatus(state, Operation.DELETE, 3)
+    assert finish(saving, saving) == LifecycleStatus(state, None, 2)
+    assert isinstance(begin(Operation.DELETE, saving), Rejected)
+    assert begin(Operation.DELETE, saving, stalled=True) == Claimed(deleting)
+    assert finish(deleting, saving) == deleting

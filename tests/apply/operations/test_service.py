@@ -26,10 +26,11 @@ from kagent_apply.operations.errors import OperationError, abandoned_error
 from kagent_apply.operations.events import OperationEvent, Phase, PhaseResult
 from kagent_apply.operations.executor import Run
 from kagent_apply.operations.lease import HeldLease
-from kagent_apply.operations.service import _await_operation, _result_or_raise, _start_waiter, new_instance_id
+from kagent_apply.operations.service import new_instance_id
+from kagent_apply.operations.waiting import _result_or_raise, await_operation, start_waiter
 from kagent_apply.revisions.status import NotServed
 from tests.apply.operations.memory_driver import MemoryDriver
-from tests.apply.operations.scenario import CREATION, CREATOR, ENDS, TIMEOUT, Scenario, revision
+from tests.apply.operations.scenario import CREATION, CREATOR, ENDS, OPERATIONS, TIMEOUT, Scenario, revision
 
 CALLS = {
     Operation.CREATE: "prepare; create -2 -1 .; restrict -2 -1 .; resume -2 -1 .",
@@ -76,7 +77,7 @@ def _writes(scenario: Scenario) -> str:
     )
 
 
-@pytest.mark.parametrize("operation", Operation)
+@pytest.mark.parametrize("operation", OPERATIONS)
 def test_operation_makes_three_writes_and_ordered_calls(operation: Operation) -> None:
     scenario = Scenario(members=3)
     scenario.advance_to(operation)
@@ -251,7 +252,7 @@ def test_error_of_later_operation_is_not_returned() -> None:
     """The later operation starts between reading the store and looking up the local run."""
     scenario = Scenario()
     scenario.advance_to(Operation.SUSPEND)
-    executor = scenario.process()._executor
+    executor = scenario.process().executor
     later = cast("Run", executor.runs.begin(scenario.instance_name()))
     later.lease = cast(
         "HeldLease", SimpleNamespace(claimed=LifecycleStatus(State.READY, Operation.DELETE, 3))
@@ -260,7 +261,7 @@ def test_error_of_later_operation_is_not_returned() -> None:
     later.done.set()
     read = replace(scenario.instance(), status=SUSPENDING)
     with pytest.raises(OperationError) as caught:
-        _await_operation(executor, read, SUSPENDING, _start_waiter(executor.clock, 10))
+        await_operation(executor, read, SUSPENDING, start_waiter(executor.clock, 10))
     assert caught.value.status == "ABORTED"
 
 

@@ -1,0 +1,396 @@
+"""Test CheckpointService through the client, with echo agents on both stores.
+
+After each test, everything is deleted, and no task, snapshot, actor or revision may remain.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import shutil
+import threading
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+from unittest.mock import Mock, patch
+
+import pytest
+from a2a.types import a2a_pb2
+from sqlalchemy import text
+
+from kagent_apply import Client, Settings
+from kagent_apply.api.v1alpha1 import agent_instances_pb2 as api
+from kagent_apply.errors import RequestError
+from kagent_apply.local.echo import EchoEngine
+from kagent_apply.loop import run_on_loop
+from kagent_apply.model.instance import InstanceName
+from kagent_apply.operations.lease import OperationLimits
+from kagent_apply.runtime.protocol import reply_text
+from kagent_apply.substrate.transport import StatusError, Transport
+from tests.apply.checkpoints.harness import (
+    MEMBERS,
+    connect,
+    delete_everything,
+    history,
+    no_retry,
+    rejected,
+    start,
+)
+from tests.apply.e2e import agents, composition
+from tests.apply.e2e.client import until
+from tests.apply.e2e.conftest import tokens_file
+from tests.apply.revisions.harness import HARNESS, NAMESPACE
+from tests.apply.store.conftest import BOTH
+
+MAX_CHECKPOINTS = 4
+VERBS = ["create", "get", "list", "update", "delete"]
+"""Caller number `2 + i` has every permission except `VERBS[i]`. Callers 0 and 1 have all of them."""
+
+
+@dataclass
+class Service:
+    """A running server. `hooks` maps a Substrate method to a function that runs before each call to it."""
+
+    directory: Path
+    hooks: dict[str, Callable[[Any], None]] = field(default_factory=dict)
+    address: str = ""
+    dependencies: Any = None
+
+    def wrap(self, transport: Transport) -> Any:
+        def call(method: str, request: Any, *arguments: Any) -> Any:
+            if hook := self.hooks.get(method):
+                hook(request)
+            return transport.call(method, request, *arguments)
+
+        return Mock(call=call, close=transport.close)
+
+    def rows(self, table: str) -> Any:
+        query = text(f"SELECT count(*) FROM {table}")
+        return self.dependencies.store.database.read(lambda connection: connection.scalar(query))
+
+    def files(self, pattern: str) -> list[Path]:
+        return list((self.directory / "state" / "substrate").glob(pattern))
+
+
+@pytest.fixture(scope="module", params=BOTH)
+def service(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Service]:
+    place = tmp_path_factory.mktemp("checkpoints")
+    permissions = [["*"], ["*"], *([verb for verb in VERBS if verb != denied] for denied in VERBS)]
+    rules = [
+        {"subjects": [f"caller-{number}"], "namespaces": ["*"], "verbs": verbs}
+        for number, verbs in enumerate(permissions)
+    ]
+    policy = {"apiVersion": "apply.kagent.dev/v1alpha1", "kind": "AccessPolicy", "spec": {"rules": rules}}
+    (place / "policy.yaml").write_text(json.dumps(policy))
+    store = f"sqlite:///{place}/store"
+    if request.param == "postgresql":
+        store = request.getfixturevalue("postgresql_server").fresh_database()
+    settings = Settings(
+        repo=str(agents.upstream(place / "repository", "substrate-v1").directory),
+        ref="main",
+        echo=True,
+        listen="127.0.0.1:0",
+        store=store,
+        tokens=tokens_file(place / "tokens.yaml"),
+        policy=place / "policy.yaml",
+        audit=place / "audit.log",
+        max_checkpoints=MAX_CHECKPOINTS,
+    )
+    running = Service(place)
+    with (
+        patch.object(composition, "QUICK", OperationLimits(recovery_interval=0.1)),
+        patch("kagent_apply.operations.checkpoints._LATE_SNAPSHOT_SECONDS", 0),
+        composition.run_in_process(settings, place / "state", transport=running.wrap) as (server, components),
+    ):
+        running.address, running.dependencies = f"127.0.0.1:{server.port}", components.dependencies
+        yield running
+
+
+@pytest.fixture
+def client(service: Service) -> Iterator[Client]:
+    with connect(service.address, service.directory) as connected:
+        yield connected
+        service.hooks.clear()
+        delete_everything(connected)
+    until(lambda: service.rows("prepared_revision") == 0 and not service.files("tags/*"))
+    assert [service.rows(table) for table in ("task", "task_event", "history_reference")] == [0, 0, 0]
+    assert service.files("actors/*") == []
+
+
+def save(client: Client, instance: str, request_id: str | None = None) -> str:
+    return client.create_checkpoint(NAMESPACE, instance, request_id=request_id, on_retry=no_retry).id
+
+
+def fork(client: Client, checkpoint: str, *messages: str) -> str:
+    instance = client.fork(NAMESPACE, checkpoint).id
+    for message in messages:
+        assert message in reply_text(client.send(NAMESPACE, instance, message))
+    return instance
+
+
+def test_forks_of_forks_keep_history_until_its_last_reference_is_deleted(
+    service: Service, client: Client
+) -> None:
+    source = start(client, "a1", "a2")
+    first = save(client, source)
+    client.send(NAMESPACE, source, "a3")
+    child = fork(client, first, "b1")
+    second = save(client, child)
+    client.send(NAMESPACE, child, "b2")
+    grandchild = fork(client, second, "c1")
+    assert history(client, source) == ["a1", "a2", "a3"]
+    assert history(client, child) == ["a1", "a2", "b1", "b2"]
+    assert service.rows("task") == 6
+
+    for instance, checkpoint in ((source, first), (child, second)):
+        client.delete(NAMESPACE, instance)
+        client.delete_checkpoint(NAMESPACE, checkpoint)
+
+    assert history(client, grandchild) == ["a1", "a2", "b1", "c1"]
+    assert service.rows("task") == 4
+    # On Substrate, the grandchild's actors could still depend on the second checkpoint's tags.
+    service.dependencies.checkpoints.collect_garbage()
+    until(lambda: len(service.files("tags/*")) == MEMBERS)
+
+
+def test_checkpoint_outlives_its_instance_and_keeps_its_templates_in_use(client: Client) -> None:
+    source = start(client, "one")
+    original, templates = client.get(NAMESPACE, source), client.list_templates_in_use(NAMESPACE)
+    checkpoint = client.create_checkpoint(NAMESPACE, source)
+    client.delete(NAMESPACE, source)
+
+    assert client.list_templates_in_use(NAMESPACE) == templates != []
+    assert list(client.list_checkpoints(NAMESPACE, source).checkpoints) == [checkpoint]
+    forked = client.fork(NAMESPACE, checkpoint.id)
+    assert (forked.prepared_revision, forked.labels) == (original.prepared_revision, original.labels)
+    assert history(client, forked.id) == ["one"]
+
+
+def test_fork_presents_inherited_tasks_as_its_own(service: Service, client: Client) -> None:
+    source = start(client)
+    events = list(client.stream(NAMESPACE, source, "before"))
+    checkpoint = client.create_checkpoint(NAMESPACE, source)
+    assert (checkpoint.head_task_id, checkpoint.history_sequence) == (events[0].task.id, len(events))
+    later = client.send(NAMESPACE, source, "later")
+    forked = fork(client, checkpoint.id, "own")
+    instance = service.dependencies.store.instance(InstanceName(NAMESPACE, forked))
+
+    async def replay() -> list[a2a_pb2.StreamResponse]:
+        stream = service.dependencies.conversations.follow(instance, checkpoint.head_task_id, after=0)
+        return [event async for event in stream]
+
+    assert str(run_on_loop(replay())) == str(events).replace(source, forked)
+    original, inherited = (client.get_task(NAMESPACE, it, checkpoint.head_task_id) for it in (source, forked))
+    assert str(inherited) == str(original).replace(source, forked)
+    with patch("kagent_apply.client._PAGE_SIZE", 1):
+        assert history(client, forked) == ["before", "own"]
+    with rejected("NOT_FOUND", "TASK_NOT_FOUND"):
+        client.get_task(NAMESPACE, forked, later.id)
+
+
+def test_suspended_instance_without_messages_can_be_saved(client: Client) -> None:
+    source = start(client)
+    client.suspend(NAMESPACE, source)
+    assert history(client, fork(client, save(client, source), "first")) == ["first"]
+    assert client.get(NAMESPACE, source).state == api.AGENT_INSTANCE_STATE_SUSPENDED
+
+
+def test_concurrent_requests_are_idempotent_by_request_id(client: Client) -> None:
+    source = start(client, "one")
+    with ThreadPoolExecutor(6) as pool:
+        saved = list(pool.map(lambda key: save(client, source, key), "xyxyxy"))
+        forks = set(pool.map(lambda _: client.fork(NAMESPACE, saved[0], request_id="f").id, range(6)))
+    assert saved == saved[:2] * 3
+    assert [it.id for it in client.list_checkpoints().checkpoints] == sorted(saved[:2])
+
+    with rejected("ALREADY_EXISTS", "REQUEST_ID_USED"):
+        save(client, start(client), "x")
+    with rejected("ALREADY_EXISTS", "REQUEST_ID_USED"):
+        client.fork(NAMESPACE, saved[1], request_id="f")
+    with rejected("ALREADY_EXISTS", "REQUEST_ID_USED"):
+        client.create(NAMESPACE, harness=HARNESS, template="incident-coordinator", request_id="f")
+
+    client.delete_checkpoint(NAMESPACE, saved[0])
+    assert {client.fork(NAMESPACE, saved[0], request_id="f").id} == forks
+    with rejected("FAILED_PRECONDITION", "WRONG_STATE"):
+        save(client, source, "x")
+    for call in (client.fork, client.get_checkpoint, client.delete_checkpoint):
+        with rejected("NOT_FOUND", "CHECKPOINT_NOT_FOUND"):
+            call(NAMESPACE, saved[0])
+
+
+def test_forks_that_race_with_deletions_are_complete_or_rejected(client: Client) -> None:
+    source = start(client, "one")
+    checkpoint = save(client, source)
+
+    def fork_and_delete() -> None:
+        try:
+            forked = fork(client, checkpoint)
+        except RequestError as error:
+            if error.reason != "CHECKPOINT_NOT_FOUND":
+                raise
+        else:
+            assert history(client, forked) == ["one"]
+            client.delete(NAMESPACE, forked)
+
+    with ThreadPoolExecutor(10) as pool:
+        futures: list[Any] = [pool.submit(fork_and_delete) for _ in range(8)]
+        futures.append(pool.submit(client.delete_checkpoint, NAMESPACE, checkpoint))
+        futures.append(pool.submit(client.delete, NAMESPACE, source))
+        for future in futures:
+            future.result()
+
+
+def test_running_task_prevents_a_checkpoint_and_is_not_canceled(client: Client) -> None:
+    source = start(client)
+    with (
+        patch.object(EchoEngine, "run", lambda *_: asyncio.Event().wait()),
+        closing(client.stream(NAMESPACE, source, "slow")) as events,
+    ):
+        task = next(events).task
+        with rejected("FAILED_PRECONDITION", "TASK_IN_PROGRESS"):
+            save(client, source, "busy")
+        assert client.get_task(NAMESPACE, source, task.id).status.state == a2a_pb2.TASK_STATE_WORKING
+        client.cancel_task(NAMESPACE, source, task.id)
+    assert save(client, source, "busy")
+
+
+def test_instance_is_fenced_and_checkpoint_is_hidden_until_it_is_complete(
+    service: Service, client: Client
+) -> None:
+    source, names, release = start(client, "one"), [], threading.Event()
+
+    def block(request: Any) -> None:
+        names.append(request.tag.metadata.name)
+        release.wait(60)
+
+    service.hooks["CreateTag"] = block
+    with ThreadPoolExecutor(1) as pool:
+        saving = pool.submit(save, client, source)
+        until(lambda: bool(names))
+        checkpoint = names[0].removeprefix("checkpoint-")
+        with rejected("FAILED_PRECONDITION", "WRONG_STATE"):
+            client.send(NAMESPACE, source, "two")
+        with rejected("ABORTED", "OPERATION_IN_PROGRESS"):
+            client.suspend(NAMESPACE, source)
+        for call in (client.fork, client.get_checkpoint, client.delete_checkpoint):
+            with rejected("NOT_FOUND", "CHECKPOINT_NOT_FOUND"):
+                call(NAMESPACE, checkpoint)
+        assert not client.list_checkpoints().checkpoints
+        assert client.get(NAMESPACE, source).state == api.AGENT_INSTANCE_STATE_READY
+        release.set()
+        assert saving.result() == checkpoint
+
+
+@pytest.mark.parametrize(
+    ("fault", "code", "reason"),
+    [
+        ("INTERNAL", "UNAVAILABLE", "SUBSTRATE_UNAVAILABLE"),
+        ("UNIMPLEMENTED", "FAILED_PRECONDITION", "SUBSTRATE_REFUSED"),
+    ],
+)
+def test_partial_checkpoint_is_removed(
+    service: Service, client: Client, fault: str, code: str, reason: str
+) -> None:
+    def fail_second_member(request: Any) -> None:
+        if request.tag.metadata.name.endswith("-1"):
+            raise StatusError(fault, "injected")
+
+    source = start(client, "one")
+    service.hooks["CreateTag"] = fail_second_member
+    with rejected(code, reason):
+        save(client, source, fault)
+    assert not client.list_checkpoints().checkpoints
+    until(lambda: not service.files("tags/*"))
+
+    service.hooks.clear()
+    assert "two" in reply_text(client.send(NAMESPACE, source, "two"))
+    assert history(client, fork(client, save(client, source, fault))) == ["one", "two"]
+
+
+def test_missing_actor_prevents_a_checkpoint(service: Service, client: Client) -> None:
+    source = start(client)
+    service.hooks["GetActor"] = Mock(side_effect=StatusError("NOT_FOUND", "injected"))
+    with rejected("FAILED_PRECONDITION", "ACTOR_UNUSABLE"):
+        save(client, source)
+
+
+def test_snapshots_are_deleted_later_if_substrate_fails(service: Service, client: Client) -> None:
+    checkpoint = save(client, start(client))
+    service.hooks["DeleteTag"] = Mock(side_effect=StatusError("INTERNAL", "injected"))
+    client.delete_checkpoint(NAMESPACE, checkpoint)
+    assert len(service.files("tags/*")) == MEMBERS
+    service.hooks.clear()
+    until(lambda: not service.files("tags/*"))
+
+
+@pytest.mark.parametrize(
+    "damage",
+    [
+        lambda path: path.write_bytes(path.read_bytes()[::-1]),
+        Path.unlink,
+        lambda path: shutil.rmtree(path.parents[2]),
+    ],
+    ids=["changed file", "missing file", "missing directory"],
+)
+def test_damaged_snapshot_fails_only_the_fork(
+    service: Service, client: Client, damage: Callable[[Path], object]
+) -> None:
+    source = start(client, "one")
+    checkpoint = save(client, source)
+    damage(*service.files("tags/*/data/tasks/*"))
+    with rejected("FAILED_PRECONDITION", "SnapshotUnusable"):
+        fork(client, checkpoint)
+    assert "two" in reply_text(client.send(NAMESPACE, source, "two"))
+    assert history(client, fork(client, save(client, source))) == ["one", "two"]
+
+
+def test_number_of_checkpoints_is_limited(client: Client) -> None:
+    source = start(client)
+    saved = [save(client, source) for _ in range(MAX_CHECKPOINTS)]
+    with rejected("RESOURCE_EXHAUSTED", "TOO_MANY_CHECKPOINTS"):
+        save(client, source)
+    client.delete_checkpoint(NAMESPACE, saved.pop())
+    saved.append(save(client, source))
+    save(client, start(client))
+    with patch("kagent_apply.client._PAGE_SIZE", 3):
+        assert [it.id for it in client.list_checkpoints(NAMESPACE, source).checkpoints] == saved
+
+
+@pytest.mark.parametrize("shared", [False, True])
+def test_other_users_and_share_holders_cannot_reach_a_checkpoint(
+    service: Service, client: Client, tmp_path: Path, shared: bool
+) -> None:
+    source = start(client, "secret")
+    (tmp_path / "share").write_text(client.create_share(NAMESPACE, source, writable=True).token)
+    checkpoint = save(client, source)
+    with connect(service.address, tmp_path, 1, tmp_path / "share" if shared else None) as other:
+        if shared:
+            assert history(other, source) == ["secret"]
+        for call in (other.fork, other.get_checkpoint, other.delete_checkpoint):
+            with rejected("NOT_FOUND", "CHECKPOINT_NOT_FOUND"):
+                call(NAMESPACE, checkpoint)
+        for call_on_instance in (other.create_checkpoint, other.list_checkpoints):
+            with rejected("NOT_FOUND", "INSTANCE_NOT_FOUND"):
+                call_on_instance(NAMESPACE, source)
+        assert not other.list_checkpoints().checkpoints
+        forked = fork(client, checkpoint)
+        with pytest.raises(RequestError, match="PERMISSION_DENIED" if shared else "NOT_FOUND"):
+            history(other, forked)
+    with rejected("NOT_FOUND", "CHECKPOINT_NOT_FOUND"):
+        client.get_checkpoint("elsewhere", checkpoint)
+
+
+def test_each_call_needs_its_permission_and_is_audited(service: Service, tmp_path: Path) -> None:
+    methods = ["fork", "get_checkpoint", "list_checkpoints", "create_checkpoint", "delete_checkpoint"]
+    target = "00000000-0000-7000-8000-00000000beef"
+    for number, method in enumerate(methods, 2):
+        with (
+            connect(service.address, tmp_path, number) as caller,
+            rejected("PERMISSION_DENIED", "NOT_ALLOWED"),
+        ):
+            getattr(caller, method)(NAMESPACE, target)
+    until(lambda: (service.directory / "audit.log").read_text().count(target) == len(methods))

@@ -1,0 +1,140 @@
+"""Test checkpoints against a fake Substrate of each API version."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import closing
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+from unittest.mock import Mock, patch
+
+import pytest
+
+from kagent_apply.model.checkpoint import Checkpoint
+from kagent_apply.model.instance import Instance, InstanceName
+from kagent_apply.model.requests import CheckpointName, CreateCheckpointRequest, CreateRequest, ForkRequest
+from kagent_apply.operations.checkpoints import Checkpoints
+from kagent_apply.operations.errors import OperationError
+from kagent_apply.operations.service import Operations
+from kagent_apply.store.checkpoints import CheckpointStore
+from kagent_apply.store.interface import StoreError
+from kagent_apply.store.sql import open_store
+from kagent_render.target.messages import ateapi_v1_pb2 as api
+from tests.apply.substrate.fake_control import Fault
+from tests.apply.substrate.fake_v1 import V1Control
+from tests.apply.substrate.fake_v1alpha1 import V1Alpha1Control
+from tests.apply.substrate.harness import make_harness, revision
+
+TIMEOUT = 60
+
+
+@dataclass
+class Scenario:
+    """An instance with one member. Nothing runs in the background."""
+
+    control: Any
+    operations: Operations
+    checkpoints: Checkpoints
+    source: InstanceName
+
+    def save(self) -> Checkpoint:
+        return self.checkpoints.create("alice", CreateCheckpointRequest(self.source, "save"), TIMEOUT)
+
+    def fork(self, checkpoint: Checkpoint) -> Instance:
+        return self.checkpoints.fork(
+            "alice", ForkRequest(CheckpointName("team", checkpoint.id), "fork"), TIMEOUT
+        )
+
+    def refusal(self) -> tuple[str, str]:
+        with pytest.raises(OperationError) as caught:
+            self.save()
+        return caught.value.status, caught.value.reason
+
+
+@pytest.fixture
+def scenario(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Scenario]:
+    harness = make_harness(getattr(request, "param", V1Control)())
+    served = revision(target=harness.target)
+    with closing(open_store(f"sqlite:///{tmp_path}/store")) as store:
+        operations = Operations(store, Mock(serving=lambda _: served), lambda _: harness.driver)
+        checkpoints = Checkpoints(operations, CheckpointStore(store.database, 10))
+        source = operations.create("alice", CreateRequest(served.agent, "create"), TIMEOUT)
+        harness.control.take_calls()
+        yield Scenario(harness.control, operations, checkpoints, InstanceName("team", source.id))
+        operations.drain(TIMEOUT)
+
+
+def _set_pending(tag: api.Tag) -> None:
+    tag.status.snapshot.durable_snapshot.state = api.SNAPSHOT_STORAGE_STATE_PENDING
+
+
+def test_fork_starts_from_the_tag_with_its_own_egress_policy(scenario: Scenario) -> None:
+    checkpoint = scenario.save()
+    key = "team", scenario.fork(checkpoint).members[0].actor
+    (tag,) = scenario.control.tags.values()
+    assert (tag.scope, tag.source_actor.name) == (api.TAG_SCOPE_ATESPACE, f"ai-{scenario.source.id}")
+    assert scenario.control.actors[key].source_tag.name == tag.metadata.name == f"checkpoint-{checkpoint.id}"
+    assert scenario.control.policies[key].rules
+
+
+@pytest.mark.parametrize("scenario", [V1Alpha1Control], indirect=True)
+def test_substrate_without_tags_is_rejected_before_any_call(scenario: Scenario) -> None:
+    assert scenario.refusal() == ("FAILED_PRECONDITION", "CHECKPOINTS_NOT_SERVED")
+    assert scenario.control.take_calls() == []
+
+
+def test_crashed_actor_is_not_saved(scenario: Scenario) -> None:
+    scenario.control.ends["SuspendActor"] = api.ACTOR_STATE_CRASHED
+    assert scenario.refusal() == ("FAILED_PRECONDITION", "ACTOR_UNUSABLE")
+
+
+def test_finished_tag_is_reused_if_the_response_is_lost(scenario: Scenario) -> None:
+    scenario.control.fail("CreateTag", Fault("UNAVAILABLE", late=True))
+    scenario.fork(scenario.save())
+    assert scenario.control.calls.count("CreateTag") == 1
+
+
+def test_tag_of_a_failed_copy_is_deleted_before_the_next_attempt(scenario: Scenario) -> None:
+    scenario.control.fail("CreateTag", Fault("INTERNAL", late=True))
+    scenario.control.changed["GetTag"] = _set_pending
+    scenario.save()
+    assert scenario.control.calls[-2:] == ["DeleteTag", "CreateTag"]
+
+
+def test_tag_that_never_becomes_durable_is_removed_even_if_it_reappears(scenario: Scenario) -> None:
+    scenario.control.changed.update(CreateTag=_set_pending, GetTag=_set_pending)
+    assert scenario.refusal() == ("UNAVAILABLE", "SUBSTRATE_UNAVAILABLE")
+    ((key, tag),) = scenario.control.tags.items()
+    for _ in range(2):
+        scenario.control.tags[key] = tag
+        scenario.checkpoints.collect_garbage()
+        assert not scenario.control.tags
+
+
+def test_deleting_an_instance_discards_its_interrupted_checkpoint(scenario: Scenario) -> None:
+    with patch.object(CheckpointStore, "record_snapshots", side_effect=StoreError("injected")):
+        assert scenario.refusal() == ("INTERNAL", "STORE_FAILED")
+    assert scenario.control.tags
+    scenario.operations.delete("alice", scenario.source, TIMEOUT)
+    scenario.checkpoints.collect_garbage()
+    assert not scenario.control.tags
+    assert scenario.refusal() == ("NOT_FOUND", "INSTANCE_NOT_FOUND")
+
+
+@pytest.mark.parametrize("replaced", [False, True])
+def test_missing_or_replaced_tag_is_neither_used_nor_deleted(scenario: Scenario, replaced: bool) -> None:
+    checkpoint = scenario.save()
+    key, tag = scenario.control.tags.popitem()
+    if replaced:
+        tag.metadata.uid = "another"
+        scenario.control.tags[key] = tag
+    with pytest.raises(OperationError) as caught:
+        scenario.fork(checkpoint)
+    assert caught.value.reason == "SnapshotUnusable"
+
+    failed = scenario.operations.executor.store.find_by_request("alice", "team", "fork")
+    assert failed is not None
+    scenario.operations.delete("alice", InstanceName("team", failed.id), TIMEOUT)
+    scenario.checkpoints.delete("alice", CheckpointName("team", checkpoint.id), TIMEOUT)
+    assert not {"CreateActor", "DeleteTag"} & set(scenario.control.calls)
