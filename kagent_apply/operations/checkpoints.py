@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 from threading import Event, Thread
 from typing import Final
 
+from kagent_apply.background import FailureLog
 from kagent_apply.model.checkpoint import Checkpoint, CheckpointState, plan_checkpoint
 from kagent_apply.model.errors import DriverError, Reason, StatusCode
 from kagent_apply.model.instance import Instance, InstanceName, Member, Operation, Snapshot
-from kagent_apply.model.lifecycle import INSTANCE_NOT_FOUND, Claimed, Rejected, begin
+from kagent_apply.model.lifecycle import INSTANCE_NOT_FOUND, Rejected, begin
 from kagent_apply.model.requests import (
     CheckpointName,
     CreateCheckpointRequest,
@@ -33,11 +33,9 @@ from kagent_apply.operations.service import Operations, new_instance_id
 from kagent_apply.operations.steps import StepContext, describe_member, instance_name, require_snapshots
 from kagent_apply.operations.waiting import Waiter, await_claim, await_operation, start_waiter
 from kagent_apply.store.checkpoints import CheckpointStore, Refusal
-from kagent_apply.store.interface import LeaseRequest, StoreError
+from kagent_apply.store.interface import LeaseRequest
 from kagent_apply.substrate.driver import Actor, ActorName, ActorState
 from kagent_render.net import Deadline
-
-_LOGGER: Final = logging.getLogger(__name__)
 
 _DELETE_SECONDS: Final = 30.0
 """The time limit for deleting the snapshots of one checkpoint."""
@@ -77,7 +75,7 @@ class Checkpoints:
         self._store = store
         self._stopped = Event()
         self._collector = Thread(target=self._collect_until_stopped, name="checkpoints", daemon=True)
-        self._failing: set[str] = set()
+        self._failures = FailureLog("cannot delete unused snapshots; will retry")
         self._executor.steps[Operation.CHECKPOINT] = self._save
 
     def create(self, creator: str, request: CreateCheckpointRequest, timeout: float) -> Checkpoint:
@@ -117,7 +115,9 @@ class Checkpoints:
         Repeating the `request_id` returns the same instance, even after the checkpoint is deleted.
         """
         source = self._owned_checkpoint(creator, request.checkpoint)
-        return self._operations.create(creator, CreateRequest(source.agent, request.request_id, source), timeout)
+        return self._operations.create(
+            creator, CreateRequest(source.agent, request.request_id, source), timeout
+        )
 
     def delete(self, creator: str, name: CheckpointName, timeout: float) -> None:
         """Delete a checkpoint. Its forks keep working.
@@ -132,9 +132,7 @@ class Checkpoints:
 
     def collect_garbage(self) -> None:
         """Delete the snapshots of deleted and failed checkpoints, unless a fork depends on them."""
-        garbage = self._store.list_garbage()
-        self._failing &= {checkpoint.id for checkpoint in garbage}
-        for checkpoint in garbage:
+        for checkpoint in self._store.list_garbage():
             if not self._stopped.is_set():
                 self._delete_snapshots(checkpoint, _DELETE_SECONDS)
 
@@ -211,24 +209,14 @@ class Checkpoints:
             for snapshot in checkpoint.snapshots.values():
                 driver.delete_snapshot(checkpoint.agent.namespace, snapshot, deadline.remaining())
         except (DriverError, OperationError) as error:
-            self._warn_once(checkpoint.id, error.message)
+            self._failures.report(error)
         else:
             self._store.mark_deleted(checkpoint, _LATE_SNAPSHOT_SECONDS)
 
     def _collect_until_stopped(self) -> None:
         while not self._stopped.wait(self._executor.limits.recovery_interval):
-            try:
+            with self._failures.catch():
                 self.collect_garbage()
-            except StoreError as error:
-                self._warn_once("", error.message)
-            except Exception:
-                _LOGGER.exception("unexpected error while deleting unused snapshots")
-
-    def _warn_once(self, checkpoint_id: str, problem: str) -> None:
-        level = logging.DEBUG if checkpoint_id in self._failing else logging.WARNING
-        self._failing.add(checkpoint_id)
-        fields = {"checkpoint": checkpoint_id, "problem": problem}
-        _LOGGER.log(level, "cannot delete unused snapshots; will retry", extra=fields)
 
 
 def _is_finished(existing: Checkpoint, instance: Instance) -> bool:
@@ -262,6 +250,9 @@ def _suspend(context: StepContext, member: Member) -> Actor:
         if actor.state is ActorState.SUSPENDED:
             return actor
         # Its last snapshot may lack turns that the history contains.
-        problem, hint = "has crashed", "send a message that uses this agent, which restarts it, and then retry"
+        problem, hint = (
+            "has crashed",
+            "send a message that uses this agent, which restarts it, and then retry",
+        )
     message = f"cannot create a checkpoint, because the Actor for {describe_member(member)} {problem}"
     raise OperationError(StatusCode.FAILED_PRECONDITION, Reason.ACTOR_UNUSABLE, message, hint)

@@ -56,6 +56,7 @@ class Scenario:
 def scenario(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Scenario]:
     harness = make_harness(getattr(request, "param", V1Control)())
     served = revision(target=harness.target)
+    harness.driver.prepare(served, TIMEOUT)
     with closing(open_store(f"sqlite:///{tmp_path}/store")) as store:
         operations = Operations(store, Mock(serving=lambda _: served), lambda _: harness.driver)
         checkpoints = Checkpoints(operations, CheckpointStore(store.database, 10))
