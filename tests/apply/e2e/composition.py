@@ -4,14 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 from unittest.mock import patch
 
 from kagent_apply.local.driver import open_control
 from kagent_apply.operations.lease import OperationLimits
-from kagent_apply.operations.service import Operations
 from kagent_apply.server import components
 from kagent_apply.server.components import open_actor_driver
 from kagent_apply.server.listener import build_server
@@ -55,7 +53,7 @@ def run_in_process(
     with (
         patch.object(components, "open_store", lambda url: store(open_store(url))),
         patch.object(components, "open_actor_driver", open_driver),
-        patch.object(components, "Operations", partial(Operations, limits=QUICK)),
+        patch.object(components, "OperationLimits", lambda **_: QUICK),
         patch.object(components, "open_control", lambda given, place: control(open_control(given, place))),
         components.open_components(settings, directory) as assembled,
     ):
