@@ -50,6 +50,8 @@ class Size:
     factor: int = 10
     rounds: int = 7
     plugins: int = 50
+    v1: bool = False
+    """Whether generated repositories use the APIs of kagent 1.0 and Substrate 1.0."""
 
 
 @dataclass(frozen=True, slots=True)

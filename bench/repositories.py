@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import textwrap
 from pathlib import Path
 
 CONFIG = """\
@@ -66,6 +67,47 @@ spec:
     include:
     - name: python-runtime
 """
+
+V1_CONFIG = """\
+apiVersion: render.kagent.dev/v1alpha1
+kind: RenderConfig
+spec:
+  target: ateapi/v1
+"""
+
+V1_HARNESS = """\
+apiVersion: api.kagent.dev/v1alpha3
+kind: Harness
+metadata: {{namespace: {namespace}, name: python-runtime}}
+spec:
+  kagent: {{}}
+  workload:
+    image: registry.example.com/agent-runtime@sha256:{zeros}
+  substrate:
+    workerPoolRef: {{name: shared-pool}}
+    snapshotPolicy: {{location: "s3://agent-snapshots/bench"}}
+---
+apiVersion: api.kagent.dev/v1alpha3
+kind: ModelConfig
+metadata: {{namespace: {namespace}, name: default-model}}
+spec: {{provider: OpenAI, model: gpt-5-mini, apiKeySecret: model-credentials, apiKeySecretKey: token}}
+"""
+
+V1_AGENT = """\
+# Owned by the operations team; see the handbook before you change it.
+apiVersion: api.kagent.dev/v1alpha3
+kind: Agent
+metadata:
+  namespace: {namespace}
+  name: agent-{number:05}
+  labels:
+    example.com/purpose: incident
+spec:
+  harnessRef:
+    name: python-runtime
+  template:
+    inline:
+""" + textwrap.indent(TEMPLATE[TEMPLATE.index("  description:") : TEMPLATE.index("  harnesses:")], "    ")
 
 PLATFORM_CONFIG = """\
 apiVersion: render.kagent.dev/v1alpha1
@@ -160,17 +202,21 @@ def write_gateways(directory: Path, rendered: Path, agents: int) -> Path:
     return directory
 
 
-def write_repository(root: Path, templates: int, per_namespace: int = 250) -> Path:
-    """Write `templates` agents, one file each, in namespaces of `per_namespace`."""
+def write_repository(root: Path, templates: int, per_namespace: int = 250, *, v1: bool = False) -> Path:
+    """Write `templates` agents, one file each, in namespaces of `per_namespace`.
+
+    With `v1`, they are kagent 1.0 Agents for Substrate 1.0.
+    """
+    config, harness, agent = (V1_CONFIG, V1_HARNESS, V1_AGENT) if v1 else (CONFIG, HARNESS, TEMPLATE)
     zeros = "0" * 64
     root.mkdir(parents=True, exist_ok=True)
-    (root / "kagent-render.yaml").write_text(CONFIG.format(zeros=zeros))
+    (root / "kagent-render.yaml").write_text(config.format(zeros=zeros))
     for number in range(templates):
         namespace = f"team-{number // per_namespace:03}"
         directory = root / namespace
         if number % per_namespace == 0:
             directory.mkdir(exist_ok=True)
-            (directory / "runtime.yaml").write_text(HARNESS.format(namespace=namespace, zeros=zeros))
-        text = TEMPLATE.format(namespace=namespace, number=number)
+            (directory / "runtime.yaml").write_text(harness.format(namespace=namespace, zeros=zeros))
+        text = agent.format(namespace=namespace, number=number)
         (directory / f"agent-{number:05}.yaml").write_text(text)
     return root

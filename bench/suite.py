@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 import tempfile
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -39,7 +40,7 @@ def _seconds(*command: str) -> float:
 
 def check(directory: Path, size: Size) -> Iterator[Result]:
     """Measure `check` with a warm cache, with no change and with one edited file."""
-    repository = make_repository(directory, size.templates)
+    repository = make_repository(directory, size.templates, v1=size.v1)
     repository.kagent("render")
     repository.commit()
     edits = _rotate_edits(repository)
@@ -67,7 +68,7 @@ def _rotate_edits(repository: Repository) -> Iterator[None]:
 
 def diff(directory: Path, size: Size) -> Iterator[Result]:
     """Compare `diff` with `check` after one file was edited."""
-    repository = make_repository(directory, size.templates)
+    repository = make_repository(directory, size.templates, v1=size.v1)
     repository.kagent("render")
     repository.commit()
     edits = _rotate_edits(repository)
@@ -86,8 +87,8 @@ def diff(directory: Path, size: Size) -> Iterator[Result]:
 
 def render(directory: Path, size: Size) -> Iterator[Result]:
     """Measure `render` with no cache and no existing output."""
-    repository = make_repository(directory, size.templates)
-    rendered = make_repository(directory, size.templates, "rendered")
+    repository = make_repository(directory, size.templates, v1=size.v1)
+    rendered = make_repository(directory, size.templates, "rendered", v1=size.v1)
     rendered.kagent("render")
 
     def render_cold() -> float:
@@ -119,8 +120,8 @@ def plugins(directory: Path, size: Size) -> Iterator[Result]:
 
 def growth(directory: Path, size: Size) -> Iterator[Result]:
     """Measure how the time and memory of `render` and `check` grow with the repository."""
-    few = make_repository(directory, size.templates)
-    many = make_repository(directory, size.templates * size.factor)
+    few = make_repository(directory, size.templates, v1=size.v1)
+    many = make_repository(directory, size.templates * size.factor, v1=size.v1)
     for command in ("render", "check"):
         small, large = few.kagent(command), many.kagent(command)
         label = f"{command} {many.templates:,}"
@@ -161,7 +162,7 @@ def git(directory: Path, size: Size) -> Iterator[Result]:
 
 def revisions(directory: Path, size: Size) -> Iterator[Result]:
     """Measure the first load of the revision index and an incremental update."""
-    repository = make_repository(directory, size.templates)
+    repository = make_repository(directory, size.templates, v1=size.v1)
     repository.kagent("render")
     repository.commit()
     for label, subject, budget in (
@@ -206,6 +207,13 @@ def _store(directory: Path, size: Size) -> Iterator[Result]:
     yield Result(label, memory, instance_store.FLAT_BUDGET, f"after warm-up; {files} more open files")
 
 
+def agents(directory: Path, size: Size) -> Iterator[Result]:
+    """Repeat the repository benchmarks with kagent 1.0 Agents, against the same budgets."""
+    for benchmark in (check, diff, render, revisions, growth):
+        for result in benchmark(directory / benchmark.__name__, replace(size, v1=True)):
+            yield replace(result, name=f"1.0: {result.name}")
+
+
 BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {
     "version": version,
     "check": check,
@@ -216,6 +224,7 @@ BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {
     "yaml": yaml,
     "git": git,
     "revisions": revisions,
+    "agents": agents,
     "store": store,
     "run": first_reply,
     "fork": forks,

@@ -71,10 +71,10 @@ def temporary_directory() -> Iterator[Path]:
         yield Path(directory)
 
 
-def make_repository(directory: Path, templates: int, name: str = "") -> Repository:
-    """Generate an unrendered repository of AgentTemplates."""
+def make_repository(directory: Path, templates: int, name: str = "", *, v1: bool = False) -> Repository:
+    """Generate an unrendered repository of AgentTemplates or, with `v1`, of kagent 1.0 Agents."""
     parent = directory / (name or f"agents-{templates}")
-    return Repository(write_repository(parent / "repository", templates), parent / "cache", templates)
+    return Repository(write_repository(parent / "repository", templates, v1=v1), parent / "cache", templates)
 
 
 def make_platform_repository(directory: Path, agents: int, name: str) -> Repository:

@@ -75,7 +75,6 @@ class Compaction(StrictModel):
             is_valid=lambda block: "compactionInterval" in block or "tokenThreshold" in block,
             reads=(),
             hint="set one or both of them",
-            cel="has(self.compactionInterval) || has(self.tokenThreshold)",
             schema={"anyOf": [{"required": ["compactionInterval"]}, {"required": ["tokenThreshold"]}]},
         ),
         requires("tokenThreshold", "eventRetentionSize"),
@@ -115,8 +114,6 @@ def _byo_requires(name: str) -> CrossFieldRule:
         reads=("workload",),
         field=("workload", name),
         hint=f"set `workload.{name}` to the {name} of your A2A server",
-        cel=f"!has(self.byo) || (has(self.workload) && has(self.workload.{name})"
-        f" && size(self.workload.{name}) > 0)",
         schema={
             "if": {"required": ["byo"]},
             "then": {

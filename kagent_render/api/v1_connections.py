@@ -63,7 +63,6 @@ CredentialHeader = Annotated[
         "the egress gateway cannot send a credential in this header",
         is_valid=lambda name: name.lower() not in _FORBIDDEN_HEADERS,
         hint="use a header such as `Authorization` or `X-API-Key`",
-        cel=f"!(self.lowerAscii() in {_FORBIDDEN_HEADERS})",
     ),
 ]
 HeaderPrefix = Annotated[
@@ -79,7 +78,6 @@ Audience = Annotated[
         "the audience `kagent-runtime` is reserved for calls to kagent's controller",
         is_valid=lambda name: name != "kagent-runtime",
         hint="use the audience that the receiving server expects",
-        cel="self != 'kagent-runtime'",
         schema={"not": {"const": "kagent-runtime"}},
     ),
 ]

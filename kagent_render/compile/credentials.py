@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -21,7 +21,13 @@ from kagent_render.compile.bundle import Bundle, McpTool
 from kagent_render.compile.egress import EgressUse, describe_object, egress_uses, model_uses, server_uses
 from kagent_render.compile.env import EnvVar, Provenance
 from kagent_render.compile.mcp import ResolvedServer, credential_env
-from kagent_render.compile.origins import Destination, host_problem, parse_destination, url_origin
+from kagent_render.compile.origins import (
+    DEFAULT_PORTS,
+    Destination,
+    host_problem,
+    parse_destination,
+    url_origin,
+)
 from kagent_render.compile.policy import Policy
 from kagent_render.compile.providers import Provider, key_variable
 from kagent_render.diagnostics.model import Diagnostic, Severity, deduplicate
@@ -29,6 +35,8 @@ from kagent_render.diagnostics.reasons import Reason
 
 Environment = Mapping[str, EnvVar]
 BoundHeaders = Mapping[tuple[str, str], "SecretHeader"]
+Scope = Callable[[Destination], str]
+"""Returns the name under which a server's credentials are grouped. See `credential_scope`."""
 
 MAX_HEADERS: Final = 16
 """The maximum number of headers that one Substrate egress rule can replace."""
@@ -102,8 +110,8 @@ class LiteralHeader:
 class CredentialBinding:
     """An instruction for the egress gateway to set a request header to `prefix` plus a Secret's value.
 
-    `hostname` and `header` are lowercase. `variables` lists, in sorted order, the environment variables
-    whose placeholders the runtime sends in this header.
+    `hostname` comes from `credential_scope`, and `header` is lowercase. `variables` lists, in sorted order,
+    the environment variables whose placeholders the runtime sends in this header.
     """
 
     hostname: str
@@ -124,6 +132,27 @@ def credential_uri(namespace: str, secret: SecretKeyRef) -> str:
     return f"ate-secret://k8s.io/default/{namespace}/{secret.name}/{secret.key}"
 
 
+def credential_scope(bundle: Bundle) -> Scope:
+    """Return a function that gives the same name to all destinations that receive the same credentials.
+
+    kagent 1.0 keeps the credentials of each port apart, so the name is `host:port`, or `host` for port 443.
+    In earlier API versions, all ports of a host share their credentials, and the name is `host`.
+    """
+    return _host_and_port if bundle.harness.is_v1 else _host_only
+
+
+def _host_and_port(destination: Destination) -> str:
+    return (
+        destination.host
+        if destination.port == DEFAULT_PORTS["https"]
+        else f"{destination.host}:{destination.port}"
+    )
+
+
+def _host_only(destination: Destination) -> str:
+    return destination.host
+
+
 def bind_credentials(
     bundle: Bundle, adapter: Adapter, env: tuple[EnvVar, ...], policy: Policy
 ) -> tuple[tuple[CredentialBinding, ...], list[Diagnostic]]:
@@ -132,14 +161,17 @@ def bind_credentials(
     Return one entry per host and header, in sorted order, and any diagnostics. `env` is the container's
     final environment. A Secret is skipped if the Harness overrides its variable with a literal value.
     """
+    scope = credential_scope(bundle)
     env_by_name = {variable.name: variable for variable in env}
     diagnostics = list(_check_sources(bundle, adapter, env_by_name))
     sent = _keep_valid(secret_headers(bundle, adapter, env_by_name), bundle.namespace, diagnostics)
-    bound, conflicts = _merge_headers(sent)
+    bound, conflicts = _merge_headers(sent, scope)
     diagnostics += conflicts
     # An EgressPolicy may overwrite a literal header, because a literal is how a client sends its placeholder.
-    diagnostics += _check_literals(bound, literal_headers(bundle, adapter, env_by_name))
-    granted, conflicts = _merge_headers(_keep_valid(policy_headers(bundle), bundle.namespace, diagnostics))
+    diagnostics += _check_literals(bound, literal_headers(bundle, adapter, env_by_name), scope)
+    granted, conflicts = _merge_headers(
+        _keep_valid(policy_headers(bundle), bundle.namespace, diagnostics), scope
+    )
     diagnostics += conflicts
     for key, use in granted.items():
         if bound.setdefault(key, use) is use:
@@ -151,7 +183,7 @@ def bind_credentials(
     admitted, excess = _limit_headers(bound)
     # Warnings go last, so that deduplication prefers an error at the same field.
     diagnostics += (*excess, *_check_plaintext(sent))
-    variables = _variables_by_header(sent)
+    variables = _variables_by_header(sent, scope)
     bindings = [_make_binding(key, admitted[key], variables[key]) for key in sorted(admitted)]
     return tuple(bindings), deduplicate(diagnostics)
 
@@ -211,21 +243,24 @@ def check_without_gateway(bundle: Bundle, adapter: Adapter) -> Iterator[Diagnost
 
 
 def egress_rules(
-    namespace: str, origins: tuple[str, ...], bindings: tuple[CredentialBinding, ...]
+    namespace: str,
+    origins: tuple[str, ...],
+    bindings: tuple[CredentialBinding, ...],
+    scope: Scope = _host_only,
 ) -> list[dict[str, Any]]:
     """Build the `rules` of a Substrate EgressPolicy as JSON, one per `scheme://host:port`, sorted."""
     destinations = {str(found): found for found in map(parse_destination, origins)}
-    return [_egress_rule(namespace, destinations[origin], bindings) for origin in sorted(destinations)]
+    return [_egress_rule(namespace, destinations[origin], bindings, scope) for origin in sorted(destinations)]
 
 
 def _egress_rule(
-    namespace: str, destination: Destination, bindings: Iterable[CredentialBinding]
+    namespace: str, destination: Destination, bindings: Iterable[CredentialBinding], scope: Scope
 ) -> dict[str, Any]:
     rule: dict[str, Any] = {
         "hostnames": [destination.host],
         "ports": {"numbers": [destination.port]},
     }
-    host_bindings = [binding for binding in bindings if binding.hostname == destination.host]
+    host_bindings = [binding for binding in bindings if binding.hostname == scope(destination)]
     if host_bindings:
         host_bindings.sort(key=lambda binding: binding.header)
         rule["effects"] = {
@@ -248,21 +283,21 @@ def _make_binding(key: tuple[str, str], use: SecretHeader, variables: set[str]) 
     return CredentialBinding(*key, use.prefix, tuple(sorted(variables)), use.secret)
 
 
-def _variables_by_header(uses: Iterable[SecretHeader]) -> Mapping[tuple[str, str], set[str]]:
+def _variables_by_header(uses: Iterable[SecretHeader], scope: Scope) -> Mapping[tuple[str, str], set[str]]:
     found: defaultdict[tuple[str, str], set[str]] = defaultdict(set)
     for use in uses:
-        found[use.destination.host, use.header].add(use.variable)
+        found[scope(use.destination), use.header].add(use.variable)
     return found
 
 
 def _merge_headers(
-    uses: Iterable[SecretHeader],
+    uses: Iterable[SecretHeader], scope: Scope
 ) -> tuple[dict[tuple[str, str], SecretHeader], list[Diagnostic]]:
     """Keep the first Secret for each host and header, and report later ones that differ."""
     bound: dict[tuple[str, str], SecretHeader] = {}
     diagnostics = []
     for use in uses:
-        key = use.destination.host, use.header
+        key = scope(use.destination), use.header
         other = bound.setdefault(key, use)
         if _header_value(use) != _header_value(other):
             diagnostics.append(_conflict_error(use, other))
@@ -290,16 +325,19 @@ def _describe_secret(use: SecretHeader) -> str:
     return f"{text} with prefix `{use.prefix.strip()}`" if use.prefix else text
 
 
-def _check_literals(bound: BoundHeaders, literals: Iterable[LiteralHeader]) -> Iterator[Diagnostic]:
+def _check_literals(
+    bound: BoundHeaders, literals: Iterable[LiteralHeader], scope: Scope
+) -> Iterator[Diagnostic]:
     """Report literal headers and forwarded API keys that the egress gateway would overwrite."""
     any_of_host = {host: bound[host, header] for host, header in sorted(bound, reverse=True)}
     for literal in literals:
-        host, header = literal.destination.host, literal.header
+        host, header = scope(literal.destination), literal.header
         use = any_of_host.get(host) if header is None else bound.get((host, header))
         if use is None:
             continue
-        behavior = "forwards the caller's API key" if header is None else f"sets `{header}` to a literal"
-        hint = f"remove `{literal.origin.field[-1]}`" if header is None else "remove the value"
+        forwards = header is None or literal.origin.field == ("spec", "tokenPassthrough")
+        behavior = "forwards the caller's API key" if forwards else f"sets `{header}` to a literal"
+        hint = f"remove `{literal.origin.field[-1]}`" if forwards else "remove the value"
         yield _credential_diagnostic(
             literal.origin,
             f"{describe_object(literal.origin)} {behavior}, but the egress gateway overwrites header"
@@ -313,12 +351,11 @@ def _check_schemes(bundle: Bundle, adapter: Adapter, bound: BoundHeaders) -> Ite
     schemes: defaultdict[str, set[str]] = defaultdict(set)
     for origin in bundle.egress:
         destination = parse_destination(origin)
-        schemes[destination.host].add(destination.scheme)
-    uses = list(egress_uses(bundle, adapter))
+        schemes[credential_scope(bundle)(destination)].add(destination.scheme)
     for (host, header), use in bound.items():
         if len(schemes[host]) < 2:
             continue
-        called_by = [other for other in uses if other.destination.host == host]
+        called_by = [other for other in egress_uses(bundle, adapter) if other.destination.host == host]
         plaintext = [other.field for other in called_by if other.destination.scheme == "http" and other.field]
         for field in plaintext or [use.origin]:
             yield _mixed_scheme_error(field, host, header, use.origin)
@@ -340,7 +377,7 @@ def _check_tools_host(bundle: Bundle, bound: BoundHeaders, policy: Policy) -> It
     That host serves calls to Dedicated agents, which must carry the runtime's own token.
     """
     origin = url_origin(policy.tools_url) if bundle.dedicated else None
-    tools = parse_destination(origin).host if origin is not None else None
+    tools = credential_scope(bundle)(parse_destination(origin)) if origin is not None else None
     for (host, header), use in bound.items():
         if host == tools:
             yield _credential_diagnostic(
@@ -462,6 +499,8 @@ def _server_secrets(server: ResolvedServer, adapter: Adapter) -> Iterator[tuple[
 def _server_literals(
     server: ResolvedServer, adapter: Adapter, env: Environment
 ) -> Iterator[tuple[str, Provenance]]:
+    if server.server.token_passthrough:
+        yield "authorization", Provenance(server.server.document, ("spec", "tokenPassthrough"))
     for index, (name, value) in enumerate(server.headers):
         if isinstance(value, str):
             yield name.lower(), Provenance(server.server.document, ("spec", "headersFrom", index))

@@ -22,6 +22,7 @@ from kagent_render.formats.json import CanonicalFormError, canonical_json
 _Problem = tuple[FieldPath, str, str]
 """The path within the schema, a message and a hint."""
 
+_MAX_BYTES: Final = 64 * 1024
 _TYPES: Final = ("object", "array", "string", "number", "integer", "boolean", "null")
 _DEFINITIONS: Final = "#/$defs/"
 
@@ -66,7 +67,7 @@ _KEYWORDS: Final[Mapping[str, tuple[Callable[[object], bool], str]]] = {
     "anyOf": (_is_filled_list, "a list of at least one schema"),
     "pattern": (_is_pattern, "a regular expression in RE2 syntax"),
     "$defs": (_is_object, "an object"),
-    **dict.fromkeys(("$ref", "$schema", "format", "title", "description"), (_is_string, "a string")),
+    **dict.fromkeys(("$ref", "format", "title", "description"), (_is_string, "a string")),
 }
 """The allowed keywords, each with a test for its value and a description of what the test accepts."""
 
@@ -84,7 +85,7 @@ def read_output_schema(
     except (ValueError, CanonicalFormError) as error:
         problem = (), f"it is not valid JSON ({error})", "write the schema as JSON, not as YAML"
     else:
-        problem = next(_find_problems(schema), None)
+        problem = next(_find_problems(schema, strict=strict), None)
     if problem is None:
         return OutputSchema(schema, strict, provenance)
     path, message, hint = problem
@@ -111,10 +112,12 @@ def walk_schemas(schema: Any, path: FieldPath = ()) -> Iterator[tuple[FieldPath,
         yield from walk_schemas(child, (*path, "anyOf", index))
 
 
-def _find_problems(root: Any) -> Iterator[_Problem]:
+def _find_problems(root: Any, *, strict: bool) -> Iterator[_Problem]:
     """Yield a schema's problems. Take only the first, because each check relies on the earlier ones."""
     if not isinstance(root, dict) or root.get("type") != "object":
         yield ("type",), "the answer must be a JSON object", "set `type: object` at the top of the schema"
+    if len(canonical_json(root)) > _MAX_BYTES:
+        yield (), f"it is larger than {_MAX_BYTES // 1024} KiB", "shorten its descriptions"
     for path, schema in walk_schemas(root):
         if not isinstance(schema, dict):
             yield path, "a schema must be an object", "write a schema such as `{type: string}`"
@@ -125,7 +128,20 @@ def _find_problems(root: Any) -> Iterator[_Problem]:
             is_valid, expected = _KEYWORDS[keyword]
             if not is_valid(value):
                 yield (*path, keyword), f"the value of `{keyword}` is not valid", f"use {expected}"
+        if strict and ("properties" in schema or "object" in schema.get("type", ())):
+            yield from _check_strict_object(schema, path)
     yield from _check_references(root)
+
+
+def _check_strict_object(schema: Mapping[str, Any], path: FieldPath) -> Iterator[_Problem]:
+    """Apply the rules of OpenAI's strict mode, which fails every request whose schema breaks them."""
+    if schema.get("additionalProperties") is not False:
+        message = "`outputSchemaStrict` does not allow additional properties"
+        yield (*path, "additionalProperties"), message, "set `additionalProperties: false`"
+    for name in schema.get("properties", ()):
+        if name not in schema.get("required", ()):
+            hint = f'add `{name}` to `required`, and add `"null"` to its types if it may have no value'
+            yield (*path, "required"), "`outputSchemaStrict` does not allow optional properties", hint
 
 
 def _check_references(root: Mapping[str, Any]) -> Iterator[_Problem]:

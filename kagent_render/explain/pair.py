@@ -25,7 +25,12 @@ from kagent_render.compile.capabilities import (
     CapabilityRecord,
     format_capability,
 )
-from kagent_render.compile.credentials import CredentialBinding, policy_headers, secret_headers
+from kagent_render.compile.credentials import (
+    CredentialBinding,
+    credential_scope,
+    policy_headers,
+    secret_headers,
+)
 from kagent_render.compile.egress import policy_uses
 from kagent_render.compile.env import EnvVar, Provenance
 from kagent_render.compile.origins import artifact_origin, parse_destination, url_origin
@@ -396,7 +401,9 @@ class _BoundaryExplainer:
         for origin in self._bundle.egress:
             field, value = f"egress[{origin}]", origin
             if self._target.INJECTS_CREDENTIALS:
-                value = _describe_egress(self._boundary, parse_destination(origin).host)
+                value = _describe_egress(
+                    self._boundary, credential_scope(self._bundle)(parse_destination(origin))
+                )
             reasons = egress_sources(self._bundle, self._adapter, self._policy, origin)
             if sources := tuple(dict.fromkeys(reasons)):
                 yield self._entry(field, value, *sources)
@@ -478,11 +485,12 @@ def binding_sources(
     boundary: CompiledBoundary, adapter: Adapter
 ) -> list[tuple[CredentialBinding, tuple[Provenance, ...]]]:
     """Return each header that the egress gateway injects, with the manifest fields that name its Secret."""
+    scope = credential_scope(boundary.bundle)
     sources: dict[tuple[str, str], dict[Provenance, None]] = {}
     for use in secret_headers(boundary.bundle, adapter, _env_by_name(boundary)):
-        sources.setdefault((use.destination.host, use.header), {})[use.origin] = None
+        sources.setdefault((scope(use.destination), use.header), {})[use.origin] = None
     for use in policy_headers(boundary.bundle):
-        sources.setdefault((use.destination.host, use.header), {use.origin: None})
+        sources.setdefault((scope(use.destination), use.header), {use.origin: None})
     return [
         (binding, tuple(sources.get((binding.hostname, binding.header), ()))) for binding in boundary.bindings
     ]

@@ -171,7 +171,8 @@ class LockedArtifact:
 class LockedHeader:
     """An HTTP header that the egress gateway adds to requests to one host.
 
-    Its value is `prefix`, such as `Bearer `, followed by the credential.
+    Its value is `prefix`, such as `Bearer `, followed by the credential. For a kagent 1.0 Agent, the header
+    is sent to one port only, which `hostname` includes unless it is 443.
     """
 
     hostname: str

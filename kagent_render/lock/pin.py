@@ -10,7 +10,7 @@ from typing import Any
 from kagent_render.api.hub import Agent, OciSource, S3Source, SecretKeyRef
 from kagent_render.artifacts.oci.reference import registry_host
 from kagent_render.compile.bundle import Bundle
-from kagent_render.compile.credentials import CredentialBinding, egress_rules
+from kagent_render.compile.credentials import CredentialBinding, credential_scope, egress_rules
 from kagent_render.compile.env import EnvVar
 from kagent_render.compile.policy import Policy
 from kagent_render.compile.resolve import ResolvedTemplate
@@ -231,7 +231,7 @@ def _pin_egress_rules(boundary: CompiledBoundary, target: str) -> tuple[dict[str
         return None
 
     bundle = boundary.bundle
-    return tuple(egress_rules(bundle.namespace, bundle.egress, boundary.bindings))
+    return tuple(egress_rules(bundle.namespace, bundle.egress, boundary.bindings, credential_scope(bundle)))
 
 
 def _pin_boundary(boundary: CompiledBoundary, manifest: Manifest | None) -> LockedBoundary:

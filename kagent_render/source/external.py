@@ -17,7 +17,7 @@ EXTERNAL_DIRECTORY: Final = ".kagent/external"
 
 _CHART_OBJECTS: Final = {
     "ModelConfig": ("default-model-config",),
-    "RemoteMCPServer": ("kagent-tool-server", "kagent-grafana-mcp"),
+    "RemoteMCPServer": ("kagent-tool-server", "kagent-api", "kagent-grafana-mcp"),
     "ConfigMap": ("kagent-builtin-prompts",),
     "Harness": ("kagent-default", "claude-default", "codex-default"),
     "Service": ("kagent-querydoc", "kagent-tools"),

@@ -12,6 +12,7 @@ import yaml
 from kagent_render.agentplugin.status import is_valid_name
 from kagent_render.api.crd import CRDS, MAX_PLUGIN_NAME_LENGTH, PLUGIN_NAME, build_crd, list_crd_versions
 from kagent_render.api.decoding import KIND_VERSIONS
+from kagent_render.api.hub import KAGENT_V1
 from tests.support import upstream_crd
 
 UPSTREAM_FILES: Final = {
@@ -23,6 +24,7 @@ _SELECTOR: Final = r"allowedAgentTemplates\.selector"
 _SOURCE: Final = r"(plugins|skills)\[\]\.source"
 
 DIFFERENCES: Final = {
+    "the command that an actor needs in order to boot": (r"workload\.(command|args)(\[\])? \w+",),
     # Stricter than upstream, because these objects could not be rendered.
     "a selector that no controller can evaluate": (
         rf"{_SELECTOR}\.matchLabels\{{\}} (maxLength|pattern)",
@@ -173,7 +175,7 @@ def test_every_field_is_described(kind: str) -> None:
 
 def test_every_version_of_a_kind_has_its_schema() -> None:
     for kind, definition in CRDS.items():
-        known = {version for version, name in KIND_VERSIONS if name == kind}
+        known = {version for version, name in KIND_VERSIONS if name == kind} - {KAGENT_V1}
         assert {f"{definition.group}/{version}" for version in list_crd_versions(kind)} == known
 
 

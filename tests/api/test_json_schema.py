@@ -119,7 +119,7 @@ def test_rejects_only_manifests_that_the_decoder_rejects(version: str, kind: str
         for _ in range(number % 3):
             if spec:
                 mutate(spec, schema, rng)
-        subject = manifest(version.rpartition("/")[2], kind, apply_defaults(model, spec))
+        subject = {**manifest("", kind, apply_defaults(model, spec)), "apiVersion": version}
         errors = _schema_errors(subject)
         if errors:
             assert any(diagnostic.is_error for diagnostic in decode_value(subject)[1]), f"{subject}\n{errors}"

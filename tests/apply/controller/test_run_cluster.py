@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import re
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from pathlib import Path
 from typing import Any, ClassVar, cast
 
@@ -20,11 +21,13 @@ from kagent_apply.controller.leader import LeaseConfig, LeaseElector
 from kagent_apply.controller.run import Controller, ControllerOptions
 from kagent_apply.model.instance import AgentName
 from kagent_apply.store.interface import Store
+from kagent_render.api.crd import build_crd
 from tests.apply.controller.api_server import RestartableApiServer, eventually
 from tests.apply.controller.fakes import MemoryRevisions, MemoryStore, make_revision
 from tests.apply.controller.objects import COORDINATOR, NAMESPACE, actor_template, variant
 from tests.apply.controller.test_commit_check import commit
 from tests.apply.controller.test_informer_cluster import FAST
+from tests.cli.shop import IMAGE, Shop
 from tests.cluster.definitions import generated_crds, upstream
 from tests.running import copy_example
 from tests.support import REPOSITORY
@@ -32,7 +35,7 @@ from tests.support import REPOSITORY
 pytestmark = [pytest.mark.server, pytest.mark.oracle]
 
 AGENT = AgentName(NAMESPACE, "python-runtime", "incident-coordinator")
-_PLURALS = {"Harness": "harnesses", "AgentTemplate": "agenttemplates"}
+_PLURALS = {"Agent": "agents", "Harness": "harnesses", "AgentTemplate": "agenttemplates"}
 _WORKER_POOL_CRD = {
     "apiVersion": "apiextensions.k8s.io/v1",
     "kind": "CustomResourceDefinition",
@@ -60,6 +63,20 @@ _WORKER_POOL_CRD = {
 }
 
 
+def _agent_crd() -> dict[str, Any]:
+    """Build a CRD that accepts any Agent spec and has the status fields of kagent 1.0."""
+    definition = build_crd("Harness")
+    version = definition["spec"]["versions"][0]
+    fields = version["schema"]["openAPIV3Schema"]["properties"]
+    fields["spec"] = {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
+    del fields["status"]["properties"]["capabilities"]
+    for name in ("desiredRevision", "latestSuccessfulRevision", "workloadImage"):
+        fields["status"]["properties"][name] = {"type": "string"}
+    names = {"kind": "Agent", "plural": "agents"}
+    definition["spec"].update(group="api.kagent.dev", names=names, versions=[version])
+    return {**definition, "metadata": {"name": "agents.api.kagent.dev"}}
+
+
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[RestartableApiServer]:
     """Start an API server with the v1alpha2 CRDs that the example uses."""
@@ -68,6 +85,7 @@ def cluster() -> Iterator[RestartableApiServer]:
             running.define(definition)
         running.define(upstream("ate.dev_actortemplates"))
         running.define(_WORKER_POOL_CRD)
+        running.define(_agent_crd())
         yield running
 
 
@@ -168,7 +186,7 @@ def _conditions(server: RestartableApiServer, value: dict[str, Any]) -> dict[str
 
 
 def _documented_permissions() -> set[tuple[str, str, str]]:
-    """Return the documented RBAC rules, except the `get` that is needed only after a status conflict."""
+    """Return the documented RBAC rules, except those for status conflicts and for writing to Agents."""
     page = (REPOSITORY / "docs/design/controller.md").read_text()
     role = yaml.safe_load(page.partition("```yaml\n")[2].partition("```")[0])
     return {
@@ -177,7 +195,7 @@ def _documented_permissions() -> set[tuple[str, str, str]]:
         for group in rule["apiGroups"]
         for resource in rule["resources"]
         for verb in rule["verbs"]
-        if verb != "get" or resource == "leases"
+        if (verb != "get" or resource == "leases") and resource != "agents/status"
     }
 
 
@@ -245,6 +263,35 @@ def test_leader_writes_status_and_collects_garbage(cluster: RestartableApiServer
     assert len(leaders) == 1  # The follower wrote nothing.
     assert leaders[0].event_names(EventKind.TEMPLATE_DELETED) == [old["metadata"]["name"]]
     assert not leaders[0].event_names(EventKind.FAILED)
+
+
+def test_each_agent_gets_its_own_status(cluster: RestartableApiServer, tmp_path: Path) -> None:
+    shop = Shop(tmp_path)
+    shop.add_template("shared")
+    shop.agent["template"] = {"ref": {"name": "shared"}}
+    revision = shop.lock()["revision"]
+    shop.add("Agent", "other", **shop.agent, egressPolicyRefs=[{"name": "missing"}])
+    shop.run("check")
+    commit(tmp_path)
+    clerk, other = shop.objects["Agent-clerk"], shop.objects["Agent-other"]
+    for value in (clerk, other):
+        cluster.post("agents", value)
+    name = AgentName("shop", "runtime", "clerk")
+    replica = Replica(cluster, tmp_path, "agents")
+    replica.revisions.REVISIONS[name] = replace(make_revision(name, COORDINATOR), DIGEST=revision)
+    with _running(replica):
+        eventually(lambda: _conditions(cluster, clerk).get("Ready") == ("True", "Ready"))
+        eventually(
+            lambda: _conditions(cluster, other).get("ResolvedRefs") == ("False", "EgressPolicyNotFound")
+        )
+        status = cluster.get("agents", clerk)["status"]
+        assert status["desiredRevision"] == status["latestSuccessfulRevision"] == revision
+        assert status["workloadImage"] == IMAGE
+
+        shop.config["target"] = "kagent/v1"  # kagent's controller takes over, so our status must go
+        shop.run("check")
+        commit(tmp_path)
+        eventually(lambda: not _conditions(cluster, clerk))
 
 
 def test_unreadable_ref_pauses_garbage_collection(cluster: RestartableApiServer, incident: Path) -> None:
