@@ -4,7 +4,7 @@ Most MCPServer deployment settings do not affect agents, so they are accepted wi
 """
 
 from collections.abc import Mapping
-from typing import Annotated, Any, Literal
+from typing import Annotated, Any, ClassVar, Literal
 
 from pydantic import Field
 
@@ -123,7 +123,7 @@ class RemoteServerSettings(StrictModel):
     allowed_namespaces: AllowedNamespaces | None = None
     """Namespaces that may use the server."""
 
-    rules = (
+    rules: ClassVar[tuple[CrossFieldRule, ...]] = (
         CrossFieldRule(
             "`tls` cannot be used with an `http://` URL",
             is_valid=lambda block: "tls" not in block or not block["url"].startswith("http://"),

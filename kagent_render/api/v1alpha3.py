@@ -19,6 +19,7 @@ from kagent_render.api.agenttemplate import (
 )
 from kagent_render.api.base import (
     ConfigMapKey,
+    CrossFieldRule,
     ListMap,
     LocalReference,
     Name,
@@ -128,7 +129,7 @@ class TemplateContent(StrictModel):
     plugins: Annotated[list[PluginBundle], Field(max_length=20)] | None = None
     """Skills from Agent Plugins packages."""
 
-    rules = (at_most_one("systemPrompt", "systemPromptFrom"),)
+    rules: ClassVar[tuple[CrossFieldRule, ...]] = (at_most_one("systemPrompt", "systemPromptFrom"),)
 
 
 class AgentTemplateSpec(TemplateContent):

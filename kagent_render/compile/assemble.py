@@ -110,7 +110,7 @@ def _configure_agent(
 
 
 def _egress_origins(bundle: Bundle, policy: Policy) -> Iterator[str]:
-    if not bundle.on_kagent_runtime:
+    if bundle.calls_controller:
         yield from filter(None, map(url_origin, policy.controller_urls))
     yield from (origin for origin, _ in bundle.public_model_origins())
     for provider in bundle.providers:

@@ -157,6 +157,11 @@ class Bundle:
         of_agents = filter(None, (member.optional_provider for member in self.agent.members()))
         return (*of_agents, *(model.provider for model in self.harness_models))
 
+    @property
+    def calls_controller(self) -> bool:
+        """Whether the runtime is one of kagent's, or runs under kagent's controller, and must reach it."""
+        return self.stock or not (self.on_kagent_runtime or self.harness.variant is Variant.BYO)
+
     def fetched_skills(self, member: AgentConfiguration) -> tuple[ResolvedSkill, ...]:
         """Return the agent's skills if this runtime downloads skills itself, and otherwise none."""
         if self.stock:  # Substrate mounts OCI skills as volumes.

@@ -58,7 +58,7 @@ def egress_uses(bundle: Bundle, adapter: Adapter, policy: Policy | None = None) 
 
     Hosts set in `kagent-render.yaml` are included only if its settings are passed as `policy`.
     """
-    if policy is not None and not bundle.on_kagent_runtime:
+    if policy is not None and bundle.calls_controller:
         for url in policy.controller_urls:
             yield from _url_uses(url, None, None)
     for member in bundle.agent.members():

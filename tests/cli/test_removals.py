@@ -156,7 +156,7 @@ def test_sops_is_accepted_only_in_secrets(team: Path, file: str, text: str, refu
 
 @pytest.mark.parametrize(
     ("group", "kind"),
-    [("kagent.dev", "Agent"), ("kagent.dev", "SandboxAgent"), ("api.kagent.dev", "AgentTemplate")],
+    [("kagent.dev", "Agent"), ("kagent.dev", "SandboxAgent"), ("api.kagent.dev", "SandboxAgent")],
 )
 def test_other_kagent_agents_get_a_warning(team: Path, group: str, kind: str) -> None:
     before = findings(team, "check")

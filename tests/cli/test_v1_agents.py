@@ -1,4 +1,4 @@
-"""kagent 1.0 Agents work with every command, from the manifest to the lock and the runtime's configuration."""
+"""kagent 1.0 Agents work with every command, from the manifest to the runtime's configuration."""
 
 from __future__ import annotations
 
@@ -65,7 +65,7 @@ def test_agents_that_share_a_template_have_their_own_name_and_egress(shop: Shop)
     assert shop.lock("other")["egress"][0]["origins"] == ["https://api.openai.com:443"]
     assert shop.document("KAGENT_AGENT_CARD_JSON", "other")["name"] == "other"
     assert [pair["template"] for pair in shop.run("check", "-o", "json").json["pairs"]] == ["clerk", "other"]
-    affected = shop.run("graph", "--reverse", "EgressPolicy/extra").out
+    affected = shop.run("graph", "--impact", "EgressPolicy/extra").out
     assert ("runtime/clerk" in affected, "runtime/other" in affected) == (True, False)
 
 
@@ -199,6 +199,12 @@ def _nest_sub_agents(shop: Shop) -> None:
     shop.inline["tools"] = [sub_agent("middle")]
 
 
+def _use_two_keys(shop: Shop) -> None:
+    shop.add("ModelConfig", "second", **{**shop.model, "apiKeySecret": "other"})
+    shop.add("AgentTemplate", "child", modelConfig={"name": "second"})
+    shop.inline["tools"] = [sub_agent("child")]
+
+
 def _approve_in_dedicated_agent(shop: Shop) -> None:
     shop.add_template("child", tools=[{"mcp": {"server": SERVER, "requireApproval": True}}])
     shop.add_template(
@@ -247,6 +253,7 @@ ERRORS: dict[str, Callable[[Shop], object]] = {
     "CapabilityUnsupported spec.template.inline.outputSchema": lambda shop: shop.inline.update(
         outputSchema={"type": "object", "properties": {"a": {"pattern": r"\p{L}"}}}
     ),
+    "CredentialUnsupported spec.modelConfig.name": _use_two_keys,
     "CredentialUnsupported spec.destinations[0].authentication": _authenticate_without_gateway,
     "OutputSchemaInvalid spec.template.inline.outputSchema.oneOf": lambda shop: shop.inline.update(
         outputSchema={"type": "object", "oneOf": []}
@@ -283,7 +290,7 @@ def test_explain_shows_the_fields_as_they_are_written(full: Shop) -> None:
     ],
 )
 def test_graph_finds_the_affected_agents(full: Shop, query: str, agents: list[str]) -> None:
-    lines = full.run("graph", "--reverse", query).out.splitlines()
+    lines = full.run("graph", "--impact", query).out.splitlines()
     assert [line.rpartition("/")[2] for line in lines if line.startswith("shop/runtime/")] == agents
 
 

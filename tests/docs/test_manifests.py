@@ -11,7 +11,7 @@ import pytest
 
 from kagent_render.api.base import StrictModel
 from kagent_render.api.decoding import KIND_VERSIONS, decode_documents
-from kagent_render.api.hub import AgentTemplate, Inventory
+from kagent_render.api.hub import KAGENT_V1, AgentTemplate, Inventory
 from kagent_render.api.renderconfig import RenderConfigSpec, decode_config
 from kagent_render.api.shape import get_shape
 from kagent_render.artifacts.package import Package, PackageFile
@@ -95,17 +95,28 @@ def test_example_project_renders(tmp_path: Path) -> None:
     assert run("check", "--frozen", cwd=tmp_path).status == 0
 
 
+def test_kagent_v1_project_renders(tmp_path: Path) -> None:
+    (tmp_path / "agents").mkdir()
+    for block in code_blocks(_SECTIONS["kagent 1.0"], "yaml"):
+        (tmp_path / block.path).write_text(block.text)
+    result = run("render", "--offline", "--strict", "--output", "json", cwd=tmp_path)
+    assert (result.status, [pair["template"] for pair in result.json["pairs"]]) == (0, ["clerk"])
+
+
 @pytest.mark.parametrize(("api_version", "kind"), KIND_VERSIONS)
 def test_every_field_is_documented(api_version: str, kind: str) -> None:
     section = _SECTIONS.get(kind, _PROJECT)
+    if api_version == KAGENT_V1:  # its section describes only the differences
+        section += _SECTIONS["kagent 1.0"]
     specs = [example.value["spec"] for example in _parse_examples(section) if example.ref.kind == kind]
     shown = set(_example_fields(specs))
     shown |= {path.replace("skills.source", "plugins.source") for path in shown}
     prose = re.sub(r"^```.*?^```$", "", section, flags=re.MULTILINE | re.DOTALL)
     mentioned = {word for code in re.findall(r"`([^`]+)`", prose) for word in code.split(".")}
     missing = set(_model_fields(KIND_VERSIONS[api_version, kind].model)) - shown
-    if kind == "ModelConfig":  # `tls` is documented under RemoteMCPServer
-        missing = {path for path in missing if not path.startswith("tls.")}
+    missing = {path for path in missing if not path.startswith("template.inline.")}  # an AgentTemplate spec
+    if kind == "ModelConfig":  # these fields are documented under RemoteMCPServer
+        missing = {path for path in missing if not path.startswith(("tls.", "allowedNamespaces."))}
     assert {path for path in missing if path.split(".")[-1] not in mentioned} == set()
 
 

@@ -278,7 +278,7 @@ def test_each_agent_gets_its_own_status(cluster: RestartableApiServer, tmp_path:
         cluster.post("agents", value)
     name = AgentName("shop", "runtime", "clerk")
     replica = Replica(cluster, tmp_path, "agents")
-    replica.revisions.REVISIONS[name] = replace(make_revision(name, COORDINATOR), DIGEST=revision)
+    replica.revisions.by_agent[name] = replace(make_revision(name, COORDINATOR), revision=revision)
     with _running(replica):
         eventually(lambda: _conditions(cluster, clerk).get("Ready") == ("True", "Ready"))
         eventually(
