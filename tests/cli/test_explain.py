@@ -220,7 +220,7 @@ def test_literal_model_headers_are_hidden(tmp_path: Path) -> None:
     headers = "  defaultHeaders: {X-Plain: hunter2}\n  provider: Anthropic"
     edit(root / "runtime.yaml", "  provider: Anthropic", headers)
     result = run("explain", "release-team/runtime/release-manager", cwd=root)
-    assert "env[ANTHROPIC_CUSTOM_HEADERS] = a literal, not shown" in result.out
+    assert "env[KAGENT_CONFIG_JSON].model = " in result.out
     assert "hunter2" not in result.out + result.err
 
 

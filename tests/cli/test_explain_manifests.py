@@ -88,8 +88,6 @@ def assert_shows(found: Any, entry: dict[str, Any]) -> None:
     field, shown = entry["field"], entry["value"].removesuffix("…").replace("⏎", "\n")
     if shown.endswith("bytes of JSON"):
         assert shown == f"{len(found.encode())} bytes of JSON", entry
-    elif field.endswith("env[KAGENT_FILES_JSON]"):
-        assert f"{len(found.encode())} bytes: {', '.join(json.loads(found))}".startswith(shown), entry
     elif shown.endswith("not shown") or re.match("key .* of Secret ", shown):
         assert found, entry
     elif isinstance(found, str):

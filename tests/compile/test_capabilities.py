@@ -37,8 +37,8 @@ def test_every_pinned_runtime_has_a_record() -> None:
     assert {record.runtime for record in RECORDS} == {
         "kagent-runtime 0.1.0",
         "kagent-adk 0.10.4",
-        "Claude Code 2.1.332",
-        "Codex 0.171.0",
+        "kagent-runtime 0.1.0+claude-code.2.1.358",
+        "kagent-runtime 0.1.0+codex.0.167.0",
     }
 
 

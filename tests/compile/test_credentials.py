@@ -176,11 +176,6 @@ def remote(*headers: str, url: str = "https://mcp.example.com/mcp", name: str = 
     return server(f"{{description: d, url: '{url}', headersFrom: [{', '.join(headers)}]}}", name)
 
 
-PREFIXES = {
-    "python": "KAGENT_CREDENTIAL",
-    "claude": "KAGENT_CLAUDE_MCP_CREDENTIAL",
-    "codex": "KAGENT_CODEX_MCP_CREDENTIAL",
-}
 LLMS = {
     "python": f"{{model: m, {KEY}}}",
     "claude": f"{{provider: Anthropic, model: m, {KEY}}}",
@@ -188,11 +183,11 @@ LLMS = {
 }
 
 
-@pytest.mark.parametrize("variant", PREFIXES)
+@pytest.mark.parametrize("variant", LLMS)
 def test_binds_mcp_headers_without_prefix(variant: str) -> None:
     servers = remote(header("X-Token"), "{name: Accept-Language, value: de}", header("Authorization", "t"))
     found = bind(lead(mcp()), servers, llm=LLMS[variant], variant=variant)
-    names = [credential_name("team", SecretKeyRef(secret, "k"), PREFIXES[variant]) for secret in ("t", "s")]
+    names = [credential_name("team", SecretKeyRef(secret, "k")) for secret in ("t", "s")]
     assert found.diagnostics == []
     assert [text for text in found.texts if text.startswith("mcp.")] == [
         f"mcp.example.com authorization: <t/k> = {names[0]}",
@@ -216,7 +211,7 @@ def test_binds_every_secret() -> None:
     assert {variable for binding in found.bindings for variable in binding.variables} == references
 
 
-@pytest.mark.parametrize("variant", PREFIXES)
+@pytest.mark.parametrize("variant", LLMS)
 def test_harness_literal_disables_binding(variant: str) -> None:
     name = "ANTHROPIC_API_KEY" if variant == "claude" else "OPENAI_API_KEY"
     found = bind(template("lead"), llm=LLMS[variant], variant=variant, env=f"[{{name: {name}, value: x}}]")
@@ -306,7 +301,7 @@ def test_variables_with_same_secret_share_binding() -> None:
     assert of(FOUNDRY, AZURE) == expected
 
 
-@pytest.mark.parametrize("variant", PREFIXES)
+@pytest.mark.parametrize("variant", LLMS)
 def test_bound_hosts_are_in_egress(variant: str) -> None:
     found = bind(lead(mcp()), remote(header("X-Token")), llm=LLMS[variant], variant=variant)
     hosts = {parse_destination(origin).host for origin in found.bundle.egress}

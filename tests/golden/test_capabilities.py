@@ -50,8 +50,8 @@ def _requires(capability: str, requirement: str) -> bool:
     ("name", "file"),
     [
         ("ten-trees-python", "kagent-runtime.yaml"),
-        ("ten-trees-claude", "claude-code.yaml"),
-        ("ten-trees-codex", "codex.yaml"),
+        ("ten-trees-claude", "kagent-runtime-claude.yaml"),
+        ("ten-trees-codex", "kagent-runtime-codex.yaml"),
     ],
 )
 def test_disabled_capability_fails_only_the_pairs_that_require_it(

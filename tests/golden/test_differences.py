@@ -114,7 +114,7 @@ def test_golden_pairs_cover_every_kind_of_variable() -> None:
 
 
 @pytest.mark.parametrize("name", ["ten-trees-claude", "ten-trees-codex"])
-def test_claude_and_codex_files_do_not_depend_on_the_target(name: str, tmp_path: Path) -> None:
+def test_claude_and_codex_configuration_does_not_depend_on_the_target(name: str, tmp_path: Path) -> None:
     roots = [Path(shutil.copytree(REPOSITORIES / name, tmp_path / target)) for target in (OLD, NEW)]
     set_target(roots[1], NEW)
     for root in roots:
@@ -123,8 +123,6 @@ def test_claude_and_codex_files_do_not_depend_on_the_target(name: str, tmp_path:
     for pair in pairs(outputs[0]):
         for check in CHECKS:
             check(outputs, pair)
-        for old, _ in boundaries(outputs, pair):
-            assert "KAGENT_FILES_JSON" in environment(old["spec"]["containers"][0])
 
 
 @pytest.mark.parametrize("name", SOURCES)

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import dataclasses
-import json
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
@@ -16,37 +14,6 @@ Secrets = Mapping[tuple[str, str], str]
 
 UNKNOWN = "some-secret"
 """The value of any Secret that a test does not define."""
-
-
-@dataclasses.dataclass(frozen=True)
-class CliActor:
-    """The environment of a Claude Code or Codex container."""
-
-    env: Mapping[str, str]
-
-    @property
-    def config(self) -> Any:
-        return json.loads(self.env["KAGENT_CONFIG_JSON"])
-
-    @property
-    def files(self) -> dict[str, str]:
-        return dict(json.loads(self.env["KAGENT_FILES_JSON"]))
-
-    @property
-    def cli_env(self) -> dict[str, str]:
-        return {name: value for name, value in self.env.items() if not name.endswith("_JSON")}
-
-    def install(self, directory: Path) -> Path:
-        """Write the configuration files and return their directory."""
-        home = directory / "config"
-        for path, text in self.files.items():
-            write_file(home / path, text.encode())
-        return home
-
-
-def write_file(path: Path, data: bytes) -> None:
-    path.parent.mkdir(parents=True, exist_ok=True)
-    path.write_bytes(data)
 
 
 def actor_environments(root: Path, secrets: Secrets) -> dict[str, dict[str, str]]:

@@ -3,22 +3,11 @@
 from __future__ import annotations
 
 import contextlib
-import fcntl
 import socket
-import tempfile
 import threading
 from collections.abc import Iterator
-from pathlib import Path
 
 from tests.servers import Request, ScriptedServer, serving
-
-
-@contextlib.contextmanager
-def lock_port(port: int) -> Iterator[int]:
-    """Hold an exclusive lock on a fixed port across test processes."""
-    with open(Path(tempfile.gettempdir()) / f"kagent-port-{port}.lock", "w") as lock_file:
-        fcntl.flock(lock_file, fcntl.LOCK_EX)
-        yield port
 
 
 @contextlib.contextmanager

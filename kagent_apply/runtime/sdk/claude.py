@@ -24,7 +24,7 @@ from mcp.server import Server
 from kagent_apply.runtime.config import ModelConfig
 from kagent_apply.runtime.engine import TurnError, redact
 from kagent_apply.runtime.providers import api_key, reason_for_status
-from kagent_apply.runtime.sdk.session import Session, ToolResult
+from kagent_apply.runtime.sdk.session import Session, ToolResult, cli_environment
 
 _SERVER: Final = "kagent"
 _CONTINUE: Final = "<system-reminder>The user has decided on the tool calls. Continue.</system-reminder>"
@@ -116,9 +116,10 @@ class ClaudeSession(Session):
             session_store_flush="eager",
             cwd=home,
             env={
+                **cli_environment(home),
                 **_SETTINGS,
                 **_model_variables(self.config.model),
-                **dict.fromkeys(("HOME", "TMPDIR", "CLAUDE_CONFIG_DIR"), str(home)),
+                "CLAUDE_CONFIG_DIR": str(home),
             },
             stderr=lambda line: _logger.warning("Claude Code: %s", line),
         )

@@ -19,7 +19,7 @@ from pydantic import RootModel
 from kagent_apply.runtime.config import ModelConfig
 from kagent_apply.runtime.engine import TurnError
 from kagent_apply.runtime.providers import api_key, reason_for_status
-from kagent_apply.runtime.sdk.session import INTERRUPTED, Session, ToolResult
+from kagent_apply.runtime.sdk.session import INTERRUPTED, Session, ToolResult, cli_environment
 
 _BATCH_SECONDS: Final = 5.0
 """How long a tool call waits for the rest of the model's response, which may never arrive."""
@@ -58,6 +58,7 @@ _SETTINGS: Final = {
     "model_catalog_json": "models.json",
     "model_reasoning_summary": "none",
     "project_doc_max_bytes": 0,
+    "project_root_markers": [],  # do not look for configuration in parent directories
     "sandbox_mode": "read-only",
     "skills.bundled.enabled": False,
     "skills.include_instructions": False,
@@ -278,8 +279,7 @@ class _TurnReader:
 
 def _configure(model: ModelConfig, home: Path) -> CodexConfig:
     """Write Codex's configuration files into `home`, and return the settings for starting Codex there."""
-    (home / "tmp").mkdir()
-    variables = {"HOME": str(home), "CODEX_HOME": str(home), "TMPDIR": str(home / "tmp")}
+    variables = {**cli_environment(home), "CODEX_HOME": str(home)}
     provider: dict[str, object] = {f'http_headers."{name}"': value for name, value in model.headers.items()}
     if model.type == "bedrock":
         name = "amazon-bedrock"

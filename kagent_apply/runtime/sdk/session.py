@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import os
 import re
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
@@ -22,6 +23,11 @@ from kagent_apply.runtime.config import AgentConfig
 from kagent_apply.runtime.engine import ApprovalRequiredError, Progress, TurnError, write_durably
 from kagent_apply.runtime.providers import REJECTED_INPUT, model_error
 from kagent_apply.runtime.tools import AgentTool, ToolError, require_unique_names
+
+_INHERITED: Final = re.compile(
+    r"PATH|LANG|TZ|(HTTPS?|ALL|NO)_PROXY|SSL_CERT_(FILE|DIR)|(AWS|GOOGLE)_.*|OPENAI_ORGANIZATION",
+    re.IGNORECASE,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -207,6 +213,17 @@ class Session(ABC):
         if self.history.paused:
             raise ApprovalRequiredError(self._progress.waiting)
         return self._reply
+
+
+def cli_environment(home: Path) -> dict[str, str]:
+    """Return the base environment for a CLI that keeps its files in `home`.
+
+    Hundreds of variables change what the CLIs run or where they connect, so only network settings and cloud
+    credentials are inherited. The others are set to empty values, because the SDKs cannot unset them.
+    """
+    (home / "tmp").mkdir()
+    hidden = {name: "" for name in os.environ if not _INHERITED.fullmatch(name)}
+    return {**hidden, "HOME": str(home), "TMPDIR": str(home / "tmp")}
 
 
 def _model_tool_name(name: str) -> str:

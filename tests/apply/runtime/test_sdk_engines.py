@@ -16,8 +16,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+import claude_agent_sdk
 import pytest
 import trustme
+from codex_cli_bin import bundled_codex_path
 from syrupy.assertion import SnapshotAssertion
 
 from kagent_apply.conformance.model import (
@@ -31,7 +33,9 @@ from kagent_apply.conformance.model import (
 )
 from kagent_apply.loop import run_on_loop
 from kagent_apply.runtime.approvals import Decision, answer_message, pending_calls
+from kagent_apply.runtime.sdk import claude
 from kagent_render.api.hub import ArtifactSource, S3Source
+from kagent_render.compile.capabilities.loader import load_catalog
 from tests.apply.runtime.actors import TOKEN, Caller, Outcome, running
 from tests.apply.runtime.test_tools import DIGEST, SKILL, archive, call, obey
 from tests.runtimes.environments import actor_environments
@@ -155,12 +159,14 @@ def test_each_agent_has_its_own_prompt_model_and_tools(project: Project, tmp_pat
 
 
 def test_only_the_model_receives_its_key_and_options(project: Project, tmp_path: Path) -> None:
+    ignored = {"CLAUDE_CODE_USE_BEDROCK": "1", "CODEX_SQLITE_HOME": str(tmp_path / "unwanted")}
     with (
         serving(lambda request: request.reply(status=502)) as proxy,
-        project.run(tmp_path, env={"HTTPS_PROXY": proxy.url, "NO_PROXY": "127.0.0.1"}) as actor,
+        project.run(tmp_path, env={"HTTPS_PROXY": proxy.url, "NO_PROXY": "127.0.0.1", **ignored}) as actor,
     ):
         assert actor.reply() == "Hi"
     assert not proxy.requests
+    assert not (tmp_path / "unwanted").exists()
     [request] = project.model.requests
     assert request.headers["x-team"] == 'a, "b"'
     if project.engine == "claude":
@@ -345,7 +351,10 @@ VERTEX = "provider: AnthropicVertexAI, anthropicVertexAI: {projectID: acme, maxT
     ],
     ids=["codex-Bedrock", "claude-Bedrock", "claude-Vertex-multi-region", "claude-Vertex"],
 )
-def test_cloud_provider_receives_its_settings(engine: str, spec: str, host: str, tmp_path: Path) -> None:
+def test_cloud_provider_receives_its_settings(
+    engine: str, spec: str, host: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setitem(claude._SETTINGS, "CLAUDE_CODE_SKIP_VERTEX_AUTH", "1")
     model = manifest("ModelConfig", "gpt-lead", f"{{model: gpt-x, defaultHeaders: {{X-Team: a}}, {spec}}}")
     env = actor_environments(render(tmp_path, model, template("lead"), variant=engine), {})["lead-runtime"]
     authority, context = trustme.CA(), ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
@@ -356,7 +365,7 @@ def test_cloud_provider_receives_its_settings(engine: str, spec: str, host: str,
         tunnel_proxy(int(cloud.url.rpartition(":")[2])) as proxy,
     ):
         env |= {"HTTPS_PROXY": proxy.url, "SSL_CERT_FILE": str(tmp_path / "ca.pem")}
-        with running({**env, "CLAUDE_CODE_SKIP_VERTEX_AUTH": "1"}, tmp_path / "data") as actor:
+        with running(env, tmp_path / "data") as actor:
             failure = actor.ask().failure
     assert failure.reason == "MODEL_REQUEST_REJECTED", failure
     request = cloud.requests[-1]
@@ -367,3 +376,14 @@ def test_cloud_provider_receives_its_settings(engine: str, spec: str, host: str,
     else:
         assert "/projects/acme/" in request.path
         assert json.loads(request.body)["max_tokens"] == 77
+
+
+@pytest.mark.parametrize("engine", MODELS)
+def test_capability_record_names_the_bundled_cli(engine: str, tmp_path: Path) -> None:
+    programs = {
+        "claude": Path(claude_agent_sdk.__file__).parent / "_bundled/claude",
+        "codex": bundled_codex_path(),
+    }
+    output = subprocess.check_output([programs[engine], "--version"], env={"HOME": str(tmp_path)}, text=True)
+    [record] = (each for each in load_catalog() if each.name == f"kagent-runtime-{engine}")
+    assert ".".join(record.runtime_version.split(".")[-3:]) in output.split()

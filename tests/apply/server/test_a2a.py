@@ -30,7 +30,7 @@ from kagent_apply.server.components import Components
 from kagent_apply.server.listener import build_server
 from tests.apply.server.a2a_calls import BINDINGS, Caller, RejectedError, message
 from tests.apply.server.serving import wait_until
-from tests.runtimes.npm import npm_install
+from tests.npm import npm_install
 from tests.support import TESTS, find_program, go_program
 
 pytestmark = pytest.mark.process

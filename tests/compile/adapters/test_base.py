@@ -6,9 +6,9 @@ import pytest
 
 from kagent_render.compile.adapters.base import largest_field
 from kagent_render.target.ate_v1alpha1 import MAX_ENV_BYTES, check_environment
-from tests.compile.boundaries import agent, bundle, template
-from tests.compile.claude import claude
-from tests.compile.codex import OPENAI
+from tests.compile.boundaries import agent, bundle, compile_lead, documents_of, template
+from tests.compile.claude import ANTHROPIC, claude
+from tests.compile.codex import OPENAI, codex
 from tests.manifests import model, server
 
 LONG = "long" * 20
@@ -73,7 +73,6 @@ def test_card_is_attributed_to_description() -> None:
     assert {name: origin and origin.field for name, origin in origins.items()} == {
         "KAGENT_CONFIG_JSON": ("spec", "systemPrompt"),
         "KAGENT_AGENT_CARD_JSON": ("spec", "description"),
-        "KAGENT_FILES_JSON": ("spec", "systemPrompt"),
     }
 
 
@@ -84,3 +83,12 @@ def test_oversized_header_is_marked_sensitive() -> None:
     assert {(diagnostic.field, diagnostic.sensitive) for diagnostic in diagnostics} == {
         ("spec.headersFrom[0]", True)
     }
+
+
+@pytest.mark.parametrize("engine", ["claude", "codex"])
+def test_configuration_differs_from_python_only_in_its_engine(engine: str) -> None:
+    compile_for_engine, llm = (claude, ANTHROPIC) if engine == "claude" else (codex, OPENAI)
+    texts = (SHORT.replace("name: model", "name: own"), server(SERVED), model(llm, "own"))
+    expected = documents_of(compile_lead(*texts)[0])
+    expected["KAGENT_CONFIG_JSON"]["engine"] = engine
+    assert documents_of(compile_for_engine(*texts)[0]) == expected

@@ -28,8 +28,8 @@ _KEY = "apiKeySecret: s, apiKeySecretKey: k"
             id="Gemini Vertex options",
         ),
         pytest.param(
-            f"{{provider: AnthropicVertexAI, model: m, anthropicVertexAI: {{{_VERTEX}, maxTokens: 9}}}}",
-            ["spec.anthropicVertexAI.maxTokens"],
+            f"{{provider: AnthropicVertexAI, model: m, anthropicVertexAI: {{{_VERTEX}, topK: '9'}}}}",
+            ["spec.anthropicVertexAI.topK"],
             id="Anthropic Vertex options",
         ),
         pytest.param(
