@@ -43,6 +43,8 @@ jobs:
         - {name: kagent-render, file: kustomize/argocd-cmp/Containerfile}
         - {name: kagent-apply, file: kustomize/apply/Containerfile}
         - {name: kagent-runtime, file: images/runtime/Containerfile}
+        - {name: kagent-runtime-claude, file: images/runtime/Containerfile, options: --target claude}
+        - {name: kagent-runtime-codex, file: images/runtime/Containerfile, options: --target codex}
     steps:
     - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       with:
@@ -52,7 +54,7 @@ jobs:
         TOKEN: ${{ github.token }}
       run: |
         image="ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/${{ matrix.name }}:$GITHUB_REF_NAME"
-        docker build --file ${{ matrix.file }} --tag "$image" .
+        docker build --file ${{ matrix.file }} ${{ matrix.options }} --tag "$image" .
         docker run --rm "$image" --version
         docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
         docker push "$image"

@@ -62,7 +62,8 @@ def _parse_skills(
     default="",
     metavar="URL",
     callback=_validate_url,
-    help="Use this OpenAI-compatible endpoint instead of the configured provider.",
+    help="Use this OpenAI-compatible endpoint instead of the configured provider. A `codex` agent needs its"
+    " Responses API, and a `claude` agent needs Anthropic's Messages API.",
 )
 @click.option(
     "--skill",

@@ -73,12 +73,9 @@ def variables(variant: str, template: str) -> dict[str, Any]:
 def test_variant_has_two_shared_agents_and_one_dedicated_agent(variant: str) -> None:
     found = variables(variant, "release-manager")
     config = found["KAGENT_CONFIG_JSON"]
-    if variant == "python":
-        assert {agent["name"] for agent in config["sub_agents"]} == SHARED
-        urls = [tool["params"]["url"] for tool in config["http_tools"]]
-    else:
-        assert set(config["agents"]) == SHARED
-        urls = [server["url"] for server in config["mcp_servers"].values()]
+    assert config.get("engine", "python") == variant
+    assert {agent["name"] for agent in config["sub_agents"]} == SHARED
+    urls = [tool["params"]["url"] for tool in config["http_tools"]]
     assert "http://127.0.0.1:8082/mcp/reviewer" in urls
     assert len(tree(VARIANTS / variant / "rendered/release-team/runtime/release-manager/actortemplates")) == 2
 

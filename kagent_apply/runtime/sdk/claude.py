@@ -28,11 +28,14 @@ from kagent_apply.runtime.sdk.session import Session, ToolResult, cli_environmen
 
 _SERVER: Final = "kagent"
 _CONTINUE: Final = "<system-reminder>The user has decided on the tool calls. Continue.</system-reminder>"
-"""Restarts the turn after an approval. Claude Code calls the model only when it receives a message."""
+"""Replaces the user message that Claude Code adds when it resumes a turn."""
 
 _STOP_SECONDS: Final = 5.0
-_MAX_RESULT_LENGTH: Final = 500_000
-"""The highest limit, in characters, that Claude Code accepts for a tool result."""
+_MAX_RESULT_LENGTH: Final = 400_000
+"""The length, in characters, at which a tool result is cut off.
+
+Above 500,000, its highest limit, Claude Code would write the result to a file that the model cannot read.
+"""
 
 _SETTINGS: Final = {
     "CLAUDE_AGENT_SDK_MCP_NO_PREFIX": "1",  # show the model `search` instead of `mcp__kagent__search`
@@ -50,6 +53,7 @@ _SETTINGS: Final = {
     "CLAUDE_CODE_MAX_MCP_DESCRIPTION_LENGTH": "100000",  # the description of `load_skill` lists all skills
     "CLAUDE_CODE_MAX_RETRIES": "2",
     "CLAUDE_CODE_NO_MODEL_FALLBACK": "1",
+    "CLAUDE_CODE_SDK_MCP_TOOL_IDLE_TIMEOUT": "86400000",  # milliseconds; each tool has its own timeout
     "DISABLE_COMPACT": "1",
     "ENABLE_TOOL_SEARCH": "false",  # list tools directly instead of behind a search tool
 }
@@ -136,7 +140,7 @@ class ClaudeSession(Session):
         raise EOFError("it exited without a result")
 
     async def _list_tools(self, _context: object, _params: object) -> types.ListToolsResult:
-        meta = {"anthropic/maxResultSizeChars": _MAX_RESULT_LENGTH}
+        meta = {"anthropic/maxResultSizeChars": 500_000}
         return types.ListToolsResult(
             tools=[
                 types.Tool(name=name, description=tool.description, input_schema=tool.schema, _meta=meta)
@@ -147,7 +151,10 @@ class ClaudeSession(Session):
     async def _call_tool(self, _context: object, params: types.CallToolRequestParams) -> types.CallToolResult:
         call_id = cast(dict[str, str], params.meta)["claudecode/toolUseId"]
         result = await self.call_tool(call_id, params.name, params.arguments or {})
-        return types.CallToolResult(content=[types.TextContent(text=result.text)], is_error=result.failed)
+        text = result.text
+        if len(text) > _MAX_RESULT_LENGTH:
+            text = f"{text[:_MAX_RESULT_LENGTH]}\n[The rest of this result was too long to show.]"
+        return types.CallToolResult(content=[types.TextContent(text=text)], is_error=result.failed)
 
     async def _allow_tool(self, call: Any, *_: object) -> Any:
         decision = "allow" if call["tool_name"] in self.tools else "deny"

@@ -212,6 +212,8 @@ class Session(ABC):
             raise self._error
         if self.history.paused:
             raise ApprovalRequiredError(self._progress.waiting)
+        if not self._reply:
+            raise self.model_error("MODEL_RESPONSE_INVALID", 0, "it has no text or tool calls")
         return self._reply
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import re
+import shutil
 import signal
 import subprocess
 import sys
@@ -26,6 +27,8 @@ from kagent_render import Project
 from tests.apply.cli.calling import call
 from tests.docs.terminal import run_in_terminal
 from tests.running import run
+from tests.runtimes.python_manifests import agent, manifest, template
+from tests.runtimes.repository import CONFIG, harness
 from tests.support import REPOSITORY
 
 _RUN = (sys.executable, "-m", "kagent_apply.cli.main", "run")
@@ -82,6 +85,45 @@ def test_message_and_continue(project: Path, tmp_path: Path, monkeypatch: pytest
     assert [it for it in old if not it.directory.exists()] == old[:1]
     logs = call("logs", re.findall(r"kagent-apply logs (\w+)", second.stderr)[0])
     assert "MODEL_AUTHENTICATION_FAILED" in logs.out
+
+
+def _use_engine(project: Path, engine: str) -> None:
+    """Replace a project's manifests with an agent and a Dedicated sub-agent that run on `engine`."""
+    shutil.rmtree(project / "agents")
+    (project / "kagent-render.yaml").write_text(CONFIG)
+    provider = "provider: Anthropic" if engine == "claude" else "openAI: {apiFormat: responses}"
+    model = manifest(
+        "ModelConfig", "gpt-lead", f"{{model: m, apiKeySecret: llm, apiKeySecretKey: k, {provider}}}"
+    )
+    agents = template("lead", agent("judge", "judge", "Dedicated")) + template("judge")
+    (project / "agents.yaml").write_text(harness(engine) + model + agents)
+
+
+@pytest.mark.process
+@pytest.mark.parametrize("engine", ["claude", "codex"])
+def test_claude_and_codex_agents(project: Path, engine: str) -> None:
+    def script(request: ModelRequest) -> Reply:
+        if "I am judge" in request.system:
+            return "Guilty"
+        return request.results or Call("judge", {"task": "Decide"})
+
+    _use_engine(project, engine)
+    with scripted_model(script) as model:
+        result = _run("--base-url", model.url, "-m", "Hello")
+    assert (result.returncode, result.stdout) == (0, "Guilty\n"), result.stderr
+    assert model.requests[0].path.startswith("/v1/messages" if engine == "claude" else "/v1/responses")
+
+
+@pytest.mark.process
+def test_missing_engine_names_its_extra(project: Path) -> None:
+    _use_engine(project, "codex")
+    hide = "import runpy, sys; sys.modules['openai_codex'] = None"
+    program = f"{hide}; runpy.run_module('kagent_apply.cli.main', run_name='__main__')"
+    result = subprocess.run(
+        [sys.executable, "-c", program, "run", "-m", "Hi"], capture_output=True, text=True
+    )
+    assert result.returncode != 0
+    assert "install `kagent-gitops[codex]`" in result.stderr
 
 
 @pytest.mark.process

@@ -131,11 +131,16 @@ def decide(actor: Caller, waiting: Outcome, *approved: bool) -> Outcome:
 
 
 def cli_processes() -> list[int]:
-    listing = subprocess.check_output(["ps", "-A", "-o", "ppid=,pid=,comm="], text=True)
-    rows = (line.split(maxsplit=2) for line in listing.splitlines())
-    return [
-        int(pid) for parent, pid, name in rows if int(parent) == os.getpid() and Path(name).name in MODELS
-    ]
+    """Return the IDs of the Claude Code and Codex processes that this process has started."""
+    if not Path("/proc/self").exists():
+        pytest.skip("needs Linux's /proc")
+    found = []
+    for path in Path("/proc").iterdir():
+        with contextlib.suppress(OSError):  # not a process, or it has exited
+            pid, name, _, parent, *_ = (path / "stat").read_text().split()
+            if name.strip("()") in MODELS and int(parent) == os.getpid():
+                found.append(int(pid))
+    return found
 
 
 def test_each_agent_has_its_own_prompt_model_and_tools(project: Project, tmp_path: Path) -> None:
@@ -314,6 +319,11 @@ def test_rejected_message_is_not_sent_again(project: Project, tmp_path: Path) ->
     assert project.last.texts("user") == ["Hello"]
 
 
+def test_empty_response_is_an_error(project: Project, tmp_path: Path) -> None:
+    with project.run(tmp_path, lambda _: []) as actor:
+        assert actor.ask().failure.reason == "MODEL_RESPONSE_INVALID"
+
+
 def test_tool_loop_is_stopped(project: Project, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("kagent_apply.runtime.engine.MAX_MODEL_REQUESTS", 3)
     with project.run(tmp_path, lambda _: Call("search")) as actor:
@@ -322,9 +332,9 @@ def test_tool_loop_is_stopped(project: Project, tmp_path: Path, monkeypatch: pyt
 
 
 def test_large_tool_result_reaches_the_model(project: Project, tmp_path: Path) -> None:
-    text = "word " * 50_000
+    text = "word " * 120_000
     with project.run(tmp_path, calling(Call("search", {"task": text}))) as actor:
-        assert len(actor.reply()) > len(text)
+        assert len(actor.reply()) > 400_000
 
 
 def test_answer_is_corrected_until_it_matches_the_schema(project: Project, tmp_path: Path) -> None:
