@@ -52,6 +52,7 @@ nav:
   - reference/reasons.md
   - reference/runtimes.md
   - reference/targets.md
+  - reference/compatibility.md
 - Design:
   - design/conversations.md
   - design/architecture.md

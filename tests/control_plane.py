@@ -81,6 +81,8 @@ class ControlPlane:
             "--tls-private-key-file=server.key",
             "--token-auth-file=tokens.csv",
             "--authorization-mode=RBAC",
+            # Without these, the server drops our Deployment's certificate volumes instead of validating them.
+            "--feature-gates=PodCertificateRequest=true,ClusterTrustBundle=true,ClusterTrustBundleProjection=true",
             "--service-account-issuer=https://kubernetes.default.svc",
             "--service-account-key-file=server.key",
             "--service-account-signing-key-file=server.key",

@@ -12,10 +12,13 @@ from datetime import UTC, datetime
 from threading import Event, Lock
 from typing import Final
 
+from kagent_apply.background import FailureLog
 from kagent_apply.errors import ApplyError
 from kagent_apply.model.instance import Instance, LifecycleStatus, Member
 from kagent_apply.store.interface import LeaseRequest, Store, StoreError
 from kagent_apply.substrate.calls import SystemClock
+
+_RENEWAL_FAILURES: Final = FailureLog("cannot renew the lease of an operation")
 
 _RENEW_FRACTION: Final = 0.7
 """A lease is renewed when less than this fraction of it remains."""
@@ -158,15 +161,17 @@ class HeldLease:
     def renew_if_due(self) -> None:
         """Renew the lease if less than `_RENEW_FRACTION` of it remains and no other thread is writing it.
 
-        A failed renewal is ignored, because the lease is checked again before every Substrate call.
+        A failed renewal is only logged, because the lease is checked again before every Substrate call.
         """
         if self._remaining() < self._limits.lease_seconds * _RENEW_FRACTION and self._lock.acquire(
             blocking=False
         ):
             try:
                 self._renew()
-            except (LeaseLostError, StoreError):
+            except LeaseLostError:
                 return
+            except StoreError as error:
+                _RENEWAL_FAILURES.report(error)
             finally:
                 self._lock.release()
 

@@ -8,18 +8,26 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from dataclasses import dataclass
 from threading import Lock
 from typing import Final
 
 from kagent_apply.model.errors import PoolFullError
 from kagent_apply.operations.lease import Clock
-from kagent_apply.substrate.driver import Actor, ActorState
+from kagent_apply.substrate.driver import Actor, ActorName, ActorState
 
-_SECOND_ATTEMPT: Final = Lock()
-"""Lets only one partly started instance of this process try again at a time."""
+_RETRY_LOCK: Final = Lock()
+"""Lets only one instance of this process at a time try again after it found the pool full."""
 
-_MAX_WAIT_SECONDS: Final = 60.0
-"""How long to wait for that lock, so that one stuck actor does not delay all other instances."""
+_WAITING: Final[dict[ActorName, tuple[str, str]]] = {}
+"""The error message and hint of each instance that last found the pool full, by its first actor."""
+
+_MAX_WAITING: Final = 10_000
+"""`_WAITING` is cleared at this size, because deleted instances are not removed from it."""
+
+# How long an instance waits for the lock, depending on whether it already has some of its workers.
+_PARTLY_STARTED_WAIT_SECONDS: Final = 60.0
+_UNSTARTED_WAIT_SECONDS: Final = 1.0
 
 _MAX_JITTER_SECONDS: Final = 1.0
 
@@ -29,9 +37,10 @@ def start_together(
 ) -> None:
     """Start an instance's actors. If the worker pool is full, suspend those that are already running.
 
-    Partly started instances take turns at a second attempt. One that fails again releases its workers, and
-    the next one can use them. Otherwise they could all give up together, again and again. Replicas do not
-    share the lock, so a random delay separates their attempts.
+    First attempts run concurrently, but instances that have found the pool full take turns. A partly started
+    one tries again and, if that fails, releases its workers to the next. Without turns, waiting instances
+    could keep taking one released worker each, and none would ever get enough. Replicas do not share the
+    lock, so a random delay separates their attempts.
 
     Args:
         actors: The actors by binding path, in the order in which to start them. Updated as they start.
@@ -43,34 +52,68 @@ def start_together(
         PoolFullError: There are too few workers. None of the actors is running, and the caller should retry
             after a delay.
     """
-
-    def start_all() -> None:
-        for path in actors:
-            actors[path] = start(path)
-
-    def running() -> list[str]:
-        return [path for path, actor in actors.items() if actor.state is ActorState.RUNNING]
-
+    group = _Group(actors, start, suspend)
+    if len(actors) <= 1:
+        group.start_all()
+        return
+    key = next(iter(actors.values())).name
     try:
-        start_all()
+        if (previous := _WAITING.pop(key, None)) is None or group.running():
+            _first_attempt(group, clock)
+            return
+        with _take_turn(_UNSTARTED_WAIT_SECONDS) as has_turn:
+            if not has_turn:
+                raise PoolFullError(*previous)
+            group.start_all_or_release()
+    except PoolFullError as error:
+        if len(_WAITING) >= _MAX_WAITING:
+            _WAITING.clear()
+        _WAITING[key] = error.message, error.hint
+        raise
+
+
+@dataclass(frozen=True, slots=True)
+class _Group:
+    """The actors of one instance, and the functions that start and suspend them."""
+
+    actors: dict[str, Actor]
+    start: Callable[[str], Actor]
+    suspend: Callable[[str], object]
+
+    def running(self) -> list[str]:
+        return [path for path, actor in self.actors.items() if actor.state is ActorState.RUNNING]
+
+    def start_all(self) -> None:
+        for path in self.actors:
+            self.actors[path] = self.start(path)
+
+    def start_all_or_release(self) -> None:
+        try:
+            self.start_all()
+        except PoolFullError:
+            for path in reversed(self.running()):
+                self.suspend(path)
+            raise
+
+
+def _first_attempt(group: _Group, clock: Clock) -> None:
+    try:
+        group.start_all()
     except PoolFullError:
-        if not running():
+        if not group.running():
             raise
         clock.sleep(clock.jitter() * _MAX_JITTER_SECONDS)
-        with _take_turn():
-            try:
-                start_all()
-            except PoolFullError:
-                for path in reversed(running()):
-                    suspend(path)
-                raise
+        # Continue after the timeout too, so that one stuck actor cannot tie up other instances' workers.
+        with _take_turn(_PARTLY_STARTED_WAIT_SECONDS):
+            group.start_all_or_release()
 
 
 @contextmanager
-def _take_turn() -> Iterator[None]:
-    acquired = _SECOND_ATTEMPT.acquire(timeout=_MAX_WAIT_SECONDS)
+def _take_turn(timeout: float) -> Iterator[bool]:
+    """Hold the retry lock and yield True, or yield False if it is not free within `timeout` seconds."""
+    acquired = _RETRY_LOCK.acquire(timeout=timeout)
     try:
-        yield
+        yield acquired
     finally:
         if acquired:
-            _SECOND_ATTEMPT.release()
+            _RETRY_LOCK.release()

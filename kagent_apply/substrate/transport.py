@@ -14,6 +14,7 @@ from typing import Any, Final, Protocol, TypeVar
 import grpc
 from google.protobuf.message import Message
 
+from kagent_apply.background import FailureLog
 from kagent_apply.errors import ApplyError
 from kagent_apply.model.errors import DriverRejectedError
 from kagent_apply.settings.loopback import is_loopback_host
@@ -233,6 +234,7 @@ class GrpcTransport:
                 "refusing to connect to a remote Substrate server without TLS",
                 "set `--substrate-ca`, or pass `--substrate-plaintext` to connect without TLS",
             )
+        self._reload_failures = FailureLog("cannot reload credentials for Substrate; using the previous ones")
         self._token_file = token_file
         self._token = _read_token(token_file) if token_file else ""
         self._lock = threading.Lock()
@@ -270,7 +272,7 @@ class GrpcTransport:
         metadata = list(self._headers())
         if self._token_file:
             # Keep the previous token if the file is briefly missing or empty during rotation.
-            with contextlib.suppress(DriverRejectedError):
+            with self._reload_failures.catch():
                 self._token = _read_token(self._token_file)
             metadata.append(("authorization", f"Bearer {self._token}"))
         if _uses_preview_fields(request):
@@ -280,7 +282,7 @@ class GrpcTransport:
     def _acquire(self) -> _Connection:
         stamp = tls_stamp(self._tls)
         with self._lock:
-            if stamp is not None and stamp != self._stamp:
+            if stamp != self._stamp:
                 self._reconnect(stamp)
             self._connection.calls += 1
             return self._connection
@@ -291,7 +293,7 @@ class GrpcTransport:
             if connection.calls == 0 and connection is not self._connection:
                 connection.channel.close()
 
-    def _reconnect(self, stamp: FileStamp) -> None:
+    def _reconnect(self, stamp: FileStamp | None) -> None:
         """Switch to a new gRPC channel after the TLS files have changed.
 
         The old channel closes when its calls have finished. If the files are invalid, for example because
@@ -299,7 +301,8 @@ class GrpcTransport:
         """
         try:
             channel = _open_channel(self._address, self._tls)
-        except DriverRejectedError:
+        except DriverRejectedError as error:
+            self._reload_failures.report(error)
             return
         before, self._connection, self._stamp = self._connection, _Connection(channel), stamp
         if before.calls == 0:

@@ -131,10 +131,21 @@ spec:
         secret:
           secretName: kagent-apply-tls
           defaultMode: 0440
+      # Substrate issues this CA bundle and client certificate, and the kubelet renews them.
       - name: substrate
-        secret:
-          secretName: kagent-apply-substrate
+        projected:
           defaultMode: 0440
+          sources:
+          - clusterTrustBundle:
+              signerName: servicedns.podcert.ate.dev/identity
+              labelSelector:
+                matchLabels:
+                  podcert.ate.dev/canarying: live
+              path: ca.crt
+          - podCertificate:
+              signerName: podidentity.podcert.ate.dev/identity
+              keyType: ECDSAP256
+              credentialBundlePath: client.pem
       - name: git
         secret:
           secretName: kagent-apply-git

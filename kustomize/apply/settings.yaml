@@ -14,8 +14,7 @@ substrate: dns:///api.ate-system.svc:443
 target: ateapi/v1
 substrate-router: atenet-router.ate-system.svc:443
 substrate-ca: /etc/kagent-apply/substrate/ca.crt
-substrate-cert: /etc/kagent-apply/substrate/tls.crt
-substrate-key: /etc/kagent-apply/substrate/tls.key
+substrate-cert: /etc/kagent-apply/substrate/client.pem
 oidc-issuer: https://issuer.example.com
 oidc-audiences: kagent-apply
 drain: 25

@@ -8,7 +8,7 @@ spec:
       app: atenet-router
   policyTypes: [Ingress]
   ingress:
-  # The router does not authorize requests, so any client listed here can talk to every actor.
+  # A client that the router accepts can talk to every actor.
   - from:
     - namespaceSelector:
         matchLabels:

@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 import copy
+import sqlite3
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
 import pytest
 import yaml
 
-from kagent_apply.local.driver import from_custom_resource
+from kagent_apply.errors import ApplyError
+from kagent_apply.local.driver import from_custom_resource, open_control
+from kagent_apply.settings.model import Settings
 from kagent_render.target.ateapi_validation import read_template
 from kagent_render.target.messages import ateapi_v1_pb2
 from tests.apply.local.calls import Client, code_of
@@ -70,3 +74,13 @@ def test_rejects_invalid_custom_resource(path: tuple[Any, ...], value: object) -
         inner = inner[key]
     inner[path[-1]] = value
     assert code_of(lambda: from_custom_resource(manifest)) == "INVALID_ARGUMENT"
+
+
+def test_state_from_before_substrate_1_is_rejected(tmp_path: Path) -> None:
+    """Its stored messages have other field numbers, so they would be misread."""
+    (tmp_path / "substrate").mkdir()
+    with closing(sqlite3.connect(tmp_path / "substrate/control.sqlite")) as database:
+        database.execute("PRAGMA user_version = 1")
+    with pytest.raises(ApplyError, match="incompatible version") as caught:
+        open_control(Settings(echo=True), tmp_path / "substrate")
+    assert f"`{tmp_path}`" in caught.value.message

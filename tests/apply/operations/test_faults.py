@@ -127,6 +127,14 @@ def test_fault_at_each_call(case: Case) -> None:
         assert error.status is STATUSES[case.fault]
         assert error.reason in RETRYABLE_REASONS
         _assert_completes(scenario, case, state)
+    elif (
+        case.fault is Fault.SLOW
+        and case.call in {"resume", "suspend"}
+        and case.operation is not Operation.DELETE
+    ):
+        assert error is not None  # One such call uses up the time for the whole step.
+        assert error.status is StatusCode.UNAVAILABLE
+        _assert_completes(scenario, case, state)
     else:
         assert error is None
     if scenario.instance().status.state is not State.FAILED:

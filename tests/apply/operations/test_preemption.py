@@ -138,14 +138,14 @@ def test_waiting_deletion_stops_on_shutdown_and_is_recovered() -> None:
 
 
 def test_delete_request_stops_repeated_timeouts() -> None:
-    """Simulate an image that cannot be pulled, which makes every call time out."""
+    """Simulate a Substrate on which setting an egress policy always times out."""
     scenario = Scenario()
     process = scenario.process()
-    scenario.driver.faults = dict.fromkeys(range(3, 30), Fault.SLOW)
+    scenario.driver.faults = dict.fromkeys(range(2, 30), Fault.SLOW)
     reported: list[OperationError] = []
 
     def request(moment: str, call: str) -> None:
-        if (moment, call) == ("before", "resume"):
+        if (moment, call) == ("before", "restrict"):
             scenario.driver.hook = no_hook
             reported.append(_delete_error(scenario, process))
 
@@ -178,9 +178,9 @@ def test_stuck_actor_is_deleted_by_force() -> None:
     scenario = Scenario(2)
     scenario.advance_to(Operation.DELETE)
     stuck = scenario.driver.actors[ActorName(AGENT.namespace, scenario.instance().members[1].actor)]
-    scenario.driver.faults = dict.fromkeys(range(3, 15), Fault.SLOW)  # Every attempt to suspend the child.
+    scenario.driver.faults = {3: Fault.SLOW}  # The call that suspends the child.
     assert scenario.request(scenario.process(), Operation.DELETE).status.state is State.DELETED
-    assert scenario.driver.calls.count(("suspend", stuck.name.name)) == 12
+    assert scenario.driver.calls.count(("suspend", stuck.name.name)) == 1
     assert scenario.seconds.now == scenario.limits.step_timeout
     assert not scenario.driver.actors
     scenario.assert_consistent()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from dataclasses import replace
 from typing import Any
 
@@ -146,6 +146,27 @@ def test_two_of_four_instances_get_the_four_workers(server: type[FakeControl], o
         scenario.settle()  # The other two continue without another request.
         assert [instance.status.state for instance in scenario.store.all()].count(State.READY) == 2
         assert control.busy_workers() == 4
+
+
+def test_waiting_instances_do_not_split_the_free_workers() -> None:
+    control = V1Control()
+    scenario = _scenario(control, make_harness(control).driver)
+    operations = scenario.process()
+    control.workers = 0
+    for number in range(2):
+        with pytest.raises(OperationError):
+            _create(operations, number)
+
+    def retry_the_other_instance(_reply: object) -> None:
+        control.changed.clear()
+        with suppress(OperationError):
+            _create(operations, 1)
+
+    control.workers = 2
+    control.calls.clear()
+    control.changed["ResumeActor"] = retry_the_other_instance
+    assert _create(operations, 0).status.state is State.READY
+    assert control.calls.count("ResumeActor") == 2
 
 
 def test_two_of_four_idle_instances_wake_with_their_sub_agents() -> None:

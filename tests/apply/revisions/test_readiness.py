@@ -40,17 +40,17 @@ STALLED = {"coordinator": 1, "researcher": 0, "reviewer": 1}
 @pytest.mark.parametrize(
     ("answer", "expected_text"),
     [
-        (False, "not ready yet; if this persists, check that "),
+        (False, "may `get` the Secrets"),
         (UNAVAILABLE, "unavailable: connection refused"),
-        (DENIED, "denied access: it has no role"),
-        (REJECTED, "rejected the revision: the template differs"),
+        (DENIED, "denied access: it has no role; give it one"),
+        (REJECTED, "rejected the revision: the template differs; render again"),
         (RuntimeError("a token that is secret"), "unexpected `RuntimeError`"),
     ],
 )
 def test_unready_revision_is_not_served(answer: bool | Exception, expected_text: str, tmp_path: Path) -> None:
     running, _, newest = waiting_for(answer, tmp_path)
     assert running.serving(edition(1), edition(2)) == STALLED
-    assert running.problem("researcher").endswith(expected_text)
+    assert expected_text in running.problem("researcher")
     (status,) = [status for status in running.index.pairs() if status.agent == agent("researcher")]
     assert (status.committed, status.serving) == (newest, revision("researcher", edition(1)))
     assert running.restart().serving(edition(1), edition(2)) == STALLED

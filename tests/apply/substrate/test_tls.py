@@ -187,7 +187,9 @@ def test_recovers_when_key_is_rotated_after_certificate(authority: Authority) ->
     assert served.peers[-1] == "second.clients.example"
 
 
-def test_token_is_reloaded_and_survives_an_incomplete_rotation(authority: Authority) -> None:
+def test_token_is_reloaded_and_survives_an_incomplete_rotation(
+    authority: Authority, caplog: pytest.LogCaptureFixture
+) -> None:
     token = authority.directory / "token"
     token.write_text("first.token\n")
     with serve(V1Control(), authority.server("localhost")) as (served, port):
@@ -196,6 +198,7 @@ def test_token_is_reloaded_and_survives_an_incomplete_rotation(authority: Author
             token.write_text(content)
             driver.ping(TIMEOUT)
         driver.close()
+    assert "cannot reload credentials" in caplog.text
     assert [sent["authorization"] for sent in served.metadata] == [
         "Bearer first.token",
         "Bearer second.token",
