@@ -27,6 +27,7 @@ nav:
   - guides/getting-started.md
   - guides/adopting.md
   - guides/conversations.md
+  - guides/checkpoints.md
   - guides/review.md
   - guides/ci.md
   - guides/gitops.md
@@ -55,6 +56,7 @@ nav:
   - reference/compatibility.md
 - Design:
   - design/conversations.md
+  - design/checkpoints.md
   - design/architecture.md
   - design/controller.md
   - design/dedicated-tools.md

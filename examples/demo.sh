@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Render a copy of examples/incident, review a change to it, and talk to its coordinator.
+# Render a copy of examples/incident, review a change to it, talk to its coordinator and fork the conversation.
 # Usage: demo.sh BIN, where BIN is the directory that contains python, kagent-render and kagent-apply.
 set -euo pipefail
 PATH=$(cd "${1:?usage: demo.sh BIN}" && pwd):$PATH
@@ -48,6 +48,11 @@ read -r url <"$workdir/url"
 question="Checkout has been timing out since 14:05. What should we do?"
 printf '$ kagent-apply run --base-url %s \\\n    -m "%s"\n' "$url" "$question"
 kagent-apply run --base-url "$url" -m "$question"
+
+heading "Save the conversation and try one plan. Then fork the checkpoint, which has never heard of that plan."
+input=$'/checkpoint\nPlan: roll back\nPlan: page the on-call engineer\n/fork\nPlan: raise the pool size'
+printf '$ kagent-apply run --continue <<EOF\n%s\nEOF\n' "$input"
+kagent-apply run --continue <<<"$input"
 
 heading "To chat with a real model, from OpenAI or on Ollama:"
 echo "OPENAI_API_KEY=... $1/kagent-apply run --repo examples/incident"

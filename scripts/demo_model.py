@@ -19,6 +19,8 @@ def answer(request: ModelRequest) -> Reply:
         return "The 14:02 deploy cut the database pool from 50 to 5."
     if request.system.startswith("Review"):
         return "Plausible, but check the pool's wait time to confirm it."
+    if steps := [text.removeprefix("Plan: ") for text in request.texts("user") if text.startswith("Plan: ")]:
+        return f"Our plan so far: {', then '.join(steps)}. Evidence: {request.texts('tool')[1]}"
     if len(request.results) < len(_CALLS):
         return _CALLS[len(request.results)]
     _, evidence, review = request.results

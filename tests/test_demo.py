@@ -66,6 +66,9 @@ def test_demo_shows_a_review_and_the_conversation_in_the_readme(tmp_path: Path) 
     [block] = [it for it in code_blocks(read_page("README.md"), "console") if it.path == "conversation"]
     expected = block.text[block.text.index("→") :].replace(" • ", "- ")
     assert " ".join(expected.split()) in " ".join(output.replace("**", "").split())
+    before, after = output.split("Forked checkpoint")
+    assert "so far: roll back, then page the on-call engineer." in before
+    assert "so far: raise the pool size. Evidence: The 14:02 deploy" in after
     assert not re.search("error|warning|No such file", output)
     assert cleaned_up(running, tmp_path)
 

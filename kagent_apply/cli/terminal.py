@@ -7,7 +7,7 @@ import re
 import shlex
 import sys
 import uuid
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import closing
 from dataclasses import dataclass
 from typing import Final
@@ -16,10 +16,11 @@ import click
 from a2a.types import a2a_pb2
 
 from kagent_apply.cli import approvals
+from kagent_apply.cli.chat_commands import ChatCommands, is_command
 from kagent_apply.cli.output import Screen, format_task_state, serialize_response
 from kagent_apply.cli.views import MarkdownView, PlainView, View
 from kagent_apply.client import Client
-from kagent_apply.errors import RequestError
+from kagent_apply.errors import ConfigError, RequestError
 from kagent_apply.runtime.approvals import Decision, pending_calls
 from kagent_apply.runtime.protocol import (
     WAITING_STATES,
@@ -38,9 +39,9 @@ _PHASES: Final = {"started": ("→", "cyan"), "completed": ("←", "dim"), "fail
 _RECENT_TURNS: Final = 3
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Terminal:
-    """Sends messages to one instance and prints its replies. `output` is the value of `--output`."""
+    """Sends messages to an instance and prints its replies. `output` is the value of `--output`."""
 
     client: Client
     namespace: str
@@ -49,6 +50,8 @@ class Terminal:
     output: str = "table"
     send_command: str = ""
     """The command that hints suggest for sending another message, if it is not `kagent-apply send ID`."""
+    on_switch: Callable[[str], None] | None = None
+    """Called with an instance's ID when `/fork` or `/switch` moves the chat to that instance."""
 
     def send(self, text: str, message_id: str | None = None) -> bool:
         """Send a message, print the reply, and return whether the task completed successfully.
@@ -62,18 +65,22 @@ class Terminal:
         """Send messages until the input ends. Piped input has one message per line.
 
         Returns:
-            False if a piped message failed or was left waiting for input. A failure does not stop the chat.
+            False if a piped message failed or was left waiting for input. The remaining lines are still
+            sent, except after a failed command such as `/fork`, when they could reach the wrong instance.
         """
         interactive, succeeded = sys.stdin.isatty(), True
-        task = a2a_pb2.Task()
+        task, commands = a2a_pb2.Task(), ChatCommands(self.client, self.namespace)
         if interactive:
             self._show_recent_turns()
         for text in _prompt(self.screen) if interactive else map(os.fsdecode, sys.stdin.buffer):
             if not text.strip():
                 continue
             try:
-                task = self._exchange(text.rstrip("\r\n"))
-                succeeded &= task.status.state in WAITING_STATES or self._report_outcome(task)
+                if not is_command(text):
+                    task = self._exchange(text.rstrip("\r\n"))
+                    succeeded &= task.status.state in WAITING_STATES or self._report_outcome(task)
+                elif not self._run_command(commands, text) and not interactive:
+                    return False
             except RequestError as error:
                 print_error(error.message, error.hint)
                 succeeded = False
@@ -83,6 +90,19 @@ class Terminal:
         if task.status.state in WAITING_STATES and not interactive:
             return self._report_outcome(task)
         return interactive or succeeded
+
+    def _run_command(self, commands: ChatCommands, line: str) -> bool:
+        """Run a command such as `/fork`, and return whether it succeeded."""
+        try:
+            target = commands.run(line, self.instance_id)
+            if target != self.instance_id:
+                self.instance_id = target
+                if self.on_switch:
+                    self.on_switch(target)
+        except (ConfigError, RequestError) as error:
+            print_error(error.message, error.hint)
+            return False
+        return True
 
     def _exchange(self, text: str, message_id: str | None = None) -> a2a_pb2.Task:
         """Send a message or an answer, and show its task until it ends or needs another message."""
@@ -207,6 +227,7 @@ class Terminal:
     def _show_recent_turns(self) -> None:
         tasks = self.client.list_tasks(self.namespace, self.instance_id, limit=_RECENT_TURNS).tasks
         click.echo("Ctrl-C cancels a turn, Alt-Enter adds a line, Ctrl-D exits.", err=True)
+        click.echo("/checkpoint saves the conversation, and /fork starts a copy from there.", err=True)
         for task in reversed(tasks if self.output == "table" else ()):
             text = "".join(part.text for message in task.history[:1] for part in message.parts)
             click.echo(f"\n> {_sanitize(text)}", err=True)

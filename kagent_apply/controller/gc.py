@@ -310,7 +310,7 @@ class GarbageCollector:
             self._emit(EventKind.TEMPLATE_DELETED, namespace, name, "deleted unused ActorTemplate")
 
     def _is_needed(self, namespace: str, name: str) -> bool:
-        """Return whether an instance uses the ActorTemplate.
+        """Return whether an instance or checkpoint uses the ActorTemplate.
 
         This queries the store again, because an instance may have been created since collection began.
         """

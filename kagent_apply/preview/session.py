@@ -46,6 +46,16 @@ class Conversation(BaseModel):
     pair: str
     model: str = ""
     base_url: str = ""
+    instance: str = ""
+    """The ID of the instance to continue, if the user has moved to a fork."""
+
+    def switch_to(self, instance: str) -> None:
+        """Save `instance` as the one that `--continue` opens."""
+        self.instance = instance
+        try:
+            _write_private(self.directory / _RECORD, self.model_dump_json())
+        except OSError as error:
+            raise _write_error(self.directory, error) from None
 
     @classmethod
     def new(cls, project: Path, pair: str) -> Conversation:
@@ -68,7 +78,7 @@ class Conversation(BaseModel):
 
 @dataclass(frozen=True, slots=True)
 class Session:
-    """A client for a private server, and the server's only instance."""
+    """A client for a private server, and the instance to talk to."""
 
     client: Client
     instance: AgentInstance
@@ -99,13 +109,14 @@ def open_session(
             instance = client.create(
                 agent.namespace, harness=agent.harness, template=agent.agent_template, request_id="run"
             )
+            if conversation.instance:
+                instance = client.get(agent.namespace, conversation.instance)
             _write_private(directory / _RECORD, conversation.model_dump_json())
         except BlockingIOError:
             hint = "exit the other `kagent-apply run`, or start a new conversation without `--continue`"
             raise ConfigError("the conversation is already open", hint) from None
         except OSError as error:
-            message = f"cannot write to `{directory}`: {describe_os_error(error)}"
-            raise ConfigError(message, "set XDG_STATE_HOME to a writable directory") from None
+            raise _write_error(directory, error) from None
         for path in _records(directory.parent)[KEPT_CONVERSATIONS:]:
             with suppress(OSError), _lock(path.parent):
                 shutil.rmtree(path.parent)
@@ -115,6 +126,11 @@ def open_session(
                 with suppress(RequestError):  # The server may have ended it first.
                     client.cancel_task(agent.namespace, instance.id, task.id)
         yield Session(client, instance)
+
+
+def _write_error(directory: Path, error: OSError) -> ConfigError:
+    message = f"cannot write to `{directory}`: {describe_os_error(error)}"
+    return ConfigError(message, "set XDG_STATE_HOME to a writable directory")
 
 
 def _home(project: Path) -> Path:

@@ -108,12 +108,14 @@ class EventReporter:
             case revisions.RefRead():
                 self._metrics.record_ref_read(time.time())
             case revisions.CommitRead(commit, 0):
-                hint = "commit the output of `kagent-render render`, and check `--ref` and `--root`"
+                hint = "commit the rendered output, and check its target, `--ref` and `--root`"
                 log.warning("the commit has no agents to serve", extra={"commit": commit, "hint": hint})
             case revisions.CommitRead(commit, pairs):
                 log.info("loaded commit", extra={"commit": commit, "pairs": pairs})
             case revisions.ListingProblem(problem, commit):
-                log.warning("cannot list all pairs in commit", extra={"problem": problem, "commit": commit})
+                log.warning(
+                    "cannot load all agents of the commit", extra={"problem": problem, "commit": commit}
+                )
             case revisions.InitialSyncDone():
                 self._log_initial_sync(event)
             case revisions.CacheWriteFailed(problem):

@@ -268,10 +268,11 @@ def _restore_registry_name(item: dict[str, Any], server: ScriptedServer) -> dict
 
 
 _CHECKS = {
+    Reason.BUILD_TOOL_MISSING: lambda root: run("check", "--output", "json", cwd=root, env={"PATH": ""}),
     Reason.ARTIFACT_NOT_VENDORED: _check_vendored,
     Reason.STORE_DRIFT: _check_vendored,
 }
-"""Reasons that only `vendor --check` reports."""
+"""Reasons that need another command or environment than `check --offline`."""
 
 
 def read_entries(page: str) -> dict[str, str]:

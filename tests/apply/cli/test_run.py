@@ -210,3 +210,14 @@ def test_provider_variable_is_not_sent_elsewhere(model: dict[str, Any]) -> None:
 def test_provider_variable_is_not_sent_with_headers_from_the_harness() -> None:
     with pytest.raises(DriverRejectedError):
         _variables({}, OPENAI_CUSTOM_HEADERS="Host: example.com")
+
+
+@pytest.mark.process
+@pytest.mark.usefixtures("project")
+def test_continue_opens_the_fork() -> None:
+    with scripted_model(lambda request: " ".join(request.texts("user"))) as model:
+        first = _run("--base-url", model.url, stdin="one\n/checkpoint\ntwo\n/fork\nthree\n")
+        assert first.stdout.splitlines() == ["one", "one two", "one three"], first.stderr
+        (switch_back,) = re.findall(r"/switch \w+", first.stderr)
+        second = _run("--continue", stdin=f"four\n{switch_back}\n/etc\n/fork none\nnot sent\n")
+    assert (second.returncode, second.stdout.splitlines()) == (1, ["one three four", "one two /etc"])

@@ -146,7 +146,7 @@ def test_drain_stops_slow_operation_between_calls() -> None:
         result = callers.submit(process.create, CREATOR, CREATION, WAIT_SECONDS)
         assert gate.reached.wait(WAIT_SECONDS)
         drained = callers.submit(process.drain, 0.4)
-        _until(process._executor.stop.is_set)
+        _until(process.executor.stop.is_set)
         gate.open.set()
         error = result.exception()
         assert isinstance(error, OperationError)

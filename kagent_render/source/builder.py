@@ -1,0 +1,268 @@
+"""Build entry points, to obtain the objects that the deployer would apply."""
+
+from __future__ import annotations
+
+import posixpath
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+
+from kagent_render.diagnostics.model import Diagnostic, FieldPath, Severity, SourcePosition
+from kagent_render.diagnostics.reasons import Reason
+from kagent_render.formats.document import Document
+from kagent_render.source.built import (
+    BuildError,
+    EntryPoint,
+    SourceTrace,
+    build_diagnostic,
+    may_be_source,
+    parse_built,
+    with_metadata,
+)
+from kagent_render.source.checkout import is_within, parent_paths
+from kagent_render.source.entrypoints import Candidate, Finder
+from kagent_render.source.helm import ChartBuild
+from kagent_render.source.kustomize import ORIGIN_ANNOTATION, BuildPlan, run_kustomize
+from kagent_render.source.objects import as_mapping, get_field, is_input, is_primary
+from kagent_render.source.parsing import (
+    may_contain_input,
+    mentions_deployer,
+)
+from kagent_render.source.substitution import MARKER_PREFIX, Variables, load_variables, take_unresolved
+
+
+class Builder:
+    """Builds candidates and the deployers below them, and collects the results.
+
+    `is_relevant` decides whether a kustomization includes something that is worth building. `consumed`
+    collects the repository paths of the manifests, patches and templates that the builds have used.
+    """
+
+    def __init__(self, finder: Finder, is_relevant: Callable[[BuildPlan], bool]) -> None:
+        self.entrypoints: list[EntryPoint] = []
+        self.diagnostics: list[Diagnostic] = []
+        self.consumed: set[str] = set()
+        self._finder = finder
+        self._checkout = finder.checkout
+        self._is_relevant = is_relevant
+        self._outputs: dict[str, list[tuple[str, str]]] = {}
+
+    def leads_to_input(self, candidate: Candidate) -> bool:
+        """Return whether a candidate, or a deployer below it, includes something that is worth building."""
+        return any(
+            self._is_relevant(it.plan) or "${" in it.plan.path or MARKER_PREFIX in it.plan.path
+            for it in self._finder.descend(candidate)
+        )
+
+    def add(self, candidate: Candidate, peers: Sequence[Candidate] = (), *, listed: bool = False) -> None:
+        """Build a candidate and the deployers that it deploys.
+
+        `peers` may define the ConfigMaps that hold its variables. `listed` makes every failure an error.
+        """
+        seen: set[object] = set()
+        pending: list[tuple[Candidate, Sequence[Candidate], tuple[object, ...]]] = [(candidate, peers, ())]
+        while pending:
+            current, context, parents = pending.pop(0)
+            documents = self._add_one(current, context, listed=listed and current is candidate)
+            children = (
+                self._finder.children(current)
+                if documents is None
+                else self._finder.deployers_among(documents)
+            )
+            chain = (*parents, current.identity)
+            for child in children:
+                key = child.identity, repr(child.deployer and child.deployer.document.value)
+                is_new = child.identity not in chain and key not in seen
+                if is_new and not self._finder.is_foreign(child) and self.leads_to_input(child):
+                    seen.add(key)
+                    pending.append((child, (current, *children, *context), chain))
+
+    def add_chart(self, chart: ChartBuild, directory: str) -> None:
+        """Build the Helm chart in a directory of the repository."""
+        path, values = self._checkout.to_project(directory), ", ".join(chart.entry.values)
+        label = f"{path} ({values})" if values else path
+        try:
+            documents = chart.run(directory, label)
+        except BuildError as error:
+            self.diagnostics += error.diagnostics
+            documents = []
+        # If the project lies inside the chart, its other files are ordinary manifests.
+        holds_project = is_within(self._checkout.root, directory)
+        self.consumed.update(
+            it for it in chart.inputs if not holds_project or self._checkout.find_chart(it) is not None
+        )
+        inputs = frozenset(map(self._checkout.to_project, chart.inputs))
+        self.entrypoints.append(EntryPoint("helm", path, label, tuple(documents), inputs))
+
+    def _add_one(
+        self, candidate: Candidate, context: Sequence[Candidate], *, listed: bool
+    ) -> list[Document] | None:
+        """Record the result of one build, and return its objects, or None if it failed."""
+        plan, deployer = candidate.plan, candidate.deployer
+        path = self._checkout.to_project(candidate.path if deployer else posixpath.dirname(candidate.path))
+        kind = deployer.kind if deployer else "kustomize"
+        label = f"{path} ({deployer.document.ref.name})" if deployer else path
+        inputs = {candidate.path, *plan.inputs}
+        self.consumed |= plan.inputs
+        documents: list[Document] | None = None
+        self.diagnostics += map(as_skipped, plan.omitted)
+        try:
+            documents = self._build(candidate, context, inputs, label)
+        except BuildError as error:
+            # Without its transformations, a parent could not pass patches or variables on to its children.
+            affected = self._finder.descend(candidate) if plan.transforms else [candidate]
+            required = listed or any(self._finder.has_agents(it.plan) for it in affected)
+            self.diagnostics += error.diagnostics if required else map(as_skipped, error.diagnostics)
+        self.entrypoints.append(
+            EntryPoint(
+                kind,
+                path,
+                label,
+                tuple(_expose_unresolved(it) for it in documents or () if is_input(it)),
+                frozenset(map(self._checkout.to_project, inputs)),
+                tuple(
+                    self._checkout.to_project(it)
+                    for it in plan.patches
+                    if it not in plan.rewritten and it != candidate.path
+                ),
+                deployer.origin if deployer else "",
+            )
+        )
+        return documents
+
+    def _build(
+        self, candidate: Candidate, context: Sequence[Candidate], inputs: set[str], label: str
+    ) -> list[Document]:
+        plan, deployer = candidate.plan, candidate.deployer
+        problems = [it for path in sorted(plan.resources) for it in self._finder.parse(path).diagnostics]
+        self.diagnostics += problems
+        if errors := [*plan.errors, *(it for it in problems if it.is_error)]:
+            raise BuildError(*errors)
+        if deployer and MARKER_PREFIX in plan.path:
+            hint = "define the variable in `postBuild.substitute` of the parent Kustomization"
+            raise BuildError(
+                deployer.report(("path",), "the path has a variable whose value is unknown", hint)
+            )
+        variables = None
+        post_build = as_mapping(deployer.options.get("postBuild")) if deployer else {}
+        if post_build and (plan.transforms or any(b"$" in self._checkout.peek(it) for it in plan.resources)):
+            variables = load_variables(
+                post_build, lambda kind, name: self._find_variables(candidate, context, inputs, (kind, name))
+            )
+        documents = self._read_objects(candidate, variables, label)
+        return [deployer.finish(it) for it in documents] if deployer else documents
+
+    def _read_objects(self, candidate: Candidate, variables: Variables | None, label: str) -> list[Document]:
+        """Return a candidate's input objects and deployers. kustomize runs only if it would change them."""
+        plan = candidate.plan
+        documents: list[Document] = []
+        if not plan.transforms and variables is None:
+            for path in sorted(plan.resources):
+                documents += self._finder.parse(path).documents
+                documents += dict.fromkeys(
+                    it.deployer.document for it in self._finder.candidates(path) if it.deployer
+                )
+            return documents
+        if (key := repr(plan.rewritten)) not in self._outputs:
+            self._outputs[key] = list(run_kustomize(self._checkout, plan, self._finder.position(candidate)))
+        for origin, text in self._outputs[key]:
+            if may_contain_input(data := text.encode()) or mentions_deployer(data):
+                for built in self._substitute(
+                    text, self._checkout.to_project(origin or candidate.path), variables
+                ):
+                    traced = _without_origin(built if origin else self._guess_source(plan, built))
+                    documents.append(SourceTrace(self._checkout, traced, plan.patches, label).attach())
+        return documents
+
+    def _substitute(self, text: str, path: str, variables: Variables | None) -> list[Document]:
+        documents = [
+            it
+            for it in parse_built(text, path)
+            if is_input(it) or mentions_deployer(it.ref.api_version.encode())
+        ]
+        if not variables or "$" not in text or not any(map(variables.applies_to, documents)):
+            return documents
+        variables.assumed.clear()
+        documents = parse_built(variables.substitute(text), path)
+        for name, source in variables.assumed.items() if any(map(is_primary, documents)) else ():
+            message = f"{source} is not in the repository, and may override the variable `{name}`"
+            hint = "record that object in `.kagent/external/`; for a Secret, only its key names are needed"
+            diagnostic = build_diagnostic(
+                Reason.VARIABLE_UNRESOLVED, SourcePosition(path, 1, 1), message, hint
+            )
+            self.diagnostics.append(replace(diagnostic, severity=Severity.WARNING))
+        return documents
+
+    def _guess_source(self, plan: BuildPlan, built: Document) -> Document:
+        """Find an object's file by the object's name, for when a patch has replaced all its annotations."""
+        written = (it for path in sorted(plan.resources) for it in self._finder.parse(path).documents)
+        return replace(built, path=next((it.path for it in written if may_be_source(it, built)), built.path))
+
+    def _find_variables(
+        self, candidate: Candidate, context: Sequence[Candidate], inputs: set[str], wanted: tuple[str, str]
+    ) -> Document | None:
+        """Find the ConfigMap or Secret of a `substituteFrom` entry, and add its files to `inputs`.
+
+        An object that is deployed along with the Kustomization is preferred. Otherwise, the file that is
+        closest to the Kustomization is used, because each cluster usually has its own copy.
+        """
+        namespace = candidate.deployer.document.ref.namespace if candidate.deployer else None
+
+        def matches(it: Document) -> bool:
+            return (it.ref.kind, it.ref.name) == wanted and (
+                not namespace or it.ref.namespace in (None, namespace)
+            )
+
+        def closeness(path: str) -> int:
+            return len(set(parent_paths(path)) & set(parent_paths(candidate.path)))
+
+        found: list[tuple[int, Document]] = []
+        for other in (*context, candidate):
+            if not other.plan.errors and self._finder.defines(other.plan, {wanted[1]}):
+                inputs |= other.plan.inputs
+                found += (
+                    (closeness(other.path), it) for it in self._read_objects(other, None, "") if matches(it)
+                )
+        if not found:
+            written = [
+                (self._checkout.to_repository(it.path), it)
+                for it in self._finder.search(wanted[1])
+                if matches(it)
+            ]
+            inputs.update(path for path, _ in written)
+            found = [(closeness(path), it) for path, it in written]
+        best = [it for score, it in found if score == max(score for score, _ in found)]
+        for other_copy in best[1:]:
+            if other_copy.value.get("data") != best[0].value.get("data"):
+                message = (
+                    f"{wanted[0]} `{wanted[1]}` differs between `{best[0].path}` and `{other_copy.path}`"
+                )
+                hint = "list the kustomization that deploys this file and its variables in `spec.entrypoints`"
+                position = self._finder.position(candidate)
+                raise BuildError(build_diagnostic(Reason.VARIABLE_UNRESOLVED, position, message, hint))
+        return best[0] if best else None
+
+
+def _without_origin(document: Document) -> Document:
+    annotations = as_mapping(get_field(document.value, "metadata", "annotations"))
+    if ORIGIN_ANNOTATION not in annotations:
+        return document
+    kept = {key: value for key, value in annotations.items() if key != ORIGIN_ANNOTATION}
+    document = with_metadata(document, {"annotations": kept})
+    if not kept:
+        del document.value["metadata"]["annotations"]
+    return document
+
+
+def _expose_unresolved(document: Document) -> Document:
+    """Turn the markers of unresolved Flux variables into errors that are reported when it is validated."""
+    if not isinstance(document.locator, SourceTrace) or MARKER_PREFIX not in repr(document.value):
+        return document
+    found: list[tuple[FieldPath, str]] = []
+    built = replace(document, value=take_unresolved(document.value, found))
+    return replace(document.locator, built=built, unresolved=found).attach()
+
+
+def as_skipped(error: Diagnostic, severity: Severity = Severity.WARNING) -> Diagnostic:
+    """Convert the error of a build that defines no agents into a diagnostic that does not stop the render."""
+    message = f"skipped manifests that cannot be built: {error.message}"
+    return replace(error, reason=Reason.SOURCE_SKIPPED, severity=severity, message=message)
