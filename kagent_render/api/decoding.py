@@ -225,11 +225,15 @@ def _check_not_encrypted(document: Document) -> list[Diagnostic]:
 
 def _foreign_agent_warning(document: Document) -> Diagnostic:
     ref = document.ref
+    fix = {
+        ("kagent.dev/v1alpha2", "Agent"): "convert it with `kagent-render migrate`",
+        ("kagent.dev/v1alpha1", "Agent"): "rewrite it as `kagent.dev/v1alpha2`, which `migrate` converts",
+    }.get((ref.api_version, ref.kind), "rewrite it as an `api.kagent.dev/v1alpha3` Agent")
     return document.diagnostic(
         Reason.AGENT_NOT_COMPILED,
         ("kind",),
         f"{ref.kind} `{ref.name}` of `{ref.api_version}` is not compiled, locked or reviewed",
-        hint="rewrite it as a `kagent.dev` AgentTemplate, or exclude the file in `spec.sources`",
+        hint=f"{fix}, or exclude the file in `spec.sources`",
         severity=Severity.WARNING,
     )
 

@@ -3,18 +3,30 @@
 from __future__ import annotations
 
 import os
+import posixpath
 import shlex
 import sys
+from collections import defaultdict
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
 from pathlib import Path
 
 import click
 
+from kagent_render.adopt import Survey, propose_config, survey_directory
 from kagent_render.api.syntax import is_dns_label
+from kagent_render.cli.options import CliOptions
+from kagent_render.cli.report import print_diagnostics
 from kagent_render.cli.starter import example_files
+from kagent_render.diagnostics.model import Severity
+from kagent_render.diagnostics.text import printable
+from kagent_render.diagnostics.wording import plural
 from kagent_render.errors import RenderError
+from kagent_render.fs import CONFIG_FILE
 from kagent_render.git.repository import find_work_tree_root
 from kagent_render.output.plan import attributes_text
 from kagent_render.pipeline.plan import uses_config_maps
+from kagent_render.pipeline.results import RootReport
 
 TARGETS = {
     "ateapi/v1": "kagent-apply runs the agents, locally or on Substrate 1.0",
@@ -30,47 +42,104 @@ _ATTRIBUTES = "rendered/.gitattributes"
 @click.command()
 @click.argument("path", default=".", type=click.Path(file_okay=False, path_type=Path), metavar="[PATH]")
 @click.option(
-    "--target", type=click.Choice(list(TARGETS)), help="What runs the agents. Defaults to ateapi/v1."
+    "--target",
+    type=click.Choice(list(TARGETS)),
+    help="What runs the agents. Defaults to kagent/v1 if PATH has kagent Agents, and to ateapi/v1 otherwise.",
 )
-@click.option(
-    "--namespace", default="agent-team", show_default=True, help="The namespace of the example agent."
-)
-def command(path: Path, target: str | None, namespace: str) -> None:
-    """Create a `kagent-render.yaml` and an example agent in PATH. Existing files are never overwritten."""
-    if not is_dns_label(namespace):
+@click.option("--namespace", help="The namespace for objects that have none, or for the example agent.")
+def command(path: Path, target: str | None, namespace: str | None) -> None:
+    """Create a `kagent-render.yaml` in PATH. Existing files are never overwritten.
+
+    If PATH already has agents, report them and write a configuration that fits. Otherwise, add an example.
+    """
+    if namespace is not None and not is_dns_label(namespace):
         raise click.UsageError(f"`{namespace}` is not a valid namespace name")
-    chosen = target or _prompt_for_target()
+    _require_absent(path, [CONFIG_FILE])
+    if survey := survey_directory(path, namespace):
+        _print_survey(survey)
+        _adopt(path, survey, target or _prompt_for_target(survey.target))
+    else:
+        _create_example(path, target, namespace or "agent-team")
+    if find_work_tree_root(path) is not None:
+        click.echo("run once in each clone: kagent-render merge --install", err=True)
+
+
+def _create_example(path: Path, target: str | None, namespace: str) -> None:
+    chosen = target or _prompt_for_target(next(iter(TARGETS)))
     texts = example_files(chosen, namespace)
-    existing = [name for name in (*texts, _ATTRIBUTES) if os.path.lexists(path / name)]
-    if existing:
-        raise RenderError(
-            f"`{path / existing[0]}` already exists", "choose an empty directory, or edit the existing files"
-        )
     texts[_ATTRIBUTES] = attributes_text(packaged=uses_config_maps(chosen)).decode()
-    for name, text in texts.items():
-        _create_file(path / name, text)
-        click.echo(f"wrote {path / name}", err=True)
-    click.echo(f"\ntarget: {chosen} ({TARGETS[chosen]})", err=True)
+    _create_project(path, texts, chosen)
     if target is None and not sys.stdin.isatty():
         click.echo("if kagent's controller runs your agents, use --target kagent/v1 instead", err=True)
     quoted = shlex.quote(str(path))
     click.echo(f"next: kagent-render render {quoted}", err=True)
     repo = "" if quoted == "." else f" --repo {quoted}"
     click.echo(f"to chat with the agent, set OPENAI_API_KEY and run: kagent-apply run{repo}", err=True)
-    if find_work_tree_root(path) is not None:
-        click.echo("run once in each clone: kagent-render merge --install", err=True)
 
 
-def _prompt_for_target() -> str:
+def _adopt(path: Path, survey: Survey, target: str) -> None:
+    configs = {directory: propose_config(survey, directory, target) for directory in survey.environments}
+    if len(configs) > 1:
+        click.echo("some entry points define the same objects, so each environment gets a project", err=True)
+    _create_project(path, {posixpath.join(name, CONFIG_FILE): it[0] for name, it in configs.items()}, target)
+    lines = (
+        [f"objects without a namespace go into `{survey.namespace}`; see spec.namespace"]
+        if survey.namespace
+        else []
+    )
+    if placeholders := next(iter(configs.values()))[1]:
+        lines.append(f"replace the placeholders in {CONFIG_FILE}: {', '.join(placeholders)}")
+    if directories := survey.separate_directories:
+        problem = "belong to no environment" if len(configs) > 1 else "are also defined elsewhere"
+        lines.append(f"some agents {problem}; give their directories separate projects:")
+        lines += [f"  kagent-render init {shlex.quote(str(path / it))}" for it in directories]
+    step = "migrate --dry-run" if survey.needs_migration else "render"
+    lines.append(f"next: kagent-render {step} {shlex.quote(str(path))}")
+    click.echo("\n".join(map(printable, lines)), err=True)
+
+
+def _print_survey(survey: Survey) -> None:
+    problems = [replace(it, severity=Severity.WARNING) if it.is_error else it for it in survey.diagnostics]
+    print_diagnostics(RootReport(survey.root, (), problems, ()), CliOptions(survey.root.directory))
+    names: defaultdict[tuple[str, str], set[str]] = defaultdict(set)
+    for ref in (it.ref for it in survey.objects):
+        names[ref.kind, ref.api_version].add("/".join(filter(None, (ref.namespace, ref.name))))
+    lines = []
+    for (kind, version), found in sorted(names.items()):
+        noun = plural(len(found), kind, {"Harness": "Harnesses", "EgressPolicy": "EgressPolicies"}.get(kind))
+        lines.append(f"found {noun} of {version}")
+        lines += [f"  {name}" for name in sorted(found) if "Agent" in kind]
+    lines.append(f"found {plural(len(survey.entrypoints), 'entry point')}")
+    lines += [f"  {it.kind}: {it.label}" for it in survey.entrypoints]
+    click.echo("\n".join(map(printable, lines)) + "\n", err=True)
+
+
+def _require_absent(path: Path, names: Iterable[str]) -> None:
+    for name in names:
+        if os.path.lexists(path / name):
+            raise RenderError(
+                f"`{path / name}` already exists", "choose an empty directory, or edit the existing files"
+            )
+
+
+def _create_project(path: Path, texts: Mapping[str, str], target: str) -> None:
+    _require_absent(path, texts)
+    for name, text in texts.items():
+        _create_file(path / name, text)
+        click.echo(f"wrote {path / name}", err=True)
+    click.echo(f"\ntarget: {target} ({TARGETS[target]})", err=True)
+
+
+def _prompt_for_target(default: str) -> str:
     """Prompt for a target, or return the default if stdin is not a terminal."""
     names = list(TARGETS)
     if not sys.stdin.isatty():
-        return names[0]
+        return default
     click.echo("What will run your agents?", err=True)
     for name, meaning in TARGETS.items():
         description = click.wrap_text(meaning, 78, initial_indent="      ", subsequent_indent="      ")
         click.echo(f"  {name}\n{description}", err=True)
-    answer: str = click.prompt("target", default=names[0], type=click.Choice(names), err=True)
+    answer: str = click.prompt("target", default=default, type=click.Choice(names), err=True)
     return answer
 
 

@@ -12,7 +12,8 @@ from kagent_render import __version__
 from kagent_render.console import LazyGroup, handle_errors
 
 COMMANDS = {
-    "init": "Create a configuration file and an example agent",
+    "init": "Configure a repository that has agents, or create an example",
+    "migrate": "Convert kagent 0.x Agents to the 1.0 API",
     "render": "Compile agents and write their locks and manifests",
     "check": "Check that the rendered files are up to date",
     "diff": "Compare two revisions and flag changes that widen access",

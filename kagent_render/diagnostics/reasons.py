@@ -51,6 +51,8 @@ class Reason(StrEnum):
     OVERLAY_UNSUPPORTED = "OverlayUnsupported"
     CREDENTIAL_LITERAL = "CredentialLiteral"
     CAPABILITY_RECORD_UNUSED = "CapabilityRecordUnused"
+    MIGRATION_LOSSY = "MigrationLossy"
+    MIGRATION_BLOCKED = "MigrationBlocked"
     # AgentPlugins (no condition; the PlatformAgent is still rendered)
     AGENT_NOT_FOUND = "AgentNotFound"
     INVALID_PLUGIN_NAME = "InvalidPluginName"

@@ -111,10 +111,12 @@ def _format_group(group: list[Diagnostic], style: Style, display_path: Callable[
     last = {diagnostic.hint: diagnostic.message for diagnostic in group if diagnostic.hint}
     for message, same in messages.items():
         yield from _format_heading(same[0], style)
-        for diagnostic in same[:_MAX_LOCATIONS]:
+        # A migration overwrites these fields, so the user must be able to see all of them.
+        limit = len(same) if same[0].reason is Reason.MIGRATION_LOSSY else _MAX_LOCATIONS
+        for diagnostic in same[:limit]:
             yield f"  {style.frame('-->')} {_format_location(diagnostic, display_path)}"
-        if len(same) > _MAX_LOCATIONS:
-            yield f"  {style.frame('=')} and {plural(len(same) - _MAX_LOCATIONS, 'more location')}"
+        if len(same) > limit:
+            yield f"  {style.frame('=')} and {plural(len(same) - limit, 'more location')}"
         for hint in (hint for hint, last_message in last.items() if last_message == message):
             yield f"  {style.hint('hint')}: {printable(hint)}"
 

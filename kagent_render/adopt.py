@@ -1,0 +1,225 @@
+"""Survey a directory that already has agents, and propose the configuration that `init` writes for it."""
+
+from __future__ import annotations
+
+import itertools
+import os
+import posixpath
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from functools import cached_property
+from pathlib import Path
+from typing import Any, Final
+
+from kagent_render.api.paths import CONFIG_API_VERSION, CONFIG_KIND
+from kagent_render.api.syntax import is_dns_label
+from kagent_render.diagnostics.model import Diagnostic, ObjectRef
+from kagent_render.diagnostics.reasons import Reason
+from kagent_render.formats.document import Document
+from kagent_render.fs import CONFIG_FILE
+from kagent_render.migrate.fields import OLD_GROUP, OLD_VERSION
+from kagent_render.migrate.rewrite import format_document
+from kagent_render.pipeline.roots import Root, open_directory
+from kagent_render.source.built import EntryPoint
+from kagent_render.source.config import DEFAULT_OUTPUT, EntryPointConfig
+from kagent_render.source.discovery import Sources, discover_sources
+from kagent_render.source.objects import find_config_map_names, get_field, is_primary
+
+_DEFAULT_NAMESPACE: Final = "kagent"
+_ZEROS: Final = "0" * 64
+_VARIANTS: Final = ("kagent", "python", "claude", "codex")
+
+
+@dataclass(frozen=True)
+class Survey:
+    """What an existing directory contains.
+
+    Attributes:
+        objects: The kagent and kube-agents objects, as they are deployed.
+        entrypoints: The discovered entry points, and the Helm charts that define agents.
+        diagnostics: The files and entry points that could not be read or built.
+        namespace: The namespace for objects that have none, or None if no default is needed.
+    """
+
+    root: Root
+    objects: Sequence[Document]
+    entrypoints: Sequence[EntryPoint]
+    diagnostics: Sequence[Diagnostic]
+    namespace: str | None
+
+    @property
+    def agents(self) -> list[Document]:
+        """The objects that define or extend an agent."""
+        return list(filter(_is_agent, self.objects))
+
+    @property
+    def needs_migration(self) -> bool:
+        """Whether there are kagent 0.x Agents that `migrate` converts."""
+        return any((it.ref.api_version, it.ref.kind) == (OLD_VERSION, "Agent") for it in self.objects)
+
+    @property
+    def target(self) -> str:
+        """The likely target: kagent's controller runs Agents, but not `kagent.dev` Harnesses."""
+        kinds = {(it.ref.group, it.ref.kind) for it in self.objects}
+        has_agents = any(kind == "Agent" for _, kind in kinds)
+        return "kagent/v1" if has_agents and (OLD_GROUP, "Harness") not in kinds else "ateapi/v1"
+
+    @cached_property
+    def environments(self) -> dict[str, list[EntryPoint]]:
+        """The entry points of each project to create, by its directory. "" is the surveyed directory.
+
+        Entry points that define the same object differently go into separate projects. All other entry
+        points go into every project, because they may define shared models or servers.
+        """
+        groups: list[list[EntryPoint]] = []
+        shared = []
+        outermost = list(_merge_nested(self.entrypoints))
+        for entry in outermost:
+            if not any(_conflict(entry, other) for other in outermost):
+                shared.append(entry)
+            elif fitting := [group for group in groups if not any(_conflict(entry, it) for it in group)]:
+                max(fitting, key=lambda group: len(set(_words(group[0])) & set(_words(entry)))).append(entry)
+            else:
+                groups.append([entry])
+        projects: dict[str, list[EntryPoint]] = {}
+        for group in groups:
+            others = {word for other in groups if other is not group for word in _words(other[0])}
+            name = next((word for word in _words(group[0]) if word not in others), f"env-{len(projects) + 1}")
+            projects[f"environments/{name}"] = [*group, *shared]
+        return projects or {"": shared}
+
+    @property
+    def separate_directories(self) -> list[str]:
+        """The directories of plain manifests whose agents need a project of their own.
+
+        These define an agent that is also defined elsewhere, or belong to none of the environments.
+        """
+        built = {it.path for entry in self.entrypoints for it in entry.documents}
+        directories: defaultdict[ObjectRef, set[str]] = defaultdict(set)
+        for agent in self.agents:
+            directories[agent.ref].add(posixpath.dirname(agent.path))
+        is_split = "" not in self.environments
+        paths = (
+            it.path
+            for it in self.agents
+            if it.path not in built and (is_split or len(directories[it.ref]) > 1)
+        )
+        return sorted({posixpath.dirname(path) or "." for path in paths})
+
+    def output(self, directory: str) -> str:
+        """Return a name for a project's output directory that the repository does not use yet."""
+        names = itertools.chain(
+            [DEFAULT_OUTPUT], (f"rendered-agents{f'-{n}' if n else ''}" for n in itertools.count())
+        )
+        return next(it for it in names if not os.path.lexists(self.root.directory / directory / it))
+
+
+def survey_directory(path: Path, namespace: str | None) -> Survey | None:
+    """Read and build the manifests in a directory. Return None if nothing there belongs to kagent.
+
+    `namespace` is for objects that have none. By default, it is the one that most other objects use.
+    """
+    root = open_directory(path)
+    if not path.is_dir() or root.config is None:
+        return None
+    config = root.config
+
+    def read(**settings: Any) -> Sources:
+        # No output exists yet, so a directory named `rendered` may hold the user's own manifests.
+        return discover_sources(
+            root.reader, replace(config, output=CONFIG_FILE, **settings), checkout=root.checkout
+        )
+
+    sources = read()
+    objects = list(filter(is_primary, sources.documents))
+    entrypoints, diagnostics = list(sources.entrypoints), list(sources.diagnostics)
+    used = sorted(it.ref.namespace for it in objects if it.ref.namespace and is_dns_label(it.ref.namespace))
+    if sources.charts or not all(it.ref.namespace for it in objects):
+        namespace = namespace or max(dict.fromkeys(used), key=used.count, default=_DEFAULT_NAMESPACE)
+    if sources.charts:
+        built = read(
+            namespace=namespace, entrypoints=tuple(EntryPointConfig("helm", it) for it in sources.charts)
+        )
+        diagnostics += (it for it in built.diagnostics if it.is_error and it not in sources.diagnostics)
+        for chart in (it for it in built.entrypoints if any(map(is_primary, it.documents))):
+            entrypoints.append(chart)
+            objects += filter(is_primary, chart.documents)
+            diagnostics = [it for it in diagnostics if not (it.source and it.source.path in chart.inputs)]
+    may_hide_agents = any(it.is_error or it.reason is Reason.AGENT_NOT_COMPILED for it in diagnostics)
+    return Survey(root, objects, entrypoints, diagnostics, namespace) if objects or may_hide_agents else None
+
+
+def propose_config(survey: Survey, directory: str, target: str) -> tuple[str, list[str]]:
+    """Return the RenderConfig for one of `survey.environments`, and the settings that are placeholders."""
+    spec: dict[str, Any] = {"target": target}
+    if survey.namespace:
+        spec["namespace"] = survey.namespace
+    if (output := survey.output(directory)) != DEFAULT_OUTPUT:
+        spec["output"] = output
+    entrypoints = survey.environments[directory]
+    # Listing entry points turns discovery off, so they are listed only if discovery would not find them.
+    if directory or any(it.kind == "helm" for it in entrypoints):
+        paths = dict.fromkeys((it.kind, posixpath.relpath(it.path, directory or ".")) for it in entrypoints)
+        spec["entrypoints"] = [{kind: {"chart": path} if kind == "helm" else path} for kind, path in paths]
+    text = format_document({"apiVersion": CONFIG_API_VERSION, "kind": CONFIG_KIND, "spec": spec})
+    placeholders = {name: values for name, values in _list_placeholders(survey, target).items() if values}
+    if placeholders:
+        text += "  # The values below are placeholders. Replace them before you migrate or deploy.\n"
+        text += format_document({"spec": placeholders}).removeprefix("spec:\n")
+    return text, [f"spec.{name}.{key}" for name, values in placeholders.items() for key in values]
+
+
+def _list_placeholders(survey: Survey, target: str) -> dict[str, dict[str, str]]:
+    """Return the required settings that the manifests do not supply, with made-up values."""
+    harnesses = [it.value.get("spec") for it in survey.objects if it.ref.kind == "Harness"]
+    harnesses += [{"kagent": {}}] if survey.needs_migration else []
+    substrate = {}
+    if not all(get_field(it, "substrate") for it in harnesses):
+        substrate = {"workerPool": "default", "snapshotLocation": "s3://agent-snapshots/kagent"}
+    if target == "ate.dev/v1alpha1":
+        substrate["pauseImage"] = f"registry.k8s.io/pause@sha256:{_ZEROS}"
+    images = {
+        variant: f"registry.example.com/agent-runtime@sha256:{_ZEROS}"
+        for variant in _VARIANTS
+        for it in harnesses
+        if target != "kagent/v1"
+        and get_field(it, variant) is not None
+        and not get_field(it, "workload", "image")
+    }
+    return {"substrate": substrate, "images": images}
+
+
+def _is_agent(document: Document) -> bool:
+    return "Agent" in document.ref.kind
+
+
+def _merge_nested(entrypoints: Sequence[EntryPoint]) -> Iterator[EntryPoint]:
+    """Yield the outermost entry points, each with the objects of the deployers that it deploys.
+
+    A parent can pass patches and variables to its children, so the parent is the one to list. However, if
+    its children conflict with each other, they are yielded separately. Children follow their parent in
+    `entrypoints`.
+    """
+    families: list[list[EntryPoint]] = []
+    for entry in entrypoints:
+        if families and any(entry.path in it.inputs for it in families[-1]):
+            families[-1].append(entry)
+        else:
+            families.append([entry])
+    for family in families:
+        if any(itertools.starmap(_conflict, itertools.combinations(family, 2))):
+            yield from (it for it in family if any(map(is_primary, it.documents)))
+        else:
+            yield replace(family[0], documents=tuple(it for entry in family for it in entry.documents))
+
+
+def _conflict(one: EntryPoint, other: EntryPoint) -> bool:
+    """Return whether two entry points define an object that agents may use differently."""
+    used = find_config_map_names((*one.documents, *other.documents))
+    values = {it.ref: it.value for it in one.documents if is_primary(it) or it.ref.name in used}
+    return one is not other and any(values.get(it.ref, it.value) != it.value for it in other.documents)
+
+
+def _words(entry: EntryPoint) -> list[str]:
+    return [word for word in posixpath.splitext(entry.path)[0].split("/") if not word.startswith(".")]

@@ -1,0 +1,91 @@
+"""The `migrate` command."""
+
+from __future__ import annotations
+
+import os
+import shlex
+from collections import Counter
+from pathlib import Path
+
+import click
+
+from kagent_render.cli.options import CliOptions
+from kagent_render.cli.report import print_diagnostics
+from kagent_render.console import ExitCode, print_error
+from kagent_render.diagnostics.reasons import Reason
+from kagent_render.diagnostics.text import printable
+from kagent_render.diagnostics.wording import plural
+from kagent_render.migrate.plan import Migration, plan_migration
+from kagent_render.pipeline.results import RootReport
+from kagent_render.source.edits import write_edits
+from kagent_render.source.external import is_external
+
+
+@click.command()
+@click.argument(
+    "path", default=".", type=click.Path(exists=True, file_okay=False, path_type=Path), metavar="[PATH]"
+)
+@click.option("--dry-run", is_flag=True, help="Print the changes as a diff instead of writing them.")
+@click.option("--allow-lossy", is_flag=True, help="Accept dropped fields and changes that widen access.")
+@click.option("--keep-going", is_flag=True, help="Convert the other Agents if some cannot be converted.")
+@click.option("--expand-charts", is_flag=True, help="Replace Helm templates with their converted output.")
+@click.option("--offline", is_flag=True, help="Do not look up image tags or download skills.")
+def command(
+    path: Path, dry_run: bool, allow_lossy: bool, keep_going: bool, expand_charts: bool, offline: bool
+) -> int:
+    """Convert kagent 0.x Agents, with their models, MCP servers and patches, to the 1.0 API.
+
+    Files are edited in place and keep their comments. Nothing is written unless the result compiles.
+    """
+    options = CliOptions(path, offline=offline)
+    migration = plan_migration(options, keep_going=keep_going, expand_charts=expand_charts)
+    if dry_run:
+        click.echo("".join(line for edit in migration.edits for line in edit.diff()), nl=False)
+    _print_findings(migration, options)
+    errors = [it for it in migration.findings if it.diagnostic.is_error]
+    if not migration.edits:
+        if errors:
+            can_skip = not keep_going and any(it.source for it in errors)
+            hint = "fix the errors above" + (
+                ", or pass `--keep-going` to convert the other Agents" if can_skip else ""
+            )
+            print_error("nothing was migrated", hint)
+            return ExitCode.FINDINGS
+        click.echo("nothing to migrate: found no `kagent.dev/v1alpha2` Agents", err=True)
+        return ExitCode.CLEAN
+    if not allow_lossy and any(it.diagnostic.reason is Reason.MIGRATION_LOSSY for it in migration.findings):
+        message = "nothing was migrated, because the conversion drops settings or widens access"
+        print_error(message, "review the warnings above, then pass `--allow-lossy`")
+        return ExitCode.FINDINGS
+    if not dry_run:
+        write_edits(migration.edits)
+    _print_summary(migration, dry_run=dry_run)
+    if not dry_run:
+        click.echo(f"next: kagent-render render {shlex.quote(str(path))}", err=True)
+    return ExitCode.FINDINGS if errors else ExitCode.CLEAN
+
+
+def _print_findings(migration: Migration, options: CliOptions) -> None:
+    for directory, root in {it.root.directory: it.root for it in migration.findings}.items():
+        diagnostics = [it.diagnostic for it in migration.findings if it.root.directory == directory]
+        # One missing object can affect every Agent, and is reported only once.
+        unique = {(it.message, it.hint) if it.is_error and it.object else it: it for it in diagnostics}
+        print_diagnostics(RootReport(root, (), list(unique.values()), ()), options)
+
+
+def _print_summary(migration: Migration, *, dry_run: bool) -> None:
+    lines = [
+        f"{'removed' if it.after is None else 'wrote'} {os.path.relpath(it.path)}"
+        for it in migration.edits
+        if not dry_run
+    ]
+    kinds = Counter(it.ref.kind for it in migration.converted)
+    counts = ", ".join(plural(count, kind) for kind, count in sorted(kinds.items()))
+    lines.append(f"{'would convert' if dry_run else 'converted'} {counts}")
+    if migration.remaining:
+        lines.append(f"left {plural(migration.remaining, 'agent')} on kagent 0.x, for the reasons above")
+    if any(is_external(it.written) for it in migration.converted):
+        lines.append("note: after you install kagent 1.0, record the objects in .kagent/external/ again")
+    if any(build.unit.config.target == "kagent/v1" for it in migration.converted for build in it.builds):
+        lines.append("note: kagent 1.0's stock runtime gives every agent shell and file tools")
+    click.echo("\n".join(map(printable, lines)), err=True)

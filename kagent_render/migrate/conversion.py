@@ -1,0 +1,331 @@
+"""Decide how each object is converted, and what every entry point must deploy afterwards."""
+
+from __future__ import annotations
+
+import itertools
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import Any, Final
+
+from kagent_render.api.unused import find_references
+from kagent_render.diagnostics.model import Diagnostic, FieldPath
+from kagent_render.diagnostics.reasons import Reason
+from kagent_render.formats.document import Document
+from kagent_render.migrate.fields import (
+    DECLARATIVE,
+    DEFAULT_MODEL,
+    NEW_GROUP,
+    NEW_VERSION,
+    OLD_GROUP,
+    AgentConverter,
+    Converter,
+    get_list,
+    server_key,
+)
+from kagent_render.migrate.generated import (
+    BlockedError,
+    Pinner,
+    dependency_converter,
+    harness_spec,
+    service_server_spec,
+)
+from kagent_render.migrate.losses import blocked, check_agent, check_dependency, lossy
+from kagent_render.migrate.objects import Build, Catalog, SourceObject
+from kagent_render.migrate.rewrite import add_styles
+from kagent_render.source.external import is_external, report_missing
+from kagent_render.source.objects import get_field, walk_fields
+
+_DEPENDENCIES: Final = ("ModelConfig", "RemoteMCPServer")
+_NOT_FOUND: Final = {
+    "ModelConfig": Reason.MODEL_CONFIG_NOT_FOUND,
+    "ConfigMap": Reason.CONFIG_MAP_NOT_FOUND,
+    "Agent": Reason.TEMPLATE_NOT_FOUND,
+    **dict.fromkeys(("RemoteMCPServer", "MCPServer", "Service"), Reason.MCP_SERVER_NOT_FOUND),
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Expectation:
+    """A 1.0 object that a build must produce. `name` is its name in the file, before any overlay."""
+
+    build: Build
+    name: str
+    value: Mapping[str, Any]
+
+
+@dataclass(slots=True)
+class Converted:
+    """How one object is converted. `generated` has the new objects to write after it, in the same file."""
+
+    converter: Converter
+    generated: list[dict[str, Any]] = field(default_factory=list)
+    expected: list[Expectation] = field(default_factory=list)
+
+
+@dataclass(frozen=True, slots=True)
+class _Reference:
+    field: FieldPath
+    kind: str
+    name: str
+    namespace: str | None = None
+
+
+class Conversion:
+    """The conversion of all 0.x objects in a catalog, except those in `skipped`.
+
+    A ModelConfig or RemoteMCPServer stays as it is while an unconverted agent uses it. Converted Agents
+    then get a 1.0 copy of it.
+
+    Attributes:
+        converted: The objects to rewrite.
+        findings: The errors and losses of each object, with the build in which they were found.
+    """
+
+    def __init__(
+        self, catalog: Catalog, skipped: Collection[SourceObject], pinners: Mapping[Path, Pinner]
+    ) -> None:
+        self.converted: dict[SourceObject, Converted] = {}
+        self.findings: defaultdict[SourceObject, list[tuple[Build, Diagnostic]]] = defaultdict(list)
+        self._catalog = catalog
+        self._pinners = pinners
+        self._shared: defaultdict[str, list[tuple[str, dict[object, Any]]]] = defaultdict(list)
+        self._owners: dict[tuple[str, str | None, str], SourceObject] = {}
+        candidates = [it for it in catalog.objects if it not in skipped]
+        agents = [it for it in candidates if it.is_old("Agent")]
+        self._agents = set(agents)
+        self._children = {used for it in agents for used in self._find_used(it) if used in self._agents}
+        unconverted = [it for it in catalog.objects if it.ref.group == OLD_GROUP and it not in self._agents]
+        needed = {used for it in unconverted for used in self._find_used(it) if not is_external(used.written)}
+        for source in candidates:
+            if source.is_old(*_DEPENDENCIES) and source not in needed:
+                self._convert_dependency(source)
+        # Agents in a base come first, so that an Agent in an overlay can use the base's Harness.
+        for source in sorted(agents, key=lambda it: (is_external(it.written), -len(it.builds))):
+            self.findings[source] += [(build, it) for build in source.builds for it in self._check(build)]
+            try:
+                if not any(it.is_error for _, it in self.findings[source]):
+                    self.converted[source] = self._convert_agent(source)
+            except BlockedError as error:
+                self.findings[source] += [(source.builds[0], it) for it in error.diagnostics]
+
+    def _find_used(self, source: SourceObject) -> Iterator[SourceObject]:
+        for build in source.builds:
+            for it in _list_references(build.document):
+                yield from (used for used, _ in self._catalog.find(build, it.kind, it.name, it.namespace))
+
+    def _convert_dependency(self, source: SourceObject) -> None:
+        namespaces = self._catalog.namespaces
+        result = self.converted[source] = Converted(dependency_converter(source.written, namespaces))
+        for build in source.builds:
+            self.findings[source] += [(build, it) for it in check_dependency(build.document)]
+            converter = dependency_converter(build.document, namespaces)
+            result.converter.urls = converter.urls | result.converter.urls
+            result.expected.append(
+                Expectation(build, source.ref.name or "", converter.convert_patch(build.document.value))
+            )
+
+    def _check(self, build: Build) -> Iterator[Diagnostic]:
+        """Yield an Agent's losses, and errors for invalid fields and for references that do not resolve."""
+        agent = build.document
+        found = check_agent(agent)
+        yield from found
+        if any(it.is_error for it in found):
+            return
+        for it in (_Reference(("metadata", "name"), "Agent", agent.ref.name or ""), *_list_references(agent)):
+            definitions = self._catalog.find(build, it.kind, it.name, it.namespace)
+            if it.kind not in _NOT_FOUND:
+                hint = "use `RemoteMCPServer`, `MCPServer` or `Service`"
+                yield blocked(agent, it.field, f"`{it.kind}` is not a kind of MCP server", hint)
+            elif self._find(build, it) is None:
+                yield report_missing(
+                    agent, _NOT_FOUND[it.kind], it.field, it.kind, it.name, namespace=it.namespace
+                )
+            elif any(other.value != definitions[0][1].value for _, other in definitions):
+                places = " and ".join(f"`{other.entrypoint or other.path}`" for _, other in definitions)
+                hint = "give each environment or example its own `kagent-render.yaml`, or remove a definition"
+                yield blocked(
+                    agent, it.field, f"{it.kind} `{it.name}` is defined differently in {places}", hint
+                )
+            elif definitions and (
+                problem := self._check_target(*definitions[0], is_self=it.field[0] != "spec")
+            ):
+                yield blocked(agent, it.field, f"it uses {it.kind} `{it.name}`, {problem[0]}", problem[1])
+
+    def _check_target(self, source: SourceObject, used: Document, *, is_self: bool) -> tuple[str, str] | None:
+        """Return why a converted Agent cannot refer to an object and what to do, or None if it can."""
+        if used.ref.kind in _DEPENDENCIES and used.ref.api_version.endswith("v1alpha1"):
+            return "which is `v1alpha1`", "rewrite that object as `kagent.dev/v1alpha2` first"
+        if used.ref.kind in _DEPENDENCIES and not isinstance(used.value.get("spec"), dict):
+            return "which has no `spec`", "complete that object's manifest"
+        if used.ref.kind != "Agent" or is_self:
+            return None
+        if get_field(used.value, "spec", "type") == "BYO":
+            return "but a BYO agent cannot be a sub-agent", "remove the tool, or offer that agent over MCP"
+        if source not in self._agents and used.ref.group != NEW_GROUP:
+            return "which cannot be migrated", "fix that Agent first"
+        return None
+
+    def _find(self, build: Build, it: _Reference) -> Document | None:
+        if it.kind == "Service":
+            # kmcp creates a Service with the name of each MCPServer.
+            service = self._catalog.find_service(build, it.name, it.namespace or build.document.ref.namespace)
+            return service or self._find(build, replace(it, kind="MCPServer"))
+        return next((found for _, found in self._catalog.find(build, it.kind, it.name, it.namespace)), None)
+
+    def _convert_agent(self, source: SourceObject) -> Converted:
+        converter = AgentConverter("AgentTemplate" if source in self._children else "Agent")
+        result, name = Converted(converter), source.ref.name or ""
+        needs: defaultdict[tuple[str, str, str], dict[Build, Any]] = defaultdict(dict)
+        for build in source.builds:
+            self._read_tools(build, converter)
+            for key, spec in self._list_needs(source, build):
+                needs[key][build] = spec
+        for (kind, replaces, preferred), specs in needs.items():
+            converter.names[kind, replaces] = self._generate(
+                source, result, kind, [preferred, f"{preferred}-{name}"], specs
+            )
+
+        def for_build(build: Build) -> AgentConverter:
+            return replace(
+                converter,
+                names={key: build.rename(value) for key, value in converter.names.items()},
+                templated=get_field(build.document.value, *DECLARATIVE, "promptTemplate") is not None,
+                skills=list(self._pinners[build.unit.root.directory].skills(build.document)),
+            )
+
+        specs = {
+            it: harness_spec(
+                it.document, it.unit.config, self._pinners[it.unit.root.directory], for_build(it).model_name
+            )
+            for it in source.builds
+        }
+        is_plain = any(it.get("kagent") == {} and "env" not in it for it in specs.values())
+        names = ["kagent", f"{name}-runtime"] if is_plain else [f"{name}-runtime"]
+        converter.names["Harness", ""] = self._generate(source, result, "Harness", names, specs)
+        for build in source.builds:
+            result.expected += [
+                Expectation(build, name, it) for it in for_build(build).convert(build.document.value)
+            ]
+        result.converter = replace(for_build(_least_patched(source, source.builds)), names=converter.names)
+        return result
+
+    def _read_tools(self, build: Build, converter: AgentConverter) -> None:
+        """Tell `converter` about the other agents that an Agent calls."""
+        for tool in get_list(build.document.value, *DECLARATIVE, "tools"):
+            name, namespace = get_field(tool, "agent", "name"), get_field(tool, "agent", "namespace")
+            if namespace and namespace != build.document.ref.namespace:
+                converter.foreign_namespaces.add(namespace)
+            for _, child in self._catalog.find(build, "Agent", name):
+                converter.children[name] = add_styles(get_field(child.value, "spec", "description"))
+
+    def _list_needs(self, source: SourceObject, build: Build) -> Iterator[tuple[tuple[str, str, str], Any]]:
+        """Yield ((kind, what it replaces, preferred name), spec) for each new object besides the Harness."""
+        agent = build.document
+        if domains := get_list(agent.value, "spec", "sandbox", "network", "allowedDomains"):
+            destinations = [{"origin": f"https://{it}"} for it in dict.fromkeys(map(str.lower, domains))]
+            yield ("EgressPolicy", "", source.ref.name or ""), {"destinations": destinations}
+        for it in _list_references(agent):
+            used = self._find(build, it)
+            if used is None or it.kind in ("Agent", "ConfigMap"):
+                continue
+            tool = get_field(agent.value, *it.field[:4])
+            headers = get_list(tool, "headersFrom")
+            if it.kind in _DEPENDENCIES:
+                owner = self._catalog.find(build, it.kind, it.name, it.namespace)[0][0]
+                is_new = owner in self.converted or used.ref.group == NEW_GROUP
+                if is_new and not headers and used.ref.namespace == agent.ref.namespace:
+                    continue
+                spec = self._copy_spec(source, build, it, used)
+            elif (spec := service_server_spec(used, it.namespace or agent.ref.namespace)) is None:
+                hint = "set the annotation `kagent.dev/mcp-service-port` on the Service"
+                raise BlockedError(blocked(agent, it.field, f"Service `{it.name}` has no MCP port", hint))
+            if headers:
+                merged = {
+                    str(get_field(each, "name")): each for each in (*get_list(spec, "headersFrom"), *headers)
+                }
+                spec["headersFrom"] = list(merged.values())
+            if it.kind == "ModelConfig":
+                yield (it.kind, it.name, f"{it.name}-v1"), spec
+            else:
+                yield ("RemoteMCPServer", server_key(tool), it.name), spec
+
+    def _copy_spec(self, source: SourceObject, build: Build, reference: _Reference, used: Document) -> Any:
+        """Return the spec for an Agent's own copy of a model or server, and record its losses."""
+        spec = dependency_converter(used, self._catalog.namespaces).convert_patch(used.value)["spec"]
+        spec.pop("allowedNamespaces", None)
+        losses = list(check_dependency(used))
+        if used.ref.namespace != build.document.ref.namespace:
+            message = (
+                f"widens access: `{used.ref.namespace}/{used.ref.name}` is copied into this namespace, "
+                "where its `allowedNamespaces` does not apply"
+            )
+            hint = "create the Secrets and ConfigMaps that the server uses in the Agent's namespace too"
+            losses.append(lossy(build.document, reference.field, message, hint))
+        self.findings[source] += [(build, it) for it in losses]
+        return spec
+
+    def _generate(
+        self, source: SourceObject, result: Converted, kind: str, names: list[str], specs: Mapping[Build, Any]
+    ) -> str:
+        """Add an object that has the given spec in each build of an Agent, and return the object's name.
+
+        An object that was generated for another Agent is reused if it is deployed wherever it is needed.
+        """
+        wanted: dict[object, Any] = {build.place: spec for build, spec in specs.items()}
+        for name, provided in self._shared[kind]:
+            if all(provided.get(place) == spec for place, spec in wanted.items()):
+                return name
+        numbered = (f"{names[-1]}-{number}" for number in itertools.count(2))
+        name = next(it for it in itertools.chain(names, numbered) if self._claim(source, kind, it))
+        self._shared[kind].append((name, wanted))
+
+        def manifest(name: str, namespace: str | None, spec: Any) -> dict[str, Any]:
+            metadata = {"name": name, **({"namespace": namespace} if namespace else {})}
+            return {"apiVersion": NEW_VERSION, "kind": kind, "metadata": metadata, "spec": spec}
+
+        result.generated.append(manifest(name, source.ref.namespace, specs[_least_patched(source, specs)]))
+        for build, spec in specs.items():
+            result.expected.append(
+                Expectation(build, name, manifest(build.rename(name), build.document.ref.namespace, spec))
+            )
+        return name
+
+    def _claim(self, source: SourceObject, kind: str, name: str) -> bool:
+        """Reserve a name for an object beside `source`, and return whether the name was available."""
+        namespaces = {source.ref.namespace, *(it.document.ref.namespace for it in source.builds)}
+        keys = [(kind, namespace, name) for namespace in namespaces]
+        # Copies of one Agent, such as one per cluster, get the same names and so remain identical.
+        owners = [self._owners[key] for key in keys if key in self._owners]
+        if any(owner is source or owner.ref != source.ref for owner in owners):
+            return False
+        if any(self._catalog.find(build, kind, build.rename(name)) for build in source.builds):
+            return False
+        self._owners.update(dict.fromkeys(keys, source))
+        return True
+
+
+def _least_patched(source: SourceObject, builds: Collection[Build]) -> Build:
+    """Return the build that overlays change least. Its settings are the ones to write into the base."""
+    written = set(walk_fields(source.written.value))
+    return min(builds, key=lambda it: len(written.symmetric_difference(walk_fields(it.document.value))))
+
+
+def _list_references(agent: Document) -> Iterator[_Reference]:
+    """Yield the objects that a `kagent.dev` agent of any kind or version uses. The agent may be invalid."""
+    spec = agent.value.get("spec")
+    yield from (_Reference(("spec",), kind, name) for kind, name in find_references(spec))
+    if get_field(spec, "declarative") and not get_field(spec, "declarative", "modelConfig"):
+        yield _Reference(DECLARATIVE, "ModelConfig", DEFAULT_MODEL)
+    for path, name in walk_fields(spec, ("spec",)):
+        parent = get_field(agent.value, *path[:-1])
+        namespace = str(get_field(parent, "namespace") or "") or None
+        if path[-1] in ("modelConfig", "modelConfigRef") and name:
+            yield _Reference(path, "ModelConfig", name)
+        elif path[-2:] == ("mcpServer", "name"):
+            yield _Reference(path, str(parent.get("kind") or "MCPServer"), name, namespace)
+        elif path[-2:] == ("agent", "name") and namespace in (None, agent.ref.namespace):
+            yield _Reference(path, "Agent", name)
+        elif path[-1] == "name" and ("systemMessageFrom" in path or "dataSources" in path):
+            yield _Reference(path, "ConfigMap", name)

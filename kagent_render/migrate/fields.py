@@ -1,0 +1,242 @@
+"""Convert the fields of kagent 0.x objects (`kagent.dev/v1alpha2`) to the 1.0 API.
+
+The functions here accept incomplete objects, so that the same code converts manifests, kustomize patches
+and the output of a build. `docs/guides/migrating.md` shows the mapping as a table.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from kagent_render.diagnostics.model import FieldPath
+from kagent_render.source.objects import as_list, get_field
+
+OLD_GROUP: Final = "kagent.dev"
+OLD_VERSION: Final = f"{OLD_GROUP}/v1alpha2"
+NEW_GROUP: Final = "api.kagent.dev"
+NEW_VERSION: Final = f"{NEW_GROUP}/v1alpha3"
+
+DECLARATIVE: Final[FieldPath] = ("spec", "declarative")
+DEFAULT_MODEL: Final = "default-model-config"
+"""The ModelConfig that kagent 0.x uses for an Agent that names none."""
+
+_TEMPLATE_FIELDS: Final = {
+    "description": "description",
+    "declarative": "",
+    "declarative.systemMessage": "systemPrompt",
+    "declarative.systemMessageFrom": "systemPromptFrom",
+    "declarative.systemMessageFrom.name": "systemPromptFrom.name",
+    "declarative.systemMessageFrom.key": "systemPromptFrom.key",
+    "declarative.modelConfig": "modelConfig.name",
+    "declarative.promptTemplate": "promptTemplate",
+    "declarative.promptTemplate.dataSources": "promptTemplate.dataSources",
+    "declarative.promptTemplate.dataSources.name": "promptTemplate.dataSources.name",
+    "declarative.promptTemplate.dataSources.alias": "promptTemplate.dataSources.alias",
+    "declarative.tools": "tools",
+    "declarative.tools.mcpServer": "tools.mcp",
+    "declarative.tools.mcpServer.name": "tools.mcp.server.name",
+    "declarative.tools.mcpServer.toolNames": "tools.mcp.tools",
+    "declarative.tools.agent": "tools.subAgent",
+    "declarative.tools.agent.name": "tools.subAgent.templateRef.name",
+}
+"""Maps fields in the spec of a 0.x Agent to fields of a 1.0 template. List indexes are left out."""
+
+_RENAMED_FIELDS: Final[Mapping[FieldPath, str]] = {("spec", "apiKeyPassthrough"): "tokenPassthrough"}
+REMOVED_FIELDS: Final[tuple[FieldPath, ...]] = (
+    ("spec", "openAI", "tokenExchange"),
+    ("spec", "azureOpenAI", "azureAdToken"),
+    ("spec", "tls", "caCertSecretRef"),
+    ("spec", "tls", "caCertSecretKey"),
+    ("spec", "tls", "disableSystemCAs"),
+)
+"""The fields of ModelConfig and RemoteMCPServer that kagent 1.0 does not have."""
+
+_CLUSTER_METADATA: Final = ("uid", "generation", "resourceVersion", "creationTimestamp", "managedFields")
+_TEMPLATE_ACTION: Final = re.compile(r"\{\{.*?\}\}", re.DOTALL)
+
+
+def get_list(value: Any, *path: str | int) -> list[Any]:
+    """Return the list at `path` in nested mappings, or an empty list if there is none."""
+    return as_list(get_field(value, *path))
+
+
+def server_key(tool: Any) -> str:
+    """Return a key that is equal for two tool entries if they can use the same RemoteMCPServer."""
+    server = [get_field(tool, "mcpServer", key) for key in ("kind", "namespace", "name")]
+    return json.dumps([server, get_list(tool, "headersFrom")], sort_keys=True, default=str)
+
+
+@dataclass
+class Converter:
+    """Converts one ModelConfig or RemoteMCPServer. `AgentConverter` extends it for Agents.
+
+    Attributes:
+        kind: The kind of the 1.0 object that receives the fields of the old spec.
+        urls: Replacements for URLs whose host is an abbreviated Service name.
+    """
+
+    kind: str
+    urls: dict[str, str] = field(default_factory=dict)
+
+    def move(self, path: FieldPath) -> FieldPath | None:
+        """Return the path that a field has after the conversion, or None if the object loses the field."""
+        if path[:3] in REMOVED_FIELDS:
+            return None
+        return (*path[:-1], _RENAMED_FIELDS[path]) if path in _RENAMED_FIELDS else path
+
+    def convert_value(self, path: FieldPath, value: Any) -> Any:
+        """Convert the value of the field at `path`."""
+        if isinstance(value, Mapping):
+            return {
+                moved[-1]: self.convert_value((*path, key), item)
+                for key, item in value.items()
+                if (moved := self.move((*path, key)))
+            }
+        return self.urls.get(value, value) if isinstance(value, str) else value
+
+    def convert_patch(self, old: Mapping[str, Any]) -> dict[str, Any]:
+        """Convert the fields that are present in an object or a strategic merge patch."""
+        new = {key: value for key, value in old.items() if key != "status"}
+        new |= {"apiVersion": NEW_VERSION, "kind": self.kind}
+        if any(get_field(old, "metadata", key) for key in _CLUSTER_METADATA):
+            new["metadata"] = {key: it for key, it in old["metadata"].items() if key not in _CLUSTER_METADATA}
+        if "spec" in old:
+            new["spec"] = self.convert_value(("spec",), old["spec"])
+        return new
+
+    def convert(self, old: Mapping[str, Any]) -> list[dict[str, Any]]:
+        """Return the 1.0 objects that replace a complete 0.x object."""
+        return [self.convert_patch(old)]
+
+
+@dataclass
+class AgentConverter(Converter):
+    """Converts one Agent.
+
+    If `kind` is `Agent`, the template is written inline. If it is `AgentTemplate`, the template is a
+    separate object, which other agents can bind as a sub-agent.
+
+    Attributes:
+        templated: Whether the system prompt is a Go template.
+        names: The names of the objects that were generated for this Agent. The key is the generated kind
+            and what the object replaces: a ModelConfig's name, a `server_key`, or "" for nothing.
+        children: The description of each Agent that can be bound as a sub-agent, by name.
+        foreign_namespaces: Other namespaces in which the Agent calls agents. Those tools are dropped.
+        skills: The Agent's skills, in the 1.0 format.
+    """
+
+    templated: bool = False
+    names: dict[tuple[str, str], str] = field(default_factory=dict)
+    children: dict[str, str] = field(default_factory=dict)
+    foreign_namespaces: set[str] = field(default_factory=set)
+    skills: list[Any] = field(default_factory=list)
+
+    def move(self, path: FieldPath) -> FieldPath | None:
+        """Return the path that a field has after the conversion, or None if it is not in the template."""
+        if len(path) < 2 or path[0] != "spec":
+            return path
+        target = _TEMPLATE_FIELDS.get(".".join(str(step) for step in path[1:] if not _is_index(step)))
+        if target is None:
+            return None
+        moved: list[str | int] = ["spec", "template", "inline"] if self.kind == "Agent" else ["spec"]
+        indexes = [step for step in path if _is_index(step)]
+        for step in filter(None, target.split(".")):
+            moved.append(step)
+            if indexes and step in ("tools", "dataSources"):
+                moved.append(indexes.pop(0))
+        return tuple(moved)
+
+    def convert_value(self, path: FieldPath, value: Any) -> Any:
+        """Convert the value of the field at `path`."""
+        if path[:1] != ("spec",):
+            return value
+        if isinstance(value, str):
+            if path[-1] == "systemMessage" and self.templated:
+                return type(value)(_TEMPLATE_ACTION.sub(_rename_variables, value))
+            return self.model_name(value) if path[-1] == "modelConfig" else value
+        if isinstance(value, list) and path[-1] == "tools":
+            # Extra bindings go last, so that the indexes in JSON patches stay valid.
+            bindings = [list(self.convert_tool(tool)) for tool in value]
+            return [it for each in bindings for it in each[:1]] + [it for each in bindings for it in each[1:]]
+        if isinstance(value, list) and path[-1] == "dataSources":
+            return [self.convert_value((*path, index), item) for index, item in enumerate(value)]
+        if not isinstance(value, Mapping):
+            return value
+        new: dict[str, Any] = {}
+        depth = len(self.move(path) or ())
+        for key, item in value.items():
+            if (moved := self.move((*path, key))) is not None:
+                _merge_at(new, moved[depth:], self.convert_value((*path, key), item))
+        return new
+
+    def convert(self, old: Mapping[str, Any]) -> list[dict[str, Any]]:
+        """Return a 1.0 Agent, preceded by its AgentTemplate unless the template is inline."""
+        new = self.convert_patch(old)
+        added: dict[str, Any] = {"skills": self.skills} if self.skills else {}
+        if get_field(old, "spec", "type") != "BYO" and not get_field(old, *DECLARATIVE, "modelConfig"):
+            added["modelConfig"] = {"name": self.model_name(DEFAULT_MODEL)}
+        _merge_at(new, self.move(DECLARATIVE) or (), added)
+        references: dict[str, Any] = {"harnessRef": {"name": self.names["Harness", ""]}}
+        if policy := self.names.get(("EgressPolicy", "")):
+            references["egressPolicyRefs"] = [{"name": policy}]
+        if self.kind == "Agent":
+            return [{**new, "spec": references | new["spec"]}]
+        template = {"ref": {"name": old["metadata"]["name"]}}
+        return [new, {**new, "kind": "Agent", "spec": {**references, "template": template}}]
+
+    def model_name(self, name: str) -> str:
+        """Return the name of the 1.0 ModelConfig that replaces the 0.x ModelConfig `name`."""
+        return self.names.get(("ModelConfig", name), name)
+
+    def convert_tool(self, tool: Any) -> Iterator[dict[str, Any]]:
+        """Yield the bindings for one entry of `tools`.
+
+        In kagent 1.0, `requireApproval` covers a whole binding. An entry in which only some tools need
+        approval therefore becomes two bindings.
+        """
+        if child := get_field(tool, "agent", "name"):
+            if get_field(tool, "agent", "namespace") not in self.foreign_namespaces:
+                description = self.children.get(child) or f"The {child} agent."
+                yield {
+                    "subAgent": {"name": child, "description": description, "templateRef": {"name": child}}
+                }
+            return
+        name = self.names.get(("RemoteMCPServer", server_key(tool)), get_field(tool, "mcpServer", "name"))
+
+        def bind(tools: list[Any], **options: bool) -> dict[str, Any]:
+            selection = {"tools": list(dict.fromkeys(tools))} if tools else {}
+            return {"mcp": {"server": {"kind": "RemoteMCPServer", "name": name}, **selection, **options}}
+
+        selected = get_list(tool, "mcpServer", "toolNames")
+        approvals = get_list(tool, "mcpServer", "requireApproval")
+        if not selected:
+            yield bind([], requireApproval=True) if approvals else bind([])
+        if unguarded := [it for it in selected if it not in approvals]:
+            yield bind(unguarded)
+        if guarded := [it for it in selected if it in approvals]:
+            yield bind(guarded, requireApproval=True)
+
+
+def _is_index(step: str | int) -> bool:
+    """Return whether a step selects list items, in a field path, a JSON patch or a kustomize replacement."""
+    return isinstance(step, int) or step.isdigit() or step in ("-", "*")
+
+
+def _merge_at(target: dict[Any, Any], path: FieldPath, value: Any) -> None:
+    """Set the field at `path`, creating its parents. A mapping is merged into the existing one."""
+    for key in path if isinstance(value, dict) else path[:-1]:
+        if not isinstance(target.get(key), dict):
+            target[key] = {}
+        target = target[key]
+    if isinstance(value, dict):
+        target.update(value)
+    elif path:
+        target[path[-1]] = value
+
+
+def _rename_variables(action: re.Match[str]) -> str:
+    return re.sub(r"\.Agent(Name|Namespace)\b", r".AgentTemplate\1", action[0])

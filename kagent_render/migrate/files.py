@@ -1,0 +1,126 @@
+"""Apply a conversion to manifests and Helm templates, in memory."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections import defaultdict
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import ruamel.yaml
+import yaml
+
+from kagent_render.diagnostics.model import FieldPath
+from kagent_render.errors import RenderError
+from kagent_render.migrate.conversion import Converted
+from kagent_render.migrate.objects import SourceObject
+from kagent_render.migrate.rewrite import Replacement, add_styles, format_document, rewrite_documents
+from kagent_render.pipeline.roots import Root
+from kagent_render.source.edits import EditedFiles, FileEdit
+from kagent_render.source.objects import get_field
+
+
+class Workspace:
+    """The pending edits to the repository that contains `root`. Paths are absolute."""
+
+    def __init__(self, root: Root) -> None:
+        self._files = root.repository_files
+        self._base = root.repository or Path(root.directory.anchor)
+        self._before: dict[Path, bytes] = {}
+        self._after: dict[Path, bytes | None] = {}
+
+    @property
+    def edits(self) -> list[FileEdit]:
+        """The files whose content has changed."""
+        edits = (FileEdit(path, self._before[path], after) for path, after in sorted(self._after.items()))
+        return [edit for edit in edits if edit.before != edit.after]
+
+    def exists(self, path: Path) -> bool:
+        """Return whether a path is a regular file in the repository."""
+        return path.is_relative_to(self._base) and path != self._base and self._files.exists(self._name(path))
+
+    def original(self, path: Path) -> str:
+        """Return the text that a file has on disk."""
+        if path not in self._before:
+            self._before[path] = self._files.read(self._name(path))
+        return self._before[path].decode(errors="surrogateescape")
+
+    def write(self, path: Path, text: str | None) -> None:
+        """Replace the text of a file, or delete the file if `text` is None."""
+        self.original(path)
+        self._after[path] = None if text is None else text.encode(errors="surrogateescape")
+
+    def rewrite(self, path: Path, convert: Callable[[Any], Replacement | None]) -> None:
+        """Replace documents in a YAML file. Raise RenderError if the file cannot be parsed."""
+        edited = self._after.get(path)
+        try:
+            self.write(path, rewrite_documents(edited.decode() if edited else self.original(path), convert))
+        except (yaml.YAMLError, ruamel.yaml.YAMLError):
+            raise RenderError(
+                f"cannot edit `{os.path.relpath(path)}` or a patch that it lists",
+                "nothing was written; remove duplicate keys and tabs, and put each `---` on its own line",
+            ) from None
+
+    def preview(self, root: Root) -> Root:
+        """Return a project that reads the edited files."""
+        reader = EditedFiles(root.reader, root.directory, self._after)
+        return replace(
+            root, reader=reader, repository_files=EditedFiles(self._files, self._base, self._after)
+        )
+
+    def _name(self, path: Path) -> str:
+        return path.relative_to(self._base).as_posix()
+
+
+def convert_manifests(workspace: Workspace, converted: Mapping[SourceObject, Converted]) -> None:
+    """Replace each converted object in its file."""
+    files: defaultdict[Path, dict[SourceObject, Converted]] = defaultdict(dict)
+    for source, result in converted.items():
+        files[source.file][source] = result
+    for path, objects in files.items():
+        by_name = {_identify(source.written.value): result for source, result in objects.items()}
+        convert = partial(_convert_document, by_name)
+        unit = next(iter(objects)).builds[0].unit
+        if unit.is_chart:
+            output = [format_document(it.value) for it in unit.documents if unit.resolve(it.path) == path]
+            text = rewrite_documents("---\n".join(output), convert)
+            workspace.write(path, text.replace("{{", '{{ "{{" }}'))
+        else:
+            workspace.rewrite(path, convert)
+
+
+def can_expand(template: str, objects: Sequence[SourceObject]) -> bool:
+    """Return whether replacing a Helm template with the given objects loses nothing else that it defines."""
+    kinds = set(re.findall(r"""(?m)^kind: *["']?([^\s"']+)""", template))
+    includes_more = re.search(r"\{\{-? *define |(?m:^\{\{-? *(include|template|tpl|toYaml) )", template)
+    return kinds == {it.ref.kind for it in objects} and "Secret" not in kinds and not includes_more
+
+
+def _identify(value: Any) -> tuple[str, ...]:
+    fields = (("apiVersion",), ("kind",), ("metadata", "namespace"), ("metadata", "name"))
+    return tuple(str(get_field(value, *field)) for field in fields)
+
+
+def _convert_document(objects: Mapping[tuple[str, ...], Converted], value: Any) -> Replacement | None:
+    if result := objects.get(_identify(value)):
+        return Replacement(
+            [*result.converter.convert(value), *add_styles(result.generated)], result.converter.move
+        )
+    items = get_field(value, "items")
+    found = [_convert_document(objects, item) for item in items] if isinstance(items, list) else []
+    if not any(found):
+        return None
+    parts = [new or Replacement([old]) for old, new in zip(items, found, strict=True)]
+
+    def move(path: FieldPath) -> FieldPath | None:
+        if len(path) < 2 or path[0] != "items":
+            return path
+        moved = parts[int(path[1])].move(path[2:])
+        return None if moved is None else (*path[:2], *moved)
+
+    first = {**value, "apiVersion": "v1", "kind": "List", "items": [it.documents[0] for it in parts]}
+    return Replacement([first, *(extra for it in parts for extra in it.documents[1:])], move)

@@ -1,0 +1,194 @@
+"""Build the additional parts that an Agent needs in kagent 1.0: a Harness, MCP servers and pinned skills."""
+
+from __future__ import annotations
+
+import posixpath
+import re
+from collections.abc import Callable, Collection, Iterator
+from functools import cache
+from typing import TYPE_CHECKING, Any
+
+from ruamel.yaml.comments import CommentedMap
+
+from kagent_render.api.hub import S3Source
+from kagent_render.artifacts.errors import ArtifactError
+from kagent_render.compile.origins import DEFAULT_S3_REGION, SERVICE_SUFFIX
+from kagent_render.diagnostics.model import Diagnostic, FieldPath
+from kagent_render.errors import RenderError
+from kagent_render.formats.document import Document
+from kagent_render.migrate.fields import DECLARATIVE, Converter, get_list
+from kagent_render.migrate.losses import blocked, deployment_field, is_portable_variable
+from kagent_render.migrate.rewrite import add_styles
+from kagent_render.source.config import RenderConfig
+from kagent_render.source.objects import get_field, walk_fields
+
+if TYPE_CHECKING:
+    from kagent_render.artifacts.resolve import PinResolver
+
+
+class BlockedError(RenderError):
+    """An Agent cannot be converted. `diagnostics` has the reasons."""
+
+    def __init__(self, *diagnostics: Diagnostic) -> None:
+        super().__init__(diagnostics[0].message, diagnostics[0].hint)
+        self.diagnostics = diagnostics
+
+
+class Pinner:
+    """Replaces the tags and branches that kagent 0.x allows with the digests and commits that 1.0 requires.
+
+    The tag or branch stays in the manifest, so that `kagent-render upgrade` can follow it. The methods
+    raise BlockedError if a look-up fails.
+    """
+
+    def __init__(self, config: RenderConfig, *, offline: bool) -> None:
+        self._config = config
+        self._offline = offline
+        self._resolver = cache(self._create_resolver)
+        self._versions: dict[str, str] = {}
+
+    def image(self, agent: Document, field: FieldPath) -> str:
+        """Return the image reference in one of an Agent's fields, with its digest."""
+        image: str = get_field(agent.value, *field)
+        if "@" in image:
+            return image
+        return f"{image}@{self._look_up(agent, field, lambda it: it.image_digest(image))}"
+
+    def skills(self, agent: Document) -> Iterator[dict[str, Any]]:
+        """Yield an Agent's skills as entries for a 1.0 template."""
+        for key, convert in (
+            ("refs", self._oci_skill),
+            ("gitRefs", self._git_skill),
+            ("s3Refs", self._s3_skill),
+        ):
+            for index, skill in enumerate(get_list(agent.value, "spec", "skills", key)):
+                location, source = convert(agent, ("spec", "skills", key, index), skill)
+                name = re.sub(
+                    r"[:@].*|\.(git|zip|tgz|tar\.gz)$", "", posixpath.basename(location.rstrip("/"))
+                )
+                yield {"name": get_field(skill, "name") or name, "source": source}
+
+    def _oci_skill(self, agent: Document, field: FieldPath, skill: Any) -> tuple[str, dict[str, Any]]:
+        return skill, {"oci": self.image(agent, field)}
+
+    def _git_skill(self, agent: Document, field: FieldPath, skill: Any) -> tuple[str, dict[str, Any]]:
+        url, ref, path = (
+            skill.get("url") or "",
+            skill.get("ref") or "main",
+            (skill.get("path") or "").strip("/"),
+        )
+        git = CommentedMap(url=url, commit=add_styles(ref))
+        if not re.fullmatch(r"[0-9a-f]{40}|[0-9a-f]{64}", ref):
+            git["commit"] = add_styles(self._look_up(agent, field, lambda it: it.git_commit(url, ref)))
+            git.yaml_add_eol_comment(ref, "commit")
+        return path or url, {"git": git, **({"path": path} if path else {})}
+
+    def _s3_skill(self, agent: Document, field: FieldPath, skill: Any) -> tuple[str, dict[str, Any]]:
+        bucket, _, key = (skill.get("uri") or "").removeprefix("s3://").partition("/")
+        region = skill.get("region") or self._config.s3.region or DEFAULT_S3_REGION
+        endpoint = self._config.s3.endpoint or f"https://s3.{region}.amazonaws.com"
+        version = self._look_up(
+            agent, field, lambda it: it.s3_version(S3Source(bucket, key, "", endpoint, region))
+        )
+        s3 = {"endpoint": endpoint, "region": region, "bucket": bucket, "key": key, "versionId": version}
+        return key, {"bucket": {"s3": add_styles(s3)}}
+
+    def _look_up(self, agent: Document, field: FieldPath, ask: Callable[[PinResolver], str]) -> str:
+        key = repr(get_field(agent.value, *field))
+        hint = (
+            "kagent 1.0 needs a fixed version; make the source reachable, or write its digest or commit here"
+        )
+        if self._offline:
+            raise BlockedError(blocked(agent, field, "the current version cannot be looked up offline", hint))
+        try:
+            if key not in self._versions:
+                self._versions[key] = ask(self._resolver())
+        except ArtifactError as error:
+            raise BlockedError(blocked(agent, field, error.message, hint)) from None
+        return self._versions[key]
+
+    def _create_resolver(self) -> PinResolver:
+        from kagent_render.artifacts.resolve import PinResolver  # slow to import and rarely needed
+
+        return PinResolver(self._config)
+
+
+def harness_spec(
+    agent: Document, config: RenderConfig, pinner: Pinner, model_name: Callable[[str], str]
+) -> dict[str, Any]:
+    """Return the spec of the Harness for an Agent. `model_name` gives the 1.0 name of a ModelConfig."""
+    field = deployment_field(agent)
+    pod = get_field(agent.value, *field)
+    spec: dict[str, Any]
+    if field[1] == "byo":
+        workload = {"image": pinner.image(agent, (*field, "image")), "command": [pod["cmd"]]}
+        spec = {"byo": {}, "workload": workload | ({"args": pod["args"]} if pod.get("args") else {})}
+    else:
+        options = {}
+        if (memory := get_field(agent.value, *DECLARATIVE, "memory")) is not None:
+            options["memory"] = memory
+        if (compaction := get_field(agent.value, *DECLARATIVE, "context", "compaction")) is not None:
+            options["compaction"] = {"compactionInterval": 5, "overlapSize": 2, **compaction}  # 0.x defaults
+        spec = {"kagent": _convert_model_references(options, model_name)}
+    if variables := list(filter(is_portable_variable, get_list(pod, "env"))):
+        spec["env"] = [{"name": it.get("name"), "value": it.get("value") or ""} for it in variables]
+    spec["substrate"] = {
+        "workerPoolRef": {"name": config.substrate.worker_pool},
+        "snapshotPolicy": {"location": config.substrate.snapshot_location},
+    }
+    return spec
+
+
+def _convert_model_references(options: dict[str, Any], model_name: Callable[[str], str]) -> dict[str, Any]:
+    converted: dict[str, Any] = {}
+    for key, value in options.items():
+        if key == "modelConfig" and value:
+            converted["modelConfigRef"] = {"name": model_name(value)}
+        elif value not in (None, ""):
+            converted[key] = (
+                _convert_model_references(value, model_name) if isinstance(value, dict) else value
+            )
+    return converted
+
+
+def service_server_spec(server: Document, namespace: str | None) -> dict[str, Any] | None:
+    """Return the spec of a RemoteMCPServer that reaches a kmcp MCPServer or a Service as kagent 0.x does.
+
+    Return None if the server is a Service and it is unclear which port serves MCP.
+    """
+    ref, spec = server.ref, server.value.get("spec")
+
+    def annotation(name: str) -> Any:
+        key = f"kagent.dev/mcp-service-{name}"
+        return get_field(server.value, "metadata", "annotations", key) if ref.kind == "Service" else None
+
+    if ref.kind == "MCPServer":
+        port = get_field(spec, "deployment", "port") or 3000
+    else:
+        ports = get_list(spec, "ports")
+        ports = [it for it in ports if len(ports) == 1 or str(get_field(it, "appProtocol")).lower() == "mcp"]
+        port = annotation("port") or get_field(ports, 0, "port")
+    result = {
+        "description": f"The {ref.kind} {ref.name}.",
+        "url": f"http://{ref.name}.{namespace}{SERVICE_SUFFIX}:{port}{annotation('path') or '/mcp'}",
+        "protocol": "SSE" if annotation("protocol") == "SSE" else None,
+        "timeout": get_field(spec, "timeout"),
+    }
+    return {key: value for key, value in result.items() if value} if port else None
+
+
+def dependency_converter(document: Document, namespaces: Collection[str | None]) -> Converter:
+    """Return the converter for a ModelConfig or RemoteMCPServer.
+
+    Substrate has no DNS search path, so the converter completes abbreviated Service names in URLs. A host
+    such as `tools.shop` counts as one only if it is reached without TLS and `shop` is in `namespaces`.
+    """
+    urls = {}
+    for field, url in walk_fields(document.value.get("spec")):
+        match = re.fullmatch(r"(https?://)?([a-z][\w-]*)(?:\.([\w-]+)(\.svc)?)?(:\d+.*|/.*)?", url)
+        if match and field[-1:] in (("url",), ("baseUrl",), ("host",)):
+            scheme, service, namespace, svc, rest = match.groups("")
+            namespace = namespace or document.ref.namespace or ""
+            if service != "localhost" and (svc or (scheme != "https://" and namespace in namespaces)):
+                urls[url] = f"{scheme}{service}.{namespace}{SERVICE_SUFFIX}{rest}"
+    return Converter(document.ref.kind, urls)

@@ -1,0 +1,194 @@
+"""Check kagent 0.x objects before they are converted: what is invalid, what is lost and what is widened."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any, Final
+
+from kagent_render.diagnostics.model import Diagnostic, FieldPath, Severity
+from kagent_render.diagnostics.reasons import Reason
+from kagent_render.formats.document import Document
+from kagent_render.migrate.fields import DECLARATIVE, REMOVED_FIELDS, get_list
+from kagent_render.source.external import is_external
+from kagent_render.source.objects import get_field
+from kagent_render.target.ateapi_v1 import RESERVED
+
+_REFERENCE: Final = {"name": str, "namespace": str, "kind": str, "apiGroup": str}
+_ENV: Final = [{"name": str, "value": str, "valueFrom": dict}]
+_CONVERTED: Final = {
+    "type": str,
+    "description": str,
+    "declarative": {
+        "runtime": str,
+        "systemMessage": str,
+        "systemMessageFrom": {"type": str, "name": str, "key": str},
+        "modelConfig": str,
+        "promptTemplate": {"dataSources": [{"name": str, "alias": str, "kind": str, "apiGroup": str}]},
+        "tools": [
+            {
+                "type": str,
+                "agent": _REFERENCE,
+                "mcpServer": {**_REFERENCE, "toolNames": [str], "requireApproval": [str]},
+                "headersFrom": [{"name": str, "value": str, "valueFrom": dict}],
+            }
+        ],
+        "memory": {"modelConfig": str, "ttlDays": int},
+        "context": {
+            "compaction": {
+                **dict.fromkeys(
+                    ("compactionInterval", "overlapSize", "tokenThreshold", "eventRetentionSize"), int
+                ),
+                "summarizer": {"modelConfig": str, "promptTemplate": str},
+            }
+        },
+        "deployment": {"env": _ENV},
+    },
+    "byo": {"deployment": {"image": str, "cmd": str, "args": [str], "env": _ENV}},
+    "skills": {
+        "refs": [str],
+        "gitRefs": [{"url": str, "ref": str, "path": str, "name": str}],
+        "s3Refs": [{"uri": str, "region": str, "name": str}],
+    },
+    "sandbox": {"network": {"allowedDomains": [str]}},
+}
+"""The fields in an Agent's spec that are converted, with their types. Any other field is reported as lost."""
+
+_TYPE_NAMES: Final[dict[type, str]] = {str: "a string", int: "an integer", list: "a list", dict: "an object"}
+_FIX: Final = "correct the manifest; kagent 0.x cannot run it either"
+
+
+def blocked(document: Document, field: FieldPath, message: str, hint: str) -> Diagnostic:
+    """Create the error for an object that cannot be converted, even with `--allow-lossy`."""
+    message = f"cannot migrate {document.ref.kind} `{document.ref.name}`: {message}"
+    return document.diagnostic(Reason.MIGRATION_BLOCKED, field, message, hint=hint, sensitive=True)
+
+
+def lossy(document: Document, field: FieldPath, message: str, hint: str | None = None) -> Diagnostic:
+    """Create the warning for a setting that is lost or a change that widens access."""
+    return document.diagnostic(Reason.MIGRATION_LOSSY, field, message, hint=hint, severity=Severity.WARNING)
+
+
+def deployment_field(agent: Document) -> FieldPath:
+    """Return the path of an Agent's pod settings, which depends on its type."""
+    return ("spec", "byo" if get_field(agent.value, "spec", "type") == "BYO" else "declarative", "deployment")
+
+
+def is_portable_variable(variable: dict[str, Any]) -> bool:
+    """Return whether a 1.0 Harness can set one of the environment variables of an Agent's pod."""
+    return not variable.get("valueFrom") and variable.get("name") not in RESERVED
+
+
+def check_dependency(document: Document) -> Iterator[Diagnostic]:
+    """Report the fields of a ModelConfig or RemoteMCPServer that kagent 1.0 does not have."""
+    return (_dropped(document, field) for field in REMOVED_FIELDS if get_field(document.value, *field))
+
+
+def check_agent(agent: Document) -> list[Diagnostic]:
+    """Return an Agent's errors and losses. If there is no error, all converted fields have the right type."""
+    found = list(_check_fields(agent, ("spec",), agent.value.get("spec"), _CONVERTED))
+    if any(it.is_error for it in found):
+        return found
+    return [*found, *_check_identity(agent), *_check_type(agent), *_check_tools(agent), *_check_pod(agent)]
+
+
+def _check_fields(agent: Document, field: FieldPath, value: Any, shape: Any) -> Iterator[Diagnostic]:
+    expected = shape if isinstance(shape, type) else type(shape)
+    if not isinstance(value, expected):
+        yield blocked(agent, field, f"`{_describe(field)}` must be {_TYPE_NAMES[expected]}", _FIX)
+    elif isinstance(shape, list):
+        for index, item in enumerate(value):
+            yield from _check_fields(agent, (*field, index), item, shape[0])
+    elif isinstance(shape, dict):
+        for key, item in value.items():
+            if key in shape and item is not None:
+                yield from _check_fields(agent, (*field, key), item, shape[key])
+            elif item not in (None, [], {}):
+                yield _dropped(agent, (*field, key))
+
+
+def _check_identity(agent: Document) -> Iterator[Diagnostic]:
+    if not agent.ref.name:
+        yield blocked(agent, ("metadata",), "`metadata.name` must be a string", _FIX)
+    elif not agent.ref.namespace:
+        yield blocked(
+            agent, ("metadata",), "it has no namespace", "set `spec.namespace` in `kagent-render.yaml`"
+        )
+    if is_external(agent):
+        message = "only the record of this external Agent is converted, so nothing deploys the 1.0 version"
+        yield lossy(
+            agent, ("kind",), message, "to keep the Agent, move the file to your manifests afterwards"
+        )
+
+
+def _check_type(agent: Document) -> Iterator[Diagnostic]:
+    spec = agent.value["spec"]
+    if spec.get("type") == "BYO":
+        message = "in kagent 1.0, this image must serve A2A over gRPC on port 80 and `/readyz` on port 8081"
+        yield lossy(agent, ("spec", "byo"), message)
+        for key in ("image", "cmd"):
+            if not get_field(spec, "byo", "deployment", key):
+                message = "a `byo` Harness needs an image and an explicit command"
+                yield blocked(agent, ("spec", "byo"), message, f"set `spec.byo.deployment.{key}`")
+    elif spec.get("type") not in (None, "Declarative") or spec.get("byo"):
+        yield blocked(agent, ("spec", "type"), "`type` must be `Declarative`, or `BYO` if `byo` is set", _FIX)
+    elif get_field(spec, "declarative", "systemMessageFrom", "type") == "Secret":
+        message = "kagent 1.0 cannot read a prompt from a Secret"
+        yield blocked(agent, (*DECLARATIVE, "systemMessageFrom"), message, "move the prompt to a ConfigMap")
+    elif not any(get_field(spec, "declarative", key) for key in ("systemMessage", "systemMessageFrom")):
+        hint = "set it; if this manifest only amends an Agent that a chart installs, remove the manifest"
+        yield blocked(agent, DECLARATIVE, "it has no `spec.declarative.systemMessage`", hint)
+
+
+def _check_tools(agent: Document) -> Iterator[Diagnostic]:
+    for index, tool in enumerate(get_list(agent.value, *DECLARATIVE, "tools")):
+        field = (*DECLARATIVE, "tools", index)
+        child, server = get_field(tool, "agent", "name"), tool.get("mcpServer") or {}
+        if bool(child) == bool(server.get("name")):
+            yield blocked(agent, field, "a tool must name either an `agent` or an `mcpServer`", _FIX)
+        elif not child:
+            if server.get("requireApproval") and not server.get("toolNames"):
+                message = "every tool of this server will need approval, because `toolNames` is empty"
+                yield lossy(agent, field, message, "list the tools in `toolNames` before you migrate")
+        elif tool["agent"].get("namespace") not in (None, "", agent.ref.namespace):
+            yield lossy(
+                agent,
+                field,
+                f"the tool `{child}` is dropped, because a sub-agent cannot be in another namespace",
+            )
+        else:
+            message = (
+                f"widens access: `{child}` ran in its own pod, and as a sub-agent shares the runtime, "
+                f"credentials and egress of `{agent.ref.name}`"
+            )
+            yield lossy(agent, field, message)
+            if tool.get("headersFrom"):
+                yield _dropped(agent, (*field, "headersFrom"))
+
+
+def _check_pod(agent: Document) -> Iterator[Diagnostic]:
+    field = (*deployment_field(agent), "env")
+    for index, variable in enumerate(get_list(agent.value, *field)):
+        if not is_portable_variable(variable):
+            why = (
+                "a Harness has no `valueFrom`"
+                if variable.get("valueFrom")
+                else "kagent 1.0 reserves its name"
+            )
+            yield lossy(
+                agent, (*field, index), f"the variable `{variable.get('name')}` is dropped, because {why}"
+            )
+    field = ("spec", "sandbox", "network", "allowedDomains")
+    if get_list(agent.value, *field):
+        message = (
+            "widens access: `allowedDomains` applied to sandboxed commands, and its EgressPolicy applies to "
+            "the whole runtime"
+        )
+        yield lossy(agent, field, message, "the policy allows only HTTPS, and its `*` matches one DNS label")
+
+
+def _dropped(document: Document, field: FieldPath) -> Diagnostic:
+    return lossy(document, field, f"`{_describe(field)}` has no equivalent in kagent 1.0 and is dropped")
+
+
+def _describe(field: FieldPath) -> str:
+    return ".".join(step for step in field if isinstance(step, str))

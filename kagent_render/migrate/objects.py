@@ -1,0 +1,174 @@
+"""Find the kagent objects of some projects, both as they are written and as they are deployed."""
+
+from __future__ import annotations
+
+import os
+import posixpath
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from functools import cached_property
+from pathlib import Path
+
+from kagent_render.diagnostics.model import ObjectRef
+from kagent_render.formats.document import Document
+from kagent_render.migrate.fields import OLD_VERSION
+from kagent_render.pipeline.roots import Root
+from kagent_render.source.built import EntryPoint, source_document, with_default_namespace
+from kagent_render.source.checkout import Checkout
+from kagent_render.source.config import RenderConfig
+from kagent_render.source.discovery import Sources, discover_sources
+from kagent_render.source.external import EXTERNAL_DIRECTORY
+
+
+@dataclass(eq=False)
+class Unit:
+    """Objects that are deployed together: those of one entry point, or the plain files of one directory.
+
+    `key` is the same before and after the files are edited.
+    """
+
+    key: tuple[Path, str, int]
+    root: Root
+    config: RenderConfig
+    entry: EntryPoint | None
+    documents: Sequence[Document]
+
+    def resolve(self, path: str) -> Path:
+        """Return the absolute form of a path that is relative to the project."""
+        return Path(os.path.normpath(self.root.directory / path))
+
+    @cached_property
+    def checkout(self) -> Checkout:
+        """The repository's files. It is kept so that each file is parsed only once."""
+        return self.root.checkout
+
+    @cached_property
+    def inputs(self) -> frozenset[Path]:
+        """The files that the objects are built from."""
+        paths = [*self.entry.inputs, self.entry.path] if self.entry else [it.path for it in self.documents]
+        return frozenset(map(self.resolve, paths))
+
+    @property
+    def is_chart(self) -> bool:
+        """Whether the objects come from a Helm chart."""
+        return self.entry is not None and self.entry.kind == "helm"
+
+
+@dataclass(frozen=True, eq=False)
+class Build:
+    """An object as one unit deploys it. `prefix` and `suffix` are what kustomize added to its name."""
+
+    unit: Unit
+    document: Document
+    prefix: str
+    suffix: str
+
+    @property
+    def place(self) -> tuple[Unit, str | None, str, str]:
+        """A key that is equal for objects that are deployed together, with the same change to their names."""
+        return self.unit, self.document.ref.namespace, self.prefix, self.suffix
+
+    def rename(self, name: str) -> str:
+        """Return the name under which another object in the same file would be deployed."""
+        return f"{self.prefix}{name}{self.suffix}"
+
+
+@dataclass(eq=False)
+class SourceObject:
+    """An object in a file, with one build for each time that it is deployed.
+
+    For an object in a Helm template, `written` is the first build.
+    """
+
+    file: Path
+    written: Document
+    builds: list[Build] = field(default_factory=list)
+
+    @property
+    def ref(self) -> ObjectRef:
+        """The API version, kind, namespace and name that are written in the file."""
+        return self.written.ref
+
+    def is_old(self, *kinds: str) -> bool:
+        """Return whether this is a `kagent.dev/v1alpha2` object of one of the given kinds."""
+        return self.ref.api_version == OLD_VERSION and self.ref.kind in kinds
+
+
+def read_units(root: Root) -> tuple[Sources, list[Unit]]:
+    """Build a project with a valid configuration, and group its objects by how they are deployed."""
+    config = root.config
+    assert config is not None
+    sources = discover_sources(root.reader, config, checkout=root.checkout)
+    units = []
+    labels: Counter[str] = Counter()
+    for entry in sources.entrypoints:
+        labels[entry.label] += 1
+        documents = [with_default_namespace(it, config.namespace) for it in entry.documents]
+        units.append(Unit((root.directory, entry.label, labels[entry.label]), root, config, entry, documents))
+    built = {it.path for unit in units for it in unit.documents}
+    plain: defaultdict[str, list[Document]] = defaultdict(list)
+    for document in sources.documents:
+        if document.path not in built:
+            plain[posixpath.dirname(document.path)].append(document)
+    units += [Unit((root.directory, name, 0), root, config, None, found) for name, found in plain.items()]
+    return sources, units
+
+
+class Catalog:
+    """All objects of some units, with look-up by the name under which they are deployed."""
+
+    def __init__(self, units: Sequence[Unit]) -> None:
+        self.units = units
+        self._deployed: defaultdict[object, list[tuple[SourceObject, Document]]] = defaultdict(list)
+        self._services: dict[Path, list[Document]] = {}
+        objects: dict[tuple[Path, ObjectRef], SourceObject] = {}
+        for unit in units:
+            for document in unit.documents:
+                file, written, ref = unit.resolve(document.path), _as_written(unit, document), document.ref
+                found = objects.setdefault((file, written.ref), SourceObject(file, written))
+                prefix, name, suffix = (ref.name or "").partition(written.ref.name or "/")
+                found.builds.append(Build(unit, document, prefix if name else "", suffix))
+                self._deployed[unit.root.directory, ref.kind, ref.namespace, ref.name].append(
+                    (found, document)
+                )
+        self.objects = list(objects.values())
+        self.namespaces = {it.ref.namespace for unit in units for it in unit.documents}
+
+    def find(
+        self, build: Build, kind: str, name: str, namespace: str | None = None
+    ) -> list[tuple[SourceObject, Document]]:
+        """Return every definition of an object in the project and, by default, the namespace of `build`."""
+        return self._deployed.get(
+            (build.unit.root.directory, kind, namespace or build.document.ref.namespace, name), []
+        )
+
+    def find_service(self, build: Build, name: str, namespace: str | None) -> Document | None:
+        """Return a Kubernetes Service as it is written. The renderer does not build Services."""
+        root = build.unit.root
+        if root.directory not in self._services:
+            self._services[root.directory] = list(self._read_services(root))
+        named = [it for it in self._services[root.directory] if it.ref.name == name]
+        return next((it for scope in (namespace, None) for it in named if it.ref.namespace == scope), None)
+
+    def _read_services(self, root: Root) -> Iterator[Document]:
+        checkout = root.checkout
+        paths = {*root.reader.files().paths, *root.reader.files(EXTERNAL_DIRECTORY).paths}
+        paths.update(*(it.entry.inputs for it in self.units if it.root is root and it.entry))
+        for path in sorted(map(checkout.to_repository, paths)):
+            if path.endswith((".yaml", ".yml")) and b"Service" in checkout.peek(path):
+                yield from (it for it in checkout.documents(path) if it.ref.kind == "Service")
+
+
+def _as_written(unit: Unit, document: Document) -> Document:
+    """Return an object without the changes of overlays and default namespaces, if a file contains it."""
+    if unit.is_chart or not document.ref.group.endswith("kagent.dev"):
+        return document
+    source = source_document(document) or document
+    position = source.position(("kind",))
+    checkout = unit.checkout
+    written = checkout.documents(checkout.to_repository(document.path))
+    return next(
+        (it for it in written if it.ref.name == source.ref.name and it.position(("kind",)) == position),
+        document,
+    )

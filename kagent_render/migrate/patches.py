@@ -1,0 +1,294 @@
+"""Update the patches and field paths in kustomizations, Flux Kustomizations and Argo CD Applications.
+
+The translation need not be complete. `plan` builds every entry point afterwards, and calls `add_patches`
+for any field that still differs from what the entry point must deploy.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+from typing import Any, Final
+
+from ruamel.yaml.scalarstring import LiteralScalarString
+
+from kagent_render.migrate.conversion import Converted
+from kagent_render.migrate.fields import (
+    DECLARATIVE,
+    NEW_GROUP,
+    NEW_VERSION,
+    OLD_GROUP,
+    OLD_VERSION,
+    AgentConverter,
+    Converter,
+    get_list,
+)
+from kagent_render.migrate.files import Workspace
+from kagent_render.migrate.objects import Catalog, SourceObject, Unit
+from kagent_render.migrate.rewrite import Replacement, add_styles, rewrite_documents
+from kagent_render.source.checkout import KUSTOMIZATION_NAMES
+from kagent_render.source.objects import as_mapping, get_field
+
+_NEW_SELECTOR: Final = {"group": NEW_GROUP, "version": "v1alpha3", "apiVersion": NEW_VERSION}
+_DEPLOYER_GROUPS: Final = ("kustomize.toolkit.fluxcd.io/", "argoproj.io/")
+_RELEVANT: Final = re.compile(r"patches|replacements|configurations")
+
+
+def convert_patches(
+    workspace: Workspace, catalog: Catalog, converted: Mapping[SourceObject, Converted]
+) -> None:
+    """Rewrite everything that selects a converted object or names one of its fields."""
+    reach: defaultdict[Path, set[Path]] = defaultdict(set)
+    for unit in catalog.units:
+        if unit.entry and not unit.is_chart:
+            for path in filter(workspace.exists, unit.inputs):
+                text = workspace.original(path)
+                is_deployer = any(group in text for group in _DEPLOYER_GROUPS)
+                if (path.name in KUSTOMIZATION_NAMES or is_deployer) and _RELEVANT.search(text):
+                    reach[path] |= unit.inputs
+    for path, files in sorted(reach.items()):
+        objects = {
+            it: converted[it].converter if it in converted else None
+            for it in catalog.objects
+            if it.file in files and it.ref.group == OLD_GROUP
+        }
+        if any(objects.values()):
+            workspace.rewrite(path, _Overlay(workspace, path, objects).convert)
+
+
+def add_patches(workspace: Workspace, unit: Unit, patches: Sequence[Mapping[str, Any]]) -> None:
+    """Append entries to the `patches` of a unit's entry point. Do nothing if it cannot have patches."""
+    entry = unit.entry
+    if entry is None or unit.is_chart:
+        return
+    path = unit.resolve(entry.path)
+
+    def append(value: Any) -> Replacement | None:
+        options = value
+        if entry.kind != "kustomize":
+            is_deployer = str(get_field(value, "apiVersion")).startswith(_DEPLOYER_GROUPS)
+            if not is_deployer or not entry.label.endswith(f"({get_field(value, 'metadata', 'name')})"):
+                return None
+            options = (
+                value["spec"]
+                if entry.kind == "flux"
+                else value["spec"].get("source", {}).setdefault("kustomize", {})
+            )
+        existing = get_list(options, "patches")
+        options["patches"] = [*existing, *(add_styles(it) for it in patches if it not in existing)]
+        return Replacement([value])
+
+    for file in filter(workspace.exists, [path, *(path / name for name in KUSTOMIZATION_NAMES)]):
+        workspace.rewrite(file, append)
+
+
+class _Overlay:
+    """Converts one kustomization or deployer file, and the patch files that it lists.
+
+    `objects` has the 0.x objects that the file can affect, each with its converter, or None if it stays.
+    """
+
+    def __init__(
+        self, workspace: Workspace, path: Path, objects: Mapping[SourceObject, Converter | None]
+    ) -> None:
+        self._workspace = workspace
+        self._path = path
+        self._objects = objects
+
+    def convert(self, value: Any) -> Replacement | None:
+        """Convert one document of the file."""
+        before = repr(value)
+        if str(get_field(value, "apiVersion")).startswith(_DEPLOYER_GROUPS):
+            spec = value.get("spec")
+            sources = [get_field(spec, "source"), *get_list(spec, "sources")]
+            for options in (spec, *(get_field(it, "kustomize") for it in sources)):
+                self._convert_options(options)
+        elif self._path.name in KUSTOMIZATION_NAMES:
+            self._convert_options(value)
+        return Replacement([value]) if repr(value) != before else None
+
+    def _convert_options(self, options: Any) -> None:
+        for key in ("patches", "patchesJson6902"):
+            old = get_list(options, key)
+            if (new := [it for entry in old for it in self._convert_entry(entry)]) != old:
+                options[key] = new
+        for index, text in enumerate(entries := get_list(options, "patchesStrategicMerge")):
+            key = "patch" if "\n" in str(text) else "path"
+            entries[index] = self._convert_entry({key: text})[0][key]
+        replacements = get_list(options, "replacements")
+        self._convert_field_paths(replacements)
+        for name in (*get_list(options, "configurations"), *(get_field(it, "path") for it in replacements)):
+            if file := self._find_file(name):
+                self._workspace.rewrite(file, self._convert_field_paths)
+
+    def _find_file(self, name: object) -> Path | None:
+        path = Path(os.path.normpath(self._path.parent / str(name)))
+        return path if name and self._workspace.exists(path) else None
+
+    def _convert_entry(self, entry: Any) -> list[Any]:
+        """Return the entries that replace one entry of `patches`."""
+        file, target = self._find_file(get_field(entry, "path")), get_field(entry, "target")
+        text = self._workspace.original(file) if file else str(get_field(entry, "patch"))
+        if not target:
+            new = rewrite_documents(text, self._convert_named_patch) if OLD_VERSION in text else text
+            return [entry if new == text else self._store(entry, file, new)]
+        variants = self._convert_for_targets(text, target)
+        if variants is None:
+            return [entry]
+        if file and not variants:
+            self._workspace.write(file, None)
+        entries: list[Any] = []
+        for (group, kind, new), names in variants.items():
+            selector = {**target, "kind": kind} if group == OLD_GROUP else _convert_selector(target, kind)
+            if len(variants) > 1:
+                selector |= {"group": group, "name": "|".join(dict.fromkeys(names))}
+            entries.append(self._store({**entry, "target": selector}, None if entries else file, new))
+        return entries
+
+    def _convert_for_targets(self, text: str, target: Any) -> dict[tuple[str, str, str], list[str]] | None:
+        """Convert a patch for each object that it selects. Return None if it selects no converted object.
+
+        The result maps each (API group, kind, patch text) to the names of the objects that need it.
+        """
+        selected = self._select(target)
+        if not any(selected.values()):
+            return None
+        variants: defaultdict[tuple[str, str, str], list[str]] = defaultdict(list)
+        for source, converter in selected.items():
+            if converter is None:
+                variants[OLD_GROUP, source.ref.kind, text].append(source.ref.name or "")
+                continue
+            for kind in dict.fromkeys((converter.kind, source.ref.kind)):
+                new = rewrite_documents(text, partial(_convert_patch, converter, kind))
+                if re.search(r"(?m)^ *(?!#|---)\S", new):
+                    variants[NEW_GROUP, kind, new].append(source.ref.name or "")
+        return variants
+
+    def _store(self, entry: Any, file: Path | None, text: str) -> Any:
+        """Put the text of a patch into its file or, if there is none, into the entry. Return the entry."""
+        if file:
+            self._workspace.write(file, text)
+            return entry
+        return {**{key: it for key, it in entry.items() if key != "path"}, "patch": LiteralScalarString(text)}
+
+    def _convert_named_patch(self, patch: Any) -> Replacement | None:
+        """Convert a strategic merge patch that has no `target` and therefore names its object."""
+        selector = {**as_mapping(get_field(patch, "metadata")), **as_mapping(patch)}
+        for source, converter in self._select(selector).items():
+            if converter is not None:
+                extra = (
+                    _convert_patch(converter, "Agent", patch).documents
+                    if converter.kind != source.ref.kind
+                    else ()
+                )
+                return Replacement([_convert_merge_patch(converter, patch), *extra], converter.move)
+        return None
+
+    def _convert_field_paths(self, value: Any) -> Replacement | None:
+        """Update, in place, the field paths in `replacements` or in a `configurations` file."""
+        before = repr(value)
+        if isinstance(value, list):
+            for item in value:
+                self._convert_field_paths(item)
+        elif isinstance(value, dict):
+            selector = value.get("select", value)
+            converter = next(filter(None, self._select(selector).values()), None)
+            if converter is not None:
+                for key, separator in (("path", "/"), ("fieldPath", ".")):
+                    if key in value:
+                        value[key] = _convert_path(converter, value[key], separator)
+                if paths := get_list(value, "fieldPaths"):
+                    value["fieldPaths"] = [_convert_path(converter, it, ".") for it in paths]
+                selector.update(_convert_selector(selector, converter.kind))
+            self._convert_field_paths([item for key, item in value.items() if key != "select"])
+        return Replacement([value]) if repr(value) != before else None
+
+    def _select(self, selector: Any) -> dict[SourceObject, Converter | None]:
+        """Return the objects that a kustomize selector matches, unless it would match any kind of object."""
+        if not any(get_field(selector, key) for key in ("kind", "group", "name")):
+            return {}
+        return {
+            source: converter for source, converter in self._objects.items() if _matches(selector, source)
+        }
+
+
+def _matches(selector: Mapping[str, Any], source: SourceObject) -> bool:
+    documents = [source.written, *(it.document for it in source.builds)]
+    values = {
+        "group": [source.ref.group],
+        "version": [source.ref.api_version.rpartition("/")[2]],
+        "apiVersion": [source.ref.api_version],
+        "kind": [source.ref.kind],
+        "name": [it.ref.name or "" for it in documents],
+        "namespace": [it.ref.namespace or "default" for it in documents],
+    }
+    for key, texts in values.items():
+        with suppress(re.error):
+            if selector.get(key) and not any(re.fullmatch(str(selector[key]), it) for it in texts):
+                return False
+    labels = re.findall(r"(?:^|,) *([\w./-]+) *==? *([\w.-]*)", str(selector.get("labelSelector", "")))
+    return any(
+        all(get_field(it.value, "metadata", "labels", key) == text for key, text in labels)
+        for it in documents
+    )
+
+
+def _convert_selector(selector: Mapping[str, Any], kind: str) -> dict[str, Any]:
+    return {**{key: _NEW_SELECTOR.get(key, value) for key, value in selector.items()}, "kind": kind}
+
+
+def _convert_path(converter: Converter, path: str, separator: str) -> str:
+    moved = converter.move(tuple(str(path).split(separator)))
+    return separator.join(map(str, moved)) if moved else path
+
+
+def _convert_patch(converter: Converter, kind: str, patch: Any) -> Replacement:
+    """Convert a JSON patch or strategic merge patch for the 1.0 object of the given kind.
+
+    If an Agent's template becomes a separate object, the Agent itself gets only the changes to metadata.
+    """
+    has_spec = kind == converter.kind
+    if isinstance(patch, list):
+        kept = [it for it in patch if has_spec or not str(get_field(it, "path")).startswith("/spec")]
+        operations = [new for old in kept for new in _convert_operation(converter, old)]
+        return Replacement([operations] if operations else [])
+    new = {**_convert_merge_patch(converter, patch), "kind": kind}
+    if not has_spec:
+        new.pop("spec", None)
+    has_effect = {*new, *as_mapping(new.get("metadata"))} - {
+        "apiVersion",
+        "kind",
+        "metadata",
+        "name",
+        "namespace",
+    }
+    return Replacement([new] if has_effect else [], converter.move)
+
+
+def _convert_merge_patch(converter: Converter, patch: Any) -> dict[str, Any]:
+    new = converter.convert_patch(patch)
+    if new.get("spec") in ({}, {"template": {"inline": {}}}):
+        del new["spec"]
+    return new
+
+
+def _convert_operation(converter: Converter, operation: Any) -> Iterator[dict[str, Any]]:
+    """Yield the JSON patch operations that replace one. There are none if its field leaves the object."""
+    paths = {key: tuple(str(operation[key]).split("/")[1:]) for key in ("path", "from") if key in operation}
+    moved = {key: "/" + "/".join(map(str, it)) for key, path in paths.items() if (it := converter.move(path))}
+    if moved.keys() != paths.keys():
+        return
+    new = {**operation, **moved}
+    if "value" not in new:
+        yield new
+    elif isinstance(converter, AgentConverter) and paths["path"][:-1] == (*DECLARATIVE, "tools"):
+        for binding in converter.convert_tool(operation["value"]):
+            yield {**new, "value": binding}
+            new = {"op": "add", "path": f"{moved['path'].rpartition('/')[0]}/-"}
+    else:
+        yield {**new, "value": converter.convert_value(paths["path"], operation["value"])}

@@ -1,0 +1,314 @@
+"""Plan a migration from kagent 0.x to 1.0, and verify it before anything is written.
+
+An object is converted twice: as it is written in its file, and as each entry point deploys it. Building the
+edited files must give the same result as converting what was deployed before, and that result must compile.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import Any, Final
+
+from kagent_render.api.decoding import decode_document
+from kagent_render.diagnostics.model import Diagnostic, ObjectRef, Severity
+from kagent_render.diagnostics.reasons import Reason
+from kagent_render.migrate.conversion import Conversion, Expectation
+from kagent_render.migrate.fields import NEW_GROUP, NEW_VERSION
+from kagent_render.migrate.files import Workspace, can_expand, convert_manifests
+from kagent_render.migrate.generated import Pinner
+from kagent_render.migrate.losses import blocked, lossy
+from kagent_render.migrate.objects import Catalog, SourceObject, Unit, read_units
+from kagent_render.migrate.patches import add_patches, convert_patches
+from kagent_render.migrate.rewrite import format_document
+from kagent_render.pipeline.check import prepare_root
+from kagent_render.pipeline.options import RunOptions, no_progress
+from kagent_render.pipeline.roots import Root, list_nested_roots, open_roots, open_roots_at
+from kagent_render.source.edits import FileEdit
+from kagent_render.source.objects import get_field, is_foreign_agent
+
+_CONVERTED_KINDS: Final = ("Agent", "ModelConfig", "RemoteMCPServer")
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    """A diagnostic with paths relative to `root`. `source` is the object that it is about, if it is known."""
+
+    root: Root
+    diagnostic: Diagnostic
+    source: SourceObject | None = None
+
+
+@dataclass(slots=True)
+class Migration:
+    """A planned migration.
+
+    Attributes:
+        edits: The files to change. Empty if errors prevent the migration.
+        converted: The objects that `edits` converts.
+        remaining: The number of agents that still use kagent 0.x afterwards.
+    """
+
+    findings: list[Finding]
+    edits: list[FileEdit] = field(default_factory=list)
+    converted: list[SourceObject] = field(default_factory=list)
+    remaining: int = 0
+
+
+def plan_migration(
+    options: RunOptions, *, keep_going: bool = False, expand_charts: bool = False
+) -> Migration:
+    """Plan the conversion of the projects at `options.path`, and of projects that share their manifests.
+
+    Args:
+        options: Where to find the projects, and how to fetch their skills.
+        keep_going: Leave out the objects that cannot be converted, instead of converting nothing.
+        expand_charts: Replace Helm templates that define 0.x objects with their converted output.
+    """
+    roots, units, findings = _open_projects(options)
+    catalog = Catalog(units)
+    agents = [it for it in catalog.objects if is_foreign_agent(it.ref.group, it.ref.kind)]
+    for build in (it.builds[0] for it in agents if not it.is_old("Agent")):
+        findings += [Finding(build.unit.root, it) for it in decode_document(build.document).diagnostics]
+    if not any(it.is_old("Agent") for it in agents):
+        return Migration(findings, remaining=len(agents))
+    settings = [it for root in roots for it in _check_settings(root, agents)]
+    if settings or (_errors(findings) and not keep_going):
+        return Migration([*findings, *settings], remaining=len(agents))
+
+    pinners = {it.root.directory: Pinner(it.config, offline=options.offline) for it in units}
+    charts = list(_check_charts(catalog, Workspace(roots[0]), expand=expand_charts))
+    findings += _errors(charts)
+    skipped = {it.source for it in _errors(charts) if it.source}
+    # With `keep_going`, errors that the project had before are reported, but do not stop the migration.
+    tolerated = {_fingerprint(it) for it in _compile(roots, options)} if keep_going else set()
+    while True:
+        conversion, workspace = Conversion(catalog, skipped, pinners), Workspace(roots[0])
+        found = [
+            Finding(build.unit.root, it, source)
+            for source, own in conversion.findings.items()
+            for build, it in own
+        ]
+        if not _errors(found):
+            found += _edit(workspace, roots, catalog, conversion)
+        if not _errors(found):
+            found += _validate(workspace, roots, conversion, options)
+        errors = [it for it in _errors(found) if it.source or _fingerprint(it) not in tolerated]
+        failed = {it.source for it in errors if it.source} - skipped
+        if not (keep_going and failed):
+            break
+        skipped |= failed
+        findings += [it for it in errors if it.source]
+    findings += [*found, *(it for it in charts if it.source in conversion.converted)]
+    remaining = sum(it not in conversion.converted for it in agents)
+    if errors or remaining == len(agents) or (skipped and not keep_going):
+        return Migration(findings, remaining=len(agents))
+    return Migration(findings, workspace.edits, list(conversion.converted), remaining)
+
+
+def _errors(findings: Iterable[Finding]) -> list[Finding]:
+    return [it for it in findings if it.diagnostic.is_error]
+
+
+def _fingerprint(finding: Finding) -> object:
+    it = finding.diagnostic
+    return finding.root.directory, it.reason, it.object, it.source and it.source.path
+
+
+def _open_projects(options: RunOptions) -> tuple[list[Root], list[Unit], list[Finding]]:
+    """Read the selected projects, and every other project that converting their files would affect."""
+    selected = open_roots(options, nested=True)
+    if invalid := [Finding(root, it) for root in selected if root.config is None for it in root.diagnostics]:
+        return [], [], invalid
+    top = replace(options, path=selected[0].repository or options.path)
+    others = open_roots_at(top, set(list_nested_roots(top)) - {it.repo_path for it in selected})
+    pending = [(root, *read_units(root)) for root in selected]
+    unrelated = [(root, *read_units(root)) for root in others if root.config]
+    roots: list[Root] = []
+    units: list[Unit] = []
+    findings: list[Finding] = []
+    while pending:
+        root, sources, own = pending.pop(0)
+        roots.append(root)
+        units += own
+        findings += [Finding(root, it) for it in sources.diagnostics if it.severity is not Severity.INFO]
+        files = {
+            unit.resolve(it.path) for unit in own for it in unit.documents if it.ref.kind in _CONVERTED_KINDS
+        }
+        pending += [it for it in unrelated if any(unit.inputs & files for unit in it[2])]
+        unrelated = [it for it in unrelated if not any(unit.inputs & files for unit in it[2])]
+    return roots, units, findings
+
+
+def _check_settings(root: Root, agents: Sequence[SourceObject]) -> Iterator[Finding]:
+    """Report the settings that a project's RenderConfig needs before Harnesses can be generated."""
+    config = root.config
+    own = [
+        build.document
+        for it in agents
+        if it.is_old("Agent")
+        for build in it.builds
+        if build.unit.root is root
+    ]
+    if config is None or not own:
+        return
+    needs_image = config.target not in (None, "kagent/v1") and any(
+        get_field(it.value, "spec", "type") != "BYO" for it in own
+    )
+    present = {
+        "target": config.target,
+        "substrate.workerPool": config.substrate.worker_pool,
+        "substrate.snapshotLocation": config.substrate.snapshot_location,
+        "images.kagent": not needs_image or config.images.get("kagent") or config.images.get("python"),
+    }
+    if missing := ", ".join(f"`spec.{name}`" for name, value in present.items() if not value):
+        names = ", ".join(sorted({f"`{it.ref.name}`" for it in own}))
+        message = f"RenderConfig lacks the settings to create a Harness for {names}"
+        yield Finding(
+            root, config.document.diagnostic(Reason.CONFIG_INVALID, ("spec",), message, hint=f"add {missing}")
+        )
+
+
+def _check_charts(catalog: Catalog, workspace: Workspace, *, expand: bool) -> Iterator[Finding]:
+    """Report each 0.x object in a Helm template: as a loss if the template is replaced, else as an error."""
+    for source in catalog.objects:
+        unit, document = source.builds[0].unit, source.written
+        if not unit.is_chart or not source.is_old(*_CONVERTED_KINDS):
+            continue
+        neighbors = [it for it in catalog.objects if it.file == source.file]
+        if not expand:
+            hint = "pass `--expand-charts` to replace the template with its converted output"
+            found = blocked(document, (), "it comes from a Helm template", hint)
+        elif workspace.exists(source.file) and can_expand(workspace.original(source.file), neighbors):
+            message = (
+                "this Helm template is replaced by its converted output, without its comments and values"
+            )
+            found = lossy(document, (), message, "put back the template expressions that you still need")
+        else:
+            message = "its Helm template is packaged or also defines other things"
+            found = blocked(document, (), message, "move the object into a template file of its own")
+        yield Finding(unit.root, found, source)
+
+
+def _edit(
+    workspace: Workspace, roots: Sequence[Root], catalog: Catalog, conversion: Conversion
+) -> list[Finding]:
+    """Edit the files in `workspace`, and report the objects that would then be deployed incorrectly."""
+    convert_manifests(workspace, conversion.converted)
+    convert_patches(workspace, catalog, conversion.converted)
+    differences, errors = _compare(workspace, roots, conversion)
+    patches: defaultdict[Unit, list[dict[str, Any]]] = defaultdict(list)
+    for source, expected, operations in differences:
+        if operations:
+            patches[expected.build.unit].append(
+                {"target": _select(source, expected), "patch": format_document(operations)}
+            )
+    for unit, entries in patches.items():
+        add_patches(workspace, unit, entries)
+    if patches:
+        differences, errors = _compare(workspace, roots, conversion)
+    findings = errors if differences else []
+    for source, expected, operations in differences:
+        unit, title = expected.build.unit, f"{expected.value['kind']} `{expected.name}`"
+        effect = (
+            f"deploy a wrong `{operations[0]['path']}` in {title}" if operations else f"not deploy {title}"
+        )
+        hint = "make the entry point's change in the manifest itself, migrate, and then move it back"
+        message = f"after the conversion, `{unit.key[1] or '.'}` would {effect}"
+        findings.append(
+            Finding(unit.root, blocked(expected.build.document, ("kind",), message, hint), source)
+        )
+    return findings
+
+
+def _compare(
+    workspace: Workspace, roots: Sequence[Root], conversion: Conversion
+) -> tuple[list[tuple[SourceObject, Expectation, list[dict[str, Any]]]], list[Finding]]:
+    """Build the edited files. Return the objects that differ from the expectation, and the build errors.
+
+    Each difference comes with the JSON patch that corrects it, which is empty if the object is missing.
+    """
+    specs: defaultdict[object, list[Any]] = defaultdict(list)
+    errors = []
+    for root in roots:
+        sources, units = read_units(workspace.preview(root))
+        errors += [Finding(root, replace(it, sensitive=True)) for it in sources.diagnostics if it.is_error]
+        for unit in units:
+            for document in unit.documents:
+                specs[unit.key, document.ref].append(document.value.get("spec"))
+    differences = []
+    for source, result in conversion.converted.items():
+        for expected in result.expected:
+            actual, wanted = (
+                specs[expected.build.unit.key, _deployed_ref(expected)],
+                expected.value.get("spec"),
+            )
+            corrections = [list(_json_patch("/spec", it, wanted)) for it in actual]
+            if all(corrections):
+                differences.append((source, expected, corrections[0] if corrections else []))
+    return differences, errors
+
+
+def _deployed_ref(expected: Expectation) -> ObjectRef:
+    name = get_field(expected.value, "metadata", "name")
+    return ObjectRef(
+        NEW_VERSION,
+        expected.value["kind"],
+        expected.build.document.ref.namespace,
+        name if isinstance(name, str) else None,
+    )
+
+
+def _select(source: SourceObject, expected: Expectation) -> dict[str, str]:
+    """Return the `target` of a kustomize patch for one object."""
+    ref = _deployed_ref(expected)
+    is_repeated = sum(it.unit is expected.build.unit for it in source.builds) > 1
+    name, namespace = (ref.name, ref.namespace) if is_repeated else (expected.name, source.ref.namespace)
+    target = {"group": NEW_GROUP, "kind": ref.kind, "name": name, "namespace": namespace}
+    return {key: value for key, value in target.items() if value and "${" not in value}
+
+
+def _json_patch(path: str, actual: Any, wanted: Any) -> Iterator[dict[str, Any]]:
+    if isinstance(actual, dict) and isinstance(wanted, dict):
+        for key in {**actual, **wanted}:
+            step = key.replace("~", "~0").replace("/", "~1")
+            yield from _json_patch(f"{path}/{step}", actual.get(key), wanted.get(key))
+    elif actual != wanted:
+        yield (
+            {"op": "remove", "path": path} if wanted is None else {"op": "add", "path": path, "value": wanted}
+        )
+
+
+def _compile(roots: Iterable[Root], options: RunOptions) -> Iterator[Finding]:
+    """Compile projects and yield their errors. An error that affects several pairs is yielded for each."""
+    for root in roots:
+        assert root.config is not None
+        result = prepare_root(root, root.config, options, no_progress)
+        diagnostics = [*result.diagnostics, *(it for pair in result.pairs for it in pair.diagnostics)]
+        yield from (Finding(root, it) for it in diagnostics if it.is_error)
+
+
+def _validate(
+    workspace: Workspace, roots: Sequence[Root], conversion: Conversion, options: RunOptions
+) -> Iterator[Finding]:
+    """Compile the edited projects, and report each error at the 0.x object that causes it."""
+    origins: dict[tuple[Path, ObjectRef | None], tuple[SourceObject, Expectation]] = {
+        (it.build.unit.root.directory, _deployed_ref(it)): (source, it)
+        for source, result in conversion.converted.items()
+        for it in result.expected
+    }
+    for finding in _compile(map(workspace.preview, roots), options):
+        error, directory = finding.diagnostic, finding.root.directory
+        agent = (
+            ObjectRef(NEW_VERSION, "Agent", error.pair.namespace, error.pair.template) if error.pair else None
+        )
+        origin = origins.get((directory, agent)) or origins.get((directory, error.object))
+        if origin is None:
+            yield finding
+            continue
+        source, build = origin[0], origin[1].build
+        message = f"{error.message} (`{error.field}` of {error.object}, after the conversion)"
+        reported = blocked(build.document, ("metadata", "name"), message, "")
+        yield Finding(build.unit.root, replace(reported, reason=error.reason, hint=error.hint), source)

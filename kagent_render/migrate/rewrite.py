@@ -1,0 +1,174 @@
+"""Replace single documents in a YAML file, keeping every comment and leaving other documents untouched.
+
+ruamel.yaml preserves quoting, block scalars and flow style. However, it stores a comment with the value
+before it, so moving or dropping a field would misplace or lose comments. This module therefore takes the
+comments out of a document first, and puts each one back next to the field that it describes.
+"""
+
+from __future__ import annotations
+
+import io
+import re
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from typing import Any, Final
+
+import yaml
+from ruamel.yaml import YAML
+from ruamel.yaml.scalarstring import DoubleQuotedScalarString, LiteralScalarString
+
+from kagent_render.diagnostics.model import FieldPath
+
+_DOCUMENT_START: Final = re.compile(r"(^(?:---|\.\.\.)[ \t]*(?:#.*)?(?:\n|\Z))", re.MULTILINE)
+_INDENTED_LIST: Final = re.compile(r"^( *)\w+:\n\1 +- ", re.MULTILINE)
+_SAFE_UNQUOTED: Final = re.compile(r"(?!(?i:y|n|yes|no|on|off)$)[A-Za-z/].*")
+"""Matches text that YAML 1.1, which Kubernetes reads, and YAML 1.2, which ruamel.yaml writes, agree on."""
+
+
+@dataclass(frozen=True, slots=True)
+class Replacement:
+    """The documents to write in place of one document.
+
+    Attributes:
+        documents: The new documents. The first one receives the comments of the old document.
+        move: Takes the path of a field in the old document, and returns its path in the first new one.
+    """
+
+    documents: Sequence[Any]
+    move: Callable[[FieldPath], FieldPath | None] = lambda path: path
+
+
+@dataclass(frozen=True, slots=True)
+class _Comment:
+    text: str
+    field: FieldPath | None
+    """The field that the comment is above or beside, or None at the end of the document."""
+    inline: bool
+
+
+def rewrite_documents(text: str, replace: Callable[[Any], Replacement | None]) -> str:
+    """Call `replace` with the value of each document in `text`, and return the new text.
+
+    A document stays exactly as it is if `replace` returns None.
+
+    Raises:
+        yaml.YAMLError, ruamel.yaml.YAMLError: The text is not valid YAML.
+    """
+    parts = _DOCUMENT_START.split(text.removeprefix("\ufeff").replace("\r\n", "\n"))
+    changed = False
+    for index in range(0, len(parts), 2):
+        bare, comments = _remove_comments(parts[index])
+        editor = _create_editor(indent_lists=bool(_INDENTED_LIST.search(bare)))
+        value = editor.load(bare)
+        if value is not None and (replacement := replace(value)) is not None:
+            first, *rest = [_dump(editor, document) for document in replacement.documents] or [""]
+            parts[index] = "---\n".join([_insert_comments(first, comments, replacement.move), *rest])
+            changed = True
+    return "".join(parts).replace("\n", "\r\n" if "\r\n" in text else "\n") if changed else text
+
+
+def format_document(value: Any) -> str:
+    """Format JSON-compatible data as a YAML document."""
+    return _dump(_create_editor(indent_lists=False), add_styles(value))
+
+
+def add_styles(value: Any) -> Any:
+    """Prepare data that ruamel.yaml did not load for writing: quote ambiguous strings and use `|` blocks."""
+    if isinstance(value, dict):
+        return {add_styles(key): add_styles(item) for key, item in value.items()}
+    if isinstance(value, list):
+        return [add_styles(item) for item in value]
+    if not isinstance(value, str) or _SAFE_UNQUOTED.fullmatch(value):
+        return value
+    is_block = "\n" in value and value.replace("\n", "").isprintable()
+    return LiteralScalarString(value) if is_block else DoubleQuotedScalarString(value)
+
+
+def _create_editor(*, indent_lists: bool) -> YAML:
+    editor = YAML()
+    editor.preserve_quotes = True
+    editor.width = 1 << 20
+    if indent_lists:
+        editor.indent(mapping=2, sequence=4, offset=2)
+    return editor
+
+
+def _dump(editor: YAML, value: Any) -> str:
+    stream = io.StringIO()
+    editor.dump(value, stream)
+    return re.sub(r"(?m)^\.\.\.\n\Z", "", stream.getvalue())
+
+
+def _remove_comments(text: str) -> tuple[str, list[_Comment]]:
+    """Return a document without its comments, and the comments with the fields that they describe."""
+    if "#" not in text:
+        return text, []
+    # Blank out the scalars, so that every remaining `#` starts a comment.
+    masked = list(text)
+    for token in yaml.scan(text, yaml.SafeLoader):
+        if isinstance(token, yaml.ScalarToken):
+            start, end = token.start_mark.index, token.end_mark.index
+            if token.style in ("|", ">"):
+                start += len(text[start:end].partition("\n")[0])
+            masked[start:end] = text[start:end].replace("#", "x")
+    fields = list(_locate_fields(text))
+    lines, comments = [], []
+    for number, (line, mask) in enumerate(zip(text.split("\n"), "".join(masked).split("\n"), strict=True)):
+        column = mask.find("#")
+        if column < 0:
+            lines.append(line)
+        elif content := line[:column].rstrip():
+            lines.append(content)
+            beside = next((path for path, start, _ in reversed(fields) if start <= number), ())
+            comments.append(_Comment(line[column:], beside, inline=True))
+        else:
+            below = next((path for path, start, _ in fields if start > number), None)
+            comments.append(_Comment(line[column:], below, inline=False))
+    return "\n".join(lines), comments
+
+
+def _insert_comments(
+    text: str, comments: Sequence[_Comment], move: Callable[[FieldPath], FieldPath | None]
+) -> str:
+    """Put each comment at its field in `text`. If the field was dropped, use its nearest parent."""
+    if not comments:
+        return text
+    positions = {path: (line, can_append) for path, line, can_append in _locate_fields(text)}
+    lines = text.split("\n")
+    above: defaultdict[int, list[str]] = defaultdict(list)
+    appended: set[int] = set()
+    for comment in comments:
+        if comment.field is None:
+            above[len(lines) - 1].append(comment.text)
+            continue
+        paths = [move(comment.field[:length]) for length in range(len(comment.field), 0, -1)]
+        line, can_append = next((positions[path] for path in paths if path in positions), (0, False))
+        if comment.inline and can_append and paths[0] in positions and line not in appended:
+            lines[line] += f" {comment.text}"
+            appended.add(line)
+        else:
+            above[line].append(" " * (len(lines[line]) - len(lines[line].lstrip())) + comment.text)
+    return "\n".join(part for number, line in enumerate(lines) for part in (*above[number], line))
+
+
+def _locate_fields(text: str) -> Iterator[tuple[FieldPath, int, bool]]:
+    """Yield each field's path, its 0-based line, and whether a comment may be appended to that line."""
+    seen: set[yaml.Node] = set()
+
+    def visit(node: yaml.Node, path: FieldPath, line: int) -> Iterator[tuple[FieldPath, int, bool]]:
+        if isinstance(node, yaml.ScalarNode):
+            yield path, line, node.style in ("|", ">") or node.end_mark.line <= line
+            return
+        yield path, line, True
+        if node in seen:  # an alias
+            return
+        seen.add(node)
+        for index, item in enumerate(node.value):
+            if isinstance(node, yaml.MappingNode):
+                yield from visit(item[1], (*path, str(item[0].value)), item[0].start_mark.line)
+            else:
+                yield from visit(item, (*path, index), item.start_mark.line)
+
+    if (root := yaml.compose(text, yaml.SafeLoader)) is not None:
+        yield from visit(root, (), root.start_mark.line)
