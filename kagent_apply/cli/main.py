@@ -30,6 +30,7 @@ COMMANDS: Final = {
     "share": "Manage shared access to an instance's conversation",
     "revisions": "List agents and their revisions",
     "in-use": "Record the ActorTemplates that instances still use",
+    "conformance": "Test which capabilities a runtime has",
     "completion": "Print the tab completion script for a shell",
 }
 

@@ -109,7 +109,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:03362bf05e5fd7e4cf58677bb3f50b223d70a57477e5ff5ac9b1c813e0338dc0
+    digest: sha256:c906e92f269c121e0bddbd1335ec3400323813580b17cee2c645e41a23be463d
   boundaries:
   - path: ""
     adapter:
