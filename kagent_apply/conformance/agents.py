@@ -174,7 +174,9 @@ def _template(
 
 def _v1_agent(name: str, **fields: object) -> dict[str, Any]:
     template = {"modelConfig": {"name": "root-model"}, "systemPrompt": ROOT_PROMPT, **fields}
-    return _object("Agent", name, {"harnessRef": {"name": "runtime-v1"}, "template": template}, _V1)
+    return _object(
+        "Agent", name, {"harnessRef": {"name": "runtime-v1"}, "template": {"inline": template}}, _V1
+    )
 
 
 def _mcp(server: str, tool: str, **fields: object) -> object:
