@@ -18,6 +18,7 @@ from rich.console import Console
 from kagent_apply.cli.options import color_option, detect_screen, output_option
 from kagent_apply.cli.output import Cell, Screen, format_table
 from kagent_apply.errors import ConfigError, describe_os_error
+from kagent_apply.runtime import ENGINES, missing_extra
 from kagent_render.compile.capabilities import Capability, format_capability
 from kagent_render.console import ExitCode, print_error
 from kagent_render.diagnostics.text import printable
@@ -49,7 +50,7 @@ def _parse_images(_context: click.Context, _parameter: click.Parameter, values: 
 @click.option(
     "--adapter",
     required=True,
-    type=click.Choice(["python", "claude", "codex"]),
+    type=click.Choice(list(ENGINES)),
     help="The Harness variant whose configuration the runtime reads.",
 )
 @click.option(
@@ -119,6 +120,8 @@ def command(
         raise click.UsageError("`--image` requires `--write`")
     if write and not os.access(write.parent, os.W_OK):
         raise ConfigError(f"cannot write to the directory `{write.parent}`", "create it, or choose another")
+    if not runtime and (extra := missing_extra(adapter)):
+        raise ConfigError(f"the `{adapter}` engine is not installed", f"install `{extra}`")
     declared = records.declared_record(adapter, record)
     checks = [check for check in CHECKS if not only or check.capability in only]
     with Console(stderr=True).status("Starting") as status:

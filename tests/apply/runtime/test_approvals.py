@@ -12,10 +12,10 @@ import grpc
 import pytest
 from syrupy.assertion import SnapshotAssertion
 
+from kagent_apply.conformance.mcp_server import McpServer, serving_mcp
 from kagent_apply.conformance.model import Call, ModelRequest, Reply, ScriptedModel, scripted_model
 from kagent_apply.runtime.approvals import Decision, answer_message, pending_calls
 from tests.apply.runtime.actors import Caller, Outcome, running
-from tests.runtimes.mcp_server import McpServer, serving_mcp
 
 SCHEMA = {
     "type": "object",

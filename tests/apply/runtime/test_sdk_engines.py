@@ -22,6 +22,7 @@ import trustme
 from codex_cli_bin import bundled_codex_path
 from syrupy.assertion import SnapshotAssertion
 
+from kagent_apply.conformance.mcp_server import McpServer, serving_mcp
 from kagent_apply.conformance.model import (
     Call,
     ModelRequest,
@@ -40,7 +41,6 @@ from tests.apply.runtime.actors import TOKEN, Caller, Outcome, running
 from tests.apply.runtime.test_tools import DIGEST, SKILL, archive, call, obey
 from tests.runtimes.environments import actor_environments
 from tests.runtimes.loopback import tunnel_proxy
-from tests.runtimes.mcp_server import McpServer, serving_mcp
 from tests.runtimes.python_manifests import SECRETS, agent, manifest, mcp, render, server, template
 from tests.servers import serving
 from tests.vendored import vendor_package

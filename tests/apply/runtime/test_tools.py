@@ -16,6 +16,7 @@ import grpc
 import pytest
 import requests
 
+from kagent_apply.conformance.mcp_server import McpServer, serving_mcp
 from kagent_apply.conformance.model import Call, ModelRequest, Raw, Reply, ScriptedModel, scripted_model
 from kagent_apply.loop import run_on_loop
 from kagent_apply.runtime.protocol import CALL_ID_KEY
@@ -23,7 +24,6 @@ from kagent_render.api.hub import ArtifactSource, S3Source
 from kagent_render.artifacts.package import Package, PackageFile, tree_digest
 from tests.apply.runtime.actors import TOKEN, Caller, Outcome, running
 from tests.runtimes.environments import actor_environments
-from tests.runtimes.mcp_server import McpServer, serving_mcp
 from tests.runtimes.python_manifests import SECRETS, agent, manifest, mcp, render, server, template
 from tests.vendored import vendor_package
 
