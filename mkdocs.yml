@@ -31,6 +31,7 @@ nav:
   - guides/review.md
   - guides/ci.md
   - guides/gitops.md
+  - guides/environments.md
   - guides/branches.md
   - guides/skills.md
   - guides/agent-plugins.md
@@ -45,6 +46,7 @@ nav:
   - reference/kagent-render.md
   - reference/kagent-apply.md
   - reference/configuration.md
+  - reference/inputs.md
   - reference/manifests.md
   - reference/a2a.md
   - reference/instance-api.md

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import itertools
+import json
+import shutil
 import tempfile
 from dataclasses import replace
 from functools import partial
@@ -13,7 +15,7 @@ from bench import committed_revisions, git_plugins, instance_store, service_suit
 from bench.first_reply import first_reply
 from bench.forks import forks
 from bench.gateway import gateway
-from bench.measure import PROGRAM, PYTHON, SERVICE_PROGRAM, Result, alternate, ratio_result, run
+from bench.measure import KUBECTL, PROGRAM, PYTHON, SERVICE_PROGRAM, Result, alternate, ratio_result, run
 from bench.workspace import kustomize_gateways, make_platform_repository, make_repository
 
 if TYPE_CHECKING:
@@ -97,6 +99,32 @@ def render(directory: Path, size: Size) -> Iterator[Result]:
 
     ratio = alternate(render_cold, lambda: rendered.kustomize().seconds, size.rounds)
     yield ratio_result(f"render {size.templates:,}, cold", ratio, 1.0, "kubectl kustomize")
+
+
+def overlay(directory: Path, size: Size) -> Iterator[Result]:
+    """Compare a cold `render` through an overlay with `kustomize build` followed by a plain `render`."""
+    plain = make_repository(directory, size.templates)
+    patched = make_repository(directory, size.templates, "patched")
+    patch = json.dumps([{"op": "replace", "path": "/spec/model", "value": "gpt-5"}])
+    kustomization = {
+        "resources": sorted(str(path.relative_to(patched.root)) for path in patched.root.glob("*/*.yaml")),
+        "patches": [{"target": {"kind": "ModelConfig"}, "patch": patch}],
+    }
+    (patched.root / "kustomization.yaml").write_text(json.dumps(kustomization))
+    build = (program, "build") if (program := shutil.which("kustomize")) else (KUBECTL, "kustomize")
+
+    def render_cold(repository: Repository) -> float:
+        repository.clear()
+        return repository.kagent("render").seconds
+
+    ratio = alternate(
+        partial(render_cold, patched),
+        lambda: _seconds(*build, str(patched.root)) + render_cold(plain),
+        size.rounds,
+    )
+    yield ratio_result(
+        f"render {size.templates:,} through an overlay", ratio, 1.2, "kustomize build + render"
+    )
 
 
 def plugins(directory: Path, size: Size) -> Iterator[Result]:
@@ -219,6 +247,7 @@ BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {
     "check": check,
     "diff": diff,
     "render": render,
+    "overlay": overlay,
     "plugins": plugins,
     "growth": growth,
     "yaml": yaml,

@@ -98,6 +98,9 @@ def summarize_root(report: RootReport, run: RootRun | None) -> ProjectSummary:
     summary.spec_digests.update(dict.fromkeys(inventory.broken, ""))
     if any(diagnostic.reason is Reason.YAML_INVALID for diagnostic in run.diagnostics):
         summary.problems.append("a file cannot be read as YAML")
+    build_reasons = (Reason.BUILD_FAILED, Reason.BUILD_TOOL_MISSING, Reason.BUILD_UNSUPPORTED)
+    failures = (it for it in run.diagnostics if it.is_error and it.reason in build_reasons)
+    summary.problems.extend(f"`{location}` cannot be built: {it.message}" for it in failures)
     if not in_use_documents_valid(report.diagnostics):
         summary.problems.append(f"an InUse document of `{location}` cannot be read")
     for namespace, names in names_in_use(run.preparation.documents).items():

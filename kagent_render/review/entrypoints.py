@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 
-from kagent_render.diagnostics.model import ObjectRef
+from kagent_render.diagnostics.model import Diagnostic, ObjectRef, Severity
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.document import Document
 from kagent_render.fs import MAX_READ_BYTES, Listing, Reader
@@ -34,6 +34,7 @@ def find_changed_entrypoints(before: RootRun, after: RootRun) -> Iterator[Change
     """Report entry points that took over or gave up an object that exists in both versions.
 
     Otherwise, a new overlay that nothing deploys could undo a change to the deployed one, and so hide it.
+    Files whose effect on the deployed objects has become unknown are reported too.
     """
     old, new = _entrypoints_by_object(before), _entrypoints_by_object(after)
     labels = {label for ref in old.keys() & new.keys() for label, _ in old[ref] ^ new[ref]}
@@ -42,6 +43,23 @@ def find_changed_entrypoints(before: RootRun, after: RootRun) -> Iterator[Change
         kind = ChangeKind.CHANGED if label in existed else ChangeKind.ADDED
         note = "confirm that the deployer applies the entry points that are now compiled"
         yield _widening(label, kind if label in exists else ChangeKind.REMOVED, note)
+    for path in sorted(_find_gaps(after.diagnostics) - _find_gaps(before.diagnostics)):
+        yield _widening(
+            path, ChangeKind.CHANGED, "part of what this deploys is unknown; run kagent-render check"
+        )
+
+
+def _find_gaps(diagnostics: Iterable[Diagnostic]) -> set[str]:
+    """Return the files with a warning that a kustomization, option or variable source was not followed."""
+    warnings = (
+        (it.reason, it.source.path) for it in diagnostics if it.source and it.severity is Severity.WARNING
+    )
+    return {
+        path
+        for reason, path in warnings
+        if reason in (Reason.BUILD_UNSUPPORTED, Reason.VARIABLE_UNRESOLVED)
+        or (reason is Reason.SOURCE_SKIPPED and is_kustomization(path))
+    }
 
 
 def _entrypoints_by_object(run: RootRun) -> dict[ObjectRef, set[tuple[str, str]]]:
@@ -143,7 +161,9 @@ class UncompiledOverlays:
         mixed = self._open(_MixedFiles(self._base, self._head, reviewed))
         earlier = [it for it in mixed.candidates(candidate.path) if it.identity[:2] == candidate.identity[:2]]
         new, old = _build(self._finder, [candidate], manifests), _build(mixed, earlier, manifests)
-        if any(it.is_error or it.reason is Reason.SOURCE_SKIPPED for it in new.diagnostics):
+        if _find_gaps(new.diagnostics) - _find_gaps(old.diagnostics):
+            return True
+        if any(it.is_error for it in new.diagnostics):
             # Part of the result is unknown, so any edit may change it.
             inputs = {path for entry in new.entrypoints for path in entry.inputs}
             return any(mixed.checkout.peek(path) != self._finder.checkout.peek(path) for path in inputs)

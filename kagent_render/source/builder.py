@@ -47,11 +47,12 @@ class Builder:
         self._outputs: dict[str, list[tuple[str, str]]] = {}
 
     def leads_to_input(self, candidate: Candidate) -> bool:
-        """Return whether a candidate, or a deployer below it, includes something that is worth building."""
-        return any(
-            self._is_relevant(it.plan) or "${" in it.plan.path or MARKER_PREFIX in it.plan.path
-            for it in self._finder.descend(candidate)
-        )
+        """Return whether a candidate, or a deployer below it, includes something that is worth building.
+
+        If the path of a deployer below it has a variable, only the build can tell.
+        """
+        plans = [it.plan for it in self._finder.descend(candidate)]
+        return any(map(self._is_relevant, plans)) or any("${" in it.path for it in plans[1:])
 
     def add(self, candidate: Candidate, peers: Sequence[Candidate] = (), *, listed: bool = False) -> None:
         """Build a candidate and the deployers that it deploys.
@@ -72,7 +73,8 @@ class Builder:
             for child in children:
                 key = child.identity, repr(child.deployer and child.deployer.document.value)
                 is_new = child.identity not in chain and key not in seen
-                if is_new and not self._finder.is_foreign(child) and self.leads_to_input(child):
+                matters = MARKER_PREFIX in child.plan.path or self.leads_to_input(child)
+                if is_new and matters and not self._finder.is_foreign(child):
                     seen.add(key)
                     pending.append((child, (current, *children, *context), chain))
 

@@ -23,8 +23,8 @@ from kagent_render.formats.yaml_writer import dump_yaml
 from kagent_render.fs import ReadError
 from kagent_render.net import sanitize_text
 from kagent_render.source.built import BuildError, build_diagnostic, split_stream
-from kagent_render.source.checkout import Checkout, resolve_path
-from kagent_render.source.objects import PRIMARY_KINDS, as_list, walk_strings
+from kagent_render.source.checkout import Checkout, is_kustomization, resolve_path
+from kagent_render.source.objects import PRIMARY_KINDS, as_list, get_field, walk_strings
 from kagent_render.source.parsing import mentions_primary_group
 from kagent_render.source.programs import COPY, run_builder
 
@@ -175,8 +175,9 @@ class _Scanner:
             if not content:
                 continue
             if isinstance(content, list):
+                entries = map(_normalize_inline, content) if key in _PLUGIN_FIELDS else content
                 kept[key] = [
-                    it for index, it in enumerate(content) if self._scan_entry(key, (key, index), it)
+                    it for index, it in enumerate(entries) if self._scan_entry(key, (key, index), it)
                 ]
             elif key in _INCLUDE_FIELDS:
                 self.fail((key,), f"`{key}` must be a list", "start each entry with `- `")
@@ -282,12 +283,18 @@ class _Scanner:
         if (path := self._resolve(at, name)) is None:
             return []
         self._plan.inputs.add(path)
+        self._require_plain_name(at, path)
         if not self._checkout.exists(path):
             if optional:
                 self._plan.rewritten[path] = []
             else:
                 self._report_missing(at, path)
         return [path]
+
+    def _require_plain_name(self, at: FieldPath, path: str) -> None:
+        """Keep the unchecked content of a file from replacing the checked copy of a kustomization."""
+        if is_kustomization(path):
+            self._reject(at, "a kustomization file cannot be used in this field", "rename the file")
 
     def _scan_options(self, at: FieldPath, options: object, *, secret: bool = False) -> None:
         """Add the files that a patch, a generator or a built-in plugin reads."""
@@ -314,9 +321,8 @@ class _Scanner:
 
     def _scan_plugins(self, at: FieldPath, entry: object) -> bool:
         configs = _parse_inline(entry) or self._load_plugins(at, entry)
-        if configs and all(
-            str(_select(it, "apiversion")).startswith("['render.kagent.dev/") for it in configs
-        ):
+        groups = {str(get_field(it, "apiVersion")).partition("/")[0] for it in configs}
+        if groups == {"render.kagent.dev"}:
             return False  # This is kagent-render's own KRM function, which only adds the output.
         for config in configs:
             kind = " ".join(map(str, _select(config, "kind")))
@@ -343,6 +349,7 @@ class _Scanner:
             files = included.resources
         self._plan.inputs |= files
         for file in sorted(files):
+            self._require_plain_name(at, file)
             self._plan.rewritten[file] = _parse(self._checkout.peek(file))
             if not self._plan.rewritten[file]:
                 self.fail(at, "a plugin configuration is empty or not valid YAML", "correct the file")
@@ -377,6 +384,14 @@ def _parse_inline(entry: object) -> list[Any]:
     if not isinstance(entry, str) or not re.match(r"\s*(?:[{#]|---\s|[\w$]+:\s)", entry) or "/../" in entry:
         return []
     return [it for it in _parse(entry.encode()) if isinstance(it, dict | list)]
+
+
+def _normalize_inline(entry: object) -> object:
+    """Rewrite an inline plugin configuration without YAML features that parsers disagree on, such as `<<`."""
+    try:
+        return "".join(f"---\n{dump_yaml(it)}" for it in _parse_inline(entry)) or entry
+    except CanonicalFormError:
+        return {}  # This is reported as an invalid entry.
 
 
 def _may_copy_secret(entry: object) -> bool:

@@ -35,13 +35,21 @@ def parse_file(path: str, data: bytes, cached: Sequence[Document] | None = None)
     if problem := _find_opaque_content(data):
         return ParsedFile((), [describe_unreadable(path, problem, "store it as plain text")])
     try:
-        documents = read_objects(path, data) if cached is None and may_contain_input(data) else cached
+        must_parse = cached is None and (may_contain_input(data) or _may_hide_words(data))
+        documents = read_objects(path, data) if must_parse else cached
     except YAMLInvalidError as error:
+        if not may_contain_input(data):
+            return ParsedFile()
         primary = mentions_primary_group(data)
         return ParsedFile(
             (), [_describe_invalid_yaml(path, error, primary=primary, data=_visible_text(data))]
         )
     return ParsedFile(documents or (), (), mentions_deployer(data))
+
+
+def _may_hide_words(data: bytes) -> bool:
+    """Return whether a file has YAML escapes, which could hide an API group from a search."""
+    return b"!!binary" in data or re.search(rb"\\[xuU\r\n]", data) is not None
 
 
 def _visible_text(data: bytes) -> bytes:
@@ -55,8 +63,8 @@ def mentions_primary_group(data: bytes) -> bool:
 
 
 def mentions_deployer(data: bytes) -> bool:
-    """Return whether a file contains the API group of Flux Kustomizations or Argo CD Applications."""
-    return b"kustomize.toolkit.fluxcd.io/v" in data or b"argoproj.io/v" in data
+    """Return whether a file may contain the API group of Flux Kustomizations or Argo CD Applications."""
+    return b"kustomize.toolkit.fluxcd.io/v" in data or b"argoproj.io/v" in data or _may_hide_words(data)
 
 
 def may_contain_input(data: bytes) -> bool:

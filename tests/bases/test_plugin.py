@@ -97,7 +97,7 @@ def steps() -> list[str]:
 
 def test_both_stages_use_the_configurable_base_image(steps: list[str]) -> None:
     bases = [line.split()[1] for line in steps if line.startswith("FROM")]
-    assert bases == ["${PYTHON_IMAGE}", "${PYTHON_IMAGE}"]
+    assert bases == ["${KUSTOMIZE_IMAGE}", "${HELM_IMAGE}", "${PYTHON_IMAGE}", "${PYTHON_IMAGE}"]
     assert steps[0].startswith("ARG PYTHON_IMAGE=")
 
 

@@ -18,7 +18,7 @@ import pytest
 from tests.cli.team import actor_templates, add_warning, edit, write_team
 from tests.running import run, tree
 from tests.source.git_repositories import git
-from tests.support import REPOSITORY
+from tests.support import REPOSITORY, find_program
 
 pytestmark = pytest.mark.process
 
@@ -241,3 +241,14 @@ def test_rejects_other_sources_and_formats(tmp_path: Path, flags: tuple[str, ...
     result = run("watch", *flags, cwd=tmp_path, stdin=b"")
     assert result.status == 2
     assert "Error: " in result.err
+
+
+@pytest.mark.oracle
+def test_follows_build_inputs_outside_the_project(tmp_path: Path, start: Start) -> None:
+    find_program("kustomize")
+    example = shutil.copytree(REPOSITORY / "examples/environments", tmp_path / "example")
+    git(example, "init", "--quiet")
+    watch = start(example / "staging")
+    save_atomically(example / "base/prompt.md", "A new prompt.")
+    watch.wait_for("← ../base/prompt.md")
+    assert b"A new prompt." in b"".join(tree(example / "staging/rendered").values())

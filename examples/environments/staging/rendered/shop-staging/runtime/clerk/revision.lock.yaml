@@ -1,0 +1,136 @@
+apiVersion: render.kagent.dev/v1alpha1
+kind: PreparedRevision
+metadata:
+  namespace: shop-staging
+  name: clerk-runtime
+spec:
+  schema:
+    version: 1
+    revision: 1
+  revision: sha256:aefdc2ef3b7e5c14271978da303269ffe30d1285073b49a65d2a4ccd0f8421b5
+  target: ateapi/v1
+  agent:
+    apiVersion: api.kagent.dev/v1alpha3
+    name: clerk
+    fields:
+      harnessRef: d2089846d1d9
+      template: 4d8c6647700a
+  harness:
+    apiVersion: api.kagent.dev/v1alpha3
+    name: runtime
+    variant: kagent
+    image: registry.example.com/kagent-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
+    specDigest: sha256:a5b49ded69b8fef821cba938c0e075875c65b6919b70c2dad6b9990c4a527d9c
+    fields:
+      kagent: 44136fa355b3
+      substrate: f47fd5ce881f
+      workload: 9207af4521ce
+  templates:
+  - path: ""
+    name: clerk
+    apiVersion: api.kagent.dev/v1alpha3
+    specDigest: sha256:a8aacdf3ab815b5932fd126b9abbc28e7dc0f5bc5621fc505e440d46cdbb5153
+    fields:
+      modelConfig: 891c14c67933
+      outputSchemaStrict: fcbcf165908d
+      systemPromptFrom: 725e75c4f23e
+    inline: true
+  bindings: []
+  prompts:
+  - path: ""
+    template: false
+    digest: sha256:d6d3910deb82ad974ec2965a019a2f59033626d14352bb1dbdeafee6dcf60d12
+    text: |
+      Help with orders.
+  inputs:
+  - apiVersion: v1
+    kind: ConfigMap
+    name: prompts
+    key: prompt.md
+    digest: sha256:d6d3910deb82ad974ec2965a019a2f59033626d14352bb1dbdeafee6dcf60d12
+    usedBy:
+    - ""
+  - apiVersion: api.kagent.dev/v1alpha3
+    kind: ModelConfig
+    name: model
+    digest: sha256:02a2ef92bd68b74a891abc67ff1ff4bfe51252cf61c3acbc77b644c35f5768d4
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.controller.name
+    digest: sha256:cfcb34e813a1014331df9c3fe2c66458ba79e5458a807ca24218afa68d8effcd
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.controller.namespace
+    digest: sha256:211eca58b247e4af0149da6c57c9f079c1e0a115c4f1aacd6395c3fd0d31dae4
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.previewGates
+    digest: sha256:506f192817afe27616789d38832f1247b439b6b9602b6b8f871d5807993112fb
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.resources
+    digest: sha256:9df94852e5ab0d1e0d9a3703249e64f2a25150c4470d688f05c81cf898e2d2ad
+    usedBy:
+    - ""
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: RenderConfig
+    name: kagent-render
+    key: spec.substrate.workerPoolNamespace
+    digest: sha256:74234e98afe7498fb5daf1f36ac2d78acc339464f950703b8c019892f982b90b
+    usedBy:
+    - ""
+  artifacts: []
+  credentials:
+  - boundary: ""
+    env: OPENAI_API_KEY
+    name: openai
+    key: token
+    bindings:
+    - hostname: api.openai.com
+      header: authorization
+      prefix: "Bearer "
+  egress:
+  - boundary: ""
+    origins:
+    - https://api.openai.com:443
+    rules:
+    - https:
+        hostnames:
+        - api.openai.com
+        ports:
+          numbers:
+          - 443
+        effects:
+          replaceHeaders:
+          - header: authorization
+            prefix: "Bearer "
+            credentialUri: ate-secret://k8s.io/default/shop-staging/openai/token
+  capabilities:
+    record: kagent-runtime
+    version: "1"
+    digest: sha256:c906e92f269c121e0bddbd1335ec3400323813580b17cee2c645e41a23be463d
+  boundaries:
+  - path: ""
+    adapter:
+      name: python
+      format: "1"
+    requirements:
+    - inputModalities=text
+    - modelProviders=OpenAI
+    - outputModalities=text
+    actorTemplate: clerk-runtime-a5daaf3dec70
+    specDigest: sha256:988f2f1f979a1dcb4d7880a91fc7922cb9f8a560ebcb3e2fb5c8819d9fe8eadb
+    manifest: actortemplates/clerk-runtime-a5daaf3dec70.yaml
+  retained: []

@@ -1,0 +1,1 @@
+"""Tests for kustomize, Flux, Argo CD and Helm as input."""

@@ -1,0 +1,17 @@
+from pathlib import Path
+
+import pytest
+
+from tests.inputs.repository import AGENTS, Repository, config
+from tests.source.git_repositories import git
+from tests.support import find_program
+
+
+@pytest.fixture
+def repo(tmp_path: Path) -> Repository:
+    find_program("kustomize")
+    repository = Repository(tmp_path / "repository")
+    base = {"base/agents.yaml": AGENTS, "base/kustomization.yaml": {"resources": ["agents.yaml"]}}
+    repository.write({"kagent-render.yaml": config(), **base})
+    git(repository.path, "init", "--quiet")
+    return repository

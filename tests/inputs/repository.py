@@ -1,0 +1,83 @@
+"""A Git repository with one agent in `base/`, to which tests add overlays, deployers and charts."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from tests.running import Run, run, tree
+from tests.source.git_repositories import git
+from tests.support import REPOSITORY
+
+EXAMPLE = REPOSITORY / "examples/environments"
+PROMPTS = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: prompts}\ndata: {prompt.md: Help.}\n"
+AGENTS = f"{(EXAMPLE / 'base/agents.yaml').read_text()}---\n{PROMPTS}"
+OVERLAY = "prod/kustomization.yaml"
+
+
+def config(**spec: Any) -> dict[str, Any]:
+    spec = {"target": "ateapi/v1", "namespace": "shop", **spec}
+    return {"apiVersion": "render.kagent.dev/v1alpha1", "kind": "RenderConfig", "spec": spec}
+
+
+def overlay(**fields: Any) -> dict[str, Any]:
+    return {"resources": ["../base"], **fields}
+
+
+def patch(field: str, value: object, kind: str = "ModelConfig") -> dict[str, Any]:
+    operation = {"op": "add", "path": f"/spec/{field}", "value": value}
+    return {"target": {"kind": kind}, "patch": yaml.safe_dump([operation])}
+
+
+def flux(path: str = "./base", name: str = "agents", **spec: Any) -> dict[str, Any]:
+    return {
+        "apiVersion": "kustomize.toolkit.fluxcd.io/v1",
+        "kind": "Kustomization",
+        "metadata": {"name": name, "namespace": "flux-system"},
+        "spec": {"path": path, **spec},
+    }
+
+
+def application(path: str = "base", **source: Any) -> dict[str, Any]:
+    spec = {"source": {"path": path, **source}, "destination": {"namespace": "argo"}}
+    return {
+        "apiVersion": "argoproj.io/v1alpha1",
+        "kind": "Application",
+        "metadata": {"name": "a"},
+        "spec": spec,
+    }
+
+
+@dataclass
+class Repository:
+    path: Path
+
+    def write(self, files: dict[str, Any]) -> None:
+        """Write text or YAML data to each path, or delete the path if its value is None."""
+        for name, content in files.items():
+            file = self.path / name
+            file.parent.mkdir(parents=True, exist_ok=True)
+            if content is None:
+                file.unlink()
+            else:
+                file.write_text(content if isinstance(content, str) else yaml.safe_dump(content))
+
+    def commit(self) -> None:
+        git(self.path, "add", "--all")
+        git(self.path, "commit", "--quiet", "--message", "change")
+
+    def run(self, *args: str, **options: Any) -> Run:
+        return run(*args, "--offline", "-o", "json", cwd=self.path, **options)
+
+    def render(self, *args: str, root: str = ".", **options: Any) -> str:
+        """Render without errors, and return the text of all output files of one project."""
+        assert self.run("render", *args, **options).errors == []
+        return b"".join(tree(self.path / root / "rendered").values()).decode()
+
+    def findings(self, severity: str = "error", **options: Any) -> list[tuple[str, str]]:
+        """Render, and return the reason and file of each diagnostic with this severity."""
+        found = self.run("render", **options).json["diagnostics"]
+        return [(it["reason"], it["source"]["path"]) for it in found if it["severity"] == severity]

@@ -1,0 +1,132 @@
+"""Test Flux Kustomizations and Argo CD Applications as input."""
+
+from __future__ import annotations
+
+import subprocess
+from typing import Any
+
+import pytest
+import yaml
+from syrupy.assertion import SnapshotAssertion
+
+from kagent_render.source.substitution import Variables
+from tests.inputs.repository import (
+    AGENTS,
+    Repository,
+    application,
+    flux,
+    patch,
+)
+from tests.support import find_program
+
+pytestmark = pytest.mark.oracle
+
+FROM_CONFIG_MAP = {"kind": "ConfigMap", "name": "settings"}
+FROM_SECRET = {"kind": "Secret", "name": "settings"}
+
+
+def settings(kind: str, **data: str) -> dict[str, Any]:
+    return {"apiVersion": "v1", "kind": kind, "metadata": {"name": "settings"}, "data": data}
+
+
+def use_model(repo: Repository, text: str) -> None:
+    repo.write({"base/agents.yaml": AGENTS.replace("gpt-5-mini", text)})
+
+
+@pytest.mark.parametrize(
+    ("deployer", "expected"),
+    [
+        (flux(targetNamespace="prod"), "atespace: prod"),
+        (flux("./", targetNamespace="prod"), "atespace: prod"),
+        (flux(patches=[patch("model", "large")]), "large"),
+        (flux(commonMetadata={"labels": {"tier": "gold"}}), "tier: gold"),
+        (flux(components=["../missing"], ignoreMissingComponents=True), "atespace: shop"),
+        (application(), "atespace: argo"),
+        (application(".", directory={"recurse": True, "include": "{base,other}/*.yaml"}), "atespace: argo"),
+        (application("."), "atespace: shop"),
+        (application(kustomize={"namespace": "prod", "images": ["a=b:1"]}), "atespace: prod"),
+        (application(kustomize={"patches": [patch("model", "large")]}), "large"),
+    ],
+)
+def test_deployer_settings_are_applied(repo: Repository, deployer: object, expected: str) -> None:
+    repo.write({"cluster/agents.yaml": deployer})
+    assert expected in repo.render()
+    assert len(repo.run("check").json["pairs"]) == 1
+
+
+@pytest.mark.parametrize(
+    "files",
+    [
+        {"a.yaml": flux(patchesJson6902=[{}])},
+        {"a.yaml": flux(), ".sourceignore": "/*\n!/cluster/\n"},
+        {"a.yaml": application(plugin={"name": "envsubst"})},
+        {"a.yaml": application(kustomize={"commonAnnotationsEnvsubst": True})},
+        {"a.yaml": application(), "base/.argocd-source.yaml": "kustomize: {}"},
+    ],
+)
+def test_option_that_is_not_followed_is_an_error(repo: Repository, files: dict[str, Any]) -> None:
+    repo.write(files)
+    assert repo.findings() == [("BuildUnsupported", "a.yaml")]
+
+
+def test_application_set_is_reported(repo: Repository) -> None:
+    repo.write({"a.yaml": {**application("ba{{ rest }}"), "kind": "ApplicationSet"}})
+    assert repo.findings("warning") == [("BuildUnsupported", "a.yaml")]
+
+
+def test_parent_passes_patches_and_variables_to_its_children(repo: Repository) -> None:
+    use_model(repo, "${MODEL}")
+    inherited = patch("postBuild", {"substituteFrom": [FROM_CONFIG_MAP]}, "Kustomization")
+    repo.write(
+        {
+            ".sourceignore": "/*\n!/cluster/\n!/apps/\n!/base/\n",
+            "cluster/sync.yaml": flux("./cluster", "flux-system"),
+            "cluster/settings.yaml": settings("ConfigMap", MODEL="large"),
+            "cluster/apps.yaml": flux(
+                "./apps", "apps", patches=[inherited], postBuild={"substitute": {"A": "base"}}
+            ),
+            "other-cluster/settings.yaml": settings("ConfigMap", MODEL="small"),
+            "apps/agents.yaml": flux("./${A}"),
+        }
+    )
+    assert "large" in repo.render()
+
+
+@pytest.mark.parametrize("text", ["${MISSING}", "${TOKEN}", "${TOKEN:=default}", "${A%%x}", "${A"])
+def test_unknown_or_secret_variable_is_an_error(
+    repo: Repository, text: str, snapshot: SnapshotAssertion
+) -> None:
+    use_model(repo, text)
+    post_build = {"substitute": {"A": "b"}, "substituteFrom": [FROM_SECRET]}
+    repo.write({"a.yaml": flux(postBuild=post_build), "secret.yaml": settings("Secret", TOKEN="hunter22")})
+    (error,) = repo.run("render").errors
+    assert (error["reason"], error["field"]) == ("VariableUnresolved", "spec.model")
+    assert error["source"] == {"path": "base/agents.yaml", "line": 22, "column": 3}
+    assert error["message"] == snapshot
+
+
+def test_source_outside_the_repository_is_reported(repo: Repository) -> None:
+    use_model(repo, "${MODEL:=small}")
+    repo.write({"a.yaml": flux(postBuild={"substituteFrom": [FROM_CONFIG_MAP, FROM_SECRET]})})
+    assert repo.findings() == [("VariableUnresolved", "base/agents.yaml")]
+    repo.write({".kagent/external/settings.yaml": settings("ConfigMap", MODEL="large")})
+    assert "large" in repo.render()
+    assert repo.findings("warning") == [("VariableUnresolved", "base/agents.yaml")]
+
+
+def test_unused_and_opted_out_objects_may_have_variables(repo: Repository) -> None:
+    opt_out = "{name: prompts, labels: {kustomize.toolkit.fluxcd.io/substitute: disabled}}"
+    text = AGENTS.replace("{name: prompts}", opt_out).replace("Help.", "'Print ${HOME}'")
+    unused = yaml.safe_dump(settings("ConfigMap", script="${MISSING}"))
+    repo.write(
+        {"base/agents.yaml": f"{text}---\n{unused}", "a.yaml": flux(postBuild={"substitute": {"A": "b"}})}
+    )
+    assert "Print ${HOME}" in repo.render("--strict")
+
+
+def test_operators_agree_with_bash() -> None:
+    text = "${A} ${A^^} ${A^} ${A,,} ${A:1} ${A:1:2} ${A/a/x} ${A//a/x} ${B:-${A}} ${C:=d} ${A:=d}"
+    expected = subprocess.check_output(
+        [find_program("bash"), "-c", f'A=baNana B= C=; echo -n "{text}"'], text=True
+    )
+    assert Variables({"A": "baNana"}).substitute(text + " $A $${A}") == expected + " $A ${A}"
