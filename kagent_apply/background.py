@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import logging
 import time
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 from typing import Final
 
 from kagent_apply.errors import ApplyError
@@ -15,7 +14,10 @@ _REPEAT_SECONDS: Final = 60.0
 
 
 class FailureLog:
-    """Logs the failures of one recurring job: the first immediately, and then one each minute."""
+    """Logs the failures of one recurring job: the first immediately, and then one each minute.
+
+    As a context manager, it reports and suppresses any exception that the block raises.
+    """
 
     def __init__(self, message: str, clock: Callable[[], float] = time.monotonic) -> None:
         self._message = message
@@ -33,10 +35,10 @@ class FailureLog:
         else:
             _LOGGER.error(self._message, exc_info=error)
 
-    @contextmanager
-    def catch(self) -> Iterator[None]:
-        """Report any exception that the block raises, and continue after the block."""
-        try:
-            yield
-        except Exception as error:
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, _type: object, error: BaseException | None, _traceback: object) -> bool:
+        if isinstance(error, Exception):
             self.report(error)
+        return isinstance(error, Exception)

@@ -215,7 +215,7 @@ class Checkpoints:
 
     def _collect_until_stopped(self) -> None:
         while not self._stopped.wait(self._executor.limits.recovery_interval):
-            with self._failures.catch():
+            with self._failures:
                 self.collect_garbage()
 
 

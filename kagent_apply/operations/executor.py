@@ -459,6 +459,6 @@ class BackgroundLoops:
     def _repeat(self, name: str, action: Callable[[], object], seconds: float) -> None:
         failures = FailureLog(f"background job `{name}` failed; retrying")
         while not self._stopped.is_set():
-            with failures.catch():
+            with failures:
                 action()
             self._executor.clock.wait(self._stopped, seconds * (1 + self._executor.clock.jitter()) / 2)

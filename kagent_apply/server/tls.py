@@ -44,7 +44,7 @@ class ServerTls:
         failures = FailureLog(_RELOAD_FAILED)
 
         def reload() -> grpc.ServerCertificateConfiguration | None:
-            with failures.catch():
+            with failures:
                 return self._load_for_grpc()
             return None
 
@@ -59,7 +59,7 @@ class ServerTls:
 
         def reload(connection: Any, _name: str | None, _context: Any) -> None:
             nonlocal contents, current
-            with failures.catch():
+            with failures:
                 if (latest := self._read()) != contents:
                     contents, current = latest, self._load()
             connection.context = current

@@ -13,7 +13,7 @@ def test_failure_is_logged_once_a_minute(
     now = 0
     failures = FailureLog("job failed", lambda: now)
     while now <= 120:
-        with failures.catch():
+        with failures:
             raise error
         now += 1
     assert [(record.levelname, record.message) for record in caplog.records] == [(level, "job failed")] * 3
