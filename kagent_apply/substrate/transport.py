@@ -272,7 +272,7 @@ class GrpcTransport:
         metadata = list(self._headers())
         if self._token_file:
             # Keep the previous token if the file is briefly missing or empty during rotation.
-            with self._reload_failures.catch():
+            with self._reload_failures:
                 self._token = _read_token(self._token_file)
             metadata.append(("authorization", f"Bearer {self._token}"))
         if _uses_preview_fields(request):
