@@ -34,6 +34,7 @@ nav:
   - guides/environments.md
   - guides/branches.md
   - guides/skills.md
+  - guides/upgrading.md
   - guides/agent-plugins.md
   - guides/inspecting.md
   - guides/schemas.md

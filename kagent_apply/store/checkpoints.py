@@ -36,7 +36,9 @@ _SELECT: Final[Select[Any]] = select(
 _INSERT: Final = queries.InsertIfAbsent(CHECKPOINT, CHECKPOINT.c.request_key)
 
 _FORK: Final = INSTANCE.alias("fork")
-_HAS_FORKS: Final = exists().where(_FORK.c.forked_from == CHECKPOINT.c.id, _FORK.c.state != State.DELETED.value)
+_HAS_FORKS: Final = exists().where(
+    _FORK.c.forked_from == CHECKPOINT.c.id, _FORK.c.state != State.DELETED.value
+)
 
 _IN_ROOT_HISTORY: Final = history.IN_HISTORY & (TASK.c.path == "")
 _HEAD_TASK: Final = select(TASK.c.id).where(_IN_ROOT_HISTORY).order_by(TASK.c.key.desc()).limit(1)
@@ -71,7 +73,9 @@ class CheckpointStore:
             version = select(INSTANCE.c.version).where(INSTANCE.c.id == before.id).with_for_update()
             if connection.scalar(version) != before.version:
                 return None
-            if connection.scalar(select(exists().where(TASK.c.instance == before.id, TASK.c.ended_at.is_(None)))):
+            if connection.scalar(
+                select(exists().where(TASK.c.instance == before.id, TASK.c.ended_at.is_(None)))
+            ):
                 return Refusal.TASK_OPEN
             count = select(func.count()).where(CHECKPOINT.c.instance == before.id, _READY)
             if connection.execute(count).scalar_one() >= self.max_per_instance:
@@ -82,7 +86,9 @@ class CheckpointStore:
 
         return self.database.write(write)
 
-    def record_snapshots(self, checkpoint: Checkpoint, snapshots: Mapping[str, Snapshot], holder: str) -> None:
+    def record_snapshots(
+        self, checkpoint: Checkpoint, snapshots: Mapping[str, Snapshot], holder: str
+    ) -> None:
         """Store the UIDs of an unfinished checkpoint's snapshots, once all of them are durable.
 
         Nothing is written if the replica `holder` has lost its lease on the instance.

@@ -33,7 +33,7 @@ OciReference = Annotated[
     NoUserinfoInPinnedImage,
     CustomMessage(
         "the OCI source must be pinned by digest",
-        hint="append `@sha256:` and the 64 hex digits of the digest",
+        hint="run `kagent-render upgrade` to add the digest of the tag",
         reason=Reason.SOURCE_NOT_IMMUTABLE,
     ),
 ]
@@ -54,7 +54,7 @@ Commit = Annotated[
     Field(pattern=r"^([0-9a-fA-F]{40}|[0-9a-fA-F]{64})$"),
     CustomMessage(
         "the Git source must be pinned to a full commit hash",
-        hint="set `commit` to the full 40 or 64 hex digits; branches, tags and short hashes can move",
+        hint="use the full hash, or name a branch or tag and run `kagent-render upgrade` to pin it",
         reason=Reason.SOURCE_NOT_IMMUTABLE,
     ),
 ]

@@ -54,7 +54,7 @@ PinnedImage = Annotated[
     NoUserinfoInPinnedImage,
     CustomMessage(
         "the image must be pinned by digest",
-        hint="append `@sha256:` and the 64 hex digits of the image's digest",
+        hint="run `kagent-render upgrade` to add the digest of the tag",
     ),
 ]
 Location = Annotated[

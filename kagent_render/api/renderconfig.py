@@ -122,7 +122,7 @@ PinnedImage = Annotated[
     _require_pattern(
         r"^[^\s@]+@sha256:[0-9a-f]{64}$",
         "the image must be pinned by digest",
-        "append `@sha256:` and the 64 hex digits of the image's digest",
+        "run `kagent-render upgrade` to add the digest of the tag",
     ),
 ]
 Cpu = Annotated[

@@ -21,6 +21,7 @@ COMMANDS = {
     "graph": "Show the dependencies of agents, or the users of an object",
     "watch": "Render or check again whenever a file changes",
     "verify": "Download every artifact again and compare it with the locks",
+    "upgrade": "Pin images and skills to their current versions",
     "vendor": "Copy the referenced artifacts into the repository",
     "prune": "Remove old ActorTemplates that are no longer in use",
     "commit": "Render a revision and commit the output to a separate branch",

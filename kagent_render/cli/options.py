@@ -146,7 +146,7 @@ def update_images_option(function: Callable[..., Any]) -> Callable[..., Any]:
             raise click.UsageError("`--update-images` cannot be used with `--offline`")
         return function(dataclasses.replace(options, update_images=update_images), **values)
 
-    text = "Resolve plugin image tags again instead of using the locked digests."
+    text = "Resolve AgentPlugin image tags again. For Harness images and skills, use `upgrade`."
     return click.option("--update-images", is_flag=True, help=text)(call)
 
 

@@ -32,7 +32,7 @@ spec:
 
 _WORKLOAD = """\
   workload:
-    # Before you deploy, set your kagent-runtime image and its digest.
+    # Before you deploy, set your kagent-runtime image and tag, then run `kagent-render upgrade` to pin it.
     image: registry.example.com/agent-runtime@sha256:{zeros}
 """
 

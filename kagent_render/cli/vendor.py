@@ -28,7 +28,7 @@ from kagent_render.diagnostics.text import Style, printable
 from kagent_render.diagnostics.wording import format_size, plural
 from kagent_render.pipeline.options import network_guard
 from kagent_render.pipeline.results import RootReport, exit_code_for
-from kagent_render.pipeline.roots import Root
+from kagent_render.pipeline.roots import Root, open_roots
 from kagent_render.pipeline.vendor import VendoredRoot, check_vendored_roots, vendor_roots
 
 _MAX_LISTED_ARTIFACTS = 12
@@ -60,7 +60,7 @@ def command(options: CliOptions, check: bool, repair: bool) -> None:
         if check:
             roots = check_vendored_roots(options, progress)
         else:
-            roots = vendor_roots(options, progress, repair=repair)
+            roots = vendor_roots(open_roots(options, nested=True), options, progress, repair=repair)
     _print_results(roots, options, checked=check)
     sys.exit(exit_code_for(diagnostic for root in roots for diagnostic in root.diagnostics))
 

@@ -39,6 +39,8 @@ class Reason(StrEnum):
     DUPLICATE_OBJECT = "DuplicateObject"
     CROSS_NAMESPACE_REFERENCE = "CrossNamespaceReference"
     SOURCE_NOT_IMMUTABLE = "SourceNotImmutable"
+    PIN_NOT_UPGRADABLE = "PinNotUpgradable"
+    PLACEHOLDER_DIGEST = "PlaceholderDigest"
     CONFIG_INVALID = "ConfigInvalid"
     SOURCE_SKIPPED = "SourceSkipped"
     SOURCE_UNREADABLE = "SourceUnreadable"

@@ -29,6 +29,7 @@ from kagent_render.pipeline.guards import (
     check_store_index,
     escalate_for_missing_plugins,
     escalate_unread_sources,
+    find_placeholder_images,
 )
 from kagent_render.pipeline.history import CommittedHistory, History
 from kagent_render.pipeline.options import Progress, RunOptions
@@ -179,9 +180,14 @@ def check_root(root: Root, options: RunOptions, progress: Progress) -> CheckResu
     progress("Comparing with the output")
     with open_output(root, root.config.output) as output:
         run = plan_and_compare(root, root.config, options, preparation, output)
+    # The local backend pulls no images, so a placeholder matters only in the checks before a deployment.
+    placeholders = (
+        find_placeholder_images(root.config, preparation) if options.strict or options.refresh else ()
+    )
     diagnostics = deduplicate(
         [
             *root.diagnostics,
+            *escalate_warnings(placeholders, strict=options.strict),
             *run.diagnostics,
             *run.drift.findings,
             *run.agent_drift.findings,

@@ -28,6 +28,7 @@ from kagent_render.pipeline.roots import Root, open_output
 from kagent_render.pipeline.usage import collect_templates
 from kagent_render.source.config import RenderConfig
 from kagent_render.source.discovery import Sources
+from kagent_render.source.objects import walk_fields
 from kagent_render.source.overlays import Kustomizations
 
 
@@ -128,6 +129,21 @@ def index_objects(config: RenderConfig, preparation: Preparation) -> dict[str, l
                 key = posixpath.normpath(f"{config.output}/{listed}")
                 objects[key].append(Document(path, value, config.document.locator))
     return objects
+
+
+def find_placeholder_images(config: RenderConfig, preparation: Preparation) -> Iterator[Diagnostic]:
+    """Warn about the images of Harnesses and RenderConfig that still have the digest that `init` writes."""
+    harnesses = dict.fromkeys(it.compiled.harness.document for it in preparation.pairs if it.compiled)
+    for document in (config.document, *harnesses):
+        for field, text in walk_fields(document.value):
+            if text.endswith(f"@sha256:{'0' * 64}"):
+                yield document.diagnostic(
+                    Reason.PLACEHOLDER_DIGEST,
+                    field,
+                    "the image digest is a placeholder, so no cluster can pull this image",
+                    hint="set your own image and tag, then run `kagent-render upgrade`",
+                    severity=Severity.WARNING,
+                )
 
 
 def check_store_index(

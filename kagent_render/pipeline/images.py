@@ -50,7 +50,7 @@ def resolve_plugin_images(
         return ResolvedImages()
     progress(f"Resolving {plural(len(references), 'plugin image')}")
     locks = _read_locks(root, config)
-    locked = locks.pinned
+    locked = {name: image for name, image in locks.pinned.items() if name not in options.unlocked_images}
     context = build_fetch_context(root, config, options, VendoredStore(root.files, {}), progress)
     if options.refresh and not options.downloads_everything:
         return ResolvedImages(
@@ -66,6 +66,11 @@ def resolve_plugin_images(
     if not options.update_images:
         selected.update(_resolve_moved_tags(locked, current, context))
     return ResolvedImages(selected, locked, current, unreachable)
+
+
+def read_locked_digests(root: Root, config: RenderConfig) -> dict[str, str]:
+    """Return the digests in a project's locks, keyed by the image reference in each AgentPlugin."""
+    return {name: image.digest for name, image in _read_locks(root, config).pinned.items()}
 
 
 def _unreachable_images(outcomes: Mapping[str, ImageOutcome]) -> dict[str, ArtifactError]:

@@ -86,14 +86,16 @@ class VendoredRoot:
         return tuple(f"{STORE_DIRECTORY}/{name}" for name in self.store.plan.changed) if self.store else ()
 
 
-def vendor_roots(options: RunOptions, progress: Progress, *, repair: bool) -> list[VendoredRoot]:
-    """Update the vendored stores of the selected projects.
+def vendor_roots(
+    roots: Iterable[Root], options: RunOptions, progress: Progress, *, repair: bool = False
+) -> list[VendoredRoot]:
+    """Update the vendored stores of the given projects.
 
     Nothing is written if any artifact of any project cannot be fetched or verified. With `repair`,
     damaged artifacts are fetched again and an invalid index file is rebuilt.
     """
     results = []
-    for root in open_roots(options, nested=True):
+    for root in roots:
         with translate_output_errors(root):
             results.append(_plan_vendoring(root, options, progress, repair=repair))
     if any(map(_blocks_writing, results)):

@@ -108,7 +108,7 @@ class SourceTrace(BuildOrigin):
         value = get_field(self.built.value, *field)
         # A patch to one part of a mapping does not make the patch the source of the whole mapping.
         patched = value not in (None, written) and not isinstance(written, dict)
-        if field and patched and (found := next(self._find_patches(field, value), None)):
+        if field and patched and (found := next(self.find_patches(field, value), None)):
             return found
         return SourcePosition(self.built.path, *self.locate(field))
 
@@ -122,7 +122,8 @@ class SourceTrace(BuildOrigin):
             return self.source.locator.locate_literal(self.source.prefix + field)
         return None
 
-    def _find_patches(self, field: FieldPath, value: object) -> Iterator[SourcePosition]:
+    def find_patches(self, field: FieldPath, value: object) -> Iterator[SourcePosition]:
+        """Yield the position of each patch that sets a field to `value`, starting with the last applied."""
         for path in reversed(self.patches):
             name = self.checkout.to_project(path)
             for patch in _parse_patches(name, self.checkout.peek(path)):

@@ -268,6 +268,8 @@ def _restore_registry_name(item: dict[str, Any], server: ScriptedServer) -> dict
 
 
 _CHECKS = {
+    Reason.PIN_NOT_UPGRADABLE: lambda root: run("upgrade", "--dry-run", "--output", "json", cwd=root),
+    Reason.PLACEHOLDER_DIGEST: lambda root: run("verify", "--offline", "--output", "json", cwd=root),
     Reason.BUILD_TOOL_MISSING: lambda root: run("check", "--output", "json", cwd=root, env={"PATH": ""}),
     Reason.ARTIFACT_NOT_VENDORED: _check_vendored,
     Reason.STORE_DRIFT: _check_vendored,

@@ -38,7 +38,9 @@ def upgrade() -> None:
         sa.PrimaryKeyConstraint("id", name="pk_checkpoint"),
         sa.UniqueConstraint("request_key", name="uq_checkpoint_request_key"),
         sa.ForeignKeyConstraint(["instance"], ["instance.id"], name="fk_checkpoint_instance"),
-        sa.ForeignKeyConstraint(["revision_key"], ["prepared_revision.key"], name="fk_checkpoint_revision_key"),
+        sa.ForeignKeyConstraint(
+            ["revision_key"], ["prepared_revision.key"], name="fk_checkpoint_revision_key"
+        ),
     )
     for column in ("instance", "listing_key", "revision_key", "state"):
         op.create_index(f"ix_checkpoint_{column}", "checkpoint", [column])

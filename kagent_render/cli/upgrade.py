@@ -1,0 +1,103 @@
+"""The `upgrade` command."""
+
+from __future__ import annotations
+
+import os
+import sys
+from pathlib import Path
+from typing import Any
+
+import click
+
+from kagent_render.api.source_identity import abbreviate_hashes, format_origin
+from kagent_render.cli.options import SOURCE_FLAGS, CliOptions, shared_options
+from kagent_render.cli.progress import show_progress
+from kagent_render.cli.report import print_diagnostics, print_document, print_summary
+from kagent_render.console import use_color
+from kagent_render.diagnostics.text import Style, printable
+from kagent_render.diagnostics.wording import plural
+from kagent_render.git.repository import head_commit
+from kagent_render.pipeline.results import exit_code_for
+from kagent_render.review.diff import diff_revisions
+from kagent_render.review.model import review_to_json
+from kagent_render.review.text import format_text
+from kagent_render.upgrade.run import Update, UpgradeResult, upgrade_projects
+
+
+@click.command()
+@click.argument("names", nargs=-1, metavar="[NAME]...")
+@click.option(
+    "--path",
+    type=click.Path(exists=True, file_okay=False, path_type=Path),
+    default=".",
+    metavar="PATH",
+    help="Directory in which to look for project roots.",
+)
+@click.option("--dry-run", is_flag=True, help="List the outdated pins without changing any file.")
+@shared_options(takes_path=False, hidden=SOURCE_FLAGS | {"--locked", "--offline", "--frozen"})
+def command(options: CliOptions, names: tuple[str, ...], dry_run: bool) -> None:
+    """Pin images and skills to their current versions, then render and review the result.
+
+    An image or OCI skill follows its tag. A Git skill follows the branch or tag in the comment after its
+    commit, such as `# main`. An S3 object moves to its latest version. You can also write just a tag or
+    branch, and this command pins it.
+
+    NAME limits the upgrade to a skill, an image, or the pins in one object, such as a Harness.
+    """
+    if options.offline or options.staged or options.revision is not None or options.stdin is not None:
+        raise click.UsageError(
+            "`upgrade` does not accept `--offline`, `--frozen`, `--staged`, `--rev` or `-f`"
+        )
+    review = None
+    with show_progress(options) as progress:
+        result = upgrade_projects(options, names, progress, dry_run=dry_run or options.locked)
+    if options.format == "text":
+        _print_result(result, options)
+    repository = result.reports[0].root.repository
+    if result.written and repository and head_commit(repository):
+        with show_progress(options) as progress:
+            review = diff_revisions(None, None, options, progress)
+    if options.format == "json":
+        pins = [_describe(update) for update in result.updates]
+        details = {"pins": pins, "written": result.written, "review": review and review_to_json(review)}
+        print_document(details, result.reports)
+    elif review:
+        color = use_color(options.color_mode, sys.stdout)
+        click.echo("\n".join(["", *format_text(review, Style(color))]), color=color)
+    sys.exit(exit_code_for(diagnostic for report in result.reports for diagnostic in report.diagnostics))
+
+
+def _describe(update: Update) -> dict[str, Any]:
+    pin = update.pin
+    assert pin.tracks is not None
+    path = pin.occurrences[0].path if pin.occurrences else pin.document.path
+    return {
+        "path": os.path.relpath(update.root.directory / path),
+        "object": "/".join(filter(None, (pin.document.ref.kind, pin.document.ref.name))),
+        "tracks": format_origin(pin.tracks).replace("`", ""),
+        "current": update.current or None,
+        "latest": update.latest,
+    }
+
+
+def _print_result(result: UpgradeResult, options: CliOptions) -> None:
+    for report in result.reports:
+        print_diagnostics(report, options)
+        rows = [_describe(it) for it in result.updates if it.root.directory == report.root.directory]
+        for row in rows:
+            change = f"{row['current'] or 'not pinned'} → {row['latest']}"
+            click.echo(printable(f"{row['object']} in {row['path']}"))
+            click.echo(
+                printable(f"  {row['tracks']}  {change if options.verbose else abbreviate_hashes(change)}")
+            )
+        if result.failed and not result.written:
+            summary = "nothing was written"
+        elif rows:
+            summary = f"{plural(len(rows), 'pin')} {'upgraded' if result.written else 'outdated'}"
+        else:
+            summary = "nothing to upgrade"
+        print_summary(summary, report, options, named=len(result.reports) > 1, stopped=result.failed)
+    if result.written and any(it.path.startswith("../") for u in result.updates for it in u.pin.occurrences):
+        hint = Style(options.color).hint("hint")
+        text = "files outside the project changed; render any other projects that use them"
+        click.echo(f"  {hint}: {text}", err=True, color=options.color)

@@ -1,0 +1,201 @@
+"""Find the pins in a project's manifests, and the text that must change to move each one.
+
+A *pin* is an image digest, a Git commit or an S3 version ID. The manifests are not validated first, so
+that a user can write a plain tag or branch and have it pinned.
+"""
+
+from __future__ import annotations
+
+import json
+import posixpath
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from functools import cache
+from typing import Final
+
+from kagent_render.api.hub import GitSource, OciSource, Origin, S3Source
+from kagent_render.api.syntax import has_userinfo
+from kagent_render.diagnostics.model import FieldPath, SourcePosition, format_field
+from kagent_render.formats.document import Document
+from kagent_render.formats.yaml_writer import dump_yaml
+from kagent_render.source.built import EntryPoint, SourceTrace
+from kagent_render.source.checkout import CHART_FILE, Checkout
+from kagent_render.source.external import is_external
+from kagent_render.source.objects import get_field, walk_fields
+
+_ARTIFACT: Final = r"(skills|plugins)\[\d+\]\.source\.(oci|git\.commit|bucket\.s3\.versionId)"
+_PIN_FIELDS: Final = {
+    "RenderConfig": re.compile(r"spec\.(images\.\w+|substrate\.pauseImage)"),
+    "Harness": re.compile(r"spec\.workload\.image"),
+    "AgentPlugin": re.compile(r"spec\.image"),
+    "AgentTemplate": re.compile(rf"spec\.{_ARTIFACT}"),
+    "Agent": re.compile(rf"spec\.template\.inline\.{_ARTIFACT}"),
+}
+_COMMIT: Final = re.compile(r"[0-9a-fA-F]{40}|[0-9a-fA-F]{64}")
+_REF_COMMENT: Final = re.compile(r"\s#\s*(?:(?:branch|tag|ref|frozen)[:=\s]\s*)?([\w.+/@-]+)\s*(?:\s#.*)?$")
+"""Matches the comments `# main`, `# tag: v1.2` and `# main # any remark`."""
+_BEFORE_VALUE: Final = r"""["']?\s*:\s*(?:&\S+\s+)?(?:[>|]-\s+)?["']?"""
+"""What may stand between a key and its value: a colon, an anchor, a block indicator and a quote."""
+_AFTER_VALUE: Final = r"""(?=["']?(?:[\s,}\]]|$))"""
+
+
+@dataclass(frozen=True, slots=True)
+class Occurrence:
+    """The characters from `start` to `end` in `text`, the content of the project's file `path`."""
+
+    path: str
+    text: str
+    start: int
+    end: int
+
+    @property
+    def rest_of_line(self) -> str:
+        """The text between this occurrence and the end of its line."""
+        return re.split(r"\r?\n", self.text[self.end :], maxsplit=1)[0]
+
+
+@dataclass(frozen=True, slots=True)
+class Pin:
+    """A field that selects the version of an image or artifact.
+
+    Attributes:
+        value: The field's text, after any overlays are applied.
+        occurrences: Where that text is written. Empty if a template assembles it from parts.
+    """
+
+    document: Document
+    field: FieldPath
+    value: str
+    occurrences: Sequence[Occurrence]
+
+    @property
+    def is_image(self) -> bool:
+        """Whether the value is the reference of a container image or OCI artifact."""
+        return self.field[-1] not in ("commit", "versionId")
+
+    @property
+    def has_credentials(self) -> bool:
+        """Whether the address contains a user name or password, and so must not be used or shown."""
+        if self.is_image:
+            return "@" in re.sub(r"@sha256:\w*$", "", self.value)
+        return has_userinfo(self._sibling("url") or self._sibling("endpoint"))
+
+    @property
+    def is_in_lock(self) -> bool:
+        """Whether this is an AgentPlugin's image tag, whose digest is kept only in the lock."""
+        return self.document.ref.kind == "AgentPlugin" and "@" not in self.value
+
+    @property
+    def version(self) -> str:
+        """The digest, commit or version ID in the manifest, or "" if there is none yet."""
+        if self.is_image:
+            return self.value.partition("@")[2]
+        return "" if self.field[-1] == "commit" and not _COMMIT.fullmatch(self.value) else self.value
+
+    @property
+    def tracks(self) -> Origin | None:
+        """The image tag, Git ref or S3 key that this pin follows, or None if the manifest names none.
+
+        For Git, the `commit` of the result is the name of the branch or tag.
+        """
+        if self.is_image:
+            name = self.value.partition("@")[0]
+            if ":" in name.rpartition("/")[2]:
+                return OciSource(name)
+            return None if self.version else OciSource(f"{name}:latest")
+        if self.field[-1] == "versionId":
+            bucket, key, endpoint, region = map(self._sibling, ("bucket", "key", "endpoint", "region"))
+            return S3Source(bucket, key, "", endpoint or None, region or None)
+        comments = (_REF_COMMENT.search(it.rest_of_line) for it in self.occurrences)
+        ref = next((match[1] for match in comments if match), None) if self.version else self.value
+        return GitSource(self._sibling("url"), ref) if ref else None
+
+    @property
+    def names(self) -> set[str]:
+        """The names that select this pin: those of its object, its skills and its image or repository."""
+        ref = self.document.ref
+        names = {ref.name, f"{ref.kind}/{ref.name}", f"{ref.namespace}/{ref.name}"} if ref.name else set()
+        if "source" in self.field:
+            entry = get_field(self.document.value, *self.field[: self.field.index("source")])
+            names.update(text for field, text in walk_fields(entry) if field[0] in ("name", "skills"))
+        if self.is_image:
+            tagged = self.value.partition("@")[0]
+            names.add(tagged)
+            location = re.sub(r":[^/]*$", "", tagged)
+        else:
+            location = self._sibling("url") or self._sibling("key")
+        return names | {location, location.rpartition("/")[2].removesuffix(".git")}
+
+    def replacements(self, place: Occurrence, version: str) -> Iterator[tuple[int, int, str]]:
+        """Yield `(start, end, new text)` for each change that moves one occurrence to `version`."""
+        if isinstance(tracks := self.tracks, OciSource):
+            is_digest_only = place.text[place.start : place.end] == self.version
+            yield place.start, place.end, version if is_digest_only else f"{tracks.reference}@{version}"
+            return
+        # YAML would read an unquoted version such as `1700000000` as a number.
+        is_plain = place.text[place.start - 1] not in "\"'"
+        needs_quotes = is_plain and version not in dump_yaml({"version": version}).split()
+        yield place.start, place.end, json.dumps(version) if needs_quotes else version
+        if not self.version and not place.path.endswith(".json"):
+            code = re.sub(r"\s+#.*", "", place.rest_of_line)
+            yield place.end + len(code), place.end + len(code), f"  # {self.value}"
+
+    def _sibling(self, key: str) -> str:
+        return str(get_field(self.document.value, *self.field[:-1], key) or "")
+
+
+def find_pins(
+    checkout: Checkout, documents: Iterable[Document], entrypoints: Sequence[EntryPoint] = ()
+) -> Iterator[Pin]:
+    """Yield the pins in a project's manifests or RenderConfig, except those of external objects."""
+    finder = _OccurrenceFinder(checkout, entrypoints)
+    for document in documents:
+        if (pattern := _PIN_FIELDS.get(document.ref.kind)) and not is_external(document):
+            for field, value in walk_fields(document.value):
+                if value and pattern.fullmatch(format_field(field)):
+                    yield Pin(document, field, value, finder.find(document, field, value))
+
+
+class _OccurrenceFinder:
+    """Finds where the value of a field is written: in a patch, the manifest or a file of variables."""
+
+    def __init__(self, checkout: Checkout, entrypoints: Sequence[EntryPoint]) -> None:
+        self._inputs = {entry.label: entry.inputs for entry in entrypoints}
+        self._read = cache(
+            lambda path: checkout.peek(checkout.to_repository(path)).decode(errors="surrogateescape")
+        )
+
+    def find(self, document: Document, field: FieldPath, value: str) -> list[Occurrence]:
+        # A patch wins even if it repeats the base's value, so that other environments keep their pin.
+        trace = document.locator
+        patches = list(trace.find_patches(field, value)) if isinstance(trace, SourceTrace) else []
+        if found := [it for at in patches or [document.position(field)] for it in self._at(at, value)]:
+            return found
+        # The value comes from a YAML anchor, a Flux variable or Helm values. Only a digest or an image
+        # name is distinctive enough to search for; a branch such as `main` is not.
+        inputs = {document.path, *self._inputs.get(document.entrypoint or "", ())}
+        # A chart's default values come last, because other environments use them too.
+        for path in sorted(inputs, key=lambda path: (self._is_chart_default(path), path)):
+            for text in (value, value.partition("@")[2]):
+                if re.search(r":|\S{16}", text) and (found := list(self._search(path, text))):
+                    return found
+        return []
+
+    def _is_chart_default(self, path: str) -> bool:
+        directory, name = posixpath.split(path)
+        return name == "values.yaml" and bool(self._read(posixpath.join(directory, CHART_FILE)))
+
+    def _at(self, position: SourcePosition, value: str) -> Iterator[Occurrence]:
+        text = self._read(position.path)
+        lines = text.split("\n")[: position.line - 1]
+        offset = sum(map(len, lines)) + len(lines) + position.column - 1
+        pattern = re.compile(rf"""["']?\w+{_BEFORE_VALUE}({re.escape(value)}){_AFTER_VALUE}""")
+        if match := pattern.match(text, offset):
+            yield Occurrence(position.path, text, *match.span(1))
+
+    def _search(self, path: str, value: str) -> Iterator[Occurrence]:
+        text = self._read(path)
+        pattern = rf"^[^#\n]*?(?:{_BEFORE_VALUE}|=)({re.escape(value)}){_AFTER_VALUE}"
+        for match in re.finditer(pattern, text, re.MULTILINE) if value in text else ():
+            yield Occurrence(path, text, *match.span(1))

@@ -1,0 +1,243 @@
+"""Look up the current version of each pin, update the manifests and render them."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from contextlib import ExitStack
+from dataclasses import dataclass, replace
+from functools import partial
+from os.path import normpath
+from pathlib import Path
+from typing import Final
+
+from kagent_render.api.hub import GitSource, OciSource, Origin
+from kagent_render.api.renderconfig import read_config
+from kagent_render.artifacts.errors import ArtifactError
+from kagent_render.artifacts.fetch import run_parallel
+from kagent_render.artifacts.resolve import PinResolver
+from kagent_render.artifacts.store import INDEX_PATH
+from kagent_render.diagnostics.model import Diagnostic, Severity, deduplicate, escalate_warnings
+from kagent_render.diagnostics.reasons import Reason
+from kagent_render.diagnostics.wording import plural, suggest
+from kagent_render.errors import RenderError
+from kagent_render.fs import CONFIG_FILE, MemoryFiles
+from kagent_render.pipeline.images import read_locked_digests
+from kagent_render.pipeline.options import Progress, RunOptions
+from kagent_render.pipeline.render import PlannedRoot, plan_root, write_root
+from kagent_render.pipeline.results import RootReport
+from kagent_render.pipeline.roots import Root, open_roots, require_work_tree, translate_output_errors
+from kagent_render.pipeline.vendor import vendor_roots
+from kagent_render.source.config import RenderConfig
+from kagent_render.source.discovery import discover_sources
+from kagent_render.source.edits import FileEdit, write_edits
+from kagent_render.upgrade.pins import Pin, find_pins
+
+_MAX_PASSES: Final = 5
+"""A pin can be written in both a patch and its base, so the manifests are read again after each edit."""
+
+
+@dataclass(frozen=True, slots=True)
+class Update:
+    """An outdated pin. `current` is empty if the manifest has only a tag or branch so far."""
+
+    root: Root
+    pin: Pin
+    current: str
+    latest: str
+
+
+@dataclass(frozen=True, slots=True)
+class UpgradeResult:
+    """The outdated pins, one report for each project, and whether the files were changed."""
+
+    updates: Sequence[Update]
+    reports: Sequence[RootReport]
+    written: bool = False
+
+    @property
+    def failed(self) -> bool:
+        """Whether any project has an error."""
+        return any(diagnostic.is_error for report in self.reports for diagnostic in report.diagnostics)
+
+
+def upgrade_projects(
+    options: RunOptions, names: Collection[str], progress: Progress, *, dry_run: bool
+) -> UpgradeResult:
+    """Move the pins of the projects at `options.path`, then vendor and render them.
+
+    If a pin cannot be resolved, or a project does not compile afterwards, the manifests are restored.
+
+    Args:
+        options: Where the projects are and how to compile them.
+        names: Limits the upgrade to the pins of these objects, skills or images. Empty means all pins.
+        progress: Called with a description of each step.
+        dry_run: Only find the outdated pins.
+
+    Raises:
+        RenderError: A name matches no pin, or a file cannot be written.
+    """
+    finder = _UpdateFinder(options, names, progress)
+    found = finder.find()
+    if dry_run or found.failed or not found.updates:
+        return found
+    unlocked = frozenset(update.pin.value for update in found.updates if update.pin.is_in_lock)
+    options = replace(options, unlocked_images=unlocked)
+    with ExitStack() as rollback:
+        _edit_manifests(found.updates, finder, rollback)
+        roots = open_roots(options, nested=True)
+        plans = [_plan(root, options, progress) for root in roots]
+        if any(planned.plan is None for planned in plans):
+            return replace(found, reports=[planned.report for planned in plans])
+        stores = vendor_roots([it for it in roots if it.files.exists(INDEX_PATH)], options, progress)
+        if not all(store.written for store in stores):
+            return replace(found, reports=[RootReport(it.root, (), it.diagnostics, ()) for it in stores])
+        rollback.pop_all()
+    reports = []
+    for before, planned in zip(found.reports, plans, strict=True):
+        report = write_root(planned, progress)
+        # The plan was made before the vendored store was updated.
+        current = (it for it in report.diagnostics if it.reason is not Reason.STORE_DRIFT)
+        reports.append(replace(report, diagnostics=deduplicate([*before.diagnostics, *current])))
+    return UpgradeResult(found.updates, reports, written=True)
+
+
+def _plan(root: Root, options: RunOptions, progress: Progress) -> PlannedRoot:
+    with translate_output_errors(root):
+        return plan_root(root, options, progress, keep_going=False, allow_empty=False)
+
+
+def _edit_manifests(updates: Sequence[Update], finder: _UpdateFinder, rollback: ExitStack) -> None:
+    """Edit the manifests until no selected pin is outdated, and register how to undo each edit."""
+    for _ in range(_MAX_PASSES):
+        edits = list(_build_edits(updates))
+        write_edits(edits)
+        rollback.callback(write_edits, [FileEdit(it.path, it.after or b"", it.before) for it in edits])
+        updates = [update for update in finder.find().updates if not update.pin.is_in_lock]
+        if not updates:
+            return
+    raise RenderError(
+        f"a pin in `{updates[0].pin.document.path}` is shared by sources that need different versions",
+        "nothing was written; give each image or repository its own pin",
+    )
+
+
+def _build_edits(updates: Iterable[Update]) -> Iterator[FileEdit]:
+    changes: defaultdict[tuple[Path, str], dict[tuple[int, int], str]] = defaultdict(dict)
+    for update in updates:
+        for place in () if update.pin.is_in_lock else update.pin.occurrences:
+            path = Path(normpath(update.root.directory / place.path))
+            for start, end, text in update.pin.replacements(place, update.latest):
+                changes[path, place.text][start, end] = text
+    for (path, before), replacements in changes.items():
+        after = before
+        for (start, end), text in sorted(replacements.items(), reverse=True):
+            after = after[:start] + text + after[end:]
+        yield FileEdit(path, *(text.encode(errors="surrogateescape") for text in (before, after)))
+
+
+class _UpdateFinder:
+    """Finds the outdated pins. Each tag, branch and S3 key is looked up once per project."""
+
+    def __init__(self, options: RunOptions, names: Collection[str], progress: Progress) -> None:
+        self._options, self._names, self._progress = options, set(names), progress
+        self._latest: dict[tuple[Path, Origin], str | ArtifactError] = {}
+        self._known_names: set[str] = set()
+
+    def find(self) -> UpgradeResult:
+        updates: list[Update] = []
+        reports = []
+        for root in open_roots(self._options, nested=True):
+            with translate_output_errors(root):
+                found = list(self._examine(root))
+            updates += (it for it in found if isinstance(it, Update))
+            problems = deduplicate(it for it in found if isinstance(it, Diagnostic))
+            reports.append(RootReport(root, (), escalate_warnings(problems, strict=self._options.strict), ()))
+        result = UpgradeResult(updates, reports)
+        if not result.failed and (unknown := sorted(self._names - self._known_names)):
+            similar = suggest(unknown[0], sorted(self._known_names))
+            usage = (
+                "name a skill, an image, or the object that contains one; select a directory with `--path`"
+            )
+            raise RenderError(
+                f"no pin matches `{unknown[0]}`", f"did you mean `{similar}`?" if similar else usage
+            )
+        return result
+
+    def _examine(self, root: Root) -> Iterator[Update | Diagnostic]:
+        written = root.checkout.documents(root.checkout.to_repository(CONFIG_FILE))
+        pins = list(find_pins(root.checkout, written))
+        config = root.config or _read_unpinned_config(root, pins)
+        if config is None:
+            yield from root.diagnostics
+            return
+        require_work_tree(root)
+        sources = discover_sources(root.reader, config, checkout=root.checkout)
+        yield from (diagnostic for diagnostic in sources.diagnostics if diagnostic.is_error)
+        pins += find_pins(root.checkout, sources.documents, sources.entrypoints)
+        if unsafe := next((pin for pin in pins if pin.has_credentials), None):
+            message, hint = "the address must not contain credentials", "remove the user name and password"
+            yield unsafe.document.diagnostic(
+                Reason.INVALID_SPEC, unsafe.field, message, hint=hint, sensitive=True
+            )
+            return
+        self._known_names.update(*(pin.names for pin in pins))
+        pins = [pin for pin in pins if not self._names or self._names & pin.names]
+        yield from self._compare(root, config, pins)
+
+    def _compare(
+        self, root: Root, config: RenderConfig, pins: Sequence[Pin]
+    ) -> Iterator[Update | Diagnostic]:
+        self._look_up(root, config, {pin.tracks for pin in pins if pin.tracks})
+        locked = read_locked_digests(root, config)
+        for pin in pins:
+            report = partial(pin.document.diagnostic, field=pin.field, sensitive=True)
+            current = locked.get(pin.value, "") if pin.is_in_lock else pin.version
+            if pin.tracks is None:
+                yield _report_untracked(pin)
+            elif isinstance(latest := self._latest[root.directory, pin.tracks], ArtifactError):
+                yield report(latest.reason, message=latest.message, hint=latest.hint)
+            elif latest != current and (pin.occurrences or pin.is_in_lock):
+                yield Update(root, pin, current, latest)
+            elif latest != current:
+                message = "cannot find where this value is written; it may be assembled from variables"
+                yield report(
+                    Reason.PIN_NOT_UPGRADABLE, message=message, hint=f"set the pin to `{latest}` by hand"
+                )
+
+    def _look_up(self, root: Root, config: RenderConfig, origins: Iterable[Origin]) -> None:
+        missing = [origin for origin in origins if (root.directory, origin) not in self._latest]
+        self._progress(f"Looking up {plural(len(missing), 'version')}")
+        resolver = PinResolver(config)
+        versions = run_parallel([partial(_resolve, resolver, it) for it in missing], self._options.jobs)
+        for origin, version in zip(missing, versions, strict=True):
+            self._latest[root.directory, origin] = version
+
+
+def _resolve(resolver: PinResolver, origin: Origin) -> str | ArtifactError:
+    try:
+        if isinstance(origin, OciSource):
+            return resolver.image_digest(origin.reference)
+        if isinstance(origin, GitSource):
+            return resolver.git_commit(origin.url, origin.commit)
+        return resolver.s3_version(origin)
+    except ArtifactError as error:
+        return error
+
+
+def _read_unpinned_config(root: Root, pins: Iterable[Pin]) -> RenderConfig | None:
+    """Read a RenderConfig that is invalid only because some of its images have no digest yet."""
+    edit = next(_build_edits(Update(root, pin, "", f"sha256:{'0' * 64}") for pin in pins if pin.tracks), None)
+    return read_config(MemoryFiles({CONFIG_FILE: edit.after or b""}))[0] if edit else None
+
+
+def _report_untracked(pin: Pin) -> Diagnostic:
+    if pin.is_image:
+        message = "the image was skipped because it has no tag to follow"
+        hint = "add the tag, as in `runtime:1.2@sha256:…`"
+    else:
+        message = "the commit was skipped because it has no branch or tag to follow"
+        hint = "name one in a comment after the commit, such as `# main`"
+    return pin.document.diagnostic(
+        Reason.PIN_NOT_UPGRADABLE, pin.field, message, hint=hint, severity=Severity.WARNING, sensitive=True
+    )
