@@ -18,7 +18,9 @@ def claude(
     """Compile `lead` with a permissive capability record, or the built-in one if `proven` is False."""
     known = model(llm, "claude")
     manifests = [text.replace("modelConfig: {name: model}", "modelConfig: {name: claude}") for text in texts]
-    found = bundle(known, *manifests, path=path, packages=packages, variant="claude")
+    found = bundle(
+        known, *manifests, path=path, packages=packages, variant="claude", runtime="kagent-runtime"
+    )
     built_in = choose_record(load_catalog(), "claude", "")
     assert built_in is not None
     return compile_boundary(found, record() if proven else built_in, POLICY)

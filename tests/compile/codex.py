@@ -18,7 +18,7 @@ def codex(
     """Compile `lead` with a permissive capability record, or the built-in one if `proven` is False."""
     known = model(llm).replace("name: model", "name: gpt")
     manifests = [text.replace("modelConfig: {name: model}", "modelConfig: {name: gpt}") for text in texts]
-    found = bundle(known, *manifests, path=path, packages=packages, variant="codex")
+    found = bundle(known, *manifests, path=path, packages=packages, variant="codex", runtime="kagent-runtime")
     built_in = choose_record(load_catalog(), "codex", "")
     assert built_in is not None
     return compile_boundary(found, record() if proven else built_in, POLICY)

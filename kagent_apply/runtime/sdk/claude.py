@@ -116,7 +116,7 @@ class ClaudeSession(Session):
             include_partial_messages=True,
             max_buffer_size=64 << 20,
             resume=next((each["sessionId"] for each in self.history.entries if "sessionId" in each), None),
-            session_store=_TranscriptStore(self),
+            session_store=cast(SessionStore, _TranscriptStore(self)),  # its other methods are optional
             session_store_flush="eager",
             cwd=home,
             env={
@@ -171,16 +171,16 @@ class ClaudeSession(Session):
         return self.model_error(reason, status, detail)
 
 
-class _TranscriptStore(SessionStore):
+class _TranscriptStore:
     """Keeps the transcript in the actor's data directory, where Claude Code's 30-day cleanup cannot reach."""
 
     def __init__(self, session: Session) -> None:
         self._session = session
 
-    async def load(self, key: object) -> list[Any]:  # noqa: ARG002 - there is only one transcript
+    async def load(self, _key: object) -> list[Any]:
         return self._session.history.entries
 
-    async def append(self, key: object, entries: list[Any]) -> None:  # noqa: ARG002
+    async def append(self, _key: object, entries: list[Any]) -> None:
         for entry in entries:
             if entry.get("attachment", {}).get("type") == "hook_stopped_continuation":
                 entry["attachment"]["type"] = "hook_cancelled"  # a type that the model is not told about
