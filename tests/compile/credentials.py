@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from kagent_render.api.hub import SecretKeyRef
 from kagent_render.compile.adapters import get_adapter
 from kagent_render.compile.bundle import Bundle
 from kagent_render.compile.credentials import CredentialBinding, bind_credentials
@@ -37,6 +38,7 @@ class BindingResult:
 
 
 def format_binding(binding: CredentialBinding) -> str:
+    assert isinstance(binding.secret, SecretKeyRef)
     value = f"{binding.prefix}<{binding.secret.name}/{binding.secret.key}>"
     return f"{binding.hostname} {binding.header}: {value} = {', '.join(binding.variables)}"
 

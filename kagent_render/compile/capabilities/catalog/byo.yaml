@@ -6,7 +6,7 @@ spec:
   version: "1"
   adapter: byo
   runtime:
-    name: byo image
+    name: your image, version
     version: unknown
   images: []
   default: true
