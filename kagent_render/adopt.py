@@ -24,7 +24,8 @@ from kagent_render.pipeline.roots import Root, open_directory
 from kagent_render.source.built import EntryPoint
 from kagent_render.source.config import DEFAULT_OUTPUT, EntryPointConfig
 from kagent_render.source.discovery import Sources, discover_sources
-from kagent_render.source.objects import find_config_map_names, get_field, is_primary
+from kagent_render.source.external import is_external
+from kagent_render.source.objects import find_config_map_names, get_field, is_primary, walk_fields
 
 _DEFAULT_NAMESPACE: Final = "kagent"
 _ZEROS: Final = "0" * 64
@@ -91,21 +92,19 @@ class Survey:
 
     @property
     def separate_directories(self) -> list[str]:
-        """The directories of plain manifests whose agents need a project of their own.
+        """The directories of plain manifests that need a project of their own.
 
-        These define an agent that is also defined elsewhere, or belong to none of the environments.
+        They have an object that another directory defines too, or an agent that is in no environment.
         """
         built = {it.path for entry in self.entrypoints for it in entry.documents}
+        mentioned = {text for agent in self.agents for _, text in walk_fields(agent.value)}
         directories: defaultdict[ObjectRef, set[str]] = defaultdict(set)
-        for agent in self.agents:
-            directories[agent.ref].add(posixpath.dirname(agent.path))
-        is_split = "" not in self.environments
-        paths = (
-            it.path
-            for it in self.agents
-            if it.path not in built and (is_split or len(directories[it.ref]) > 1)
-        )
-        return sorted({posixpath.dirname(path) or "." for path in paths})
+        for it in self.objects:
+            directories[it.ref].add(posixpath.dirname(it.path))
+        found = [it for it in self.objects if len(directories[it.ref]) > 1 and it.ref.name in mentioned]
+        found += [] if "" in self.environments else self.agents
+        names = {posixpath.dirname(it.path) for it in found if it.path not in built and not is_external(it)}
+        return sorted(it or "." for it in names - self.environments.keys())
 
     def output(self, directory: str) -> str:
         """Return a name for a project's output directory that the repository does not use yet."""

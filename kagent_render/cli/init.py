@@ -91,7 +91,7 @@ def _adopt(path: Path, survey: Survey, target: str) -> None:
         lines.append(f"replace the placeholders in {CONFIG_FILE}: {', '.join(placeholders)}")
     if directories := survey.separate_directories:
         problem = "belong to no environment" if len(configs) > 1 else "are also defined elsewhere"
-        lines.append(f"some agents {problem}; give their directories separate projects:")
+        lines.append(f"some objects {problem}; give their directories separate projects:")
         lines += [f"  kagent-render init {shlex.quote(str(path / it))}" for it in directories]
     step = "migrate --dry-run" if survey.needs_migration else "render"
     lines.append(f"next: kagent-render {step} {shlex.quote(str(path))}")

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import os
+import re
 import shlex
 from collections import Counter
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 import click
 
+from kagent_render.api.credentials import looks_like_credential, redact_credentials
 from kagent_render.cli.options import CliOptions
 from kagent_render.cli.report import print_diagnostics
 from kagent_render.console import ExitCode, print_error
@@ -32,7 +35,7 @@ from kagent_render.source.external import is_external
 @click.option("--offline", is_flag=True, help="Do not look up image tags or download skills.")
 def command(
     path: Path, dry_run: bool, allow_lossy: bool, keep_going: bool, expand_charts: bool, offline: bool
-) -> int:
+) -> None:
     """Convert kagent 0.x Agents, with their models, MCP servers and patches, to the 1.0 API.
 
     Files are edited in place and keep their comments. Nothing is written unless the result compiles.
@@ -40,7 +43,9 @@ def command(
     options = CliOptions(path, offline=offline)
     migration = plan_migration(options, keep_going=keep_going, expand_charts=expand_charts)
     if dry_run:
-        click.echo("".join(line for edit in migration.edits for line in edit.diff()), nl=False)
+        click.echo(
+            "".join(line for edit in migration.edits for line in _hide_credentials(edit.diff())), nl=False
+        )
     _print_findings(migration, options)
     errors = [it for it in migration.findings if it.diagnostic.is_error]
     if not migration.edits:
@@ -50,26 +55,42 @@ def command(
                 ", or pass `--keep-going` to convert the other Agents" if can_skip else ""
             )
             print_error("nothing was migrated", hint)
-            return ExitCode.FINDINGS
+            raise SystemExit(ExitCode.FINDINGS)
         click.echo("nothing to migrate: found no `kagent.dev/v1alpha2` Agents", err=True)
-        return ExitCode.CLEAN
+        return
     if not allow_lossy and any(it.diagnostic.reason is Reason.MIGRATION_LOSSY for it in migration.findings):
         message = "nothing was migrated, because the conversion drops settings or widens access"
         print_error(message, "review the warnings above, then pass `--allow-lossy`")
-        return ExitCode.FINDINGS
+        raise SystemExit(ExitCode.FINDINGS)
     if not dry_run:
         write_edits(migration.edits)
     _print_summary(migration, dry_run=dry_run)
     if not dry_run:
         click.echo(f"next: kagent-render render {shlex.quote(str(path))}", err=True)
-    return ExitCode.FINDINGS if errors else ExitCode.CLEAN
+    if errors:
+        raise SystemExit(ExitCode.FINDINGS)
+
+
+def _hide_credentials(lines: Iterable[str]) -> Iterator[str]:
+    """Mask the values in a diff that look like credentials, given their key or the `name` before them."""
+    previous = ""
+    for line in lines:
+        shown = line
+        for key, value in re.findall(r"""([\w-]+): +["']?([^"',{}\n]+)""", line):
+            if looks_like_credential(previous if key == "value" else key, value):
+                shown = shown.replace(value, "(not shown)")
+            previous = value
+        yield redact_credentials(shown, "(not shown)")
 
 
 def _print_findings(migration: Migration, options: CliOptions) -> None:
     for directory, root in {it.root.directory: it.root for it in migration.findings}.items():
         diagnostics = [it.diagnostic for it in migration.findings if it.root.directory == directory]
         # One missing object can affect every Agent, and is reported only once.
-        unique = {(it.message, it.hint) if it.is_error and it.object else it: it for it in diagnostics}
+        unique = {
+            (it.message, None if it.is_error and it.object else (it.source, it.field)): it
+            for it in diagnostics
+        }
         print_diagnostics(RootReport(root, (), list(unique.values()), ()), options)
 
 
@@ -83,7 +104,10 @@ def _print_summary(migration: Migration, *, dry_run: bool) -> None:
     counts = ", ".join(plural(count, kind) for kind, count in sorted(kinds.items()))
     lines.append(f"{'would convert' if dry_run else 'converted'} {counts}")
     if migration.remaining:
-        lines.append(f"left {plural(migration.remaining, 'agent')} on kagent 0.x, for the reasons above")
+        lines.append(
+            f"left {plural(len(migration.remaining), 'agent')} on kagent 0.x, for the reasons above:"
+        )
+        lines += [f"  {it.ref} in {os.path.relpath(it.file)}" for it in migration.remaining]
     if any(is_external(it.written) for it in migration.converted):
         lines.append("note: after you install kagent 1.0, record the objects in .kagent/external/ again")
     if any(build.unit.config.target == "kagent/v1" for it in migration.converted for build in it.builds):

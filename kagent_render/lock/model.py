@@ -73,6 +73,7 @@ class LockedAgent:
 
     api_version: str
     name: str
+    external: StrictBool = field(default=False, kw_only=True)
     fields: SortedMap
     labels: SortedMap = field(default_factory=dict)
 
@@ -281,3 +282,13 @@ class Lock:
     def actor_templates(self) -> tuple[str, ...]:
         """The names of the current revision's ActorTemplates, in boundary order."""
         return tuple(boundary.actor_template for boundary in self.boundaries if boundary.actor_template)
+
+
+def external_flags(lock: Lock) -> dict[tuple[str, str], bool]:
+    """Return whether each object in a lock was read from `.kagent/external/`, by kind and name."""
+    return {
+        **{(it.kind, it.name): it.external for it in lock.inputs},
+        **{(it.kind, it.name): it.external for it in lock.templates},
+        **({("Agent", lock.agent.name): lock.agent.external} if lock.agent else {}),
+        ("Harness", lock.harness.name): lock.harness.external,
+    }

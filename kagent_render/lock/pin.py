@@ -83,7 +83,13 @@ def pin_pair(compiled: CompiledPair, digests: SpecDigests, policy: Policy) -> Lo
 
 def _pin_agent(agent: Agent) -> LockedAgent:
     spec = agent.spec if isinstance(agent.template, str) else {**agent.spec, "template": "inline"}
-    return LockedAgent(agent.ref.api_version, agent.name, field_digests(spec), agent.labels)
+    return LockedAgent(
+        agent.ref.api_version,
+        agent.name,
+        field_digests(spec),
+        agent.labels,
+        external=is_external(agent.document),
+    )
 
 
 def _pin_template(node: AgentNode, digests: SpecDigests) -> LockedTemplate:

@@ -9,7 +9,14 @@ from typing import Final
 
 from kagent_render.diagnostics.model import FieldPath, format_field
 from kagent_render.formats.json import compact_json
-from kagent_render.lock.model import Lock, LockedAgent, LockedArtifact, LockedHarness, LockedTemplate
+from kagent_render.lock.model import (
+    Lock,
+    LockedAgent,
+    LockedArtifact,
+    LockedHarness,
+    LockedTemplate,
+    external_flags,
+)
 
 _SECRET_KINDS: Final = ("Secret", "SealedSecret", "ExternalSecret")
 
@@ -60,6 +67,11 @@ def _source_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
     yield from _harness_causes(old.harness, new.harness)
     yield from _template_causes(old.templates, new.templates)
     yield from _input_causes(old, new)
+    before = external_flags(old)
+    for (kind, name), external in external_flags(new).items():
+        if before.get((kind, name), external) != external:
+            direction = "into" if external else "out of"
+            yield StaleCause(f"{kind} `{name}` moved {direction} `.kagent/external/`", kind, name)
 
 
 def _agent_causes(old: LockedAgent, new: LockedAgent) -> Iterator[StaleCause]:

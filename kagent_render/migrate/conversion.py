@@ -95,7 +95,10 @@ class Conversion:
         candidates = [it for it in catalog.objects if it not in skipped]
         agents = [it for it in candidates if it.is_old("Agent")]
         self._agents = set(agents)
-        self._children = {used for it in agents for used in self._find_used(it) if used in self._agents}
+        # Skipped parents count too, so that they find their children's templates when they are migrated.
+        self._children = {
+            used for it in catalog.objects if it.is_old("Agent") for used in self._find_used(it)
+        }
         unconverted = [it for it in catalog.objects if it.ref.group == OLD_GROUP and it not in self._agents]
         needed = {used for it in unconverted for used in self._find_used(it) if not is_external(used.written)}
         for source in candidates:
@@ -145,9 +148,8 @@ class Conversion:
             elif any(other.value != definitions[0][1].value for _, other in definitions):
                 places = " and ".join(f"`{other.entrypoint or other.path}`" for _, other in definitions)
                 hint = "give each environment or example its own `kagent-render.yaml`, or remove a definition"
-                yield blocked(
-                    agent, it.field, f"{it.kind} `{it.name}` is defined differently in {places}", hint
-                )
+                message = f"{it.kind} `{it.name}` is defined differently in {places}"
+                yield agent.diagnostic(Reason.DUPLICATE_OBJECT, it.field, message, hint=hint)
             elif definitions and (
                 problem := self._check_target(*definitions[0], is_self=it.field[0] != "spec")
             ):
@@ -202,7 +204,7 @@ class Conversion:
             for it in source.builds
         }
         is_plain = any(it.get("kagent") == {} and "env" not in it for it in specs.values())
-        names = ["kagent", f"{name}-runtime"] if is_plain else [f"{name}-runtime"]
+        names = ["kagent"] if is_plain else [f"{name}-runtime"]
         converter.names["Harness", ""] = self._generate(source, result, "Harness", names, specs)
         for build in source.builds:
             result.expected += [
@@ -217,7 +219,9 @@ class Conversion:
             name, namespace = get_field(tool, "agent", "name"), get_field(tool, "agent", "namespace")
             if namespace and namespace != build.document.ref.namespace:
                 converter.foreign_namespaces.add(namespace)
-            for _, child in self._catalog.find(build, "Agent", name):
+            for _, child in self._catalog.find(build, "AgentTemplate", name) or self._catalog.find(
+                build, "Agent", name
+            ):
                 converter.children[name] = add_styles(get_field(child.value, "spec", "description"))
 
     def _list_needs(self, source: SourceObject, build: Build) -> Iterator[tuple[tuple[str, str, str], Any]]:

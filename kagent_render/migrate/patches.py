@@ -145,7 +145,9 @@ class _Overlay:
         entries: list[Any] = []
         for (group, kind, new), names in variants.items():
             selector = {**target, "kind": kind} if group == OLD_GROUP else _convert_selector(target, kind)
-            if len(variants) > 1:
+            if group == OLD_GROUP:
+                selector["group"] = group
+            elif len(variants) > 1:
                 selector |= {"group": group, "name": "|".join(dict.fromkeys(names))}
             entries.append(self._store({**entry, "target": selector}, None if entries else file, new))
         return entries
@@ -155,7 +157,7 @@ class _Overlay:
 
         The result maps each (API group, kind, patch text) to the names of the objects that need it.
         """
-        selected = self._select(target)
+        selected = self._select(target, is_for_agents="declarative" in text)
         if not any(selected.values()):
             return None
         variants: defaultdict[tuple[str, str, str], list[str]] = defaultdict(list)
@@ -208,9 +210,16 @@ class _Overlay:
             self._convert_field_paths([item for key, item in value.items() if key != "select"])
         return Replacement([value]) if repr(value) != before else None
 
-    def _select(self, selector: Any) -> dict[SourceObject, Converter | None]:
-        """Return the objects that a kustomize selector matches, unless it would match any kind of object."""
-        if not any(get_field(selector, key) for key in ("kind", "group", "name")):
+    def _select(self, selector: Any, *, is_for_agents: bool = False) -> dict[SourceObject, Converter | None]:
+        """Return the objects that a kustomize selector matches.
+
+        A selector that may also match objects of other applications must stay as it is, so the result for it
+        is empty. The exception is a patch that sets Agent fields, which `is_for_agents` indicates.
+        """
+        is_specific = (
+            str(get_field(selector, "kind") or "").isalpha() or get_field(selector, "group") == OLD_GROUP
+        )
+        if not is_specific and not is_for_agents:
             return {}
         return {
             source: converter for source, converter in self._objects.items() if _matches(selector, source)

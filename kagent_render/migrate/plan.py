@@ -27,9 +27,13 @@ from kagent_render.pipeline.check import prepare_root
 from kagent_render.pipeline.options import RunOptions, no_progress
 from kagent_render.pipeline.roots import Root, list_nested_roots, open_roots, open_roots_at
 from kagent_render.source.edits import FileEdit
-from kagent_render.source.objects import get_field, is_foreign_agent
+from kagent_render.source.objects import get_field, is_foreign_agent, is_primary
 
 _CONVERTED_KINDS: Final = ("Agent", "ModelConfig", "RemoteMCPServer")
+_OVERLAY_HINT: Final = "remove the patch or transformer for this object, migrate, and then write it for 1.0"
+
+_Specs = defaultdict[object, dict[ObjectRef, list[Any]]]
+"""The spec of every definition of each deployed object, by `Unit.key`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,13 +52,13 @@ class Migration:
     Attributes:
         edits: The files to change. Empty if errors prevent the migration.
         converted: The objects that `edits` converts.
-        remaining: The number of agents that still use kagent 0.x afterwards.
+        remaining: The kagent 0.x agents that `edits` does not convert.
     """
 
     findings: list[Finding]
     edits: list[FileEdit] = field(default_factory=list)
     converted: list[SourceObject] = field(default_factory=list)
-    remaining: int = 0
+    remaining: list[SourceObject] = field(default_factory=list)
 
 
 def plan_migration(
@@ -73,10 +77,10 @@ def plan_migration(
     for build in (it.builds[0] for it in agents if not it.is_old("Agent")):
         findings += [Finding(build.unit.root, it) for it in decode_document(build.document).diagnostics]
     if not any(it.is_old("Agent") for it in agents):
-        return Migration(findings, remaining=len(agents))
+        return Migration(findings)
     settings = [it for root in roots for it in _check_settings(root, agents)]
-    if settings or (_errors(findings) and not keep_going):
-        return Migration([*findings, *settings], remaining=len(agents))
+    if settings:
+        return Migration([*findings, *settings])
 
     pinners = {it.root.directory: Pinner(it.config, offline=options.offline) for it in units}
     charts = list(_check_charts(catalog, Workspace(roots[0]), expand=expand_charts))
@@ -102,9 +106,9 @@ def plan_migration(
         skipped |= failed
         findings += [it for it in errors if it.source]
     findings += [*found, *(it for it in charts if it.source in conversion.converted)]
-    remaining = sum(it not in conversion.converted for it in agents)
-    if errors or remaining == len(agents) or (skipped and not keep_going):
-        return Migration(findings, remaining=len(agents))
+    remaining = [it for it in agents if it not in conversion.converted]
+    if errors or remaining == agents or (_errors(findings) and not keep_going):
+        return Migration(findings)
     return Migration(findings, workspace.edits, list(conversion.converted), remaining)
 
 
@@ -194,13 +198,13 @@ def _check_charts(catalog: Catalog, workspace: Workspace, *, expand: bool) -> It
 
 def _edit(
     workspace: Workspace, roots: Sequence[Root], catalog: Catalog, conversion: Conversion
-) -> list[Finding]:
+) -> Iterator[Finding]:
     """Edit the files in `workspace`, and report the objects that would then be deployed incorrectly."""
     convert_manifests(workspace, conversion.converted)
     convert_patches(workspace, catalog, conversion.converted)
-    differences, errors = _compare(workspace, roots, conversion)
+    specs, errors = _build(workspace, roots)
     patches: defaultdict[Unit, list[dict[str, Any]]] = defaultdict(list)
-    for source, expected, operations in differences:
+    for source, expected, operations in _compare(specs, conversion):
         if operations:
             patches[expected.build.unit].append(
                 {"target": _select(source, expected), "patch": format_document(operations)}
@@ -208,47 +212,58 @@ def _edit(
     for unit, entries in patches.items():
         add_patches(workspace, unit, entries)
     if patches:
-        differences, errors = _compare(workspace, roots, conversion)
-    findings = errors if differences else []
+        specs, errors = _build(workspace, roots)
+    differences = list(_compare(specs, conversion))
+    yield from errors if differences else _check_side_effects(specs, catalog, conversion)
     for source, expected, operations in differences:
         unit, title = expected.build.unit, f"{expected.value['kind']} `{expected.name}`"
         effect = (
             f"deploy a wrong `{operations[0]['path']}` in {title}" if operations else f"not deploy {title}"
         )
-        hint = "make the entry point's change in the manifest itself, migrate, and then move it back"
         message = f"after the conversion, `{unit.key[1] or '.'}` would {effect}"
-        findings.append(
-            Finding(unit.root, blocked(expected.build.document, ("kind",), message, hint), source)
-        )
-    return findings
+        error = blocked(expected.build.document, ("kind",), message, _OVERLAY_HINT)
+        if not specs[unit.key]:
+            error = replace(error, message=f"`{unit.key[1]}` cannot be built after the conversion")
+        yield Finding(unit.root, error, source)
 
 
-def _compare(
-    workspace: Workspace, roots: Sequence[Root], conversion: Conversion
-) -> tuple[list[tuple[SourceObject, Expectation, list[dict[str, Any]]]], list[Finding]]:
-    """Build the edited files. Return the objects that differ from the expectation, and the build errors.
-
-    Each difference comes with the JSON patch that corrects it, which is empty if the object is missing.
-    """
-    specs: defaultdict[object, list[Any]] = defaultdict(list)
+def _build(workspace: Workspace, roots: Sequence[Root]) -> tuple[_Specs, list[Finding]]:
+    """Build the edited files, and return what they deploy and the errors of the builds."""
+    specs: _Specs = defaultdict(dict)
     errors = []
     for root in roots:
         sources, units = read_units(workspace.preview(root))
         errors += [Finding(root, replace(it, sensitive=True)) for it in sources.diagnostics if it.is_error]
         for unit in units:
             for document in unit.documents:
-                specs[unit.key, document.ref].append(document.value.get("spec"))
-    differences = []
+                specs[unit.key].setdefault(document.ref, []).append(document.value.get("spec"))
+    return specs, errors
+
+
+def _compare(
+    specs: _Specs, conversion: Conversion
+) -> Iterator[tuple[SourceObject, Expectation, list[dict[str, Any]]]]:
+    """Yield each unmet expectation with the JSON patch that meets it, which is empty for a missing object."""
     for source, result in conversion.converted.items():
         for expected in result.expected:
-            actual, wanted = (
-                specs[expected.build.unit.key, _deployed_ref(expected)],
-                expected.value.get("spec"),
-            )
-            corrections = [list(_json_patch("/spec", it, wanted)) for it in actual]
+            actual = specs[expected.build.unit.key].get(_deployed_ref(expected), [])
+            corrections = [list(_json_patch("/spec", it, expected.value.get("spec"))) for it in actual]
             if all(corrections):
-                differences.append((source, expected, corrections[0] if corrections else []))
-    return differences, errors
+                yield source, expected, corrections[0] if corrections else []
+
+
+def _check_side_effects(specs: _Specs, catalog: Catalog, conversion: Conversion) -> Iterator[Finding]:
+    """Report unconverted objects that the edits change, and Agents that a patch no longer deletes."""
+    converted = {build.document for source in conversion.converted for build in source.builds}
+    for unit in catalog.units:
+        after = specs[unit.key]
+        agents = {(it.ref.namespace, it.ref.name) for it in unit.documents if it.ref.kind == "Agent"}
+        changed = [it for it in after if it.kind == "Agent" and (it.namespace, it.name) not in agents]
+        unconverted = (it for it in unit.documents if it not in converted and is_primary(it))
+        changed += [it.ref for it in unconverted if it.value.get("spec") not in after.get(it.ref, [])]
+        for ref in changed:
+            message = f"the migration would also change how `{unit.key[1]}` deploys {ref.kind} `{ref.name}`"
+            yield Finding(unit.root, Diagnostic(Reason.MIGRATION_BLOCKED, message, hint=_OVERLAY_HINT))
 
 
 def _deployed_ref(expected: Expectation) -> ObjectRef:

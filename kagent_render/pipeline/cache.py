@@ -306,7 +306,7 @@ def _node_key(node: AgentNode, compiled: CompiledPair, digests: Mapping[ObjectRe
         node.boundary,
         node.description,
         [digests[node.agent.ref], sorted(node.agent.labels.items())] if node.agent else None,
-        is_external(template.document),
+        [is_external(template.document), is_external(node.owner.document)],
         [template.ref.api_version, template.name, digests[template.ref], sorted(template.labels.items())],
         [resolved.prompt.templated, resolved.prompt.text],
         [

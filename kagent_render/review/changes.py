@@ -15,7 +15,7 @@ from kagent_render.agentplugin.lock import AgentLock
 from kagent_render.api.credentials import looks_like_credential
 from kagent_render.artifacts.package import Package, PackageFile
 from kagent_render.diagnostics.wording import format_size
-from kagent_render.lock.model import Lock
+from kagent_render.lock.model import Lock, external_flags
 from kagent_render.review import topics
 from kagent_render.review.facts import ALL_TOOLS_SUFFIX, REDACTED, Fact
 from kagent_render.review.textdiff import REDACTED_LINE, unified_diff
@@ -329,6 +329,8 @@ def lock_fields(lock: Lock) -> dict[str, TrackedField]:
             fields[f"{prefix}.{name} of {template.kind} {template.name}"] = TrackedField(
                 digest, _TEMPLATE_TOPICS.get(name)
             )
+    for (kind, name), external in external_flags(lock).items():
+        fields[f"whether {kind} {name} is external"] = TrackedField(str(external), None)
     for used in lock.inputs:
         key = f"{used.key} of " if used.key else ""
         fields[f"{key}{used.kind} {used.name}"] = TrackedField(used.digest, _INPUT_TOPICS.get(used.kind))

@@ -133,7 +133,8 @@ class Checkout:
         if "templates/" not in path:
             return None
         charts = (posixpath.dirname(it) for it in parent_paths(path) if posixpath.basename(it) == "templates")
-        return next((it for it in charts if self.exists(posixpath.join(it, CHART_FILE))), None)
+        markers = (CHART_FILE, "templates/_helpers.tpl")  # Some projects generate Chart.yaml for a release.
+        return next((it for it in charts for name in markers if self.exists(posixpath.join(it, name))), None)
 
     def _locate(self, path: str) -> tuple[Reader, str]:
         if is_within(path, self.root):

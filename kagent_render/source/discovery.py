@@ -25,7 +25,7 @@ from kagent_render.fs import (
 from kagent_render.source.built import EntryPoint, merge_entrypoints, with_default_namespace
 from kagent_render.source.checkout import Checkout, is_kustomization
 from kagent_render.source.config import PathFilter, RenderConfig, compile_filter, roots_among
-from kagent_render.source.external import EXTERNAL_DIRECTORY
+from kagent_render.source.external import EXTERNAL_DIRECTORY, check_not_deployed
 from kagent_render.source.objects import SUPPORTING_KINDS, is_foreign_agent, read_objects
 from kagent_render.source.overlays import Kustomizations
 from kagent_render.source.parsing import (
@@ -119,6 +119,7 @@ def discover_sources(
         from kagent_render.source.selection import build_project  # most projects do not need it
 
         entrypoints, diagnostics, claimed = build_project(checkout, config, files, kustomizations)
+        diagnostics += check_not_deployed(entrypoints)
     direct = [parsed for path, parsed in files.items() if path not in claimed]
     documents = [with_default_namespace(it, config.namespace) for parsed in direct for it in parsed.documents]
     documents += merge_entrypoints(checkout, entrypoints, config.namespace)

@@ -29,8 +29,9 @@ class FileEdit:
         """Yield the lines of a unified diff, with paths relative to the current directory."""
         name = os.path.relpath(self.path)
         old, new = (re.findall(r".*\n|.+", data.decode()) for data in (self.before, self.after or b""))
+        context = 0 if re.search(rb"kind\W+Secret\b", self.before) else 3  # Never show a Secret's data.
         for line in difflib.unified_diff(
-            old, new, f"a/{name}", "/dev/null" if self.after is None else f"b/{name}"
+            old, new, f"a/{name}", "/dev/null" if self.after is None else f"b/{name}", n=context
         ):
             yield line if line.endswith("\n") else f"{line}\n\\ No newline at end of file\n"
 

@@ -7,11 +7,13 @@ like any other input, and the lock marks them as external.
 from __future__ import annotations
 
 import shlex
+from collections.abc import Iterable, Iterator
 from typing import Final
 
 from kagent_render.diagnostics.model import Diagnostic, FieldPath
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.document import Document
+from kagent_render.source.built import EntryPoint
 
 EXTERNAL_DIRECTORY: Final = ".kagent/external"
 
@@ -73,3 +75,15 @@ def report_missing(
     else:
         hint = f"commit its manifest or, if something else installs it, record it in `{EXTERNAL_DIRECTORY}/`"
     return referrer.diagnostic(reason, field, message, hint=hint)
+
+
+def check_not_deployed(entrypoints: Iterable[EntryPoint]) -> Iterator[Diagnostic]:
+    """Report the external objects that an entry point would deploy."""
+    for entry in entrypoints:
+        for document in filter(is_external, entry.documents):
+            yield document.diagnostic(
+                Reason.BUILD_UNSUPPORTED,
+                ("kind",),
+                f"`{entry.label}` would deploy the external {document.ref.kind} `{document.ref.name}`",
+                hint=f"keep `{EXTERNAL_DIRECTORY}/` out of the build, or make it an ordinary manifest",
+            )

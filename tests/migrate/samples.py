@@ -1,0 +1,79 @@
+"""kagent 0.x manifests for the tests of `init` and `migrate`."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from tests.running import Run, run, tree
+
+CONFIG = """\
+apiVersion: render.kagent.dev/v1alpha1
+kind: RenderConfig
+spec:
+  target: kagent/v1
+  substrate: {workerPool: pool, snapshotLocation: "s3://snapshots/shop"}
+"""
+
+
+def manifest(kind: str, name: str, spec: Any, version: str = "kagent.dev/v1alpha2") -> str:
+    value = {
+        "apiVersion": version,
+        "kind": kind,
+        "metadata": {"name": name, "namespace": "shop"},
+        "spec": spec,
+    }
+    return "---\n" + yaml.safe_dump(value, sort_keys=False)
+
+
+def agent(name: str = "clerk", spec: Mapping[str, Any] | None = None, **declarative: Any) -> str:
+    fields = {"modelConfig": "model", "systemMessage": "Look up orders.", **declarative}
+    return manifest("Agent", name, {"description": f"The {name}.", "declarative": fields, **(spec or {})})
+
+
+def tool(name: str = "orders", kind: str = "RemoteMCPServer", **fields: Any) -> dict[str, Any]:
+    return {"type": "McpServer", "mcpServer": {"kind": kind, "name": name, **fields}}
+
+
+MODEL = manifest(
+    "ModelConfig", "model", {"model": "gpt-5-mini", "apiKeySecret": "llm", "apiKeySecretKey": "token"}
+)
+SERVER = manifest("RemoteMCPServer", "orders", {"description": "Orders", "url": "http://orders.shop:80/mcp"})
+
+
+def write(directory: Path, files: Mapping[str, str]) -> Path:
+    for name, text in files.items():
+        (directory / name).parent.mkdir(parents=True, exist_ok=True)
+        (directory / name).write_text(text)
+    return directory
+
+
+def project(directory: Path, agents: str) -> Path:
+    return write(
+        directory, {"kagent-render.yaml": CONFIG, "shared.yaml": MODEL + SERVER, "agents.yaml": agents}
+    )
+
+
+def specs(text: str) -> dict[str, Any]:
+    """Return the specs in a YAML stream, by `kind/name`."""
+    return {f"{it['kind']}/{it['metadata']['name']}": it.get("spec") for it in yaml.safe_load_all(text) if it}
+
+
+def migrate(directory: Path, *flags: str) -> Run:
+    """Migrate a project, and check that the result renders."""
+    result = run("migrate", *flags, cwd=directory)
+    assert result.status == 0, result.err
+    rendered = run("render", cwd=directory)
+    assert rendered.status == 0, rendered.err
+    return result
+
+
+def refuse(directory: Path, *flags: str) -> str:
+    """Check that `migrate` fails without writing, and return its messages."""
+    before = tree(directory)
+    result = run("migrate", "--offline", *flags, cwd=directory)
+    assert (result.status, tree(directory)) == (1, before), result.err
+    return result.err

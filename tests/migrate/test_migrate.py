@@ -1,0 +1,237 @@
+"""Test `migrate` on plain manifests."""
+
+from __future__ import annotations
+
+import errno
+import os
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+from syrupy.assertion import SnapshotAssertion
+
+from kagent_apply.conformance.model import scripted_model
+from kagent_render.artifacts.resolve import PinResolver
+from tests.cli import skills
+from tests.migrate.samples import (
+    CONFIG,
+    MODEL,
+    SERVER,
+    agent,
+    manifest,
+    migrate,
+    project,
+    refuse,
+    specs,
+    tool,
+    write,
+)
+from tests.running import run, tree
+
+_COMMENTED = """\
+# 1 above the file
+apiVersion: kagent.dev/v1alpha2
+kind: Agent
+metadata: {name: &name clerk, namespace: shop, labels: {app: *name}}
+spec:
+  type: Declarative # 2 beside a dropped field
+  description: >-
+    Answers questions
+    about orders.
+  declarative:
+    # 3 above the model
+    modelConfig: "model" # 4 beside the model
+    promptTemplate: {}
+    systemMessage: |+ # 5 beside the prompt
+      # A heading, not a comment
+      You are {{ .AgentName }}, not .AgentName.
+
+    # 6 above the tools
+    tools:
+      # 7 above a tool
+      - type: McpServer
+        mcpServer:
+          kind: RemoteMCPServer
+          name: orders
+          toolNames:
+            - find # 8 beside a name
+            - refund
+          requireApproval: [refund]
+    deployment:
+      env: [{name: VERBOSE, value: "on"}]
+# 9 at the end
+--- # 10 beside a separator
+apiVersion:   v1
+kind:   Namespace
+metadata: {  name: shop  }
+"""
+
+
+@pytest.mark.parametrize("newline", ["\n", "\r\n"], ids=["LF", "CRLF"])
+def test_keeps_comments_and_other_documents(
+    tmp_path: Path, newline: str, snapshot: SnapshotAssertion
+) -> None:
+    path = project(tmp_path, _COMMENTED.replace("\n", newline)) / "agents.yaml"
+    path.chmod(0o640)
+    migrate(tmp_path)
+    assert path.read_bytes().decode() == path.read_text().replace("\n", newline)
+    assert path.read_text() == snapshot
+    assert path.stat().st_mode & 0o777 == 0o640
+    before = tree(tmp_path)
+    assert "nothing to migrate" in migrate(tmp_path).err
+    assert tree(tmp_path) == before
+
+
+def test_dry_run_prints_the_patch_that_would_be_applied(tmp_path: Path) -> None:
+    preview, real = (project(tmp_path / name, agent().rstrip()) for name in ("preview", "real"))
+    result = run("migrate", "--dry-run", cwd=preview)
+    assert (result.status, tree(preview)) == (0, tree(real))
+    subprocess.run(["git", "apply"], input=result.out.encode(), cwd=preview, check=True)
+    run("migrate", cwd=real)
+    assert tree(preview) == tree(real)
+
+
+def test_dry_run_hides_credentials(tmp_path: Path) -> None:
+    token = "q8Zr2LmX9vB4nT7kW1yH5cJ3dF6sP0aG"
+    secret = "apiVersion: v1\nkind: Secret\nmetadata: {name: llm}\nstringData: {token: hunter2}\n"
+    project(tmp_path, secret + agent(deployment={"env": [{"name": "API_TOKEN", "value": token}]}))
+    diff = run("migrate", "--dry-run", cwd=tmp_path).out
+    assert [text in diff for text in ("API_TOKEN", token, "hunter2")] == [True, False, False]
+
+
+def test_losses_and_widening_need_consent(tmp_path: Path, snapshot: SnapshotAssertion) -> None:
+    parent = agent(
+        spec={
+            "iconUrl": "https://example.com/a.png",
+            "sandbox": {"network": {"allowedDomains": ["a.example"]}},
+        },
+        tools=[
+            {"agent": {"name": "helper"}},
+            {"agent": {"name": "far", "namespace": "other"}},
+            tool(allowedHeaders=["x-user"], requireApproval=["refund"]),
+        ],
+        deployment={"replicas": 0, "env": [{"name": "KEY", "valueFrom": {"secretKeyRef": {"name": "a"}}}]},
+        memory={"modelConfig": "model"},
+        context={"compaction": {}},
+    )
+    project(tmp_path, parent + agent("helper"))
+    write(tmp_path, {"shared.yaml": MODEL + "  tls: {caCertSecretRef: ca, caCertSecretKey: crt}\n" + SERVER})
+    assert refuse(tmp_path) == snapshot
+    migrate(tmp_path, "--allow-lossy")
+    assert (tmp_path / "agents.yaml").read_text() == snapshot
+
+
+def test_every_kind_of_server_becomes_a_remote_server(tmp_path: Path) -> None:
+    headers = [{"name": "X-Team", "value": "shop"}]
+    tools = [tool("local", "MCPServer"), tool("search", "Service"), {**tool(), "headersFrom": headers}]
+    servers = manifest("MCPServer", "local", {"deployment": {"port": 81}}, "kagent.dev/v1alpha1")
+    servers += manifest(
+        "Service", "search", {"ports": [{"port": 1}, {"port": 82, "appProtocol": "mcp"}]}, "v1"
+    )
+    migrate(project(tmp_path, agent(tools=tools) + agent("second", tools=tools) + servers))
+    found = specs((tmp_path / "agents.yaml").read_text())
+    assert {name: it["url"] for name, it in found.items() if "url" in it} == {
+        "RemoteMCPServer/local": "http://local.shop.svc.cluster.local:81/mcp",
+        "RemoteMCPServer/search": "http://search.shop.svc.cluster.local:82/mcp",
+        "RemoteMCPServer/orders-clerk": "http://orders.shop.svc.cluster.local:80/mcp",
+    }
+    assert found["RemoteMCPServer/orders-clerk"]["headersFrom"] == headers
+    assert found["Agent/second"]["template"]["inline"]["tools"][2]["mcp"]["server"]["name"] == "orders-clerk"
+
+
+def test_pins_skills_and_images(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, snapshot: SnapshotAssertion
+) -> None:
+    monkeypatch.setattr(PinResolver, "image_digest", lambda *_: f"sha256:{'a' * 64}")
+    monkeypatch.setattr(PinResolver, "git_commit", lambda *_: "1" * 40)
+    monkeypatch.setattr(PinResolver, "s3_version", lambda *_: "7")
+    monkeypatch.setattr(
+        "kagent_render.pipeline.fetch.fetch_packages",
+        lambda _root, _config, _options, sources, _progress: dict(
+            zip(sources, map(skills.skill, "abc"), strict=True)
+        ),
+    )
+    sources = {
+        "refs": ["registry.example.com/a:1"],
+        "gitRefs": [{"url": "https://example.com/b.git"}],
+        "s3Refs": [{"uri": "s3://skills/c.zip"}],
+    }
+    byo = {"type": "BYO", "byo": {"deployment": {"image": "registry.example.com/own:2", "cmd": "/serve"}}}
+    migrate(
+        project(tmp_path, agent(spec={"skills": sources}) + manifest("Agent", "own", byo)), "--allow-lossy"
+    )
+    assert (tmp_path / "agents.yaml").read_text() == snapshot
+
+
+@pytest.mark.parametrize(
+    ("fields", "reason"),
+    [
+        ({"modelConfig": None}, "ModelConfigNotFound"),
+        ({"tools": "all"}, "MigrationBlocked"),
+        ({"tools": [None]}, "MigrationBlocked"),
+        ({"tools": [{"type": "Agent"}]}, "MigrationBlocked"),
+        ({"tools": [{"agent": {"name": "bad"}}]}, "CycleDetected"),
+        ({"systemMessageFrom": {"type": "Secret"}}, "MigrationBlocked"),
+        ({"systemMessage": "{{ .SkillNames }}", "promptTemplate": {}}, "PromptRenderFailed"),
+        ({"spec": {"skills": {"refs": ["registry.example.com/a:1"]}}}, "MigrationBlocked"),
+    ],
+)
+def test_one_bad_agent_prevents_all_writes(tmp_path: Path, fields: dict[str, Any], reason: str) -> None:
+    errors = refuse(project(tmp_path, agent() + agent("bad", **fields)), "--allow-lossy")
+    assert "in Agent/bad" in errors.partition(f"error[{reason}]")[2]
+
+
+def test_names_the_agents_and_the_missing_settings(tmp_path: Path, snapshot: SnapshotAssertion) -> None:
+    config = CONFIG.partition("kagent/v1")[0] + "ateapi/v1\n"
+    assert (
+        refuse(write(project(tmp_path, agent() + agent("helper")), {"kagent-render.yaml": config}))
+        == snapshot
+    )
+
+
+def test_keep_going_leaves_the_model_of_an_unconverted_agent(tmp_path: Path) -> None:
+    bad = agent(
+        "bad", systemMessage="{{ .SkillNames }}", promptTemplate={}, tools=[{"agent": {"name": "clerk"}}]
+    )
+    write(project(tmp_path, agent()), {"bad.yaml": bad})
+    assert run("migrate", "--keep-going", cwd=tmp_path).status == 1
+    assert (tmp_path / "bad.yaml").read_text() == bad
+    assert MODEL in (tmp_path / "shared.yaml").read_text()
+    assert [it["template"] for it in run("render", "-o", "json", cwd=tmp_path).json["pairs"]] == ["clerk"]
+    migrate(write(tmp_path, {"bad.yaml": bad.replace("SkillNames", "ToolNames")}), "--allow-lossy")
+    assert len(list(tmp_path.rglob("revision.lock.yaml"))) == 2
+
+
+def test_converts_a_list_from_kubectl(tmp_path: Path) -> None:
+    item = {**yaml.safe_load(agent()), "status": {"observedGeneration": 1}}
+    item["metadata"]["resourceVersion"] = "7"
+    migrate(project(tmp_path, yaml.safe_dump({"apiVersion": "v1", "kind": "List", "items": [item]})))
+    assert "resourceVersion" not in (tmp_path / "agents.yaml").read_text()
+    assert (tmp_path / "rendered/shop/kagent/clerk/revision.lock.yaml").exists()
+
+
+def test_failed_write_restores_earlier_files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    before, rename = tree(project(tmp_path, agent())), Path.replace
+
+    def fail_second(source: Path, target: Path) -> Path:
+        if target.name == "shared.yaml":
+            raise OSError(errno.EIO, "Input/output error")
+        return rename(source, target)
+
+    monkeypatch.setattr(Path, "replace", fail_second)
+    assert (run("migrate", cwd=tmp_path).status, tree(tmp_path)) == (2, before)
+
+
+@pytest.mark.process
+def test_migrated_agent_answers(tmp_path: Path) -> None:
+    root = write(tmp_path / "repo", {"agents.yaml": agent(), ".kagent/external/model.yaml": MODEL})
+    assert run("init", cwd=root).status == 0
+    migrate(root)
+    with scripted_model(lambda request: f"I was told: {request.system}") as model:
+        command = [sys.executable, "-m", "kagent_apply.cli.main", "run", "--base-url", model.url, "-m", "Hi"]
+        env = {**os.environ, "XDG_STATE_HOME": str(tmp_path / "state")}
+        result = subprocess.run(command, cwd=root, env=env, capture_output=True, text=True, timeout=180)
+    assert "I was told: Look up orders." in result.stdout, result.stderr

@@ -1,0 +1,163 @@
+"""Test `init` and `migrate` on overlays and charts, with the real kustomize and Helm."""
+
+from __future__ import annotations
+
+import subprocess
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+from syrupy.assertion import SnapshotAssertion
+
+from tests.migrate.samples import MODEL, SERVER, agent, manifest, migrate, refuse, specs, tool, write
+from tests.running import run
+from tests.source.git_repositories import git
+from tests.support import find_program
+
+pytestmark = pytest.mark.oracle
+
+_TARGET = {"group": "kagent.dev", "version": "v1alpha2", "kind": "Agent"}
+_NEW_PROMPT = "- {op: replace, path: /spec/declarative/systemMessage, value: Be brief.}\n"
+
+
+@pytest.fixture
+def repo(tmp_path: Path) -> Path:
+    find_program("kustomize")
+    git(tmp_path, "init", "--quiet", ".")
+    agents = agent(tools=[{"agent": {"name": "helper"}}]) + agent("helper") + agent("debug")
+    return write(
+        tmp_path,
+        {
+            "base/agents.yaml": agents + MODEL + SERVER,
+            "base/kustomization.yaml": "resources: [agents.yaml]\n",
+        },
+    )
+
+
+def _overlay(repo: Path, name: str = "prod", **fields: Any) -> None:
+    write(repo, {f"{name}/kustomization.yaml": yaml.safe_dump({"resources": ["../base"], **fields})})
+
+
+def _build(directory: Path) -> dict[str, Any]:
+    return specs(subprocess.check_output([find_program("kustomize"), "build", directory], text=True))
+
+
+def _adopt(repo: Path) -> None:
+    assert run("init", cwd=repo).status == 0
+    migrate(repo, "--allow-lossy")
+
+
+def test_each_environment_keeps_its_patches(repo: Path, snapshot: SnapshotAssertion) -> None:
+    changes = {"systemMessage": "Be careful.", "deployment": {"env": [{"name": "TIER", "value": "prod"}]}}
+    write(repo, {"prod/helper.yaml": manifest("Agent", "helper", {"declarative": changes})})
+    add = {
+        "op": "add",
+        "path": "/spec/declarative/tools/-",
+        "value": tool(toolNames=["a", "b"], requireApproval=["b"]),
+    }
+    patches = [
+        {"path": "helper.yaml"},
+        {"target": {**_TARGET, "name": "clerk"}, "patch": yaml.safe_dump([add])},
+        {"patch": manifest("ModelConfig", "model", {"model": "gpt-5"})},
+        {"patch": manifest("Agent", "debug", {}) + "$patch: delete\n"},
+    ]
+    _overlay(repo, patches=patches)
+    _overlay(repo, "staging", patches=[{"target": _TARGET, "patch": _NEW_PROMPT}])
+    assert run("init", cwd=repo).err == snapshot
+
+    migrate(repo, "--allow-lossy", "environments/staging")
+
+    prod, staging = _build(repo / "prod"), _build(repo / "staging")
+    assert [it["AgentTemplate/helper"]["systemPrompt"] for it in (prod, staging)] == [
+        "Be careful.",
+        "Be brief.",
+    ]
+    assert [it["ModelConfig/model"]["model"] for it in (prod, staging)] == ["gpt-5", "gpt-5-mini"]
+    assert [len(it["Agent/clerk"]["template"]["inline"]["tools"]) for it in (prod, staging)] == [3, 1]
+    harness = f"Harness/{prod['Agent/helper']['harnessRef']['name']}"
+    assert [("env" in it[harness], "Agent/debug" in it) for it in (prod, staging)] == [
+        (True, False),
+        (False, True),
+    ]
+    assert [(repo / it / "kustomization.yaml").read_text() for it in ("prod", "staging")] == snapshot
+
+
+def test_references_follow_a_name_prefix(repo: Path) -> None:
+    references = [
+        {"kind": kind, "fieldSpecs": [{**_TARGET, "path": f"spec/declarative/{path}"}]}
+        for kind, path in (("ModelConfig", "modelConfig"), ("Agent", "tools/agent/name"))
+    ]
+    write(repo, {"prod/references.yaml": yaml.safe_dump({"nameReference": references})})
+    _overlay(repo, namePrefix="prod-", namespace="live", configurations=["references.yaml"])
+    _adopt(repo)
+    built = _build(repo / "prod")
+    assert built["Agent/prod-helper"] == {
+        "harnessRef": {"name": "prod-kagent"},
+        "template": {"ref": {"name": "prod-helper"}},
+    }
+    assert built["AgentTemplate/prod-helper"]["modelConfig"] == {"name": "prod-model"}
+
+
+def test_replacements_are_updated_and_empty_patches_removed(repo: Path) -> None:
+    write(repo, {"prod/pods.yaml": "- {op: add, path: /spec/declarative/deployment, value: {replicas: 2}}\n"})
+    replacement = {
+        "source": {"kind": "ModelConfig", "group": "kagent.dev", "fieldPath": "spec.model"},
+        "targets": [{"select": {**_TARGET, "name": "debug"}, "fieldPaths": ["spec.description"]}],
+    }
+    _overlay(repo, replacements=[replacement], patches=[{"target": _TARGET, "path": "pods.yaml"}])
+    _adopt(repo)
+    assert _build(repo / "prod")["Agent/debug"]["template"]["inline"]["description"] == "gpt-5-mini"
+    assert not (repo / "prod/pods.yaml").exists()
+
+
+@pytest.mark.parametrize("deployer", ["flux", "argocd"])
+def test_patches_of_a_deployer(repo: Path, deployer: str) -> None:
+    patches = {"patches": [{"target": {**_TARGET, "name": "debug"}, "patch": _NEW_PROMPT}]}
+    text = {
+        "flux": manifest(
+            "Kustomization", "agents", {"path": "./base", **patches}, "kustomize.toolkit.fluxcd.io/v1"
+        ),
+        "argocd": manifest(
+            "Application",
+            "agents",
+            {"source": {"path": "base", "kustomize": patches}},
+            "argoproj.io/v1alpha1",
+        ),
+    }[deployer]
+    _adopt(write(repo, {"cluster/agents.yaml": text}))
+    assert "declarative" not in (repo / "cluster/agents.yaml").read_text()
+    assert "Be brief." in (repo / "rendered/shop/kagent/debug/revision.lock.yaml").read_text()
+
+
+def test_refuses_to_bring_back_a_deleted_agent(repo: Path) -> None:
+    transformer = {
+        "apiVersion": "builtin",
+        "kind": "PatchTransformer",
+        "metadata": {"name": "remove"},
+        "target": {**_TARGET, "name": "debug"},
+        "patch": manifest("Agent", "debug", {}) + "$patch: delete\n",
+    }
+    write(repo, {"prod/remove.yaml": yaml.safe_dump(transformer)})
+    _overlay(repo, namespace="prod", transformers=["remove.yaml"])
+    _overlay(repo, "staging", namespace="staging")
+    run("init", cwd=repo)
+    assert "`prod` deploys Agent `debug`" in refuse(repo, "--allow-lossy")
+
+
+def test_chart_is_expanded_only_on_request(tmp_path: Path) -> None:
+    find_program("helm")
+    template = agent(systemMessage="{{ .Values.greeting }} {{ `{{ .AgentName }}` }}", promptTemplate={})
+    files = {
+        "Chart.yaml": "{apiVersion: v2, name: shop, version: 1.0.0}",
+        "values.yaml": "greeting: Hello",
+        "templates/agent.yaml": template + MODEL + manifest("Service", "other", {}, "v1"),
+    }
+    write(tmp_path / "chart", files)
+    assert "helm: chart" in run("init", cwd=tmp_path).err
+    assert "--expand-charts" in refuse(tmp_path, "--allow-lossy")
+    assert "also defines other things" in refuse(tmp_path, "--allow-lossy", "--expand-charts")
+    migrate(
+        write(tmp_path, {"chart/templates/agent.yaml": template + MODEL}), "--allow-lossy", "--expand-charts"
+    )
+    assert "Hello clerk" in (tmp_path / "rendered/shop/kagent/clerk/revision.lock.yaml").read_text()
