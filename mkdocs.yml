@@ -26,6 +26,7 @@ nav:
 - Guides:
   - guides/getting-started.md
   - guides/adopting.md
+  - guides/kagent-controller.md
   - guides/conversations.md
   - guides/checkpoints.md
   - guides/review.md

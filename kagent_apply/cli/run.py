@@ -156,16 +156,21 @@ def command(
 def _render(project: Project, agent: str, color: str) -> Plan:
     """Compile the project and print its warnings. Exit if it has errors."""
     plan = project.preview()
-    if shown := [it for it in plan.diagnostics if it.severity is not Severity.INFO]:
+    runnable, shown = plan.writable, [it for it in plan.diagnostics if it.severity is not Severity.INFO]
+    if runnable and any(it.is_error for it in shown):
+        # The preview of a `kagent/v1` project omits agents that kagent-runtime cannot run. The others work.
+        runnable = (
+            bool(plan.pairs) and choose_agent(agent, [str(it.pair) for it in plan.report.pairs]) in plan.pairs
+        )
+        shown = [it for it in shown if not (runnable and it.is_error)]
+    if shown:
         colored = use_color(color, sys.stderr)
         lines = SourceExcerpts(plan.report.root.checkout.read_source).line
         text = format_diagnostics(
             shown, Style(colored), lines, lambda path: os.path.relpath(project.path / path)
         )
         click.echo(f"{text}\n", err=True, color=colored)
-    # The preview of a `kagent/v1` project omits failed agents, which matters only if the user may mean one.
-    failed = {str(report.pair) for report in plan.report.pairs}.difference(plan.pairs)
-    if not plan.writable or (failed and choose_agent(agent, sorted([*plan.pairs, *failed])) in failed):
+    if not runnable:
         raise click.exceptions.Exit(ExitCode.FINDINGS)
     if (config := plan.report.root.config) and config.preview:
         click.echo(

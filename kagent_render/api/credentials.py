@@ -255,8 +255,8 @@ def format_command(words: Sequence[str]) -> str:
     shown = []
     for previous, word in zip(("", *words), words, strict=False):
         option, _, value = word.partition("=")
-        hidden = may_be_credential(previous if previous.startswith("-") else "", word) or (
-            bool(value) and may_be_credential(option, value)
-        )
+        hidden = may_be_credential(
+            previous if previous.startswith("-") and "=" not in previous else "", word
+        ) or (bool(value) and may_be_credential(option, value))
         shown.append("(not shown)" if hidden else shlex.quote(word))
     return " ".join(shown)

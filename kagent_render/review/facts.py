@@ -455,14 +455,14 @@ def _tool_facts(agent: AgentConfiguration, bundle: Bundle) -> Iterator[Fact]:
             label = f"{tool.server.server.ref.kind} {tool.server.server.name}"
             for name in tool.tools if tool.tools and not ignores_lists else (None,):
                 approvals[label, name].append(tool.require_approval)
-    # If bindings overlap, kagent-runtime asks when any of them says so. Other runtimes do not promise that.
-    combine = any if bundle.on_kagent_runtime else all
-    for (label, name), flags in approvals.items():
-        required = combine((*flags, *approvals.get((label, None), ())))
+    for (label, name), own in approvals.items():
+        flags = (*own, *approvals.get((label, None), ()))
+        value = topics.APPROVAL_REQUIRED if any(flags) else topics.APPROVAL_NOT_REQUIRED
+        if any(flags) and not all(flags) and not bundle.on_kagent_runtime:
+            value = topics.APPROVAL_AMBIGUOUS  # Only kagent-runtime promises that the stricter binding wins.
         title = label + ALL_TOOLS_SUFFIX if name is None else f"{label}: {name}"
-        detail = "needs approval" if required else ""
+        detail = "needs approval" if value == topics.APPROVAL_REQUIRED else ""
         yield Fact(topics.TOOL, agent.path, title, parent=f"server {agent.path} {label}", detail=detail)
-        value = topics.APPROVAL_REQUIRED if required else "not required"
         yield Fact(topics.APPROVAL, agent.path, title, value, parent=f"tool {agent.path} {title}")
 
 

@@ -16,6 +16,8 @@ DEDICATED: Final = "Dedicated"
 MOUNTED: Final = "mounted"
 READY: Final = "Ready"
 APPROVAL_REQUIRED: Final = "required"
+APPROVAL_AMBIGUOUS: Final = "required by only some bindings"
+APPROVAL_NOT_REQUIRED: Final = "not required"
 PROTECTED: Final = "true"
 EGRESS_ENFORCED: Final = "enforced"
 PLACEHOLDER_SUFFIX: Final = ", injected by the gateway"
@@ -66,6 +68,11 @@ def _classify_credential(before: str, after: str) -> Effect:
     return Effect.NARROWS if after == f"{before}{PLACEHOLDER_SUFFIX}" else Effect.WIDENS
 
 
+def _classify_approval(before: str, after: str) -> Effect:
+    stricter = after == APPROVAL_REQUIRED or before == APPROVAL_NOT_REQUIRED
+    return Effect.NARROWS if stricter else Effect.WIDENS
+
+
 def _classify_limit(before: str, after: str) -> Effect:
     """Classify a changed limit: narrowing if it is lowered to a positive number, otherwise widening.
 
@@ -104,9 +111,7 @@ REFERENCE_CHANGE: Final = Classifier("neutral if only the tag differs, otherwise
 EGRESS_CHANGE: Final = _on_transition_to(
     EGRESS_ENFORCED, Effect.NARROWS, "narrows if now enforced, otherwise widens"
 )
-APPROVAL_CHANGE: Final = _on_transition_to(
-    APPROVAL_REQUIRED, Effect.NARROWS, "narrows if now required, otherwise widens"
-)
+APPROVAL_CHANGE: Final = Classifier("narrows if now required, otherwise widens", _classify_approval)
 ISOLATION_CHANGE: Final = _on_transition_to(
     DEDICATED, Effect.NARROWS, "narrows if now Dedicated, otherwise widens"
 )

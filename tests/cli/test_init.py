@@ -113,9 +113,9 @@ def test_fails_if_directory_cannot_be_created(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("answer", "target"),
     [
-        pytest.param(b"\n", "ate.dev/v1alpha1", id="the default"),
-        pytest.param(b"ateapi/v1\n", "ateapi/v1", id="another"),
-        pytest.param(b"nonsense\nateapi/v1\n", "ateapi/v1", id="after a mistake"),
+        pytest.param(b"\n", "ateapi/v1", id="the default"),
+        pytest.param(b"kagent/v1\n", "kagent/v1", id="another"),
+        pytest.param(b"nonsense\nkagent/v1\n", "kagent/v1", id="after a mistake"),
     ],
 )
 def test_prompts_for_target_on_terminal(tmp_path: Path, answer: bytes, target: str) -> None:
@@ -153,7 +153,7 @@ def test_each_shell_has_a_completion_script(tmp_path: Path, shell: str) -> None:
         pytest.param(["re"], {"render"}, id="a command"),
         pytest.param(["render", "--keep"], {"--keep-going"}, id="a flag"),
         pytest.param(["check", "-o", "j"], {"json"}, id="a value"),
-        pytest.param(["init", "--target", "ate"], set(TARGETS), id="a target"),
+        pytest.param(["init", "--target", "ate"], {"ateapi/v1", "ate.dev/v1alpha1"}, id="a target"),
     ],
 )
 def test_bash_completes(tmp_path: Path, typed: list[str], completed: set[str]) -> None:

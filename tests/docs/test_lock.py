@@ -137,7 +137,10 @@ def test_prompt_and_setting_digests(lock_path: Path) -> None:
     (lock,) = _read(lock_path)
     (config,) = _read(lock_path.parents[4] / "kagent-render.yaml")
     defaults = {"spec.controller.name": "kagent-controller", "spec.controller.namespace": "kagent"}
-    defaults["spec.tools.url"] = "https://kagent-apply.kagent:8085"
+    suffix = ".svc.cluster.local" if lock["spec"]["target"] == "ateapi/v1" else ""
+    defaults["spec.tools.url"] = f"https://kagent-apply.kagent{suffix}:8085"
+    defaults["spec.substrate.resources"] = "1000m 1073741824"
+    defaults["spec.substrate.previewGates"] = "PerTemplateSnapshotLocation"
     for prompt in lock["spec"]["prompts"]:
         assert prompt["digest"] == _sha256(prompt["text"].encode())
     for entry in lock["spec"]["inputs"]:

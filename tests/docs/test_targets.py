@@ -46,5 +46,12 @@ def test_egress_example() -> None:
     (example,) = (block for block in code_blocks(TEXT, "yaml") if block.path == "rules")
     secret = SecretKeyRef("model-credentials", "token")
     binding = CredentialBinding("api.openai.com", "authorization", "Bearer ", ("OPENAI_API_KEY",), secret)
-    origins = ("http://kagent-controller.kagent:8083", "https://api.openai.com:443")
+    origins = ("http://kagent-controller.kagent.svc.cluster.local:8083", "https://api.openai.com:443")
     assert yaml.safe_load(example.text) == egress_rules("agent-team", origins, (binding,))
+
+
+def test_guide_for_the_kagent_target(tmp_path: Path) -> None:
+    for command, expected in console_commands(read_page("docs/guides/kagent-controller.md"), "tour"):
+        status, output = run_command(command, tmp_path)
+        assert status == 0, output
+        assert matches_output(expected, output), f"{command}\n{output}"

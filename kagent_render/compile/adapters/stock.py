@@ -53,7 +53,7 @@ class StockAdapter:
         tools = [tool for tool in all_tools(bundle.agent) if isinstance(tool, McpTool)]
         servers = [it for tool in tools for it in credential_env(tool.server, self.CREDENTIAL_PREFIX)]
         if bundle.harness.variant in (Variant.CLAUDE, Variant.CODEX):
-            diagnostics = [*_check_claude_or_codex(bundle), *_check_servers(bundle.harness.variant, tools)]
+            diagnostics = [*_check_claude_or_codex(bundle), *_check_servers(bundle)]
             servers += _claude_variables(bundle)
         else:
             # The python adapter's warnings and its rule for agent names do not apply to kagent's Go runtime.
@@ -186,9 +186,9 @@ def _check_model(variant: Variant, provider: Provider) -> Iterator[Diagnostic]:
             yield reject(("apiKeySecretKey",), problem, "remove `apiKeySecretKey`")
 
 
-def _check_servers(variant: Variant, tools: list[McpTool]) -> Iterator[Diagnostic]:
-    seen = set()
-    for tool in tools:
+def _check_servers(bundle: Bundle) -> Iterator[Diagnostic]:
+    variant, seen = bundle.harness.variant, set()
+    for tool in (tool for tool in bundle.agent.tools if isinstance(tool, McpTool)):
         server, binding = tool.server.server, tool.provenance
         if server.name in seen:
             hint = f"merge the bindings of `{server.name}`, or {_OTHER_HARNESS}"

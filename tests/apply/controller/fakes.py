@@ -63,7 +63,7 @@ class MemoryStore:
 
 @dataclass
 class MemoryTemplates:
-    """A driver that stores ActorTemplate names, as Substrate v0.4 does."""
+    """A driver that stores ActorTemplate names, as Substrate 1.0 does."""
 
     names: dict[str, list[str]] = field(default_factory=dict)
     down: bool = False

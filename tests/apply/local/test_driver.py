@@ -1,4 +1,4 @@
-"""Test converting `ate.dev/v1alpha1` templates to the v0.4 format."""
+"""Test converting `ate.dev/v1alpha1` templates to the Substrate 1.0 format."""
 
 from __future__ import annotations
 

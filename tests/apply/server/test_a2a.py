@@ -74,7 +74,7 @@ def _commit_agent(repository: Path, model_url: str) -> None:
     render = find_program("kagent-render")
     subprocess.run([render, "init", repository], check=True, capture_output=True)
     with (repository / "agents/assistant.yaml").open("a") as manifest:
-        manifest.write(f"  openAI:\n    baseUrl: {model_url}\n")
+        manifest.write(f"  openAI:\n    baseUrl: {model_url.replace('127.0.0.1', 'localhost')}\n")
     commit = [
         "git",
         "-c",

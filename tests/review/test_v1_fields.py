@@ -1,0 +1,187 @@
+"""Test how `diff` classifies edits to the fields of kagent 1.0, and the reversal of each edit."""
+
+from __future__ import annotations
+
+import shutil
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from kagent_render import Project
+from tests.cli.review_repository import commit
+from tests.running import run
+from tests.source.git_repositories import git
+from tests.target.shop import CLAUDE, CODEX, IMAGE, Overrides, binding, write_shop
+
+Case = tuple[Overrides, Overrides, set[str], set[str]]
+"""The base, the head, the topics that the edit widens, and the topics that its reversal widens."""
+
+
+def tools(*bindings: dict[str, Any]) -> Overrides:
+    return {"root": {"tools": list(bindings)}}
+
+
+def workload(**fields: list[str]) -> Overrides:
+    return {"runtime": {"workload": {"image": IMAGE, **fields}}}
+
+
+def parcels(origin: str = "https://parcels.example.com", **credential: Any) -> dict[str, Any]:
+    return {"origin": origin, **({"authentication": {"header": "x-key", **credential}} if credential else {})}
+
+
+def policy(*destinations: dict[str, Any]) -> Overrides:
+    return {"policy": {"destinations": list(destinations)}}
+
+
+def memory(**fields: int) -> Overrides:
+    return {"runtime": {"kagent": {"memory": {"modelConfigRef": {"name": "second"}, **fields}}}}
+
+
+KEY = {"name": "parcels", "key": "key"}
+OTHER_PORT = "https://parcels.example.com:8443"
+INLINE = {"inline": {"modelConfig": {"name": "model"}, "systemPrompt": "Sell."}}
+COMMON: dict[str, Case] = {
+    "approval removed": (tools(binding("a", approval=True)), tools(binding("a")), {"approval"}, set()),
+    "all tools": (tools(binding("a")), tools(binding()), {"tool"}, set()),
+    "fewer tools without approval": (
+        tools(binding(approval=True)),
+        tools(binding("a")),
+        {"approval"},
+        {"tool"},
+    ),
+    "approved tool removed": (
+        tools(binding("a"), binding("b", approval=True)),
+        tools(binding("a")),
+        set(),
+        {"tool"},
+    ),
+    "command": ({}, workload(command=["/agent"]), {"command"}, {"command"}),
+    "hidden argument": (
+        workload(args=["--token", "a"]),
+        workload(args=["--token", "b"]),
+        {"command"},
+        {"command"},
+    ),
+    "origin": ({}, policy(parcels(), parcels("https://*.example.org")), {"host"}, set()),
+    "policy attached": ({"clerk": {"egressPolicyRefs": None}}, {}, {"host"}, set()),
+    "policy Secret": ({}, policy(parcels(secretKeyRef=KEY)), {"credential", "binding"}, set()),
+    "token audience": (
+        policy(parcels(actorJwt={"audiences": ["a"]})),
+        policy(parcels(actorJwt={"audiences": ["b"]})),
+        {"binding"},
+        {"binding"},
+    ),
+    "output schema": ({}, {"root": {"outputSchema": {"type": "object"}}}, set(), set()),
+    "template moved inline": ({}, {"clerk": {"template": INLINE}}, set(), set()),
+}
+ON_SUBSTRATE: dict[str, Case] = {
+    "approval dropped from all tools": (
+        tools(binding(), binding("a", approval=True)),
+        tools(binding()),
+        {"approval"},
+        set(),
+    ),
+    "more CPU": ({}, {"config": {"substrate": {"resources": {"cpu": 2}}}}, {"limit"}, set()),
+    "pool namespace": (
+        {},
+        {"config": {"substrate": {"workerPoolNamespace": "other"}}},
+        {"substrate"},
+        {"substrate"},
+    ),
+}
+ON_KAGENT: dict[str, Case] = {
+    "second binding without approval": (
+        tools(binding(approval=True)),
+        tools(binding(approval=True), binding("a")),
+        {"approval"},
+        set(),
+    ),
+    "approval dropped from all tools": (
+        tools(binding(), binding("a", approval=True)),
+        tools(binding()),
+        {"approval"},
+        set(),
+    ),
+    "memory": ({}, memory(), {"memory", "endpoint"}, set()),
+    "longer memory": (memory(), memory(ttlDays=30), {"limit"}, set()),
+    "memory model": (memory(), memory() | {"second": {"tls": {"disableVerify": True}}}, {"tls"}, set()),
+    "compaction": ({}, {"runtime": {"kagent": {"compaction": {"compactionInterval": 5}}}}, set(), set()),
+    "variable": (
+        {},
+        {"runtime": {"env": [{"name": "KAGENT_URL", "value": "http://a"}]}},
+        {"variable"},
+        {"variable"},
+    ),
+    "token passthrough": (
+        tools(binding()),
+        tools(binding()) | {"orders": {"tokenPassthrough": True}},
+        {"setting"},
+        {"setting"},
+    ),
+    "credential moved to another port": (
+        policy(parcels(secretKeyRef=KEY), parcels(OTHER_PORT)),
+        policy(parcels(), parcels(OTHER_PORT, secretKeyRef=KEY)),
+        {"binding"},
+        {"binding"},
+    ),
+    "Claude tool list": (CLAUDE | tools(binding("a")), CLAUDE | tools(binding()), set(), set()),
+    "agent hidden from the review": (
+        {},
+        {"config": {"sources": ["!clerk.yaml"]}},
+        {"coverage"},
+        {"coverage"},
+    ),
+}
+CASES = [
+    pytest.param(target, case, id=f"{target}: {name}")
+    for target, cases in (("ateapi/v1", COMMON | ON_SUBSTRATE), ("kagent/v1", COMMON | ON_KAGENT))
+    for name, case in cases.items()
+]
+
+
+def commit_versions(root: Path, *versions: Overrides, target: str = "kagent/v1") -> None:
+    git(root, "init", "--quiet")
+    for version in versions:
+        write_shop(root, {"config": {"retention": {"revisions": 1}}}, version, target=target)
+        done = run("render", "--allow-empty", cwd=root)
+        assert done.status == 0, done.err
+        commit(root, "render")
+
+
+@pytest.mark.parametrize(("target", "case"), CASES)
+def test_classifies_edit_and_reversal(tmp_path: Path, target: str, case: Case) -> None:
+    commit_versions(tmp_path, *case[:2], target=target)
+    for base, head, expected in (("HEAD~", "HEAD", case[2]), ("HEAD", "HEAD~", case[3])):
+        review = Project.open(tmp_path, rev=head).diff(base)
+        edited = (subject for subject in review.subjects if subject.kind != "added")
+        assert {it.topic.name for subject in edited for it in subject.changes if it.widens} == expected
+        assert (review.differs, review.widens) == (True, bool(expected))
+
+
+@pytest.mark.parametrize(
+    ("variant", "shell", "tool"),
+    [({}, "bash", "orders: a"), (CLAUDE, "Bash", "orders (all tools)"), (CODEX, "shell", "orders: a")],
+)
+def test_new_agent_shows_what_the_stock_runtime_grants(
+    tmp_path: Path, variant: Overrides, shell: str, tool: str
+) -> None:
+    commit_versions(tmp_path, {"config": {"sources": ["!clerk.yaml"]}}, variant | tools(binding("a")))
+    for form in ("text", "markdown", "html"):
+        shown = run("diff", "HEAD~", "-o", form, cwd=tmp_path).out.replace("\\", "")
+        assert f"{shell}, " in shown
+        assert tool in shown
+
+
+def test_credential_in_arguments_is_not_shown(tmp_path: Path) -> None:
+    commit_versions(tmp_path, {}, workload(args=["--password", "hunter2", "--api-key=hunter3", "--verbose"]))
+    for shown in (run("diff", "HEAD~", cwd=tmp_path).out, run("explain", "clerk", cwd=tmp_path).out):
+        assert "--verbose" in shown
+        assert "hunter" not in shown
+
+
+def test_deleting_the_project_but_not_its_agents_widens(tmp_path: Path) -> None:
+    commit_versions(tmp_path, {})
+    shutil.rmtree(tmp_path / "rendered")
+    (tmp_path / "kagent-render.yaml").unlink()
+    assert run("diff", "--fail-on", "widening", cwd=tmp_path).status == 1
