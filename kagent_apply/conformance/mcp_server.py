@@ -20,6 +20,8 @@ PATHS = {"streamable-http": "/mcp", "sse": "/sse"}
 
 @dataclass(frozen=True)
 class ToolCall:
+    """A call that the server received."""
+
     tool: str
     arguments: Mapping[str, Any]
     meta: Mapping[str, Any] = field(default_factory=dict, compare=False)
@@ -35,6 +37,7 @@ class McpServer:
 
     @property
     def called(self) -> list[str]:
+        """The names of the tools that were called, in order."""
         return [call.tool for call in self.calls]
 
 
@@ -50,7 +53,7 @@ def serving_mcp(
         listener.listen()  # listen now, or another socket could still bind the port
         served = McpServer(f"http://127.0.0.1:{listener.getsockname()[1]}{where}")
         app = _record_headers(_application(tools, served, transport, where), served)
-        server = uvicorn.Server(uvicorn.Config(app, log_level="error", timeout_graceful_shutdown=1))
+        server = uvicorn.Server(uvicorn.Config(app, log_level="critical", timeout_graceful_shutdown=1))
         thread = threading.Thread(target=server.run, kwargs={"sockets": [listener]}, daemon=True)
         thread.start()
         try:
@@ -68,7 +71,7 @@ def _wait(server: uvicorn.Server, thread: threading.Thread) -> None:
 
 
 def _application(tools: Sequence[str], served: McpServer, transport: str, path: str) -> ASGIApp:
-    server = MCPServer("scripted")
+    server = MCPServer("scripted", log_level="CRITICAL")
     for name in tools:
         server.add_tool(_echo_tool(name, served), name=name, description=f"The tool {name}")
     if transport == "sse":
