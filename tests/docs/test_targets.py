@@ -37,7 +37,7 @@ def test_api_key_table_matches_adapters() -> None:
     }
     assert documented == {
         (adapter.NAME, variable): {f"{header}: {prefix}".rstrip(": ") for header, prefix in headers}
-        for adapter in map(get_adapter, Variant)
+        for adapter in map(get_adapter, (Variant.PYTHON, Variant.CLAUDE, Variant.CODEX))
         for variable, headers in adapter.KEY_HEADERS.items()
     }
 

@@ -7,11 +7,14 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
 
 from kagent_render import Project
 from tests.cli.review_repository import commit
+from tests.cli.team import edit
 from tests.running import run
 from tests.source.git_repositories import git
+from tests.support import REPOSITORY
 from tests.target.shop import CLAUDE, CODEX, IMAGE, Overrides, binding, write_shop
 
 Case = tuple[Overrides, Overrides, set[str], set[str]]
@@ -185,3 +188,15 @@ def test_deleting_the_project_but_not_its_agents_widens(tmp_path: Path) -> None:
     shutil.rmtree(tmp_path / "rendered")
     (tmp_path / "kagent-render.yaml").unlink()
     assert run("diff", "--fail-on", "widening", cwd=tmp_path).status == 1
+
+
+def test_stock_runtime_receives_the_whole_plugin(tmp_path: Path) -> None:
+    example = REPOSITORY / "examples/incident"
+    shutil.copytree(example / ".kagent", tmp_path / ".kagent")
+    manifests = yaml.safe_load_all((example / "agents/incident-coordinator.yaml").read_text())
+    plugins = next(it["spec"]["plugins"] for it in manifests if "plugins" in it["spec"])
+    endpoint = plugins[0]["source"]["bucket"]["s3"]["endpoint"] = "https://s3.example.com"
+    edit(tmp_path / ".kagent/artifacts/index.yaml", "    s3:\n", f"    s3:\n      endpoint: {endpoint}\n")
+    commit_versions(tmp_path, {}, {"root": {"plugins": plugins}})
+    changes = Project.open(tmp_path).diff("HEAD~").changes
+    assert {change.topic.name for change in changes if change.widens} == {"skill", "pluginFiles", "host"}
