@@ -189,6 +189,18 @@ spec:
                 description: Container settings of the runtime.
                 type: object
                 properties:
+                  args:
+                    description: Arguments to append to the command.
+                    type: array
+                    items:
+                      type: string
+                    maxItems: 64
+                  command:
+                    description: Program that starts the runtime, and its first arguments. Defaults to kagent-runtime's command.
+                    type: array
+                    items:
+                      type: string
+                    maxItems: 32
                   image:
                     description: "Runtime image, pinned by digest: `REFERENCE@sha256:…`."
                     type: string
@@ -501,6 +513,18 @@ spec:
                 description: Container settings of the runtime.
                 type: object
                 properties:
+                  args:
+                    description: Arguments to append to the command.
+                    type: array
+                    items:
+                      type: string
+                    maxItems: 64
+                  command:
+                    description: Program that starts the runtime, and its first arguments. Defaults to kagent-runtime's command.
+                    type: array
+                    items:
+                      type: string
+                    maxItems: 32
                   image:
                     description: Runtime image, pinned by digest. Defaults to the entry in `images` in `kagent-render.yaml`.
                     type: string
