@@ -27,6 +27,7 @@ nav:
   - guides/getting-started.md
   - guides/adopting.md
   - guides/conversations.md
+  - guides/approvals.md
   - guides/checkpoints.md
   - guides/review.md
   - guides/ci.md
@@ -38,6 +39,7 @@ nav:
   - guides/inspecting.md
   - guides/schemas.md
   - guides/local-backend.md
+  - guides/conformance.md
   - guides/operating.md
   - guides/access-control.md
   - guides/other-tools.md

@@ -1,0 +1,90 @@
+"""Test approvals from the command line, against a real server whose agents pause on request."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Iterator
+from pathlib import Path
+from unittest.mock import patch
+
+import pytest
+
+from kagent_apply import Client, Settings, serve
+from kagent_apply.runtime.approvals import ToolCall
+from kagent_apply.runtime.engine import ApprovalRequiredError, EchoEngine, Turn
+from tests.apply.cli.calling import call
+from tests.apply.cli.real_server import V1_EXAMPLE, commit
+
+NAMESPACE = "agent-team"
+
+
+async def ask_about_each_word(_engine: EchoEngine, turn: Turn) -> None:
+    if not turn.decisions:
+        arguments = {"id": 2**53 + 1, "note": "\x1b" + "x" * 600 + "end"}
+        raise ApprovalRequiredError([ToolCall(word, word, arguments) for word in turn.text.split()])
+    turn.write(" ".join(f"{it.call.name}={it.approved}{it.reason}" for it in turn.decisions))
+
+
+@pytest.fixture(scope="module")
+def client(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Client]:
+    place = tmp_path_factory.mktemp("approvals")
+    repository = commit(place / "repository", V1_EXAMPLE)
+    settings = Settings(repo=str(repository), echo=True, listen="127.0.0.1:0", state=place / "state")
+    with (
+        patch.object(EchoEngine, "run", ask_about_each_word),
+        serve(settings) as server,
+        patch.dict("os.environ", KAGENT_APPLY_SERVER=server.address),
+        Client(server.address) as client,
+    ):
+        yield client
+
+
+@pytest.fixture
+def instance(client: Client) -> str:
+    return client.create(NAMESPACE, harness="python-runtime", template="incident-reviewer").id
+
+
+def test_hint_approves_the_calls_once(instance: str) -> None:
+    waiting = call("send", instance, "drop")
+    assert waiting.status == 1
+    assert re.search(r'drop {"id": 9007199254740993, "note": "\\u001bx+end"}', waiting.err)
+    approve = shlex.split(re.findall("run `kagent-apply (.*?)`", waiting.err)[0])
+    assert "INPUT_REQUIRED" in call("send", instance, "yes but not now").err
+    assert [call(*approve, "--message-id", "1").out for _ in range(2)] == ["drop=True\n"] * 2
+    assert call(*approve).status == 1
+    call("send", instance, "another")
+    assert call(*approve).status == 1
+    assert "CANCELED" in call("tasks", instance, "--cancel").out
+
+
+def test_unlisted_calls_are_denied(instance: str) -> None:
+    ids = re.findall(r"\? (\w+)", call("send", instance, "a b").err)
+    assert call("send", instance, f"approve {ids[1]}").out == "a=False b=True\n"
+
+
+def test_piped_chat_answers_with_the_next_line(instance: str) -> None:
+    done = call("chat", instance, stdin=b"a\ny\nb\ndeny !\n")
+    assert (done.status, done.out) == (0, "a=True\nb=False!\n")
+    assert call("chat", instance, stdin=b"c\n").status == 1
+
+
+def test_only_a_writable_share_can_approve(client: Client, instance: str, tmp_path: Path) -> None:
+    call("send", instance, "drop")
+    for writable, expected in ((False, "PERMISSION_DENIED"), (True, "drop=True")):
+        (tmp_path / "token").write_text(client.create_share(NAMESPACE, instance, writable=writable).token)
+        done = call(
+            "send", "-n", NAMESPACE, "--share-token-file", str(tmp_path / "token"), instance, "approve"
+        )
+        assert expected in done.out + done.err
+
+
+def test_waiting_task_survives_suspend_but_blocks_checkpoints(instance: str) -> None:
+    call("send", instance, "drop")
+    assert "FAILED_PRECONDITION" in call("checkpoint", "create", instance).err
+    assert call("suspend", instance).status == 0
+    assert "SUSPENDED" in call("send", instance, "approve").err
+    assert call("resume", instance).status == 0
+    assert call("send", instance, "approve").out == "drop=True\n"
+    call("send", instance, "drop")
+    assert call("delete", instance).status == 0

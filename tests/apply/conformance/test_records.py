@@ -1,0 +1,32 @@
+"""Fail if a built-in capability record differs from what the conformance suite observes."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+import yaml
+
+from kagent_apply.runtime import ENGINES
+from tests.apply.cli.calling import call
+from tests.running import run
+from tests.support import REPOSITORY
+
+CATALOG = REPOSITORY / "kagent_render/compile/capabilities/catalog"
+
+
+@pytest.mark.process
+@pytest.mark.parametrize("engine", ENGINES)
+def test_built_in_record_is_the_output_of_the_suite(engine: str, tmp_path: Path) -> None:
+    done = call("conformance", "--adapter", engine, "--timeout", "300", "--write", str(tmp_path / "record"))
+    assert done.status == 0, done.out + done.err
+    written = yaml.safe_load((tmp_path / "record").read_text())
+    assert written == yaml.safe_load((CATALOG / f"{written['metadata']['name']}.yaml").read_text())
+
+
+def test_every_example_passes_a_strict_check() -> None:
+    configs = sorted((REPOSITORY / "examples").rglob("kagent-render.yaml"))
+    assert configs
+    for config in configs:
+        done = run("check", "--strict", "--offline", ".", cwd=config.parent)
+        assert done.status == 0, f"{config}\n{done.out}{done.err}"
