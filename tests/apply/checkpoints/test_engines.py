@@ -40,7 +40,13 @@ def test_fork_remembers_the_turns_before_its_checkpoint_and_shares_no_later_ones
 
     with scripted_model(_answer) as model:
         agents = template("lead", binding("worker", "worker")), template("worker")
-        commit_agents(tmp_path, model.url, *agents, target="ateapi/v1", variant=variant)
+        commit_agents(
+            tmp_path,
+            model.url.replace("127.0.0.1", "localhost"),
+            *agents,
+            target="ateapi/v1",
+            variant=variant,
+        )
         settings = Settings(
             repo=str(tmp_path / "repo"),
             ref="main",
