@@ -14,6 +14,9 @@ Schema = dict[str, Any]
 ALTERNATIVES: Final = (
     ("oci", "git", "bucket"),
     ("mcp", "agent"),
+    ("mcp", "subAgent"),
+    ("ref", "inline"),
+    ("secretKeyRef", "actorJwt"),
     ("value", "credentialRef"),
     ("value", "valueFrom"),
     ("configMapKeyRef", "fieldRef", "fileKeyRef", "resourceFieldRef", "secretKeyRef"),
@@ -39,6 +42,7 @@ PROVIDERS: Final = {
 }
 
 _MATCHING: Final = {
+    r"^https?://(\*": ["https://example.com", "http://a.example.com:81", "https://*.example.com"],
     "^[^[:space:]@]+@sha256:": ["ghcr.io/acme/x@sha256:" + "1" * 64, "x:1@sha256:" + "f" * 64],
     "^https?://": ["https://example.com/x", "http://localhost:9000", "https://example.com/@scope/x"],
     "^([0-9a-fA-F]{40}": ["a" * 40, "A" * 40, "0" * 64],

@@ -5,7 +5,7 @@ from __future__ import annotations
 import textwrap
 from typing import TYPE_CHECKING, Any
 
-from kagent_render.api.decoding import decode_documents
+from kagent_render.api.decoding import decode_document, decode_documents
 from kagent_render.formats.document import Document
 from kagent_render.formats.yaml_reader import read_yaml
 
@@ -39,7 +39,9 @@ def decode_text(text: str) -> tuple[Inventory, list[Diagnostic]]:
 
 
 def decode_value(value: dict[str, Any]) -> tuple[Inventory, list[Diagnostic]]:
-    return decode_documents([Document("value.yaml", value, NullLocator())])
+    """Decode one manifest. Its errors stay errors although no agent uses it."""
+    decoded = decode_document(Document("value.yaml", value, NullLocator()))
+    return decode_documents([decoded.document], lambda _: decoded)[0], decoded.diagnostics
 
 
 def manifest(version: str, kind: str, spec: Any) -> dict[str, Any]:

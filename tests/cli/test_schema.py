@@ -48,6 +48,7 @@ def test_every_listed_file_is_written(written: Path) -> None:
 def test_a_kind_is_printed_with_all_its_versions(tmp_path: Path) -> None:
     schema = run("schema", "agenttemplate", cwd=tmp_path).json
     assert set(schema["definitions"]) == {
+        "AgentTemplate.api.kagent.dev.v1alpha3",
         "AgentTemplate.kagent.dev.v1alpha2",
         "AgentTemplate.kagent.dev.v1alpha3",
     }

@@ -34,7 +34,7 @@ def test_every_adapter_has_one_default() -> None:
 
 
 def test_every_pinned_runtime_has_a_record() -> None:
-    assert {record.runtime for record in RECORDS} == {
+    assert {record.runtime for record in RECORDS if record.adapter != "byo"} == {
         "kagent-runtime 0.1.0",
         "kagent-adk 0.10.4",
         "kagent-runtime 0.1.0+claude-code.2.1.358",
@@ -44,7 +44,9 @@ def test_every_pinned_runtime_has_a_record() -> None:
 
 @each_record
 def test_record_lists_every_capability(record: CapabilityRecord) -> None:
-    assert list(record.capabilities) == list(CAPABILITY_TYPES)
+    """A record may omit only the features that kagent 1.0 added, which then count as unsupported."""
+    optional = {"outputSchema", "memory", "compaction", "tokenPassthrough", "actorJwt"}
+    assert CAPABILITY_TYPES.keys() - record.capabilities.keys() <= optional
 
 
 @each_record
@@ -52,6 +54,10 @@ def test_evidence_cites_existing_tests(record: CapabilityRecord) -> None:
     for name, capability in record.capabilities.items():
         if capability.value in (False, UNPROVEN, ()):
             continue
+        if capability.evidence == "kagent-apply conformance":
+            continue  # the conformance tests compare these entries with the real engines
+        if record.adapter == "byo" and capability.value == ("text",):
+            continue  # assumed of the user's own image
         found = _TEST.findall(capability.evidence)
         assert found, f"{name}: {capability.evidence}"
         for path, test in found:
