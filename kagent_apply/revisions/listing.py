@@ -28,7 +28,7 @@ from kagent_render.fs import CONFIG_FILE
 from kagent_render.git.errors import ObjectError
 from kagent_render.git.objects import Commit, Repository, TreeEntry, read_tree
 from kagent_render.net import sanitize_text
-from kagent_render.source.config import CONTROLLER_TARGET
+from kagent_render.target import kagent_v1
 
 Key = TypeVar("Key")
 Value = TypeVar("Value")
@@ -259,7 +259,7 @@ class PairLister:
         output, locks_only = self._outputs.get(blob, lambda: _parse_config(location, self._trees.blob(blob)))
         if locks_only:
             listing.skipped.append(
-                f"`{location}` has the target `{CONTROLLER_TARGET}`, whose agents only kagent's controller"
+                f"`{location}` has the target `{kagent_v1.TARGET}`, whose agents only kagent's controller"
                 " can serve; try them with `kagent-apply run`, or render for `ateapi/v1`"
             )
         return output
@@ -355,7 +355,7 @@ def _parse_config(path: str, data: bytes) -> tuple[str, bool]:
         raise ValueError(f"`{path}` is not a `{CONFIG_API_VERSION}` `{CONFIG_KIND}`")
     spec = value.get("spec")
     output = spec.get("output") if isinstance(spec, dict) else None
-    locks_only = isinstance(spec, dict) and spec.get("target") == CONTROLLER_TARGET
+    locks_only = isinstance(spec, dict) and spec.get("target") == kagent_v1.TARGET
     if output is None:
         return _DEFAULT_OUTPUT, locks_only
     if not isinstance(output, str) or not is_valid_output(output):

@@ -11,7 +11,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-import ruamel.yaml
+import ruamel.yaml.error
 import yaml
 
 from kagent_render.diagnostics.model import FieldPath
@@ -59,7 +59,7 @@ class Workspace:
         edited = self._after.get(path)
         try:
             self.write(path, rewrite_documents(edited.decode() if edited else self.original(path), convert))
-        except (yaml.YAMLError, ruamel.yaml.YAMLError):
+        except (yaml.YAMLError, ruamel.yaml.error.YAMLError):
             raise RenderError(
                 f"cannot edit `{os.path.relpath(path)}` or a patch that it lists",
                 "nothing was written; remove duplicate keys and tabs, and put each `---` on its own line",

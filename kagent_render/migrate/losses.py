@@ -92,7 +92,7 @@ def check_agent(agent: Document) -> list[Diagnostic]:
 
 
 def _check_fields(agent: Document, field: FieldPath, value: Any, shape: Any) -> Iterator[Diagnostic]:
-    expected = shape if isinstance(shape, type) else type(shape)
+    expected: Any = shape if isinstance(shape, type) else type(shape)
     if not isinstance(value, expected):
         yield blocked(agent, field, f"`{_describe(field)}` must be {_TYPE_NAMES[expected]}", _FIX)
     elif isinstance(shape, list):

@@ -326,3 +326,14 @@ def test_warns_about_short_service_names(tmp_path: Path, address: str, suggestio
     done = run("render", "--offline", cwd=root)
     assert done.status == 0
     assert suggestion in done.err if suggestion else "EgressUnsupported" not in done.err
+
+
+def test_in_cluster_server_gets_its_full_name(tmp_path: Path) -> None:
+    server = "apiVersion: kagent.dev/v1alpha1\nkind: MCPServer\n"
+    server += "metadata: {namespace: team, name: files}\nspec: {deployment: {port: 3000}}\n"
+    root = write_root(tmp_path / "root", server=server)
+    tool = "  - mcp: {server: {kind: MCPServer, name: files}, tools: [read]}\n"
+    edit(root / "lead.yaml", "  harnesses:", f"{tool}  harnesses:")
+    assert run("render", "--offline", cwd=root).status == 0
+    assert "http://files.team.svc.cluster.local:3000" in lock_spec(root)["egress"][0]["origins"]
+    assert "http://files.team.svc.cluster.local:3000/mcp" in str(manifests(root))

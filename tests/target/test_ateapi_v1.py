@@ -13,7 +13,7 @@ from kagent_render.formats.yaml_reader import read_yaml
 from kagent_render.output.layout import FileRole, classify_path
 from kagent_render.target import ate_v1alpha1, ateapi_v1
 from kagent_render.target.base import ActorTemplate, Setting
-from kagent_render.target.registry import get_target, target_for_manifest
+from kagent_render.target.registry import get_substrate_target, target_for_manifest
 from tests.manifests import HARNESS, documents
 
 ZEROS = "0" * 64
@@ -143,14 +143,14 @@ def test_name_depends_on_identity_and_spec(change: dict[str, Any]) -> None:
 def test_ignores_pause_image_and_protection() -> None:
     protected, unprotected = (ateapi_v1.build_manifest(ACTOR, protect=protect) for protect in (True, False))
     assert protected.content == unprotected.content == build(pause_image="other")[1]
-    assert get_target("ateapi/v1").toggle_protection(protected.value) is None
+    assert get_substrate_target("ateapi/v1").toggle_protection(protected.value) is None
 
 
 @pytest.mark.parametrize("path", ["", "critic", "planner/critic-of_all"])
 def test_unmodified_manifest_is_intact(path: str) -> None:
     name, content, value = build(path=path)
     assert is_intact(name, content)
-    assert target_for_manifest(value) is get_target("ateapi/v1")
+    assert target_for_manifest(value) is get_substrate_target("ateapi/v1")
 
 
 @pytest.mark.parametrize(
