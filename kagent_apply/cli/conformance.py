@@ -7,7 +7,6 @@ import os
 import re
 import shlex
 from collections.abc import Sequence
-from dataclasses import asdict
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -133,7 +132,11 @@ def command(
             lambda check: status.update(f"Checking {check.capability}"),
         )
     comparisons = records.compare(declared, results)
-    _print(declared.name, comparisons, output, detect_screen(color))
+    if output == "table":
+        _print_table(comparisons, detect_screen(color))
+    else:
+        report = records.format_report(comparisons)
+        click.echo(report if output == "json" else yaml.safe_dump(json.loads(report)), nl=False)
     if write:
         base = records.custom_record(adapter, results) if runtime and not record else declared
         _write(write, records.format_record(base, comparisons, images))
@@ -148,11 +151,7 @@ def command(
     click.echo(f"✓ the results match the record `{declared.name}`", err=True)
 
 
-def _print(record: str, comparisons: Sequence[Comparison], output: str, screen: Screen) -> None:
-    if output != "table":
-        text = json.dumps({"record": record, "capabilities": list(map(asdict, comparisons))}, indent=2)
-        click.echo(text if output == "json" else yaml.safe_dump(json.loads(text), sort_keys=False).rstrip())
-        return
+def _print_table(comparisons: Sequence[Comparison], screen: Screen) -> None:
     rows = [
         [
             Cell(each.capability),

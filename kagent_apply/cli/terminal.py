@@ -125,6 +125,7 @@ class Terminal:
     ) -> a2a_pb2.Task:
         """Send a message, print the reply and update `task`, which is empty unless the message answers it."""
         message_id, shown = message_id or str(uuid.uuid4()), reply_text(task)
+        earlier = shown
         events = self.client.stream(
             self.namespace, self.instance_id, content, message_id=message_id, task_id=task.id
         )
@@ -134,6 +135,8 @@ class Terminal:
                     apply_event(task, event)
                     if activity := read_activity(event.status_update.status):
                         _show_activity(view, activity)
+                    if earlier and shown == earlier and reply_text(task).startswith(f"{earlier}\n\n"):
+                        shown += "\n\n"  # Skip the blank line between the parts before and after a pause.
                     shown = self._show_reply(view, task, shown)
         except RequestError as error:
             if error.reason == "TASK_IN_PROGRESS":
@@ -233,7 +236,7 @@ class Terminal:
             click.echo(f"\n> {_sanitize(text)}", err=True)
             with closing(self._open_view()) as view:
                 self._show_reply(view, task, "")
-                if task.status.state != a2a_pb2.TASK_STATE_COMPLETED:
+                if task.status.state not in {a2a_pb2.TASK_STATE_COMPLETED, *WAITING_STATES}:
                     view.note(f"task {format_task_state(task).lower()}", "dim")
         if tasks and tasks[0].status.state in WAITING_STATES:
             task = self._ask_user(tasks[0])

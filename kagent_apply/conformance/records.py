@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import hashlib
+import json
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Any, Final
 
@@ -28,7 +30,6 @@ from kagent_render.compile.capabilities.loader import (
     read_custom_record,
     read_record,
 )
-from kagent_render.formats.json import json_digest
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
 
 _EVIDENCE: Final = "kagent-apply conformance"
@@ -121,6 +122,11 @@ def custom_record(adapter: str, results: Sequence[Result]) -> CapabilityRecord:
     )
 
 
+def format_report(comparisons: Sequence[Comparison]) -> str:
+    """Return the results as JSON. A custom record cites the digest of this text in `spec.transcript`."""
+    return json.dumps({"capabilities": list(map(asdict, comparisons))}, indent=2) + "\n"
+
+
 def format_record(base: CapabilityRecord, comparisons: Sequence[Comparison], images: Sequence[str]) -> str:
     """Return `base` as YAML, with the observed values in place of the declared ones.
 
@@ -131,7 +137,7 @@ def format_record(base: CapabilityRecord, comparisons: Sequence[Comparison], ima
         base = replace(base, name=name, default=False, images=frozenset(images))
     observed = {each.capability: Capability(each.observed, _EVIDENCE) for each in comparisons}
     capabilities = {**base.capabilities, **observed}
-    transcript = json_digest({each.capability: list(each.problems) for each in comparisons})
+    transcript = f"sha256:{hashlib.sha256(format_report(comparisons).encode()).hexdigest()}"
     spec = {
         "version": base.version,
         "adapter": base.adapter,

@@ -33,7 +33,8 @@ def test_planted_fault_fails_its_capability(
     engine: str, fault: str, capability: str, snapshot: SnapshotAssertion
 ) -> None:
     runtime = shlex.join([sys.executable, str(Path(__file__).with_name("faulty_runtime.py")), fault])
-    done = call("conformance", "--adapter", engine, "--runtime", runtime, "--only", capability, "-o", "json")
+    options = ("--runtime", runtime, "--only", capability, "--timeout", "300", "-o", "json")
+    done = call("conformance", "--adapter", engine, *options)
     [result] = json.loads(done.out)["capabilities"]
     assert (done.status, result["capability"], result["observed"]) == (1, capability, False)
     assert result["problems"] == snapshot
