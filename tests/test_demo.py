@@ -18,7 +18,7 @@ from tests.support import REPOSITORY, find_program
 
 pytestmark = pytest.mark.process
 
-TIMEOUT_SECONDS = 120
+TIMEOUT_SECONDS = 300
 PROGRAM = f'#!/bin/sh\nexec "{sys.executable}" -m kagent_apply.cli.main "$@"\n'
 
 

@@ -24,10 +24,10 @@ from sqlalchemy import text
 from kagent_apply import Client, Settings
 from kagent_apply.api.v1alpha1 import agent_instances_pb2 as api
 from kagent_apply.errors import RequestError
-from kagent_apply.local.echo import EchoEngine
 from kagent_apply.loop import run_on_loop
 from kagent_apply.model.instance import InstanceName
 from kagent_apply.operations.lease import OperationLimits
+from kagent_apply.runtime.engine import EchoEngine
 from kagent_apply.runtime.protocol import reply_text
 from kagent_apply.substrate.transport import StatusError, Transport
 from tests.apply.checkpoints.harness import (

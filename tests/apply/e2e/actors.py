@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import closing
+from contextlib import closing, nullcontext
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -36,7 +36,7 @@ def from_database(directory: Path) -> Page:
 
     def page(request: ateapi_v1_pb2.ListActorsRequest) -> ateapi_v1_pb2.ListActorsResponse:
         with closing(ResourceDatabase(directory / "control.sqlite")) as records:
-            return Actors(records).list(request)
+            return Actors(records, seed=lambda _: nullcontext()).list(request)
 
     return page
 

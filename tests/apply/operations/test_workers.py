@@ -97,13 +97,13 @@ def test_long_call_renews_its_lease_until_it_is_canceled(cause: str) -> None:
 
         control.restore_seconds = 0
         if cause == "takeover":
-            scenario.store.release(operations._executor.holder)
+            scenario.store.release(operations.executor.holder)
             assert scenario.process().recover() == 1
             scenario.seconds.now += 20
         elif cause == "shutdown":
             operations.drain(0)
         else:
-            operations._executor.request_preemption(scenario.instance())
+            operations.executor.request_preemption(scenario.instance())
         wait_for(lambda: control.canceled_restores == 1)
 
 
