@@ -37,7 +37,7 @@ def main(directory: Path, seed: int, behaviour: str = "serve") -> None:
     print("open", flush=True)
     while True:
         name = dice.choice(NAMES)
-        chosen = dice.choices(("create", "resume", "suspend", "delete"), (4, 6, 3, 1, 1))[0]
+        chosen = dice.choices(("create", "resume", "suspend", "delete"), (4, 6, 4, 1))[0]
         try:
             move(client, directory, name, chosen)
         except ControlError as error:

@@ -89,7 +89,7 @@ def test_long_call_renews_its_lease_until_it_is_canceled(cause: str) -> None:
     with ThreadPoolExecutor(1) as thread, _over_grpc(control) as scenario:
         operations = scenario.process()
         thread.submit(_create, operations)
-        wait_for(control.busy_workers)
+        wait_for(lambda: control.busy_workers() == 1)
         for _ in range(2):
             scenario.seconds.now += 20
             wait_for(lambda: not scenario.store.list_orphaned(1))
