@@ -70,6 +70,11 @@ def report_missing(
         get = shlex.join(["kubectl", "get", resource, name, "-n", namespace, "-o", "yaml"])
         file = shlex.quote(f"{EXTERNAL_DIRECTORY}/{namespace}.{name}.yaml")
         hint = f"to record it, run in the project directory: mkdir -p {EXTERNAL_DIRECTORY} && {get} > {file}"
+    elif referrer.entrypoint and not similar:
+        hint = (
+            f"add it to `{referrer.entrypoint}` or record it in `{EXTERNAL_DIRECTORY}/`;"
+            " kustomize does not update this reference if it adds a prefix, suffix or hash to the name"
+        )
     elif similar:
         hint = f"did you mean `{similar}`?"
     else:

@@ -116,6 +116,8 @@ def _environment(directory: Path) -> dict[str, str]:
         **dict.fromkeys(("HELM_CACHE_HOME", "HELM_CONFIG_HOME", "HELM_DATA_HOME"), str(directory / "helm")),
         "KUBECONFIG": str(directory / "no-cluster"),
         "KUBERC": "off",
+        # With Go's defaults, kustomize spends much of its time collecting garbage.
+        "GOGC": "300",
         # Callers reject remote references. These settings stop any that a future release may add.
         **dict.fromkeys(("HTTP_PROXY", "HTTPS_PROXY"), "http://127.0.0.1:0"),
         "GIT_ALLOW_PROTOCOL": "none",
