@@ -18,6 +18,7 @@ IN_USE_DIRECTORY: Final = ".kagent/in-use"
 
 _PRIMARY_GROUPS: Final = (b"kagent.dev", b"kubeagents.x-k8s.io")  # also matches `render.kagent.dev`
 _SUPPORTING_WORDS: Final = (b"ConfigMap", b"Secret", b"List")
+_ESCAPE: Final = re.compile(rb"\\(?:(?:x|u00|U000000)([0-9a-fA-F]{2})|[\r\n]\s*|(?=/))")
 _ENCRYPTED_KIND: Final = re.compile(rb"""^\s{0,4}["']?(?:kind|apiVersion)["']?: ["']?ENC\[""", re.MULTILINE)
 
 
@@ -35,11 +36,8 @@ def parse_file(path: str, data: bytes, cached: Sequence[Document] | None = None)
     if problem := _find_opaque_content(data):
         return ParsedFile((), [describe_unreadable(path, problem, "store it as plain text")])
     try:
-        must_parse = cached is None and (may_contain_input(data) or _may_hide_words(data))
-        documents = read_objects(path, data) if must_parse else cached
+        documents = read_objects(path, data) if cached is None and may_contain_input(data) else cached
     except YAMLInvalidError as error:
-        if not may_contain_input(data):
-            return ParsedFile()
         primary = mentions_primary_group(data)
         return ParsedFile(
             (), [_describe_invalid_yaml(path, error, primary=primary, data=_visible_text(data))]
@@ -47,29 +45,30 @@ def parse_file(path: str, data: bytes, cached: Sequence[Document] | None = None)
     return ParsedFile(documents or (), (), mentions_deployer(data))
 
 
-def _may_hide_words(data: bytes) -> bool:
-    """Return whether a file has YAML escapes, which could hide an API group from a search."""
-    return b"!!binary" in data or re.search(rb"\\[xuU\r\n]", data) is not None
-
-
 def _visible_text(data: bytes) -> bytes:
-    """Remove NUL bytes from a file, so that a search for ASCII text also works if it is UTF-16 or UTF-32."""
-    return data.replace(b"\0", b"")
+    """Undo UTF-16, UTF-32 and YAML escapes well enough that they cannot hide a word from a search."""
+    data = data.replace(b"\0", b"")
+    return _ESCAPE.sub(lambda it: bytes.fromhex((it[1] or b"").decode()), data) if b"\\" in data else data
+
+
+def _mentions(data: bytes, words: Sequence[bytes]) -> bool:
+    text = _visible_text(data)
+    return any(word in text for word in words)
 
 
 def mentions_primary_group(data: bytes) -> bool:
     """Return whether a file contains the name of a kagent or kube-agents API group."""
-    return any(group in _visible_text(data) for group in _PRIMARY_GROUPS)
+    return _mentions(data, _PRIMARY_GROUPS)
 
 
 def mentions_deployer(data: bytes) -> bool:
-    """Return whether a file may contain the API group of Flux Kustomizations or Argo CD Applications."""
-    return b"kustomize.toolkit.fluxcd.io/v" in data or b"argoproj.io/v" in data or _may_hide_words(data)
+    """Return whether a file may contain a Flux Kustomization or an Argo CD Application."""
+    return _mentions(data, (b"kustomize.toolkit.fluxcd.io/v", b"argoproj.io/v", b"!!binary"))
 
 
 def may_contain_input(data: bytes) -> bool:
     """Return False if a quick search shows that a file has no object that the renderer uses."""
-    return mentions_primary_group(data) or any(word in _visible_text(data) for word in _SUPPORTING_WORDS)
+    return _mentions(data, (*_PRIMARY_GROUPS, *_SUPPORTING_WORDS, b"!!binary"))
 
 
 def holds_in_use(path: str) -> bool:

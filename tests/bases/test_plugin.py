@@ -102,7 +102,7 @@ def test_both_stages_use_the_configurable_base_image(steps: list[str]) -> None:
 
 
 def test_image_runs_the_program_as_the_argo_cd_user(steps: list[str]) -> None:
-    last = steps[[line.startswith("FROM") for line in steps].index(True, 2) :]
+    last = steps[steps.index("FROM ${PYTHON_IMAGE}") :]
     assert "USER 999:999" in last
     assert 'ENTRYPOINT ["kagent-render"]' in last
     assert not [line for line in last if line.startswith(("RUN", "ADD"))]
