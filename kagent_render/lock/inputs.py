@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import dataclasses
 import hashlib
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
+from functools import cached_property
 from typing import Any, Final
 
 from kagent_render.api.hub import Harness, Inventory, ManifestObject
@@ -18,14 +19,17 @@ from kagent_render.graph.tree import AgentNode
 from kagent_render.target.base import Manifest
 from kagent_render.target.boundary import CompiledBoundary
 
+Boundaries = tuple[tuple[CompiledBoundary, Manifest | None], ...]
+
 _FIELD_DIGEST_LENGTH: Final = 12
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class CompiledPair:
     """A compiled pair, with one ActorTemplate per boundary unless the target is `kagent/v1`.
 
     `resolved` maps each template's `key` to its resolved model, prompt, tools and skills.
+    `compile` runs the adapters. It is called on first use, which the render cache often avoids.
     """
 
     pair: PairRef
@@ -33,8 +37,22 @@ class CompiledPair:
     harness: Harness
     nodes: tuple[AgentNode, ...]
     resolved: Mapping[str, ResolvedTemplate]
-    boundaries: tuple[tuple[CompiledBoundary, Manifest | None], ...]
     record: CapabilityRecord
+    compile: Callable[[], tuple[Boundaries, list[Diagnostic]]]
+
+    @cached_property
+    def _result(self) -> tuple[Boundaries, list[Diagnostic]]:
+        return self.compile()
+
+    @property
+    def boundaries(self) -> Boundaries:
+        """Each boundary's configuration and ActorTemplate, starting with the root's."""
+        return self._result[0]
+
+    @property
+    def diagnostics(self) -> list[Diagnostic]:
+        """The problems that compiling the boundaries found."""
+        return self._result[1]
 
     @property
     def manifests(self) -> list[Manifest]:

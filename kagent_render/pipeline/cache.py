@@ -29,11 +29,11 @@ from kagent_render import __version__
 from kagent_render.api.decoding import DecodedDocument, decode_document, restore_decoded
 from kagent_render.api.serialization import deserialize_resource, serialize_resource
 from kagent_render.compile.policy import Policy
-from kagent_render.diagnostics.model import ObjectRef
+from kagent_render.diagnostics.model import Diagnostic, ObjectRef
 from kagent_render.formats.document import Document
 from kagent_render.fs import Reader
 from kagent_render.graph.tree import AgentNode
-from kagent_render.lock.inputs import CompiledPair
+from kagent_render.lock.inputs import CompiledPair, DigestedInventory
 from kagent_render.lock.retention import LockHistory
 from kagent_render.pipeline.roots import Root
 from kagent_render.source.config import RenderConfig
@@ -270,7 +270,13 @@ def root_cache_key(policy: Policy, config: RenderConfig) -> str:
     """Return the part of the cache key that all pairs share: the installed code and the RenderConfig."""
     retention = config.retention
     return cache_key(
-        [program_fingerprint(), dataclasses.asdict(policy), retention.revisions, retention.protect]
+        [
+            program_fingerprint(),
+            dataclasses.asdict(policy),
+            retention.revisions,
+            retention.protect,
+            config.preview,
+        ]
     )
 
 
@@ -289,7 +295,6 @@ def pair_cache_key(
             str(compiled.pair),
             [harness.ref.api_version, digests[harness.ref], is_external(harness.document)],
             [record.name, record.version, record.digest],
-            [[boundary.adapter.name, boundary.adapter.format] for boundary, _ in compiled.boundaries],
             [_node_key(node, compiled, digests) for node in compiled.nodes],
             _history_key(history) if history is not None else None,
             sorted(in_use),
@@ -320,6 +325,32 @@ def _node_key(node: AgentNode, compiled: CompiledPair, digests: Mapping[ObjectRe
 
 def _history_key(history: LockHistory) -> list[object]:
     return [[entry.revision, *entry.actor_templates] for entry in (history.current, *history.retained)]
+
+
+class CompileCache:
+    """Skips compiling the pairs that had no diagnostics when they were last compiled from the same inputs.
+
+    Use one instance for one run over one root.
+    """
+
+    def __init__(self, cache: RenderCache, root_key: str) -> None:
+        self._cache = cache
+        self._root_key = root_key
+        self._prefix = ""
+
+    def diagnose(self, compiled: CompiledPair, digested: DigestedInventory) -> list[Diagnostic]:
+        """Return the diagnostics of a pair's boundaries, compiling them only on a cache miss."""
+        if not self._prefix:
+            # Secret manifests can cause diagnostics without affecting the rendered files.
+            inventory = digested.inventory
+            secrets = sorted((name, sorted(secret.keys)) for name, secret in inventory.secrets.items())
+            self._prefix = cache_key(["compiled", self._root_key, secrets, sorted(inventory.deferred_errors)])
+        key = pair_cache_key(self._prefix, compiled, digested.digests.by_ref, None, ())
+        if self._cache.get_many([key]):
+            return []
+        if not compiled.diagnostics:
+            self._cache.put(key, b"")
+        return compiled.diagnostics
 
 
 @contextmanager

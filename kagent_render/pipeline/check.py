@@ -22,7 +22,7 @@ from kagent_render.diagnostics.reasons import Reason
 from kagent_render.fs import OutputReader
 from kagent_render.output.layout import Owner, classify_path
 from kagent_render.output.sync import keep_kustomization, report_unmanaged
-from kagent_render.pipeline.cache import open_render_cache, read_sources
+from kagent_render.pipeline.cache import CompileCache, open_render_cache, read_sources, root_cache_key
 from kagent_render.pipeline.drift import AgentDriftReport, DriftReport, OutputDiff, changed_paths
 from kagent_render.pipeline.guards import (
     check_overlays,
@@ -39,6 +39,7 @@ from kagent_render.pipeline.plan import (
     find_rendered_owners,
     plan_pairs,
 )
+from kagent_render.pipeline.policy import build_policy
 from kagent_render.pipeline.prepare import Preparation, prepare
 from kagent_render.pipeline.records import read_records
 from kagent_render.pipeline.results import AgentReport, PairReport, RootReport, derive_conditions
@@ -219,7 +220,10 @@ def prepare_root(root: Root, config: RenderConfig, options: RunOptions, progress
 
         return resolve_plugin_images(root, config, options, references, progress)
 
-    with read_sources(root, config, use_cache=options.uses_render_cache) as (sources, decode):
+    with (
+        read_sources(root, config, use_cache=options.uses_render_cache) as (sources, decode),
+        open_render_cache(enabled=options.uses_render_cache) as cache,
+    ):
         unread = escalate_for_missing_plugins(root, config, sources)
         preparation = prepare(
             sources.documents,
@@ -230,6 +234,7 @@ def prepare_root(root: Root, config: RenderConfig, options: RunOptions, progress
             strict=options.strict,
             incomplete=any(diagnostic.is_error for diagnostic in unread),
             decode_one=decode,
+            diagnose=CompileCache(cache, root_cache_key(build_policy(config), config)).diagnose,
         )
     declared: list[Owner] = [
         *(it.pair for it in preparation.pairs),

@@ -39,7 +39,7 @@ from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.document import Document
 from kagent_render.graph.attachment import PairGraph, resolve_pairs
 from kagent_render.graph.tree import AgentNode, AgentTree
-from kagent_render.lock.inputs import CompiledPair, DigestedInventory, digest_specs
+from kagent_render.lock.inputs import Boundaries, CompiledPair, DigestedInventory, digest_specs
 from kagent_render.pipeline.policy import (
     build_policy,
     check_config,
@@ -73,6 +73,7 @@ _DEDICATED_ADVICE = re.compile(
 
 Fetch = Callable[[Sequence[ArtifactSource]], "Packages"]
 Resolve = Callable[[Sequence[str]], ResolvedImages]
+Diagnose = Callable[[CompiledPair, DigestedInventory], list[Diagnostic]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -140,6 +141,7 @@ def prepare(
     strict: bool = False,
     incomplete: bool = False,
     decode_one: Callable[[Document], DecodedDocument] = decode_document,
+    diagnose: Diagnose = lambda compiled, _: compiled.diagnostics,
 ) -> Preparation:
     """Compile every pair and PlatformAgent that the documents define.
 
@@ -152,6 +154,7 @@ def prepare(
         strict: Treat warnings as errors.
         incomplete: True if some source files were unreadable, so that plugins may be missing.
         decode_one: Validates one document. Callers can pass a caching version.
+        diagnose: Returns the diagnostics of a pair's boundaries. Callers can pass a caching version.
     """
     decoded, diagnostics = decode_documents(documents, decode_one)
     if config.preview:
@@ -173,9 +176,7 @@ def prepare(
     templates = collect_templates(graphs)
     packages = fetch(list(dict.fromkeys(_artifact_sources(templates.values()))))
     resolutions = _resolve_templates(templates, digested, packages)
-    context = CompileContext(
-        inventory, digested.digests.by_ref, policy, records.known, config.retention.protect, strict
-    )
+    context = CompileContext(digested, policy, records.known, config.retention.protect, strict, diagnose)
     pairs = tuple(
         compile_pair(graph, resolutions[graph.candidate.pair.namespace], context)
         for graph in _mark_blocked(graphs, resolutions, config, diagnostics, block_all=bool(records.errors))
@@ -292,12 +293,12 @@ def _dependencies(
 class CompileContext:
     """The inputs that all pairs of a root share."""
 
-    inventory: Inventory
-    digests: Mapping[ObjectRef, str]
+    digested: DigestedInventory
     policy: Policy
     records: Sequence[CapabilityRecord]
     protect: bool
     strict: bool
+    diagnose: Diagnose
 
 
 def compile_pair(
@@ -311,7 +312,9 @@ def compile_pair(
     names = {node.template.key for node in graph.tree.nodes} if graph.tree else set()
     used = {name: resolutions[name] for name in sorted(names)}
     if (agent := graph.candidate.agent) and (root := graph.candidate.template):
-        used[root.key] = resolve_root(used[root.key], root, agent, context.inventory, context.digests)
+        used[root.key] = resolve_root(
+            used[root.key], root, agent, context.digested.inventory, context.digested.digests.by_ref
+        )
     diagnostics = [
         *graph.diagnostics,
         *(diagnostic for resolution in used.values() for diagnostic in resolution.diagnostics),
@@ -325,7 +328,8 @@ def compile_pair(
     if harness is not None and graph.is_valid and not blocked and not missing_models:
         resolved = {name: r for name in names if (r := used[name].resolved) is not None}
         if len(resolved) == len(names):
-            compiled, compile_diagnostics = _compile_boundaries(graph, harness, resolved, context)
+            compiled = _build_pair(graph, harness, resolved, context)
+            compile_diagnostics = context.diagnose(compiled, context.digested)
             only_v1 = all(node.template.is_v1 for node in compiled.nodes)
             diagnostics += (
                 map(_without_dedicated_advice, compile_diagnostics) if only_v1 else compile_diagnostics
@@ -368,17 +372,30 @@ def _check_directory_name(pair: PairRef, harness: Harness) -> Iterator[Diagnosti
         )
 
 
+def _build_pair(
+    graph: PairGraph, harness: Harness, resolved: Mapping[str, ResolvedTemplate], context: CompileContext
+) -> CompiledPair:
+    assert graph.tree is not None
+    pair, policy = graph.candidate.pair, context.policy
+    record = choose_record(
+        context.records, get_adapter(harness.variant).NAME, effective_image(harness, policy)
+    )
+    assert record is not None, "every adapter must have a default capability record"
+    run = partial(_compile_boundaries, graph, harness, resolved, record, context)
+    return CompiledPair(pair, policy.target, harness, graph.tree.nodes, resolved, record, run)
+
+
 def _compile_boundaries(
     graph: PairGraph,
     harness: Harness,
     resolved: Mapping[str, ResolvedTemplate],
+    record: CapabilityRecord,
     context: CompileContext,
-) -> tuple[CompiledPair, list[Diagnostic]]:
+) -> tuple[Boundaries, list[Diagnostic]]:
+    """Run the adapter for each boundary. The key of `CompileCache` must cover everything that this reads."""
     assert graph.tree is not None
     pair, policy = graph.candidate.pair, context.policy
     image = effective_image(harness, policy)
-    record = choose_record(context.records, get_adapter(harness.variant).NAME, image)
-    assert record is not None, "every adapter must have a default capability record"
     target = get_target(policy.target)
     substrate = None if policy.stock_runtimes else get_substrate_target(policy.target)
     diagnostics = list(substrate.check_names(graph.tree.root.owner, harness)) if substrate else []
@@ -391,14 +408,13 @@ def _compile_boundaries(
         compiled, boundary_diagnostics = compile_boundary(bundle, record, policy)
         diagnostics += boundary_diagnostics
         diagnostics += target.check_environment(compiled.env, compiled.adapter.documents)
-        diagnostics += _check_secrets(compiled, context.inventory)
+        diagnostics += _check_secrets(compiled, context.digested.inventory)
         manifest = None
         if substrate is not None:
             actor = _build_actor_template(compiled, policy)
             manifest = Manifest(partial(substrate.build_manifest, actor, protect=context.protect))
         boundaries.append((compiled, manifest))
-    nodes = graph.tree.nodes
-    return CompiledPair(pair, policy.target, harness, nodes, resolved, tuple(boundaries), record), diagnostics
+    return tuple(boundaries), diagnostics
 
 
 def _find_binding(head: AgentNode, tree: AgentTree) -> Provenance | None:

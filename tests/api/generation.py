@@ -149,7 +149,8 @@ def _choose_provider(created: dict[str, Any], properties: Schema, random: Random
     for other in PROVIDERS:
         created.pop(other, None)
     created["provider"], created[block] = PROVIDERS[block], valid_value(properties[block], random)
-    created.pop("apiKeyPassthrough", None)
+    for conflicting in ("apiKeyPassthrough", "tokenPassthrough", "actorJwt", "mistral"):
+        created.pop(conflicting, None)
     created["apiKeySecret"], created["apiKeySecretKey"] = "llm", "token"
 
 
