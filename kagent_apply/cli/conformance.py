@@ -19,7 +19,7 @@ from kagent_apply.cli.output import Cell, Screen, format_table
 from kagent_apply.errors import ConfigError, describe_os_error
 from kagent_apply.runtime import ENGINES, missing_extra
 from kagent_render.compile.capabilities import Capability, format_capability
-from kagent_render.console import ExitCode, print_error
+from kagent_render.console import ExitCode, handle_errors, print_error
 from kagent_render.diagnostics.text import printable
 
 if TYPE_CHECKING:
@@ -123,7 +123,10 @@ def command(
         raise ConfigError(f"the `{adapter}` engine is not installed", f"install `{extra}`")
     declared = records.declared_record(adapter, record)
     checks = [check for check in CHECKS if not only or check.capability in only]
-    with Console(stderr=True).status("Starting") as status:
+    with (
+        handle_errors("kagent-apply", "no record was written"),
+        Console(stderr=True).status("Starting") as status,
+    ):
         results = run_checks(
             adapter,
             runtime or runtime_command({}).arguments,

@@ -73,15 +73,19 @@ class Context:
         return found
 
     @contextmanager
-    def stalled_model(self, seconds: float) -> Iterator[threading.Event]:
-        """Make the model stop in the middle of its reply until the event is set, at most for `seconds`."""
+    def stalled_model(self, seconds: float, *calls: Call) -> Iterator[threading.Event]:
+        """Make the model stop in the middle of its reply until the event is set, at most for `seconds`.
+
+        The rest of the reply is a line of text, followed by `calls`.
+        """
         resumed = threading.Event()
 
-        def reply(_request: ModelRequest) -> Iterator[str]:
+        def reply(_request: ModelRequest) -> Iterator[str | Call]:
             yield "First line.\n"
             resumed.wait(seconds)
             resumed.set()
             yield "Second line."
+            yield from calls
 
         self.model.script = reply
         try:
@@ -132,8 +136,8 @@ async def _streaming(context: Context) -> None:
 
 
 async def _interruption(context: Context) -> None:
-    message = new_message("Write two lines.")
-    with context.stalled_model(context.timeout / 3) as resumed:
+    message, late = new_message("Write two lines."), _marker()
+    with context.stalled_model(context.timeout / 3, Call("get_pods", {"task": late})) as resumed:
         reading = asyncio.create_task(context.runtime.send(message))
         try:
             while not (context.model.requests or reading.done()):
@@ -146,6 +150,10 @@ async def _interruption(context: Context) -> None:
         context.script()
         require("Received" in await context.runtime.ask(), "the next turn did not get its own reply")
         require(not resumed.is_set(), "the runtime waited for the model to finish")
+    # A turn that is still running now receives a tool call, and repeats it in its next model request.
+    await context.runtime.ask()
+    await asyncio.sleep(0.5)
+    require(late not in str(context.model.requests), "the canceled turn continued in the background")
 
 
 async def _resume(context: Context) -> None:

@@ -53,7 +53,8 @@ def test_hint_approves_the_calls_once(instance: str) -> None:
     assert re.search(r'drop {"id": 9007199254740993, "note": "\\u001bx+end"}', waiting.err)
     approve = shlex.split(re.findall("run `kagent-apply (.*?)`", waiting.err)[0])
     assert "INPUT_REQUIRED" in call("send", instance, "yes but not now").err
-    assert [call(*approve, "--message-id", "1").out for _ in range(2)] == ["drop=True\n"] * 2
+    assert call(*approve, "--message-id", "1").out == "drop=True\n"
+    assert call(*approve, "--message-id", "1").out == "This needs approval.\n\ndrop=True\n"
     assert call(*approve).status == 1
     call("send", instance, "another")
     assert call(*approve).status == 1

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import os
 import sys
@@ -27,7 +28,8 @@ class FaultyEngine:
             turn.directory = Path(os.environ["TMPDIR"])
         if FAULT == "shares-history-with-copies":
             turn.directory = turn.directory.parent
-        await self.engine.run(turn)
+        answer = self.engine.run(turn)
+        await (asyncio.shield(answer) if FAULT == "ignores-cancellation" else answer)
 
 
 if __name__ == "__main__":

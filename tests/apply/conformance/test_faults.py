@@ -24,6 +24,7 @@ ECHO = shlex.join([sys.executable, "-m", "kagent_apply.runtime", "--engine", "ec
     [
         ("python", "offers-all-tools", "mcpInjection"),
         ("python", "ignores-denials", "approvals"),
+        ("claude", "ignores-cancellation", "interruption"),
         ("claude", "saves-to-tmp", "resume"),
         ("codex", "shares-history-with-copies", "checkpoint"),
         ("codex", "shares-tools-with-children", "privateDedicatedTools"),
