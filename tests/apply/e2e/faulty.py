@@ -32,6 +32,9 @@ class Fault(StrEnum):
 Plan = Callable[[str, int], Fault | None]
 """Chooses a fault from the method name and the number of earlier calls to it."""
 
+_SERVER_TIMEOUT_SECONDS = 0.6
+"""Like Substrate, the server has its own limit for calls whose client would wait for minutes."""
+
 _TRY_AGAIN: tuple[Any, ...] = (
     "UNAVAILABLE",
     "INTERNAL",
@@ -68,7 +71,9 @@ class FaultyControl:
             reply = self.control.call(method, request, reply_type, timeout)
         finally:
             if fault is Fault.SILENT:
-                time.sleep(timeout)
+                time.sleep(min(timeout, _SERVER_TIMEOUT_SECONDS))
+        if fault is Fault.SILENT:
+            raise ControlError("DEADLINE_EXCEEDED", "injected fault")
         if fault is Fault.LOST:
             raise self._error(method)
         return reply
