@@ -76,7 +76,7 @@ MISSING = [
     pytest.param(
         [template("lead")],
         [("ModelConfigNotFound", "spec.modelConfig.name")],
-        "commit the manifest of ModelConfig `model`",
+        "commit its manifest or, if something else installs it, record it in `.kagent/external/`",
         id="no model",
     ),
     pytest.param(
@@ -172,4 +172,7 @@ def test_invalid_object_blocks_without_not_found_error(broken: list[str]) -> Non
 def test_ignores_other_namespaces() -> None:
     found = resolve(template("lead"), MODEL.replace("namespace: team", "namespace: other"))
     assert reasons_and_fields(list(found.diagnostics)) == [("ModelConfigNotFound", "spec.modelConfig.name")]
-    assert found.diagnostics[0].hint == "commit the manifest of ModelConfig `model`"
+    assert (
+        found.diagnostics[0].hint
+        == "commit its manifest or, if something else installs it, record it in `.kagent/external/`"
+    )
