@@ -46,7 +46,8 @@ def test_record_of_the_echo_agent_rejects_tools(tmp_path: Path, snapshot: Snapsh
     project = shutil.copytree(REPOSITORY / "examples/incident", tmp_path / "project")
     command, record = ("conformance", "--adapter", "python", "--runtime", ECHO), str(project / "echo.yaml")
     done = call(*command, "--write", record, "--image", f"runtime@sha256:{'0' * 64}")
-    assert (done.status, done.out) == (1, snapshot)
+    assert done.status == 1
+    assert done.out == snapshot
     assert call(*command, "--record", record, "--only", "mcpInjection").status == 0
 
     with (project / "kagent-render.yaml").open("a") as config:
@@ -68,4 +69,5 @@ def test_record_of_the_echo_agent_rejects_tools(tmp_path: Path, snapshot: Snapsh
 )
 def test_unusable_arguments(arguments: str, snapshot: SnapshotAssertion) -> None:
     done = call("conformance", "--adapter", "python", *shlex.split(arguments))
-    assert (done.status, done.out, done.err) == (2, "", snapshot)
+    assert (done.status, done.out) == (2, "")
+    assert done.err == snapshot
