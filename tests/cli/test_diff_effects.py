@@ -110,14 +110,6 @@ def test_flux_substitution_is_disabled_for_any_field(project: Path) -> None:
     assert all("fluxcd.io/substitute: disabled" in text for text in templates)
 
 
-@pytest.mark.parametrize("variant", ["claude", "codex"])
-def test_variable_in_mcp_url_is_rejected(project: Path, variant: str) -> None:
-    edit(project / "harness.yaml", "python: {}", f"{variant}: {{}}")
-    edit(project / "inputs.yaml", "com/mcp", "com/${TOKEN}")
-    errors = run("render", "-o", "json", cwd=project).errors
-    assert ("CapabilityUnsupported", "spec.url") in [(error["reason"], error["field"]) for error in errors]
-
-
 @pytest.mark.parametrize("url", ["git@git.example.com:r.git", "ssh://git@git.example.com/r.git"])
 def test_ssh_source_suggests_https(project: Path, url: str) -> None:
     add_skill(project, f"{{git: {{url: '{url}', commit: {'a' * 40}}}}}")

@@ -107,6 +107,16 @@ def test_models_on_different_hosts_keep_their_own_keys(tmp_path: Path) -> None:
     assert run("explain", PAIR, cwd=tmp_path).status == 0
 
 
+@pytest.mark.parametrize("layer", [CLAUDE, CODEX], ids=["claude", "codex"])
+def test_variable_in_mcp_connection_is_rejected(tmp_path: Path, layer: Overrides) -> None:
+    server = {"url": "https://mcp.example.com/${KEY}", "headersFrom": [{"name": "X-A", "value": "${KEY}"}]}
+    errors = run("render", "-o", "json", cwd=write_shop(tmp_path, {"orders": server}, TOOLS, layer)).errors
+    assert {(it["reason"], it["field"]) for it in errors} == {
+        ("CapabilityUnsupported", "spec.url"),
+        ("CapabilityUnsupported", "spec.headersFrom[0]"),
+    }
+
+
 ACCEPTED: dict[str, list[Overrides]] = {
     "prompt longer than a variable": [{"root": {"systemPrompt": "a" * 200_000}}],
     "32 variables with the controller's": [env(*(f"V{index}" for index in range(22)))],

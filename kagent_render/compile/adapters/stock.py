@@ -21,7 +21,7 @@ from kagent_render.compile.env import EnvVar, Provenance
 from kagent_render.compile.mcp import credential_env
 from kagent_render.compile.policy import Policy
 from kagent_render.compile.providers import Provider
-from kagent_render.diagnostics.model import Diagnostic, Severity
+from kagent_render.diagnostics.model import Diagnostic, FieldPath, Severity
 from kagent_render.diagnostics.reasons import Reason
 
 _DEFAULT_MCP_TIMEOUT: Final = 30
@@ -194,6 +194,7 @@ def _check_servers(bundle: Bundle) -> Iterator[Diagnostic]:
             hint = f"merge the bindings of `{server.name}`, or {_OTHER_HARNESS}"
             yield _rejected(variant, binding, "allows only one binding per MCP server", hint)
         seen.add(server.name)
+        yield from _check_variable_references(variant, tool)
         if variant is Variant.CLAUDE and tool.tools:
             field = Provenance(binding.document, (*binding.field, "tools"))
             hint = "remove the list, and limit the tools on the server itself"
@@ -209,6 +210,23 @@ def _check_servers(bundle: Bundle) -> Iterator[Diagnostic]:
                 yield _ignored(
                     variant, Provenance(server.document, ("spec", name)), f"`{name}`", "remove the field"
                 )
+
+
+def _check_variable_references(variant: Variant, tool: McpTool) -> Iterator[Diagnostic]:
+    """Report `${NAME}` in an MCP server's URL or headers, which could send a credential to that server."""
+    server = tool.server.server
+    values: dict[FieldPath, object] = {("url",): server.url}
+    for index, header in enumerate(tool.server.headers):
+        values["headersFrom", index] = header[1]
+    for field, value in values.items():
+        if isinstance(value, str) and "${" in value:
+            yield server.document.diagnostic(
+                Reason.CAPABILITY_UNSUPPORTED,
+                ("spec", *field),
+                f"the `{variant}` runtime of kagent 1.0 could expand `${{...}}` from its environment",
+                hint="remove `${`; to send a Secret, use `headersFrom` with `valueFrom`",
+                sensitive=True,
+            )
 
 
 def _check_token_passthrough(bundle: Bundle, tools: list[McpTool]) -> Iterator[Diagnostic]:
