@@ -64,7 +64,7 @@ METADATA: Final[Schema] = {
     "description": "Standard Kubernetes object metadata.",
     "type": "object",
     "properties": {**{field: {} for field in METADATA_FIELDS}, **_KNOWN_METADATA},
-    "required": ["name", "namespace"],
+    "required": ["name"],  # An overlay or a deployer may supply the namespace.
     "additionalProperties": False,
 }
 """Schema for the metadata of a namespaced object."""
