@@ -11,7 +11,7 @@ from kagent_render.diagnostics.reasons import Reason
 from kagent_render.source.config import RenderConfig
 from kagent_render.target import ateapi_v1
 
-_IMAGE: Final = f"kagent-runtime@sha256:{'0' * 64}"
+_IMAGE: Final = f"kagent-runtime@sha256:{'1' * 64}"
 """A placeholder. The local backend starts kagent-runtime instead of pulling an image."""
 
 

@@ -12,7 +12,7 @@ Overrides = dict[str, dict[str, Any]]
 
 PAIR = "shop/runtime/clerk"
 LOCK = f"rendered/{PAIR}/revision.lock.yaml"
-IMAGE = f"registry.example.com/runtime@sha256:{'0' * 64}"
+IMAGE = f"registry.example.com/runtime@sha256:{'1' * 64}"
 SUB_AGENT = {"subAgent": {"name": "helper", "description": "Helps.", "templateRef": {"name": "child"}}}
 CLAUDE: Overrides = {"runtime": {"kagent": None, "claude": {}}, "model": {"provider": "Anthropic"}}
 CODEX: Overrides = {"runtime": {"kagent": None, "codex": {}}, "model": {"openAI": {"apiFormat": "responses"}}}
