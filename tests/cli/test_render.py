@@ -382,7 +382,7 @@ def test_reports_revision_of_valid_pair_when_another_fails(team: Path) -> None:
 
 
 def test_unprintable_characters_are_escaped_or_rejected(tmp_path: Path) -> None:
-    assert run("init", cwd=tmp_path).status == 0
+    assert run("init", "--target", "ate.dev/v1alpha1", cwd=tmp_path).status == 0
     agent = tmp_path / "agents/assistant.yaml"
     prompt = "  systemPrompt: |\n    You answer questions about the team's services.\n"
     edit(

@@ -64,6 +64,7 @@ def bundle(
 ) -> Bundle:
     """Assemble the boundary at `path` under the root template `name`. `env` sets the Harness's `spec.env`."""
     manifest = HARNESS.replace("python: {}", f"{variant}: {{}}") + (f"  env: {env}\n" if env else "")
+    manifest = manifest.replace("  workload:\n", "  workload:\n    command: [/runtime]\n")
     digested, _ = digest_specs(inventory(manifest, MODEL, *texts))
     found = digested.inventory
     graph = next(graph for graph in resolve_pairs(found) if graph.candidate.pair.template == name)

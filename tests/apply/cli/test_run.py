@@ -188,7 +188,7 @@ def test_missing_key_leaves_no_conversation(project: Path, tmp_path: Path) -> No
         (["--skill", "oncall=agents"], "SKILL.md"),
         (["--base-url", "https://user:hunter2@example.com"], "--base-url"),
         (["--base-url", "http://localhost:11434v1"], "--base-url"),
-        (["--repo", str(REPOSITORY / "examples")], "examples/incident"),
+        (["--repo", str(REPOSITORY / "examples")], "examples/environments/production"),
         (["-m", " "], "empty"),
         (["-m", "\udcff"], "UTF-8"),
     ],
@@ -205,7 +205,7 @@ def test_manifest_errors_have_a_position(project: Path) -> None:
     path.write_text(path.read_text().replace("    name: default-model", "    name: missing"))
     done = call("run")
     assert done.status == 1
-    assert "agents/assistant.yaml:12:" in done.err
+    assert "agents/assistant.yaml:23:" in done.err
 
 
 def test_local_skill_replaces_the_pinned_one(tmp_path: Path) -> None:
