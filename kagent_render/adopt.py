@@ -22,6 +22,7 @@ from kagent_render.migrate.fields import OLD_GROUP, OLD_VERSION
 from kagent_render.migrate.rewrite import format_document
 from kagent_render.pipeline.roots import Root, open_directory
 from kagent_render.source.built import EntryPoint
+from kagent_render.source.checkout import CHART_FILE, parent_paths
 from kagent_render.source.config import DEFAULT_OUTPUT, EntryPointConfig
 from kagent_render.source.discovery import Sources, discover_sources
 from kagent_render.source.external import is_external
@@ -137,11 +138,12 @@ def survey_directory(path: Path, namespace: str | None) -> Survey | None:
     if sources.charts or not all(it.ref.namespace for it in objects):
         namespace = namespace or max(dict.fromkeys(used), key=used.count, default=_DEFAULT_NAMESPACE)
     if sources.charts:
-        built = read(
-            namespace=namespace, entrypoints=tuple(EntryPointConfig("helm", it) for it in sources.charts)
-        )
+        paths = dict.fromkeys(_outermost_chart(root, it) for it in sources.charts)
+        built = read(namespace=namespace, entrypoints=tuple(EntryPointConfig("helm", it) for it in paths))
         diagnostics += (it for it in built.diagnostics if it.is_error and it not in sources.diagnostics)
-        for chart in (it for it in built.entrypoints if any(map(is_primary, it.documents))):
+        charts = [it for it in built.entrypoints if any(map(is_primary, it.documents))]
+        # A `file://` dependency is built as part of the chart that depends on it.
+        for chart in (it for it in charts if not any(it.inputs < other.inputs for other in charts)):
             entrypoints.append(chart)
             objects += filter(is_primary, chart.documents)
             diagnostics = [it for it in diagnostics if not (it.source and it.source.path in chart.inputs)]
@@ -187,6 +189,12 @@ def _list_placeholders(survey: Survey, target: str) -> dict[str, dict[str, str]]
         and not get_field(it, "workload", "image")
     }
     return {"substrate": substrate, "images": images}
+
+
+def _outermost_chart(root: Root, chart: str) -> str:
+    """Return the directory of the chart that contains a subchart, or `chart` if it is not a subchart."""
+    parents = [it for it in parent_paths(chart) if root.reader.exists(posixpath.join(it, CHART_FILE))]
+    return (parents[-1] or ".") if parents else chart
 
 
 def _is_agent(document: Document) -> bool:

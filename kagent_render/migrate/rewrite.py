@@ -125,7 +125,8 @@ def _remove_comments(text: str) -> tuple[str, list[_Comment]]:
         else:
             below = next((path for path, start, _ in fields if start > number), None)
             comments.append(_Comment(line[column:], below, inline=False))
-    return "\n".join(lines), comments
+    # If the last line was a comment, the line break before it may belong to a block scalar.
+    return "\n".join(lines) + ("\n" if column >= 0 else ""), comments
 
 
 def _insert_comments(

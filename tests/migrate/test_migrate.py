@@ -85,6 +85,11 @@ def test_keeps_comments_and_other_documents(
     assert tree(tmp_path) == before
 
 
+def test_comment_at_the_very_end_does_not_change_the_prompt(tmp_path: Path) -> None:
+    migrate(project(tmp_path, agent().replace("Look up orders.\n", "|\n      Help.\n# end")))
+    assert "systemPrompt: |\n        Help.\n# end\n" in (tmp_path / "agents.yaml").read_text()
+
+
 def test_dry_run_prints_the_patch_that_would_be_applied(tmp_path: Path) -> None:
     preview, real = (project(tmp_path / name, agent().rstrip()) for name in ("preview", "real"))
     result = run("migrate", "--dry-run", cwd=preview)

@@ -161,3 +161,11 @@ def test_chart_is_expanded_only_on_request(tmp_path: Path) -> None:
         write(tmp_path, {"chart/templates/agent.yaml": template + MODEL}), "--allow-lossy", "--expand-charts"
     )
     assert "Hello clerk" in (tmp_path / "rendered/shop/kagent/clerk/revision.lock.yaml").read_text()
+
+
+def test_init_lists_the_parent_of_a_subchart(tmp_path: Path) -> None:
+    find_program("helm")
+    chart = "{apiVersion: v2, name: %s, version: 1.0.0}"
+    write(tmp_path / "shop", {"Chart.yaml": chart % "shop"})
+    write(tmp_path / "shop/charts/desk", {"Chart.yaml": chart % "desk", "templates/agent.yaml": agent()})
+    assert "found 1 entry point\n  helm: shop\n" in run("init", cwd=tmp_path).err
