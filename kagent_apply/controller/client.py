@@ -48,7 +48,7 @@ class ApiResource:
 
 
 ACTOR_TEMPLATES: Final = ApiResource("ate.dev", "actortemplates", "ActorTemplate", ("v1alpha1",))
-WORKER_POOLS: Final = ApiResource("ate.dev", "workerpools", "WorkerPool", ("v1alpha1",))
+WORKER_POOLS: Final = ApiResource("ate.dev", "workerpools", "WorkerPool", ("v1alpha1", "v1"))
 HARNESSES: Final = ApiResource("kagent.dev", "harnesses", "Harness", ("v1alpha3", "v1alpha2"))
 AGENT_TEMPLATES: Final = ApiResource(
     "kagent.dev", "agenttemplates", "AgentTemplate", ("v1alpha3", "v1alpha2")

@@ -110,7 +110,7 @@ class ClusterCache:
         return self._all(resource, LiveObject)
 
     def has_worker_pool(self, namespace: str, name: str) -> bool | None:
-        """Return whether a WorkerPool is called `name` or has it as its `kagent.dev/worker-pool` label.
+        """Return whether a WorkerPool is called `name` or has a label that selects it by that name.
 
         Return None if there is no match and the namespace's WorkerPools have not been loaded.
         """

@@ -51,6 +51,7 @@ HARNESS: Final = "kagent.dev/harness"
 AGENT_TEMPLATE: Final = "kagent.dev/agent-template"
 REVISION: Final = "kagent.dev/revision"
 WORKER_POOL: Final = "kagent.dev/worker-pool"
+WORKER_POOL_NAME: Final = "kagent.dev/worker-pool-name"
 _PRUNE_PROTECTION: Final = {
     "argocd.argoproj.io/sync-options": "Prune=false",
     "kustomize.toolkit.fluxcd.io/prune": "disabled",
@@ -197,7 +198,7 @@ class LiveObject:
 
 @dataclass(frozen=True, slots=True)
 class LivePool:
-    """A WorkerPool in the cluster. `selected_by` is its `kagent.dev/worker-pool` label, if any."""
+    """A WorkerPool in the cluster. `selected_by` is the label value by which ActorTemplates select it."""
 
     identity: ObjectIdentity
     selected_by: str = field(default="")
@@ -214,7 +215,8 @@ def parse_resource(resource: ApiResource, value: object) -> LiveResource | None:
         case "ActorTemplate":
             return _parse_template(identity, value)
         case "WorkerPool":
-            return LivePool(identity, _as_string(_labels(value).get(WORKER_POOL)))
+            labels = _labels(value)
+            return LivePool(identity, _as_string(labels.get(WORKER_POOL_NAME) or labels.get(WORKER_POOL)))
         case _:
             return LiveObject(
                 identity,

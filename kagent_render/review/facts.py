@@ -32,8 +32,7 @@ from kagent_render.api.hub import (
 )
 from kagent_render.api.source_identity import format_source, parse_safe_identity
 from kagent_render.compile.bundle import AgentConfiguration, Bundle, DedicatedTool, McpTool
-from kagent_render.compile.credentials import policy_headers
-from kagent_render.compile.origins import parse_destination, s3_endpoint
+from kagent_render.compile.origins import s3_endpoint
 from kagent_render.compile.policy import Policy
 from kagent_render.compile.providers import Provider
 from kagent_render.formats.json import compact_json
@@ -313,8 +312,12 @@ def _egress_facts(egress: LockedEgress) -> Iterator[Fact]:
     # A lock that was edited by hand may have rules of any shape.
     for rule in egress.rules or ():
         match rule.get("https") or rule.get("http"):
-            case {"hostnames": [host], "effects": {"replaceHeaders": [*headers]}}:
-                yield from _actor_token_facts(egress.boundary, host, headers)
+            case {
+                "hostnames": [host],
+                "ports": {"numbers": [port]},
+                "effects": {"replaceHeaders": [*headers]},
+            }:
+                yield from _actor_token_facts(egress.boundary, f"{host}:{port}".removesuffix(":443"), headers)
     enforcement = EGRESS_ENFORCED if egress.rules is not None else "not enforced"
     hosts = ", ".join(egress.origins)
     yield Fact(topics.EGRESS, egress.boundary, "", enforcement, parent=parent, detail=hosts)
@@ -352,7 +355,6 @@ def pair_facts(compiled: CompiledPair, policy: Policy) -> Iterator[Fact]:
             yield _url_fact(topics.ADDRESS, boundary.bundle.path, "tools", policy.tools_url, parent)
         yield from _env_facts(boundary)
         yield from _memory_and_compaction_facts(boundary.bundle)
-        yield from _credential_port_facts(boundary.bundle)
         for agent in boundary.bundle.agent.members():
             yield from _member_facts(agent, policy)
             yield from _tool_facts(agent, boundary.bundle)
@@ -383,17 +385,6 @@ def _memory_and_compaction_facts(bundle: Bundle) -> Iterator[Fact]:
     for model in bundle.harness_models:
         for fact in _model_facts("", model.provider):
             yield replace(fact, name=f"{model.purpose} {fact.name}".strip(), parent=model.purpose)
-
-
-def _credential_port_facts(bundle: Bundle) -> Iterator[Fact]:
-    """Yield the port of each EgressPolicy credential whose host is allowed on several ports.
-
-    A lock records credentials by host, but kagent's controller sends each one to a single port.
-    """
-    for use in policy_headers(bundle) if bundle.stock else ():
-        if sum(parse_destination(origin).host == use.destination.host for origin in bundle.egress) > 1:
-            name = f"{use.header} of {use.destination}"
-            yield Fact(topics.BINDING, bundle.path, name, "from an EgressPolicy", f"{use.prefix}{use.secret}")
 
 
 def _member_facts(agent: AgentConfiguration, policy: Policy) -> Iterator[Fact]:

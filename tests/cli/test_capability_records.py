@@ -46,6 +46,7 @@ def write_record(root: Path, name: str = "ours", *, file: str = "ours.yaml", **v
 @pytest.fixture
 def project(team: Path) -> Path:
     (team / "kagent-render.yaml").write_text(f"{CONFIG}  capabilities: [.kagent/capabilities/*.yaml]\n")
+    edit(team / "harness.yaml", "  workload:\n", "  workload:\n    command: [/runtime]\n")
     write_record(team)
     done = run("render", "--strict", cwd=team)
     assert done.status == 0, done.err

@@ -271,7 +271,7 @@ def provider_fields(provider: str) -> tuple[Fields, frozenset[str]]:
 
 @pytest.mark.parametrize(
     ("provider", "field"),
-    [(provider, field) for provider in PROVIDER_BLOCKS for field in sorted(provider_fields(provider)[0])],
+    [(provider, field) for provider in BLOCKS for field in sorted(provider_fields(provider)[0])],
 )
 @_few
 @given(data=st.data())

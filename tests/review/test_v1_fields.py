@@ -75,6 +75,12 @@ COMMON: dict[str, Case] = {
         {"binding"},
         {"binding"},
     ),
+    "token moved to another port": (
+        policy(parcels(actorJwt={"audiences": ["a"]}), parcels(OTHER_PORT)),
+        policy(parcels(), parcels(OTHER_PORT, actorJwt={"audiences": ["a"]})),
+        {"binding"},
+        {"binding"},
+    ),
     "output schema": ({}, {"root": {"outputSchema": {"type": "object"}}}, set(), set()),
     "template moved inline": ({}, {"clerk": {"template": INLINE}}, set(), set()),
 }

@@ -19,7 +19,7 @@ kind: Harness
 metadata: {{{{namespace: team, name: runtime}}}}
 spec:
   {{variant}}: {{{{}}}}
-  workload: {{{{image: "registry.example.com/runtime@sha256:{_ZEROS}"}}}}
+  workload: {{{{image: "registry.example.com/runtime@sha256:{_ZEROS}", command: [/runtime]}}}}
   allowedAgentTemplates: {{{{selector: {{{{}}}}}}}}
 """
 
