@@ -206,12 +206,12 @@ def manifest(kind: str, name: str, values: Values) -> str:
 def observe(kind: str, values: Values) -> Observation:
     """Compile a template that uses the object. Discard examples that fail schema validation."""
     text = manifest(kind, "own", values)
-    decoded, diagnostics = decode_documents(documents(text))
-    assume(not any(diagnostic.is_error for diagnostic in diagnostics))
     model = 'name: "own"' if kind == "ModelConfig" else "name: model"
     binding = f"{{mcp: {{server: {{kind: {kind}, name: own}}, tools: [a]}}}}"
     tools = "" if kind == "ModelConfig" else f"tools: [{binding}]"
     lead = template("lead", tools).replace("name: model", model)
+    decoded, diagnostics = decode_documents(documents(lead, text))
+    assume(not any(diagnostic.is_error for diagnostic in diagnostics))
     sources = (*decoded.model_configs.values(), *decoded.mcp_servers.values())
     resolution = resolve(lead, text, _TEXTS, manifest("ModelConfig", "model", {"model": "m"}))
     found, output = list(resolution.diagnostics), None
