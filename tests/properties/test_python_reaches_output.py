@@ -307,6 +307,8 @@ def test_strategies_cover_every_model_field() -> None:
     }
     assert {f"tls.{name}" for name in names(TlsConfig)} == {name for name in COMMON if "." in name}
     for provider, block in PROVIDER_BLOCKS.items():
+        if block not in by_alias:  # Only kagent 1.0 has this provider.
+            continue
         (model,) = (part for part in by_alias[block].__args__ if part is not type(None))  # type: ignore[union-attr]
         assert names(model) == set(BLOCKS[provider])
 

@@ -14,8 +14,9 @@ from kagent_render.target.base import identity_hash
 from tests.running import EXAMPLE
 
 NAMESPACE: Final = "agent-team"
-COORDINATOR: Final = "incident-coordinator-python-runtime-0dd58d4fa043"
 _PAIR: Final = "rendered/agent-team/python-runtime/incident-coordinator"
+_LOCK: Final = yaml.load((EXAMPLE / _PAIR / "revision.lock.yaml").read_text(), yaml.CSafeLoader)
+COORDINATOR, REVIEWER = (str(boundary["actorTemplate"]) for boundary in _LOCK["spec"]["boundaries"])
 
 
 @cache

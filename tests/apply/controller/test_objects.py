@@ -27,10 +27,7 @@ from kagent_apply.controller.objects import (
     parse_resource,
 )
 from kagent_render.target.ate_v1alpha1 import BINDING_PATH
-from tests.apply.controller.objects import actor_template, coordinator_lock
-
-REVIEWER = "incident-coordinator-python-runtime-reviewer-2cfc9cdefd6a"
-
+from tests.apply.controller.objects import REVIEWER, actor_template, coordinator_lock
 
 _JSON = st.recursive(
     st.none() | st.booleans() | st.integers() | st.floats() | st.text(max_size=8),
