@@ -81,6 +81,7 @@ spec: {{sameAs: kagent-adk-0.10.4, images: ["sha256:{"0" * 64}"]}}
 SINGLE = Base(
     (
         Edit(EXTRA, "", RESEARCHER),
+        Edit(HARNESS, "  workload:\n", "  workload:\n    command: [/app/start]\n"),
         Edit(CONFIG, "", "  capabilities: [.kagent/capabilities/*.yaml]\n"),
         Edit(".kagent/capabilities/our-adk.yaml", "", _RECORD),
     ),
