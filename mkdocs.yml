@@ -26,7 +26,10 @@ nav:
 - Guides:
   - guides/getting-started.md
   - guides/adopting.md
+  - guides/migrating.md
+  - guides/kagent-controller.md
   - guides/conversations.md
+  - guides/approvals.md
   - guides/checkpoints.md
   - guides/review.md
   - guides/ci.md
@@ -39,6 +42,7 @@ nav:
   - guides/inspecting.md
   - guides/schemas.md
   - guides/local-backend.md
+  - guides/conformance.md
   - guides/operating.md
   - guides/access-control.md
   - guides/other-tools.md

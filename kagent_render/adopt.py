@@ -22,9 +22,11 @@ from kagent_render.migrate.fields import OLD_GROUP, OLD_VERSION
 from kagent_render.migrate.rewrite import format_document
 from kagent_render.pipeline.roots import Root, open_directory
 from kagent_render.source.built import EntryPoint
+from kagent_render.source.checkout import CHART_FILE, parent_paths
 from kagent_render.source.config import DEFAULT_OUTPUT, EntryPointConfig
 from kagent_render.source.discovery import Sources, discover_sources
-from kagent_render.source.objects import find_config_map_names, get_field, is_primary
+from kagent_render.source.external import is_external
+from kagent_render.source.objects import find_config_map_names, get_field, is_primary, walk_fields
 
 _DEFAULT_NAMESPACE: Final = "kagent"
 _ZEROS: Final = "0" * 64
@@ -91,21 +93,19 @@ class Survey:
 
     @property
     def separate_directories(self) -> list[str]:
-        """The directories of plain manifests whose agents need a project of their own.
+        """The directories of plain manifests that need a project of their own.
 
-        These define an agent that is also defined elsewhere, or belong to none of the environments.
+        They have an object that another directory defines too, or an agent that is in no environment.
         """
         built = {it.path for entry in self.entrypoints for it in entry.documents}
+        mentioned = {text for agent in self.agents for _, text in walk_fields(agent.value)}
         directories: defaultdict[ObjectRef, set[str]] = defaultdict(set)
-        for agent in self.agents:
-            directories[agent.ref].add(posixpath.dirname(agent.path))
-        is_split = "" not in self.environments
-        paths = (
-            it.path
-            for it in self.agents
-            if it.path not in built and (is_split or len(directories[it.ref]) > 1)
-        )
-        return sorted({posixpath.dirname(path) or "." for path in paths})
+        for it in self.objects:
+            directories[it.ref].add(posixpath.dirname(it.path))
+        found = [it for it in self.objects if len(directories[it.ref]) > 1 and it.ref.name in mentioned]
+        found += [] if "" in self.environments else self.agents
+        names = {posixpath.dirname(it.path) for it in found if it.path not in built and not is_external(it)}
+        return sorted(it or "." for it in names - self.environments.keys())
 
     def output(self, directory: str) -> str:
         """Return a name for a project's output directory that the repository does not use yet."""
@@ -138,11 +138,12 @@ def survey_directory(path: Path, namespace: str | None) -> Survey | None:
     if sources.charts or not all(it.ref.namespace for it in objects):
         namespace = namespace or max(dict.fromkeys(used), key=used.count, default=_DEFAULT_NAMESPACE)
     if sources.charts:
-        built = read(
-            namespace=namespace, entrypoints=tuple(EntryPointConfig("helm", it) for it in sources.charts)
-        )
+        paths = dict.fromkeys(_outermost_chart(root, it) for it in sources.charts)
+        built = read(namespace=namespace, entrypoints=tuple(EntryPointConfig("helm", it) for it in paths))
         diagnostics += (it for it in built.diagnostics if it.is_error and it not in sources.diagnostics)
-        for chart in (it for it in built.entrypoints if any(map(is_primary, it.documents))):
+        charts = [it for it in built.entrypoints if any(map(is_primary, it.documents))]
+        # A `file://` dependency is built as part of the chart that depends on it.
+        for chart in (it for it in charts if not any(it.inputs < other.inputs for other in charts)):
             entrypoints.append(chart)
             objects += filter(is_primary, chart.documents)
             diagnostics = [it for it in diagnostics if not (it.source and it.source.path in chart.inputs)]
@@ -188,6 +189,12 @@ def _list_placeholders(survey: Survey, target: str) -> dict[str, dict[str, str]]
         and not get_field(it, "workload", "image")
     }
     return {"substrate": substrate, "images": images}
+
+
+def _outermost_chart(root: Root, chart: str) -> str:
+    """Return the directory of the chart that contains a subchart, or `chart` if it is not a subchart."""
+    parents = [it for it in parent_paths(chart) if root.reader.exists(posixpath.join(it, CHART_FILE))]
+    return (parents[-1] or ".") if parents else chart
 
 
 def _is_agent(document: Document) -> bool:

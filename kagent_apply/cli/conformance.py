@@ -7,7 +7,6 @@ import os
 import re
 import shlex
 from collections.abc import Sequence
-from dataclasses import asdict
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -20,7 +19,7 @@ from kagent_apply.cli.output import Cell, Screen, format_table
 from kagent_apply.errors import ConfigError, describe_os_error
 from kagent_apply.runtime import ENGINES, missing_extra
 from kagent_render.compile.capabilities import Capability, format_capability
-from kagent_render.console import ExitCode, print_error
+from kagent_render.console import ExitCode, handle_errors, print_error
 from kagent_render.diagnostics.text import printable
 
 if TYPE_CHECKING:
@@ -124,7 +123,10 @@ def command(
         raise ConfigError(f"the `{adapter}` engine is not installed", f"install `{extra}`")
     declared = records.declared_record(adapter, record)
     checks = [check for check in CHECKS if not only or check.capability in only]
-    with Console(stderr=True).status("Starting") as status:
+    with (
+        handle_errors("kagent-apply", "no record was written"),
+        Console(stderr=True).status("Starting") as status,
+    ):
         results = run_checks(
             adapter,
             runtime or runtime_command({}).arguments,
@@ -133,7 +135,11 @@ def command(
             lambda check: status.update(f"Checking {check.capability}"),
         )
     comparisons = records.compare(declared, results)
-    _print(declared.name, comparisons, output, detect_screen(color))
+    if output == "table":
+        _print_table(comparisons, detect_screen(color))
+    else:
+        report = records.format_report(comparisons)
+        click.echo(report if output == "json" else yaml.safe_dump(json.loads(report)), nl=False)
     if write:
         base = records.custom_record(adapter, results) if runtime and not record else declared
         _write(write, records.format_record(base, comparisons, images))
@@ -148,11 +154,7 @@ def command(
     click.echo(f"✓ the results match the record `{declared.name}`", err=True)
 
 
-def _print(record: str, comparisons: Sequence[Comparison], output: str, screen: Screen) -> None:
-    if output != "table":
-        text = json.dumps({"record": record, "capabilities": list(map(asdict, comparisons))}, indent=2)
-        click.echo(text if output == "json" else yaml.safe_dump(json.loads(text), sort_keys=False).rstrip())
-        return
+def _print_table(comparisons: Sequence[Comparison], screen: Screen) -> None:
     rows = [
         [
             Cell(each.capability),

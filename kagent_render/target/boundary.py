@@ -99,7 +99,7 @@ def compile_boundary(
         *_check_approvals(bundle),
         *(_check_v1alpha1_command(bundle) if policy.target == ate_v1alpha1.TARGET else ()),
         *(_check_api_versions(bundle) if bundle.stock else ()),
-        *gateway_diagnostics,
+        *_drop_already_reported(output.diagnostics if bundle.stock else (), gateway_diagnostics),
     ]
     return CompiledBoundary(bundle, output, env, bindings), diagnostics
 

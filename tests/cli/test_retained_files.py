@@ -162,7 +162,7 @@ def test_map_key_order_does_not_affect_output(tmp_path: Path) -> None:
 
 
 def test_long_name_is_truncated_to_valid_name(tmp_path: Path) -> None:
-    assert run("init", cwd=tmp_path).status == 0
+    assert run("init", "--target", "ate.dev/v1alpha1", cwd=tmp_path).status == 0
     edit(tmp_path / "agents/assistant.yaml", "  name: assistant\n", f"  name: {'a' * 49}.b\n")
     assert run("render", cwd=tmp_path).status == 0
     [path] = tmp_path.glob("rendered/*/*/*/actortemplates/*.yaml")

@@ -62,7 +62,7 @@ def test_disabled_capability_fails_only_the_pairs_that_require_it(
     assert run("render", "--offline", cwd=root).status == 0
     needed = required_capabilities(root)
     for capability in sorted({name for names in needed.values() for name in names}):
-        with patch.object(preparing, "load_catalog", lambda gone=capability: catalog_without(file, gone)):
+        with patch.object(preparing, "load_catalog", return_value=catalog_without(file, capability)):
             result = run("check", "--offline", "-o", "json", cwd=root)
         assert {pair["template"] for pair in result.json["pairs"] if not is_compatible(pair)} == {
             template for template, names in needed.items() if capability in names

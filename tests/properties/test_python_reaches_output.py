@@ -206,12 +206,12 @@ def manifest(kind: str, name: str, values: Values) -> str:
 def observe(kind: str, values: Values) -> Observation:
     """Compile a template that uses the object. Discard examples that fail schema validation."""
     text = manifest(kind, "own", values)
-    decoded, diagnostics = decode_documents(documents(text))
-    assume(not any(diagnostic.is_error for diagnostic in diagnostics))
     model = 'name: "own"' if kind == "ModelConfig" else "name: model"
     binding = f"{{mcp: {{server: {{kind: {kind}, name: own}}, tools: [a]}}}}"
     tools = "" if kind == "ModelConfig" else f"tools: [{binding}]"
     lead = template("lead", tools).replace("name: model", model)
+    decoded, diagnostics = decode_documents(documents(lead, text))
+    assume(not any(diagnostic.is_error for diagnostic in diagnostics))
     sources = (*decoded.model_configs.values(), *decoded.mcp_servers.values())
     resolution = resolve(lead, text, _TEXTS, manifest("ModelConfig", "model", {"model": "m"}))
     found, output = list(resolution.diagnostics), None
@@ -271,7 +271,7 @@ def provider_fields(provider: str) -> tuple[Fields, frozenset[str]]:
 
 @pytest.mark.parametrize(
     ("provider", "field"),
-    [(provider, field) for provider in PROVIDER_BLOCKS for field in sorted(provider_fields(provider)[0])],
+    [(provider, field) for provider in BLOCKS for field in sorted(provider_fields(provider)[0])],
 )
 @_few
 @given(data=st.data())
@@ -307,6 +307,8 @@ def test_strategies_cover_every_model_field() -> None:
     }
     assert {f"tls.{name}" for name in names(TlsConfig)} == {name for name in COMMON if "." in name}
     for provider, block in PROVIDER_BLOCKS.items():
+        if block not in by_alias:  # Only kagent 1.0 has this provider.
+            continue
         (model,) = (part for part in by_alias[block].__args__ if part is not type(None))  # type: ignore[union-attr]
         assert names(model) == set(BLOCKS[provider])
 
