@@ -7,7 +7,7 @@ metadata:
 spec:
   codex: {}
   workload:
-    image: registry.example.com/codex-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    image: registry.example.com/codex-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
   allowedAgentTemplates:
     selector: {}
 ---

@@ -7,18 +7,18 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:136cba928ed9b160c4be3b01b75f9548df2aff109ee3a652d85f8d8698863369
+  revision: sha256:38fcec8f9ac9bc42ad0e053d0433624a96229c439ff1dfa8d0da5b2869674b65
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
     name: runtime
     variant: claude
-    image: registry.example.com/claude-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    specDigest: sha256:d8b5db2e6b60300158e549343d5e12abf56cf5f7ee36f0732bad5f610de7266e
+    image: registry.example.com/claude-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
+    specDigest: sha256:f18925b1c2f13116d61d9ed4a47e793cfefb11aca0012ca154fab2068681064a
     fields:
       allowedAgentTemplates: 8b5de3c15cac
       claude: 44136fa355b3
-      workload: ce9a886870b9
+      workload: 46c8bba68678
   templates:
   - path: ""
     name: change-summarizer
@@ -114,7 +114,7 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=Anthropic
     - outputModalities=text
-    actorTemplate: change-summarizer-runtime-9ee41d1e3099
-    specDigest: sha256:250b90627017c2f51d977410519b4e4f5fbdd53f48e39f5a4181766a988d3f1e
-    manifest: actortemplates/change-summarizer-runtime-9ee41d1e3099.yaml
+    actorTemplate: change-summarizer-runtime-76ee3dbd4e68
+    specDigest: sha256:97144bdc18499cd1672577d7188070f08e655159e122572da9c19edb886d1eec
+    manifest: actortemplates/change-summarizer-runtime-76ee3dbd4e68.yaml
   retained: []

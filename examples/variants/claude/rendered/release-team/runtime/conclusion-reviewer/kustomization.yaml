@@ -2,4 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/conclusion-reviewer-runtime-6e6dea06f083.yaml
+- actortemplates/conclusion-reviewer-runtime-53e83025a2c7.yaml

@@ -7,18 +7,18 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:d1230b5100c2c3e9b32ba991d85734fae16688735573809d1a9c84f74974642d
+  revision: sha256:09ad2fcb632bf72a4086cb4823f15329beaed0ab6e8e3a243835ec6bfbbff3c3
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
     name: runtime
     variant: claude
-    image: registry.example.com/claude-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    specDigest: sha256:d8b5db2e6b60300158e549343d5e12abf56cf5f7ee36f0732bad5f610de7266e
+    image: registry.example.com/claude-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
+    specDigest: sha256:f18925b1c2f13116d61d9ed4a47e793cfefb11aca0012ca154fab2068681064a
     fields:
       allowedAgentTemplates: 8b5de3c15cac
       claude: 44136fa355b3
-      workload: ce9a886870b9
+      workload: 46c8bba68678
   templates:
   - path: ""
     name: conclusion-reviewer
@@ -99,7 +99,7 @@ spec:
     - inputModalities=text
     - modelProviders=Anthropic
     - outputModalities=text
-    actorTemplate: conclusion-reviewer-runtime-6e6dea06f083
-    specDigest: sha256:63126b295c1b111208ea4607918121a03dafe43dfd95f631182ea101b974cc94
-    manifest: actortemplates/conclusion-reviewer-runtime-6e6dea06f083.yaml
+    actorTemplate: conclusion-reviewer-runtime-53e83025a2c7
+    specDigest: sha256:fc19127c865e2a21ab179a7656174f5d3ad4a5382f31bff4957bce6cc152e003
+    manifest: actortemplates/conclusion-reviewer-runtime-53e83025a2c7.yaml
   retained: []

@@ -7,18 +7,18 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:722c3b64b89d9698d68ea22bb8d5cdc4f27a88175cbae0b1029788fedde75d30
+  revision: sha256:a2b9dd7de86dbce4c026c09f60dec62baccb6e206c5f23faa846d5b80fb61995
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
     name: runtime
     variant: claude
-    image: registry.example.com/claude-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    specDigest: sha256:d8b5db2e6b60300158e549343d5e12abf56cf5f7ee36f0732bad5f610de7266e
+    image: registry.example.com/claude-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
+    specDigest: sha256:f18925b1c2f13116d61d9ed4a47e793cfefb11aca0012ca154fab2068681064a
     fields:
       allowedAgentTemplates: 8b5de3c15cac
       claude: 44136fa355b3
-      workload: ce9a886870b9
+      workload: 46c8bba68678
   templates:
   - path: ""
     name: release-manager
@@ -199,9 +199,9 @@ spec:
     - nativeAgentTools
     - outputModalities=text
     - privateDedicatedTools
-    actorTemplate: release-manager-runtime-45956064090a
-    specDigest: sha256:3d19f21f470e5f15b4744a8fc74326119d34ef84a9e4c037012db6a89396e2b3
-    manifest: actortemplates/release-manager-runtime-45956064090a.yaml
+    actorTemplate: release-manager-runtime-6c226afc17e4
+    specDigest: sha256:7ca9a5eda4b76ccdc2377611460f320b64d98628a9afe91d2d86d1b3545b46ac
+    manifest: actortemplates/release-manager-runtime-6c226afc17e4.yaml
   - path: reviewer
     adapter:
       name: claude
@@ -210,7 +210,7 @@ spec:
     - inputModalities=text
     - modelProviders=Anthropic
     - outputModalities=text
-    actorTemplate: release-manager-runtime-reviewer-78df4835b49c
-    specDigest: sha256:db35f9bfda665be209ea6beb8c416cfdb10c3c79f9598ae6762c82c590645e51
-    manifest: actortemplates/release-manager-runtime-reviewer-78df4835b49c.yaml
+    actorTemplate: release-manager-runtime-reviewer-337446829916
+    specDigest: sha256:86be5c40210086ee9700b50eeb17e7f85cc820a98700de898514f58788e5f0c6
+    manifest: actortemplates/release-manager-runtime-reviewer-337446829916.yaml
   retained: []

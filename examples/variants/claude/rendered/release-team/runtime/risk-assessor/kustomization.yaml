@@ -2,4 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/risk-assessor-runtime-7a88459c5dc1.yaml
+- actortemplates/risk-assessor-runtime-45f2a67421d9.yaml

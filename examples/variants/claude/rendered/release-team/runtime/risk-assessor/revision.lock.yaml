@@ -7,18 +7,18 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:18f41e328dcab2fe69e248703fed4645526fef5fb626021f9cec91b3e5c159ed
+  revision: sha256:3e4e6fccac393ebafe866a0dfe278f895452db7b73e323b03401cfb49d824157
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
     name: runtime
     variant: claude
-    image: registry.example.com/claude-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    specDigest: sha256:d8b5db2e6b60300158e549343d5e12abf56cf5f7ee36f0732bad5f610de7266e
+    image: registry.example.com/claude-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
+    specDigest: sha256:f18925b1c2f13116d61d9ed4a47e793cfefb11aca0012ca154fab2068681064a
     fields:
       allowedAgentTemplates: 8b5de3c15cac
       claude: 44136fa355b3
-      workload: ce9a886870b9
+      workload: 46c8bba68678
   templates:
   - path: ""
     name: risk-assessor
@@ -114,7 +114,7 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=Anthropic
     - outputModalities=text
-    actorTemplate: risk-assessor-runtime-7a88459c5dc1
-    specDigest: sha256:c91a2c2803006adb5d16059456599c797d86062653a24846a46cc99b20be9e3b
-    manifest: actortemplates/risk-assessor-runtime-7a88459c5dc1.yaml
+    actorTemplate: risk-assessor-runtime-45f2a67421d9
+    specDigest: sha256:fb8457e94692caf7c28f49ae301a2f7c00836ef2fc936e975ae218800b646f3b
+    manifest: actortemplates/risk-assessor-runtime-45f2a67421d9.yaml
   retained: []

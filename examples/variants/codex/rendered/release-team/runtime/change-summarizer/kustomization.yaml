@@ -2,4 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/change-summarizer-runtime-3d8e106e98ce.yaml
+- actortemplates/change-summarizer-runtime-29f324d2574e.yaml

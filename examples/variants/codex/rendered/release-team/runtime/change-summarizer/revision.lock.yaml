@@ -7,18 +7,18 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:3cd2ece01b870ee31c6e3d07704808468a4910bdd607ea1099ea135a8ebdbdb8
+  revision: sha256:2ab1c120e1602ca6b22fc1c5e9cca08ee7c0da8f6e30ee975e55b12c0b8a0718
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
     name: runtime
     variant: codex
-    image: registry.example.com/codex-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    specDigest: sha256:595dbcf8ad3093156ac5505ae4d99e10f1611ce915b2bef4e0259f329755e5fd
+    image: registry.example.com/codex-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
+    specDigest: sha256:865d39bc5a0f8bf8722d11b162a05a6c3ac1f9ecbc31c75793fbb4ece3be5477
     fields:
       allowedAgentTemplates: 8b5de3c15cac
       codex: 44136fa355b3
-      workload: 10bbd3c44ad0
+      workload: 79c662a8a25e
   templates:
   - path: ""
     name: change-summarizer
@@ -114,7 +114,7 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: change-summarizer-runtime-3d8e106e98ce
-    specDigest: sha256:bd78ae7467e1e5f5769374546e7da976a28e433e4feec0efcac1cf94c470106c
-    manifest: actortemplates/change-summarizer-runtime-3d8e106e98ce.yaml
+    actorTemplate: change-summarizer-runtime-29f324d2574e
+    specDigest: sha256:55e8efe152adff42f95c3cd3df40f318cea8815c0192a5516ca7e02085c46db3
+    manifest: actortemplates/change-summarizer-runtime-29f324d2574e.yaml
   retained: []

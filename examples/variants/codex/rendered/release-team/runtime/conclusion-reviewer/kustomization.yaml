@@ -2,4 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/conclusion-reviewer-runtime-124a46bb97f2.yaml
+- actortemplates/conclusion-reviewer-runtime-19787bff7d19.yaml

@@ -7,18 +7,18 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:a7968375148dbc296b6715fc178406e523c526988967afb32650a9923524f42b
+  revision: sha256:bfd5d0ff9281928f92f4dd4ebfc82144f678aa8f8918c482c916bf2b18edd505
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
     name: runtime
     variant: codex
-    image: registry.example.com/codex-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    specDigest: sha256:595dbcf8ad3093156ac5505ae4d99e10f1611ce915b2bef4e0259f329755e5fd
+    image: registry.example.com/codex-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
+    specDigest: sha256:865d39bc5a0f8bf8722d11b162a05a6c3ac1f9ecbc31c75793fbb4ece3be5477
     fields:
       allowedAgentTemplates: 8b5de3c15cac
       codex: 44136fa355b3
-      workload: 10bbd3c44ad0
+      workload: 79c662a8a25e
   templates:
   - path: ""
     name: conclusion-reviewer
@@ -99,7 +99,7 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: conclusion-reviewer-runtime-124a46bb97f2
-    specDigest: sha256:5b810ed1102e7a313f1ddeb7ad4914aa77eaba236ecac7f24ffe7cbf84378b5e
-    manifest: actortemplates/conclusion-reviewer-runtime-124a46bb97f2.yaml
+    actorTemplate: conclusion-reviewer-runtime-19787bff7d19
+    specDigest: sha256:e20140cb9132591ae72f50172d16fbdfe66677eab267aaf14a0e3a0d40b16d26
+    manifest: actortemplates/conclusion-reviewer-runtime-19787bff7d19.yaml
   retained: []

@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/release-manager-runtime-32a51c27c465.yaml
-- actortemplates/release-manager-runtime-reviewer-2a125e2f4978.yaml
+- actortemplates/release-manager-runtime-6fd39f0a490b.yaml
+- actortemplates/release-manager-runtime-reviewer-07953de40e48.yaml

@@ -7,18 +7,18 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:c76814da12bd2981da98fb88b250505424cd6d3aff60302bd764beaf8431b187
+  revision: sha256:7270a5ef6b6a8c43a425fcb36543c4a527c09e143202591abde395964bb9142a
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
     name: runtime
     variant: codex
-    image: registry.example.com/codex-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    specDigest: sha256:595dbcf8ad3093156ac5505ae4d99e10f1611ce915b2bef4e0259f329755e5fd
+    image: registry.example.com/codex-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
+    specDigest: sha256:865d39bc5a0f8bf8722d11b162a05a6c3ac1f9ecbc31c75793fbb4ece3be5477
     fields:
       allowedAgentTemplates: 8b5de3c15cac
       codex: 44136fa355b3
-      workload: 10bbd3c44ad0
+      workload: 79c662a8a25e
   templates:
   - path: ""
     name: release-manager
@@ -199,9 +199,9 @@ spec:
     - nativeAgentTools
     - outputModalities=text
     - privateDedicatedTools
-    actorTemplate: release-manager-runtime-32a51c27c465
-    specDigest: sha256:847b9da95e73eeadcebc935da3fa8ced89b09a7dbe4445d819c93a7b1cd242aa
-    manifest: actortemplates/release-manager-runtime-32a51c27c465.yaml
+    actorTemplate: release-manager-runtime-6fd39f0a490b
+    specDigest: sha256:02fd968fd13e708b2d1c7527edaca1fb97c178a7c3e21cd30b2062140da2f76d
+    manifest: actortemplates/release-manager-runtime-6fd39f0a490b.yaml
   - path: reviewer
     adapter:
       name: codex
@@ -210,7 +210,7 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: release-manager-runtime-reviewer-2a125e2f4978
-    specDigest: sha256:313aecdec36bbf60dbaf9e81cfe3f9d3d071e55bbfda977649f6c41a3eb1353a
-    manifest: actortemplates/release-manager-runtime-reviewer-2a125e2f4978.yaml
+    actorTemplate: release-manager-runtime-reviewer-07953de40e48
+    specDigest: sha256:b4dda098f59788e60194bc33030d1981ac55ece8084e3ea837efa2f37336b33d
+    manifest: actortemplates/release-manager-runtime-reviewer-07953de40e48.yaml
   retained: []

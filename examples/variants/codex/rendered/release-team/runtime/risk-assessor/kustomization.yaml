@@ -2,4 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/risk-assessor-runtime-080cf0db5f12.yaml
+- actortemplates/risk-assessor-runtime-aecf71ac6479.yaml

@@ -7,18 +7,18 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:4620ec40e94e467d1de256a2f5b53c9e76bb69cd35bf9639974e1d861788726d
+  revision: sha256:44763f34ba2b366cc46fcddc507073f621c0dafc1f7b38d78ce99468114f8065
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
     name: runtime
     variant: codex
-    image: registry.example.com/codex-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    specDigest: sha256:595dbcf8ad3093156ac5505ae4d99e10f1611ce915b2bef4e0259f329755e5fd
+    image: registry.example.com/codex-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
+    specDigest: sha256:865d39bc5a0f8bf8722d11b162a05a6c3ac1f9ecbc31c75793fbb4ece3be5477
     fields:
       allowedAgentTemplates: 8b5de3c15cac
       codex: 44136fa355b3
-      workload: 10bbd3c44ad0
+      workload: 79c662a8a25e
   templates:
   - path: ""
     name: risk-assessor
@@ -114,7 +114,7 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: risk-assessor-runtime-080cf0db5f12
-    specDigest: sha256:5271f7be06482f2036dbacfcf82d7c02cd86c3ba0c0f1ffff57078747ad690af
-    manifest: actortemplates/risk-assessor-runtime-080cf0db5f12.yaml
+    actorTemplate: risk-assessor-runtime-aecf71ac6479
+    specDigest: sha256:099a47253f040156a0aefc31f2e8fdafc8d78c7620ef94acfe7916bff36393b4
+    manifest: actortemplates/risk-assessor-runtime-aecf71ac6479.yaml
   retained: []

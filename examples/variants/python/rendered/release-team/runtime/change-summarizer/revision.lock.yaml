@@ -7,18 +7,18 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:add177d125780b5a5eae9981f286801ca811f2beca81839c4d503da36ebb9954
+  revision: sha256:a9e6efcf4ab39cec4a73063868225ffd979ff7c44e27909bb64174ba331d277a
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
     name: runtime
     variant: python
-    image: registry.example.com/python-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    specDigest: sha256:a93c70c55ad03fd52fd03d0273ebbee812952c367275b535109c749de8c6e315
+    image: registry.example.com/python-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
+    specDigest: sha256:6877faac6b5739a88dc5cbac3f8876edd9ce198296840ffc354ddca0e5be0bbf
     fields:
       allowedAgentTemplates: 8b5de3c15cac
       python: 44136fa355b3
-      workload: 1db23dd499b4
+      workload: f34947c20ed0
   templates:
   - path: ""
     name: change-summarizer
@@ -114,7 +114,7 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: change-summarizer-runtime-5e8052be76ee
-    specDigest: sha256:fea6049b7e4bbb542900805ac6cf0ae33bbe19782adfe34f9587946dd8bbcbb6
-    manifest: actortemplates/change-summarizer-runtime-5e8052be76ee.yaml
+    actorTemplate: change-summarizer-runtime-dcc7cdfbd497
+    specDigest: sha256:d36fbef2dbc01a2db72c9569b52e92614b24744afd9e35b00a92c210490e9c22
+    manifest: actortemplates/change-summarizer-runtime-dcc7cdfbd497.yaml
   retained: []

@@ -2,4 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/conclusion-reviewer-runtime-dd5f14a00340.yaml
+- actortemplates/conclusion-reviewer-runtime-01c5a60f051a.yaml

@@ -7,18 +7,18 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:2491208cd7e285f6de926db9fb1159158599f4357e31572b81c534ecf424e2ab
+  revision: sha256:d03ff1373c2ccbbb307dd7730bf6cfa84442d6e6c4fb9691c0be415a6f972c93
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
     name: runtime
     variant: python
-    image: registry.example.com/python-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    specDigest: sha256:a93c70c55ad03fd52fd03d0273ebbee812952c367275b535109c749de8c6e315
+    image: registry.example.com/python-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
+    specDigest: sha256:6877faac6b5739a88dc5cbac3f8876edd9ce198296840ffc354ddca0e5be0bbf
     fields:
       allowedAgentTemplates: 8b5de3c15cac
       python: 44136fa355b3
-      workload: 1db23dd499b4
+      workload: f34947c20ed0
   templates:
   - path: ""
     name: conclusion-reviewer
@@ -99,7 +99,7 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: conclusion-reviewer-runtime-dd5f14a00340
-    specDigest: sha256:6b576020fe947733752dd53cbb990516829d995bf8f3af0453027232fe96f21a
-    manifest: actortemplates/conclusion-reviewer-runtime-dd5f14a00340.yaml
+    actorTemplate: conclusion-reviewer-runtime-01c5a60f051a
+    specDigest: sha256:852fc655364d5c89ccb0cc9ce985a253ff32962c88d69f6ae24b49430e5fa0a6
+    manifest: actortemplates/conclusion-reviewer-runtime-01c5a60f051a.yaml
   retained: []

@@ -7,18 +7,18 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:4c72bc3fc5b2ce0a46cd016367dd2a4f3ba20c5dc5068338f02cb84ad45b9902
+  revision: sha256:f4fc051c5a7dccbab992b225b28c77347d9fa78009252c41bf52f9aec7e74884
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
     name: runtime
     variant: python
-    image: registry.example.com/python-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    specDigest: sha256:a93c70c55ad03fd52fd03d0273ebbee812952c367275b535109c749de8c6e315
+    image: registry.example.com/python-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
+    specDigest: sha256:6877faac6b5739a88dc5cbac3f8876edd9ce198296840ffc354ddca0e5be0bbf
     fields:
       allowedAgentTemplates: 8b5de3c15cac
       python: 44136fa355b3
-      workload: 1db23dd499b4
+      workload: f34947c20ed0
   templates:
   - path: ""
     name: release-manager
@@ -199,9 +199,9 @@ spec:
     - nativeAgentTools
     - outputModalities=text
     - privateDedicatedTools
-    actorTemplate: release-manager-runtime-8f3e2c76d039
-    specDigest: sha256:8e445522d94b941f32c2056ff6ccc4dd2f37341cd295b5e472ec99ea6a9d7d3d
-    manifest: actortemplates/release-manager-runtime-8f3e2c76d039.yaml
+    actorTemplate: release-manager-runtime-41686fdd59e1
+    specDigest: sha256:8a15821d172f2f8aa180e14181915694e8e5631232cb89956168679007baf22d
+    manifest: actortemplates/release-manager-runtime-41686fdd59e1.yaml
   - path: reviewer
     adapter:
       name: python
@@ -210,7 +210,7 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: release-manager-runtime-reviewer-12937254423a
-    specDigest: sha256:6e5b2e4881ba8cc25c60445fdf3ca3cb448deb8c57e17bbd5b7940b1b0558b6d
-    manifest: actortemplates/release-manager-runtime-reviewer-12937254423a.yaml
+    actorTemplate: release-manager-runtime-reviewer-4b2b961533cd
+    specDigest: sha256:ce3d41ecba735d7e88254002ee668c9bc9893bcd00cd307aa6581b708bd29066
+    manifest: actortemplates/release-manager-runtime-reviewer-4b2b961533cd.yaml
   retained: []

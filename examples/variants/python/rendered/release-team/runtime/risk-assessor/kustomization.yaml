@@ -2,4 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/risk-assessor-runtime-485f76357f4d.yaml
+- actortemplates/risk-assessor-runtime-d2ed19c09d35.yaml

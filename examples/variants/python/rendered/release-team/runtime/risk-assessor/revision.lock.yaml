@@ -7,18 +7,18 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:636e1528c9f6fa42731c5eae859221bbf2671304389c83ee3ff8f2e1e1a33dc3
+  revision: sha256:dd282c749e1c64d9f6f5c4e8de8404011b5356f5a9594d3adbfce175df2d611c
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
     name: runtime
     variant: python
-    image: registry.example.com/python-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    specDigest: sha256:a93c70c55ad03fd52fd03d0273ebbee812952c367275b535109c749de8c6e315
+    image: registry.example.com/python-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
+    specDigest: sha256:6877faac6b5739a88dc5cbac3f8876edd9ce198296840ffc354ddca0e5be0bbf
     fields:
       allowedAgentTemplates: 8b5de3c15cac
       python: 44136fa355b3
-      workload: 1db23dd499b4
+      workload: f34947c20ed0
   templates:
   - path: ""
     name: risk-assessor
@@ -114,7 +114,7 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: risk-assessor-runtime-485f76357f4d
-    specDigest: sha256:4d5b445be4ae84d55b066accadb86cbbfb4d96b358b441010d34264d4786febd
-    manifest: actortemplates/risk-assessor-runtime-485f76357f4d.yaml
+    actorTemplate: risk-assessor-runtime-d2ed19c09d35
+    specDigest: sha256:bfed657fdcfb9b9a4b3d2867ae06cda61e13c8c9ae8cf8db222b398e39011e5d
+    manifest: actortemplates/risk-assessor-runtime-d2ed19c09d35.yaml
   retained: []

@@ -1,13 +1,13 @@
 apiVersion: ate.dev/v1alpha1
 kind: ActorTemplate
 metadata:
-  name: risk-assessor-runtime-485f76357f4d
+  name: change-summarizer-runtime-76ee3dbd4e68
   namespace: release-team
   labels:
     app.kubernetes.io/managed-by: kagent
-    kagent.dev/agent-template: risk-assessor
+    kagent.dev/agent-template: change-summarizer
     kagent.dev/harness: runtime
-    kagent.dev/revision: 485f76357f4d
+    kagent.dev/revision: 76ee3dbd4e68
   annotations:
     argocd.argoproj.io/compare-options: IgnoreExtraneous
     argocd.argoproj.io/sync-options: Prune=false
@@ -17,11 +17,11 @@ spec:
   sandboxClass: gvisor
   containers:
   - name: kagent
-    image: registry.example.com/python-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    image: registry.example.com/claude-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
     command:
     - /opt/kagent-runtime/bin/kagent-runtime
     env:
-    - name: OPENAI_API_KEY
+    - name: ANTHROPIC_API_KEY
       valueFrom:
         secretKeyRef:
           name: model-credentials
@@ -32,7 +32,7 @@ spec:
           name: repository-tools
           key: authorization
     - name: KAGENT_NAME
-      value: risk-assessor-runtime
+      value: change-summarizer-runtime
     - name: KAGENT_NAMESPACE
       value: release-team
     - name: KAGENT_URL
@@ -46,9 +46,9 @@ spec:
     - name: KAGENT_PRE_RESPONSE_TRACE_FLUSH
       value: "true"
     - name: KAGENT_CONFIG_JSON
-      value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"","instruction":"Say what the changes may break, and how one would notice.","http_tools":[{"params":{"url":"https://repository-tools.example.com/mcp","headers":{"Authorization":"__KAGENT_ENV[KAGENT_CREDENTIAL_74079E65FEE32ADD]__"},"timeout":30,"terminate_on_close":true},"tools":["list_commits","read_file"]}],"stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"risk_assessor"}'
+      value: '{"model":{"type":"anthropic","model":"claude-sonnet-5-5"},"description":"","instruction":"Summarize changes for somebody who did not write them.","http_tools":[{"params":{"url":"https://repository-tools.example.com/mcp","headers":{"Authorization":"__KAGENT_ENV[KAGENT_CREDENTIAL_74079E65FEE32ADD]__"},"timeout":30,"terminate_on_close":true},"tools":["list_commits","read_file"]}],"stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"change_summarizer","engine":"claude"}'
     - name: KAGENT_AGENT_CARD_JSON
-      value: '{"name":"risk_assessor","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+      value: '{"name":"change_summarizer","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
     readyz:
       httpGet:
         path: /readyz

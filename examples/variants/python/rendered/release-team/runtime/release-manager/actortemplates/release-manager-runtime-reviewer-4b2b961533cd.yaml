@@ -1,13 +1,13 @@
 apiVersion: ate.dev/v1alpha1
 kind: ActorTemplate
 metadata:
-  name: release-manager-runtime-reviewer-78df4835b49c
+  name: release-manager-runtime-reviewer-4b2b961533cd
   namespace: release-team
   labels:
     app.kubernetes.io/managed-by: kagent
     kagent.dev/agent-template: release-manager
     kagent.dev/harness: runtime
-    kagent.dev/revision: 78df4835b49c
+    kagent.dev/revision: 4b2b961533cd
   annotations:
     argocd.argoproj.io/compare-options: IgnoreExtraneous
     argocd.argoproj.io/sync-options: Prune=false
@@ -18,11 +18,11 @@ spec:
   sandboxClass: gvisor
   containers:
   - name: kagent
-    image: registry.example.com/claude-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    image: registry.example.com/python-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
     command:
     - /opt/kagent-runtime/bin/kagent-runtime
     env:
-    - name: ANTHROPIC_API_KEY
+    - name: OPENAI_API_KEY
       valueFrom:
         secretKeyRef:
           name: model-credentials
@@ -42,7 +42,7 @@ spec:
     - name: KAGENT_PRE_RESPONSE_TRACE_FLUSH
       value: "true"
     - name: KAGENT_CONFIG_JSON
-      value: '{"model":{"type":"anthropic","model":"claude-sonnet-5-5"},"description":"Review a conclusion for claims that the evidence does not support.","instruction":"Name every claim that the evidence does not support.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"reviewer","engine":"claude"}'
+      value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"Review a conclusion for claims that the evidence does not support.","instruction":"Name every claim that the evidence does not support.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"reviewer"}'
     - name: KAGENT_AGENT_CARD_JSON
       value: '{"name":"reviewer","description":"Review a conclusion for claims that the evidence does not support.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
     readyz:

@@ -1,13 +1,13 @@
 apiVersion: ate.dev/v1alpha1
 kind: ActorTemplate
 metadata:
-  name: conclusion-reviewer-runtime-dd5f14a00340
+  name: risk-assessor-runtime-d2ed19c09d35
   namespace: release-team
   labels:
     app.kubernetes.io/managed-by: kagent
-    kagent.dev/agent-template: conclusion-reviewer
+    kagent.dev/agent-template: risk-assessor
     kagent.dev/harness: runtime
-    kagent.dev/revision: dd5f14a00340
+    kagent.dev/revision: d2ed19c09d35
   annotations:
     argocd.argoproj.io/compare-options: IgnoreExtraneous
     argocd.argoproj.io/sync-options: Prune=false
@@ -17,7 +17,7 @@ spec:
   sandboxClass: gvisor
   containers:
   - name: kagent
-    image: registry.example.com/python-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    image: registry.example.com/python-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
     command:
     - /opt/kagent-runtime/bin/kagent-runtime
     env:
@@ -26,8 +26,13 @@ spec:
         secretKeyRef:
           name: model-credentials
           key: token
+    - name: KAGENT_CREDENTIAL_74079E65FEE32ADD
+      valueFrom:
+        secretKeyRef:
+          name: repository-tools
+          key: authorization
     - name: KAGENT_NAME
-      value: conclusion-reviewer-runtime
+      value: risk-assessor-runtime
     - name: KAGENT_NAMESPACE
       value: release-team
     - name: KAGENT_URL
@@ -41,9 +46,9 @@ spec:
     - name: KAGENT_PRE_RESPONSE_TRACE_FLUSH
       value: "true"
     - name: KAGENT_CONFIG_JSON
-      value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"","instruction":"Name every claim that the evidence does not support.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"conclusion_reviewer"}'
+      value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"","instruction":"Say what the changes may break, and how one would notice.","http_tools":[{"params":{"url":"https://repository-tools.example.com/mcp","headers":{"Authorization":"__KAGENT_ENV[KAGENT_CREDENTIAL_74079E65FEE32ADD]__"},"timeout":30,"terminate_on_close":true},"tools":["list_commits","read_file"]}],"stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"risk_assessor"}'
     - name: KAGENT_AGENT_CARD_JSON
-      value: '{"name":"conclusion_reviewer","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+      value: '{"name":"risk_assessor","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
     readyz:
       httpGet:
         path: /readyz

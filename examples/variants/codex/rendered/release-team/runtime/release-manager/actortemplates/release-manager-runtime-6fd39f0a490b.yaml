@@ -1,13 +1,13 @@
 apiVersion: ate.dev/v1alpha1
 kind: ActorTemplate
 metadata:
-  name: release-manager-runtime-32a51c27c465
+  name: release-manager-runtime-6fd39f0a490b
   namespace: release-team
   labels:
     app.kubernetes.io/managed-by: kagent
     kagent.dev/agent-template: release-manager
     kagent.dev/harness: runtime
-    kagent.dev/revision: 32a51c27c465
+    kagent.dev/revision: 6fd39f0a490b
   annotations:
     argocd.argoproj.io/compare-options: IgnoreExtraneous
     argocd.argoproj.io/sync-options: Prune=false
@@ -17,7 +17,7 @@ spec:
   sandboxClass: gvisor
   containers:
   - name: kagent
-    image: registry.example.com/codex-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    image: registry.example.com/codex-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
     command:
     - /opt/kagent-runtime/bin/kagent-runtime
     env:

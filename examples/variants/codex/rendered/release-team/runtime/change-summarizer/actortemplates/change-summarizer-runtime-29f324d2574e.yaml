@@ -1,13 +1,13 @@
 apiVersion: ate.dev/v1alpha1
 kind: ActorTemplate
 metadata:
-  name: change-summarizer-runtime-9ee41d1e3099
+  name: change-summarizer-runtime-29f324d2574e
   namespace: release-team
   labels:
     app.kubernetes.io/managed-by: kagent
     kagent.dev/agent-template: change-summarizer
     kagent.dev/harness: runtime
-    kagent.dev/revision: 9ee41d1e3099
+    kagent.dev/revision: 29f324d2574e
   annotations:
     argocd.argoproj.io/compare-options: IgnoreExtraneous
     argocd.argoproj.io/sync-options: Prune=false
@@ -17,11 +17,11 @@ spec:
   sandboxClass: gvisor
   containers:
   - name: kagent
-    image: registry.example.com/claude-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    image: registry.example.com/codex-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
     command:
     - /opt/kagent-runtime/bin/kagent-runtime
     env:
-    - name: ANTHROPIC_API_KEY
+    - name: OPENAI_API_KEY
       valueFrom:
         secretKeyRef:
           name: model-credentials
@@ -46,7 +46,7 @@ spec:
     - name: KAGENT_PRE_RESPONSE_TRACE_FLUSH
       value: "true"
     - name: KAGENT_CONFIG_JSON
-      value: '{"model":{"type":"anthropic","model":"claude-sonnet-5-5"},"description":"","instruction":"Summarize changes for somebody who did not write them.","http_tools":[{"params":{"url":"https://repository-tools.example.com/mcp","headers":{"Authorization":"__KAGENT_ENV[KAGENT_CREDENTIAL_74079E65FEE32ADD]__"},"timeout":30,"terminate_on_close":true},"tools":["list_commits","read_file"]}],"stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"change_summarizer","engine":"claude"}'
+      value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":"","api_format":"responses"},"description":"","instruction":"Summarize changes for somebody who did not write them.","http_tools":[{"params":{"url":"https://repository-tools.example.com/mcp","headers":{"Authorization":"__KAGENT_ENV[KAGENT_CREDENTIAL_74079E65FEE32ADD]__"},"timeout":30,"terminate_on_close":true},"tools":["list_commits","read_file"]}],"stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"change_summarizer","engine":"codex"}'
     - name: KAGENT_AGENT_CARD_JSON
       value: '{"name":"change_summarizer","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
     readyz:

@@ -1,13 +1,13 @@
 apiVersion: ate.dev/v1alpha1
 kind: ActorTemplate
 metadata:
-  name: incident-coordinator-python-runtime-reviewer-4b062893f12f
-  namespace: agent-team
+  name: release-manager-runtime-reviewer-337446829916
+  namespace: release-team
   labels:
     app.kubernetes.io/managed-by: kagent
-    kagent.dev/agent-template: incident-coordinator
-    kagent.dev/harness: python-runtime
-    kagent.dev/revision: 4b062893f12f
+    kagent.dev/agent-template: release-manager
+    kagent.dev/harness: runtime
+    kagent.dev/revision: "337446829916"
   annotations:
     argocd.argoproj.io/compare-options: IgnoreExtraneous
     argocd.argoproj.io/sync-options: Prune=false
@@ -18,19 +18,19 @@ spec:
   sandboxClass: gvisor
   containers:
   - name: kagent
-    image: registry.example.com/agent-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    image: registry.example.com/claude-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
     command:
     - /opt/kagent-runtime/bin/kagent-runtime
     env:
-    - name: OPENAI_API_KEY
+    - name: ANTHROPIC_API_KEY
       valueFrom:
         secretKeyRef:
           name: model-credentials
           key: token
     - name: KAGENT_NAME
-      value: incident-coordinator-python-runtime-reviewer
+      value: release-manager-runtime-reviewer
     - name: KAGENT_NAMESPACE
-      value: agent-team
+      value: release-team
     - name: KAGENT_URL
       value: http://kagent-controller.kagent:8083
     - name: KAGENT_GRPC_URL
@@ -42,9 +42,9 @@ spec:
     - name: KAGENT_PRE_RESPONSE_TRACE_FLUSH
       value: "true"
     - name: KAGENT_CONFIG_JSON
-      value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"Review a proposed conclusion for unsupported claims.","instruction":"Review the investigation for unsupported conclusions.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"reviewer"}'
+      value: '{"model":{"type":"anthropic","model":"claude-sonnet-5-5"},"description":"Review a conclusion for claims that the evidence does not support.","instruction":"Name every claim that the evidence does not support.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"reviewer","engine":"claude"}'
     - name: KAGENT_AGENT_CARD_JSON
-      value: '{"name":"reviewer","description":"Review a proposed conclusion for unsupported claims.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+      value: '{"name":"reviewer","description":"Review a conclusion for claims that the evidence does not support.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
     readyz:
       httpGet:
         path: /readyz
@@ -59,6 +59,6 @@ spec:
     matchLabels:
       kagent.dev/worker-pool: shared-pool
   snapshotsConfig:
-    location: s3://agent-snapshots/agent-team
+    location: s3://agent-snapshots/release-team
     onPause: Full
     onCommit: Data

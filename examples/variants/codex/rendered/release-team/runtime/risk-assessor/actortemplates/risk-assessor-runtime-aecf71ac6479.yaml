@@ -1,13 +1,13 @@
 apiVersion: ate.dev/v1alpha1
 kind: ActorTemplate
 metadata:
-  name: change-summarizer-runtime-3d8e106e98ce
+  name: risk-assessor-runtime-aecf71ac6479
   namespace: release-team
   labels:
     app.kubernetes.io/managed-by: kagent
-    kagent.dev/agent-template: change-summarizer
+    kagent.dev/agent-template: risk-assessor
     kagent.dev/harness: runtime
-    kagent.dev/revision: 3d8e106e98ce
+    kagent.dev/revision: aecf71ac6479
   annotations:
     argocd.argoproj.io/compare-options: IgnoreExtraneous
     argocd.argoproj.io/sync-options: Prune=false
@@ -17,7 +17,7 @@ spec:
   sandboxClass: gvisor
   containers:
   - name: kagent
-    image: registry.example.com/codex-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    image: registry.example.com/codex-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
     command:
     - /opt/kagent-runtime/bin/kagent-runtime
     env:
@@ -32,7 +32,7 @@ spec:
           name: repository-tools
           key: authorization
     - name: KAGENT_NAME
-      value: change-summarizer-runtime
+      value: risk-assessor-runtime
     - name: KAGENT_NAMESPACE
       value: release-team
     - name: KAGENT_URL
@@ -46,9 +46,9 @@ spec:
     - name: KAGENT_PRE_RESPONSE_TRACE_FLUSH
       value: "true"
     - name: KAGENT_CONFIG_JSON
-      value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":"","api_format":"responses"},"description":"","instruction":"Summarize changes for somebody who did not write them.","http_tools":[{"params":{"url":"https://repository-tools.example.com/mcp","headers":{"Authorization":"__KAGENT_ENV[KAGENT_CREDENTIAL_74079E65FEE32ADD]__"},"timeout":30,"terminate_on_close":true},"tools":["list_commits","read_file"]}],"stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"change_summarizer","engine":"codex"}'
+      value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":"","api_format":"responses"},"description":"","instruction":"Say what the changes may break, and how one would notice.","http_tools":[{"params":{"url":"https://repository-tools.example.com/mcp","headers":{"Authorization":"__KAGENT_ENV[KAGENT_CREDENTIAL_74079E65FEE32ADD]__"},"timeout":30,"terminate_on_close":true},"tools":["list_commits","read_file"]}],"stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"risk_assessor","engine":"codex"}'
     - name: KAGENT_AGENT_CARD_JSON
-      value: '{"name":"change_summarizer","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+      value: '{"name":"risk_assessor","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
     readyz:
       httpGet:
         path: /readyz

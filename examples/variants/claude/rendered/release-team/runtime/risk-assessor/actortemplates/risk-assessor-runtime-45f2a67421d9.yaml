@@ -1,13 +1,13 @@
 apiVersion: ate.dev/v1alpha1
 kind: ActorTemplate
 metadata:
-  name: conclusion-reviewer-runtime-124a46bb97f2
+  name: risk-assessor-runtime-45f2a67421d9
   namespace: release-team
   labels:
     app.kubernetes.io/managed-by: kagent
-    kagent.dev/agent-template: conclusion-reviewer
+    kagent.dev/agent-template: risk-assessor
     kagent.dev/harness: runtime
-    kagent.dev/revision: 124a46bb97f2
+    kagent.dev/revision: 45f2a67421d9
   annotations:
     argocd.argoproj.io/compare-options: IgnoreExtraneous
     argocd.argoproj.io/sync-options: Prune=false
@@ -17,17 +17,22 @@ spec:
   sandboxClass: gvisor
   containers:
   - name: kagent
-    image: registry.example.com/codex-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    image: registry.example.com/claude-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
     command:
     - /opt/kagent-runtime/bin/kagent-runtime
     env:
-    - name: OPENAI_API_KEY
+    - name: ANTHROPIC_API_KEY
       valueFrom:
         secretKeyRef:
           name: model-credentials
           key: token
+    - name: KAGENT_CREDENTIAL_74079E65FEE32ADD
+      valueFrom:
+        secretKeyRef:
+          name: repository-tools
+          key: authorization
     - name: KAGENT_NAME
-      value: conclusion-reviewer-runtime
+      value: risk-assessor-runtime
     - name: KAGENT_NAMESPACE
       value: release-team
     - name: KAGENT_URL
@@ -41,9 +46,9 @@ spec:
     - name: KAGENT_PRE_RESPONSE_TRACE_FLUSH
       value: "true"
     - name: KAGENT_CONFIG_JSON
-      value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":"","api_format":"responses"},"description":"","instruction":"Name every claim that the evidence does not support.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"conclusion_reviewer","engine":"codex"}'
+      value: '{"model":{"type":"anthropic","model":"claude-sonnet-5-5"},"description":"","instruction":"Say what the changes may break, and how one would notice.","http_tools":[{"params":{"url":"https://repository-tools.example.com/mcp","headers":{"Authorization":"__KAGENT_ENV[KAGENT_CREDENTIAL_74079E65FEE32ADD]__"},"timeout":30,"terminate_on_close":true},"tools":["list_commits","read_file"]}],"stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"risk_assessor","engine":"claude"}'
     - name: KAGENT_AGENT_CARD_JSON
-      value: '{"name":"conclusion_reviewer","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+      value: '{"name":"risk_assessor","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
     readyz:
       httpGet:
         path: /readyz

@@ -1,23 +1,24 @@
 apiVersion: ate.dev/v1alpha1
 kind: ActorTemplate
 metadata:
-  name: incident-reviewer-python-runtime-cfcb7d1d1d82
-  namespace: agent-team
+  name: release-manager-runtime-reviewer-07953de40e48
+  namespace: release-team
   labels:
     app.kubernetes.io/managed-by: kagent
-    kagent.dev/agent-template: incident-reviewer
-    kagent.dev/harness: python-runtime
-    kagent.dev/revision: cfcb7d1d1d82
+    kagent.dev/agent-template: release-manager
+    kagent.dev/harness: runtime
+    kagent.dev/revision: 07953de40e48
   annotations:
     argocd.argoproj.io/compare-options: IgnoreExtraneous
     argocd.argoproj.io/sync-options: Prune=false
     kustomize.toolkit.fluxcd.io/prune: disabled
+    render.kagent.dev/binding-path: reviewer
 spec:
   pauseImage: registry.k8s.io/pause:3.10.2@sha256:f548e0e8e3dc1896ca956272154dde3314e8cc4fde0a57577ee9fa1c63f5baf4
   sandboxClass: gvisor
   containers:
   - name: kagent
-    image: registry.example.com/agent-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    image: registry.example.com/codex-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
     command:
     - /opt/kagent-runtime/bin/kagent-runtime
     env:
@@ -27,9 +28,9 @@ spec:
           name: model-credentials
           key: token
     - name: KAGENT_NAME
-      value: incident-reviewer-python-runtime
+      value: release-manager-runtime-reviewer
     - name: KAGENT_NAMESPACE
-      value: agent-team
+      value: release-team
     - name: KAGENT_URL
       value: http://kagent-controller.kagent:8083
     - name: KAGENT_GRPC_URL
@@ -41,9 +42,9 @@ spec:
     - name: KAGENT_PRE_RESPONSE_TRACE_FLUSH
       value: "true"
     - name: KAGENT_CONFIG_JSON
-      value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"","instruction":"Review the investigation for unsupported conclusions.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"incident_reviewer"}'
+      value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":"","api_format":"responses"},"description":"Review a conclusion for claims that the evidence does not support.","instruction":"Name every claim that the evidence does not support.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"reviewer","engine":"codex"}'
     - name: KAGENT_AGENT_CARD_JSON
-      value: '{"name":"incident_reviewer","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+      value: '{"name":"reviewer","description":"Review a conclusion for claims that the evidence does not support.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
     readyz:
       httpGet:
         path: /readyz
@@ -58,6 +59,6 @@ spec:
     matchLabels:
       kagent.dev/worker-pool: shared-pool
   snapshotsConfig:
-    location: s3://agent-snapshots/agent-team
+    location: s3://agent-snapshots/release-team
     onPause: Full
     onCommit: Data
