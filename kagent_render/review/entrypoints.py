@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 
 from kagent_render.diagnostics.model import Diagnostic, ObjectRef, Severity
@@ -23,10 +23,10 @@ from kagent_render.review.topics import Effect
 from kagent_render.source.builder import Builder
 from kagent_render.source.built import EntryPoint, with_default_namespace
 from kagent_render.source.checkout import Checkout, is_kustomization, is_within
-from kagent_render.source.config import output_path
+from kagent_render.source.config import CONTROLLER_TARGET, compile_filter, output_path
 from kagent_render.source.discovery import discover_sources
 from kagent_render.source.entrypoints import Candidate, Finder
-from kagent_render.source.objects import find_config_map_names, is_primary
+from kagent_render.source.objects import as_mapping, find_config_map_names, is_primary
 from kagent_render.source.parsing import mentions_deployer
 
 
@@ -34,7 +34,8 @@ def find_changed_entrypoints(before: RootRun, after: RootRun) -> Iterator[Change
     """Report entry points that took over or gave up an object that exists in both versions.
 
     Otherwise, a new overlay that nothing deploys could undo a change to the deployed one, and so hide it.
-    Files whose effect on the deployed objects has become unknown are reported too.
+    Files whose effect on the deployed objects has become unknown are reported too, as are new agents that
+    are not compiled.
     """
     old, new = _entrypoints_by_object(before), _entrypoints_by_object(after)
     labels = {label for ref in old.keys() & new.keys() for label, _ in old[ref] ^ new[ref]}
@@ -47,6 +48,10 @@ def find_changed_entrypoints(before: RootRun, after: RootRun) -> Iterator[Change
         yield _widening(
             path, ChangeKind.CHANGED, "part of what this deploys is unknown; run kagent-render check"
         )
+    known = {it.message for it in before.diagnostics}
+    for it in after.diagnostics:
+        if it.reason is Reason.AGENT_NOT_COMPILED and it.source and it.message not in known:
+            yield _widening(it.source.path, ChangeKind.CHANGED, it.message)
 
 
 def _find_gaps(diagnostics: Iterable[Diagnostic]) -> set[str]:
@@ -87,16 +92,22 @@ class _Compiled:
     objects: list[Document]
     files: set[str]
     deployers: set[str]
+    manifests: set[str] = field(default_factory=set)
+    builds: list[set[str]] = field(default_factory=list)
 
     def add(self, root: Root, documents: Sequence[Document], entrypoints: Sequence[EntryPoint]) -> None:
         used, convert = _used_objects(documents), root.checkout.to_repository
         self.objects += used
+        self.manifests.update(convert(it.path) for it in used)
         self.files.update(convert(it.path) for it in used)
-        self.files.update(convert(path) for entry in entrypoints for path in entry.inputs)
+        self.builds.append({convert(path) for entry in entrypoints for path in entry.inputs})
+        self.files |= self.builds[-1]
         self.deployers.update(convert(entry.path) for entry in entrypoints)
 
     def covers(self, candidate: Candidate) -> bool:
-        return candidate.path in (self.deployers if candidate.deployer else self.files)
+        """Return whether one project builds all of a candidate, without leaving out a nested project."""
+        is_built = candidate.path in (self.deployers if candidate.deployer else self.files)
+        return is_built and any(candidate.plan.inputs <= inputs for inputs in self.builds)
 
 
 class UncompiledOverlays:
@@ -117,6 +128,8 @@ class UncompiledOverlays:
 
     def find_changes(self, run: RootRun) -> Iterator[Change]:
         """Report each one that now deploys something else, apart from the changes that the review shows."""
+        if run.config.target == CONTROLLER_TARGET:
+            yield from self._find_hidden_agents(run)
         if not self._candidates:
             return
         own = _Compiled([], set(), set())
@@ -132,6 +145,24 @@ class UncompiledOverlays:
                 kind = ChangeKind.CHANGED if self._base.exists(candidate.path) else ChangeKind.ADDED
                 note = "this changes agents, but no project compiles it; list it in spec.entrypoints"
                 yield _widening(candidate.path, kind, note)
+
+    def _find_hidden_agents(self, run: RootRun) -> Iterator[Change]:
+        """Report new Agents in files that no project compiles, although `spec.sources` selects them.
+
+        kagent's controller runs an Agent without a lock. A kustomization that nothing deploys could hide
+        one from the review, for example by listing its file as a patch.
+        """
+        base, head, project = Checkout(self._base), self._finder.checkout, run.root.checkout
+        sources, compiled = compile_filter(run.config.sources), {it.path for it in run.preparation.documents}
+        for path in head.files(run.root.repo_path):
+            name = project.to_project(path)
+            if name in compiled or is_within(name, run.config.output) or not sources.matches(name):
+                continue
+            if base.peek(path) == head.peek(path) or _list_agents(head, path) <= _list_agents(base, path):
+                continue
+            if path not in self._compiled.manifests:
+                note = "this file has a new Agent that is not compiled; move it or exclude it in spec.sources"
+                yield _widening(path, ChangeKind.CHANGED if base.exists(path) else ChangeKind.ADDED, note)
 
     def _open(self, reader: Reader) -> Finder:
         return Finder(Checkout(reader), {}, lambda path: any(is_within(path, it) for it in self._outputs))
@@ -181,6 +212,15 @@ class UncompiledOverlays:
         )
         compiled, deployed = _values_by_ref(self._compiled.objects), _values_by_ref(before)
         return any(it.value not in (deployed[it.ref] or compiled[it.ref]) for it in after)
+
+
+def _list_agents(checkout: Checkout, path: str) -> set[ObjectRef]:
+    """Return the Agents in a file that have all required fields, unlike a typical patch."""
+    return {
+        it.ref
+        for it in checkout.documents(path)
+        if it.ref.kind == "Agent" and {"harnessRef", "template"} <= as_mapping(it.value.get("spec")).keys()
+    }
 
 
 def _build(finder: Finder, candidates: Iterable[Candidate], manifests: set[str]) -> Builder:

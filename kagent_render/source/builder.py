@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import posixpath
+import re
 from collections.abc import Callable, Sequence
 from dataclasses import replace
+from typing import Final
 
 from kagent_render.diagnostics.model import Diagnostic, FieldPath, Severity, SourcePosition
 from kagent_render.diagnostics.reasons import Reason
@@ -28,6 +30,9 @@ from kagent_render.source.parsing import (
     mentions_deployer,
 )
 from kagent_render.source.substitution import MARKER_PREFIX, Variables, load_variables, take_unresolved
+
+_VARIABLE_TYPE: Final = re.compile(r"^(?:apiVersion|kind): .*\$\{", re.MULTILINE)
+"""Matches a built object whose type is known only after Flux has substituted its variables."""
 
 
 class Builder:
@@ -167,7 +172,11 @@ class Builder:
         if (key := repr(plan.rewritten)) not in self._outputs:
             self._outputs[key] = list(run_kustomize(self._checkout, plan, self._finder.position(candidate)))
         for origin, text in self._outputs[key]:
-            if may_contain_input(data := text.encode()) or mentions_deployer(data):
+            if (
+                may_contain_input(data := text.encode())
+                or mentions_deployer(data)
+                or _VARIABLE_TYPE.search(text)
+            ):
                 for built in self._substitute(
                     text, self._checkout.to_project(origin or candidate.path), variables
                 ):
@@ -179,7 +188,7 @@ class Builder:
         documents = [
             it
             for it in parse_built(text, path)
-            if is_input(it) or mentions_deployer(it.ref.api_version.encode())
+            if is_input(it) or mentions_deployer(it.ref.api_version.encode()) or _VARIABLE_TYPE.search(text)
         ]
         if not variables or "$" not in text or not any(map(variables.applies_to, documents)):
             return documents

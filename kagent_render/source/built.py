@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import posixpath
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -13,7 +14,7 @@ from kagent_render.diagnostics.reasons import Reason
 from kagent_render.errors import RenderError
 from kagent_render.formats.document import BuildOrigin, Document
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
-from kagent_render.source.checkout import Checkout
+from kagent_render.source.checkout import Checkout, resolve_path
 from kagent_render.source.objects import get_field, unwrap_lists, walk_fields
 
 _SEPARATOR: Final = re.compile(r"^---[ \t]*\r?\n", re.MULTILINE)
@@ -127,12 +128,34 @@ class SourceTrace(BuildOrigin):
         for path in reversed(self.patches):
             name = self.checkout.to_project(path)
             for patch in _parse_patches(name, self.checkout.peek(path)):
-                if (found := self._find_in_patch(patch.value, field, value)) is not None:
+                found = self._find_in_patch(patch.value, field, value)
+                if found is not None and any(self._may_apply(patch, it) for it in self._find_targets(path)):
                     yield patch.position(found)
                 for location, text in _inline_patches(patch.value):
+                    target = get_field(patch.value, *location[:-1], "target")
                     for inline in _parse_patches(name, text.encode()):
-                        if (found := self._find_in_patch(inline.value, field, value)) is not None:
+                        found = self._find_in_patch(inline.value, field, value)
+                        if found is not None and self._may_apply(inline, target):
                             yield patch.text_position(location, *inline.locator.locate(found))
+
+    def _find_targets(self, path: str) -> list[object]:
+        """Return the `target` of each kustomization entry that names a patch file, or None for no target."""
+        return [
+            get_field(document.value, *field[:-1], "target")
+            for file in self.patches
+            for document in self.checkout.documents(file)
+            for field, text in walk_fields(document.value)
+            if field[-1] == "path" and resolve_path(posixpath.dirname(file), text) == path
+        ] or [None]
+
+    def _may_apply(self, patch: Document, target: object) -> bool:
+        """Return False if a patch or its target names another object. Patterns and labels always match."""
+        name = str(get_field(target or get_field(patch.value, "metadata"), "name") or "")
+        if self.source is None or not re.fullmatch(r"[\w-]+", name):
+            return True
+        # A patch can use the name that the object has between two overlays that add a prefix or suffix.
+        written = self.source.ref.name or ""
+        return name in (written, self.built.ref.name) or written in name in (self.built.ref.name or "")
 
     def _find_in_patch(self, patch: Any, field: FieldPath, value: object) -> FieldPath | None:
         """Return where a merge patch or a JSON patch sets `field` to `value`, if it does."""

@@ -23,13 +23,25 @@ from kagent_render.source.built import (
 )
 from kagent_render.source.checkout import CHART_FILE, Checkout, is_within, resolve_path
 from kagent_render.source.config import EntryPointConfig, RenderConfig
-from kagent_render.source.objects import as_list, find_config_map_names, get_field, is_input, is_primary
+from kagent_render.source.objects import (
+    PRIMARY_KINDS,
+    as_list,
+    find_config_map_names,
+    get_field,
+    is_input,
+    is_primary,
+)
 from kagent_render.source.parsing import may_contain_input
 from kagent_render.source.programs import COPY, run_builder
 
 _SOURCE: Final = re.compile(r"# Source: (.*)")
 _ERROR_POSITION: Final = re.compile(r"([\w./-]+/templates/[\w./-]+)(?::(\d+))?")
 _MAX_CHARTS: Final = 200
+_API_VERSIONS: Final = (
+    "api.kagent.dev/v1alpha3",
+    *(f"{group}/v1alpha3/{kind}" for group, kind in sorted(PRIMARY_KINDS) if group == "api.kagent.dev"),
+)
+"""The APIs of kagent 1.0. Charts often leave out their agents unless `.Capabilities` lists these."""
 
 
 @dataclass
@@ -55,7 +67,8 @@ class ChartBuild:
         name = str(chart.value.get("name"))
         namespace = self.entry.namespace or self.config.namespace
         # Schema validation is skipped because a schema can refer to URLs and to files on the machine.
-        arguments = ["--skip-schema-validation", "--skip-tests", f"--namespace={namespace or 'default'}"]
+        arguments = ["--skip-schema-validation", "--include-crds", f"--namespace={namespace or 'default'}"]
+        arguments.append(f"--api-versions={','.join(_API_VERSIONS)}")
         if self.config.kube_version:
             arguments.append(f"--kube-version={self.config.kube_version}")
         try:
@@ -66,8 +79,9 @@ class ChartBuild:
         except ReadError as error:
             raise _error(self.position, error.message, "make the file readable") from None
         arguments += ["--", self.entry.release or name, f"./{COPY}/chart"]
-        first, second = (list(self._render(arguments, chart)) for _ in range(2))
+        first, second = (list(self._render([*mode, *arguments], chart)) for mode in ((), ("--is-upgrade",)))
         _require_same(first, second)
+        _require_same(second, first)
         return [
             SourceTrace(self.checkout, with_default_namespace(it, namespace), entrypoint=label).attach()
             for it in first
@@ -137,6 +151,9 @@ class ChartBuild:
     def _explain(self, errors: str) -> tuple[str, SourcePosition]:
         message = errors.split("Error: ", 1)[-1].partition("Use --debug")[0]
         if (match := _ERROR_POSITION.search(message)) and match[1] in self._sources:
+            if b"Secret" in self.checkout.peek(self._sources[match[1]]):
+                # Go's explanation after the failed expression can quote a value.
+                message = re.split(r"(?<=>):\s(?!\s*nil pointer)", message)[0]
             return message, SourcePosition(
                 self.checkout.to_project(self._sources[match[1]]), int(match[2] or 1), 1
             )
@@ -151,7 +168,7 @@ def _require_same(first: list[Document], second: list[Document]) -> None:
         differs = any(document.value.get(key) != again.get(key) for key in ("spec", "data"))
         if differs and (is_primary(document) or document.ref.name in used):
             message = f"the template produces a different {document.ref.kind} each time"
-            hint = "remove functions such as `randAlphaNum` and `now` from it"
+            hint = "remove `.Release.IsInstall`, `.Release.IsUpgrade` and functions such as `now` from it"
             raise _error(SourcePosition(document.path, 1, 1), message, hint, Reason.BUILD_UNSUPPORTED)
 
 

@@ -24,7 +24,7 @@ from kagent_render.fs import ReadError
 from kagent_render.net import sanitize_text
 from kagent_render.source.built import BuildError, build_diagnostic, split_stream
 from kagent_render.source.checkout import Checkout, is_kustomization, resolve_path
-from kagent_render.source.objects import PRIMARY_KINDS, as_list, get_field, walk_strings
+from kagent_render.source.objects import PRIMARY_KINDS, as_list, get_field, walk_fields, walk_strings
 from kagent_render.source.parsing import mentions_primary_group
 from kagent_render.source.programs import COPY, run_builder
 
@@ -305,16 +305,25 @@ class _Scanner:
         for name in (*files, *_select(options, "env"), *_select(options, "envs")):
             # The files of a generated Secret are often kept out of Git, and the renderer never uses them.
             self._add_file(at, name, optional=secret)
+        self._check_selectors(at, options)
         for name in _select(options, "targetfilepath"):
             self._add_file(at, name)
         for replacement in _select(options, "replacements"):
             self._scan_replacement(at, replacement)
+
+    def _check_selectors(self, at: FieldPath, options: object) -> None:
+        """Reject selectors on the origin annotation, which this build has and the deployer's may lack."""
+        for location, text in walk_fields(options):
+            if ORIGIN_ANNOTATION in text and "annotationselector" in str(location).casefold():
+                message = f"a selector on `{ORIGIN_ANNOTATION}` is not followed"
+                self._reject(at, message, "select the objects by name or label")
 
     def _scan_replacement(self, at: FieldPath, entry: object) -> None:
         replacements = [entry]
         for path in (it for name in _select(entry, "path") for it in self._add_file(at, name)):
             values = self._plan.rewritten[path] = _parse(self._checkout.peek(path))
             replacements += (it for value in values for it in as_list(value) or [value])
+        self._check_selectors(at, replacements)
         if any(map(_may_copy_secret, replacements)):
             message = "this entry may copy a value from a Secret into an agent's manifests"
             self._reject(at, message, "take the value from a ConfigMap, and set `kind` in the source")

@@ -49,7 +49,6 @@ SUPPORTING_KINDS: Final = frozenset(
 """The group and kind of objects whose errors are reported only if a primary object references them."""
 _MAX_KIND_LENGTH: Final = 63
 _KIND_SIMILARITY: Final = 0.85
-_LIST_GROUPS: Final = frozenset(("", "kagent.dev", "kubeagents.x-k8s.io"))
 
 _PRIMARY_GROUPS: Final = frozenset(group for group, _ in PRIMARY_KINDS)
 
@@ -74,12 +73,7 @@ def unwrap_lists(path: str, value: object, locator: Locator, prefix: FieldPath =
         return
     document = Document(path, value, locator, prefix)
     ref, items = document.ref, value.get("items")
-    if (
-        ref.api_version
-        and ref.kind.endswith("List")
-        and (ref.group in _LIST_GROUPS or ref.group.endswith(".kagent.dev"))
-        and isinstance(items, list)
-    ):
+    if ref.api_version and ref.kind.endswith("List") and isinstance(items, list):
         for index, item in enumerate(items):
             yield from unwrap_lists(path, item, locator, (*prefix, "items", index))
     else:

@@ -110,3 +110,11 @@ def test_overlay_of_another_project_is_left_to_that_project(repo: Repository) ->
 def test_including_a_remote_kustomization_widens(repo: Repository) -> None:
     assert not widens(repo, {OUTER: {"resources": ["https://example.com/agents.yaml"]}})
     assert widens(repo, {OVERLAY: overlay(namespace="prod", resources=["../base", "../cluster"])})
+
+
+def test_component_in_a_nested_project_cannot_hide_a_change(repo: Repository) -> None:
+    component = {"apiVersion": "kustomize.config.k8s.io/v1alpha1", "kind": "Component", "patches": WIDEN}
+    repo.write({"prod/team/kagent-render.yaml": config(), "prod/team/extra/kustomization.yaml": component})
+    repo.commit()
+    assert widens(repo, {OVERLAY: overlay(namespace="prod", components=["team/extra"])})
+    assert not widens(repo, {"base/agents.yaml": AGENTS.replace("Help.", "Assist.")})

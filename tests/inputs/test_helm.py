@@ -50,6 +50,26 @@ def test_chart_renders_the_same_bytes_as_a_pipe(repo: Repository) -> None:
     assert repo.render("-f", "-", "--namespace", "prod", stdin=built) == rendered
 
 
+@pytest.mark.parametrize(
+    "files",
+    [
+        {TEMPLATE: '{{ if .Capabilities.APIVersions.Has "api.kagent.dev/v1alpha3" }}\n' + AGENTS + "{{end}}"},
+        {TEMPLATE: None, "chart/crds/agents.yaml": AGENTS},
+        {TEMPLATE: AGENTS.replace("clerk", "clerk\n  annotations: {helm.sh/hook: 'test,post-install'}")},
+    ],
+)
+def test_agent_that_helm_would_install_is_compiled(repo: Repository, files: dict[str, Any]) -> None:
+    repo.write(files)
+    assert "clerk" in repo.render()
+
+
+def test_error_in_secret_template_does_not_quote_the_value(repo: Repository) -> None:
+    repo.write({"prod.yaml": "keys: hunter2", TEMPLATE: "kind: Secret\n{{ range .Values.keys }}{{ end }}"})
+    output = repo.run("render").out
+    assert ".Values.keys" in output
+    assert "hunter2" not in output
+
+
 def test_unlisted_chart_is_skipped_with_a_warning(repo: Repository) -> None:
     repo.write({"kagent-render.yaml": config()})
     assert (repo.findings(), repo.findings("warning")) == ([], [("AgentNotCompiled", TEMPLATE)])
@@ -70,6 +90,7 @@ def test_local_dependency_is_included(repo: Repository) -> None:
         (depend_on("file://."), "BuildFailed", "chart/Chart.yaml"),
         (template("{{ randAlpha 20 }}"), "BuildUnsupported", TEMPLATE),
         (template('{{ env "HOME" }}'), "BuildFailed", TEMPLATE),
+        ({TEMPLATE: "{{ if .Release.IsUpgrade }}\n" + AGENTS + "{{ end }}"}, "BuildUnsupported", TEMPLATE),
         (template("[1]"), "InvalidSpec", TEMPLATE),
         ({"prod.yaml": None}, "BuildFailed", "kagent-render.yaml"),
     ],

@@ -201,6 +201,7 @@ def test_edits_base_only_if_no_patch_sets_pin(root: Path, push: Push, target: st
     new = push("runtime", "two")
     upgrade(root)
     assert (new in (root / HARNESS).read_text()) == (target == "another")
+    assert (old in (root / "kustomization.yaml").read_text()) == (target == "another")
     assert new in next(root.glob("rendered/**/revision.lock.yaml")).read_text()
 
 
