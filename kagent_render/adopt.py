@@ -62,7 +62,10 @@ class Survey:
 
     @property
     def target(self) -> str:
-        """The likely target: kagent's controller runs Agents, but not `kagent.dev` Harnesses."""
+        """The target to propose: `kagent/v1` if there are Agents and no `kagent.dev` Harnesses.
+
+        kagent's controller cannot run those Harnesses. In all other cases, the target is `ateapi/v1`.
+        """
         kinds = {(it.ref.group, it.ref.kind) for it in self.objects}
         has_agents = any(kind == "Agent" for _, kind in kinds)
         return "kagent/v1" if has_agents and (OLD_GROUP, "Harness") not in kinds else "ateapi/v1"
@@ -95,7 +98,8 @@ class Survey:
     def separate_directories(self) -> list[str]:
         """The directories of plain manifests that need a project of their own.
 
-        They have an object that another directory defines too, or an agent that is in no environment.
+        A directory is listed if it defines an object that an agent uses and another directory also defines.
+        If there are several environments, it is also listed if it has an agent that no entry point builds.
         """
         built = {it.path for entry in self.entrypoints for it in entry.documents}
         mentioned = {text for agent in self.agents for _, text in walk_fields(agent.value)}
@@ -202,11 +206,11 @@ def _is_agent(document: Document) -> bool:
 
 
 def _merge_nested(entrypoints: Sequence[EntryPoint]) -> Iterator[EntryPoint]:
-    """Yield the outermost entry points, each with the objects of the deployers that it deploys.
+    """Merge each entry point with the Flux Kustomizations and Argo CD Applications that it deploys.
 
-    A parent can pass patches and variables to its children, so the parent is the one to list. However, if
-    its children conflict with each other, they are yielded separately. Children follow their parent in
-    `entrypoints`.
+    A parent can pass patches and variables to its children, so the configuration must list the parent.
+    However, children that conflict with each other are yielded separately. In `entrypoints`, children must
+    directly follow their parent.
     """
     families: list[list[EntryPoint]] = []
     for entry in entrypoints:
@@ -222,7 +226,7 @@ def _merge_nested(entrypoints: Sequence[EntryPoint]) -> Iterator[EntryPoint]:
 
 
 def _conflict(one: EntryPoint, other: EntryPoint) -> bool:
-    """Return whether two entry points define an object that agents may use differently."""
+    """Return whether two entry points have different definitions of an object that agents may use."""
     used = find_config_map_names((*one.documents, *other.documents))
     values = {it.ref: it.value for it in one.documents if is_primary(it) or it.ref.name in used}
     return one is not other and any(values.get(it.ref, it.value) != it.value for it in other.documents)

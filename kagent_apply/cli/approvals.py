@@ -45,10 +45,13 @@ def ask(calls: Sequence[ToolCall]) -> list[Decision]:
 
 
 def parse_answer(text: str, calls: Sequence[ToolCall]) -> list[Decision]:
-    """Parse `approve`, `deny [REASON]` or `approve CALL...`, which denies the calls that it does not list.
+    """Parse the user's answer into one decision for each waiting call.
+
+    `approve` and `deny [REASON]` apply to all calls. `approve ID...` approves the listed calls and denies
+    the others.
 
     Raises:
-        RequestError: The text is something else, or names a call that is not waiting.
+        RequestError: The text has none of these forms, or names a call that is not waiting.
     """
     if decisions := _parse(text.encode(errors="replace").decode(), calls):
         return decisions

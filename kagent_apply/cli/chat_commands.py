@@ -64,7 +64,8 @@ class ChatCommands:
         try:
             return resolve_checkpoint(self.client, self.namespace, name)[1]
         except RequestError as error:
-            if error.reason == "CHECKPOINT_NOT_FOUND":  # `checkpoint list` cannot reach the server of `run`.
+            # The usual hint suggests `checkpoint list`, which cannot reach the private server of `run`.
+            if error.reason == "CHECKPOINT_NOT_FOUND":
                 error.hint = "use an ID that `/checkpoint` printed"
             raise
 

@@ -100,7 +100,7 @@ def command(
       kagent-apply conformance --adapter python
       kagent-apply conformance --adapter python --runtime ./my-runtime --write record.yaml
     """  # noqa: D301
-    # Imported late so that --help needs no extra.
+    # Imported here so that --help works without the optional dependencies.
     from kagent_apply.conformance import records
     from kagent_apply.conformance.checks import CHECKS
     from kagent_apply.conformance.suite import run_checks

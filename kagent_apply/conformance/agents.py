@@ -89,7 +89,8 @@ def _agents() -> list[dict[str, Any]]:
         _template("team", _mcp("http", "get_pods"), reviewer, _sub_agent("researcher", "expert", "Shared")),
         _template("child", prompt=CHILD_PROMPT),
         _template("expert", _mcp("http", "get_logs"), prompt=CHILD_PROMPT, model=CHILD_MODEL),
-        # Only the API of kagent 1.0 has these features, and only the proposal's API has Dedicated agents.
+        # Approvals and output schemas need the 1.0 API. The templates above use `kagent.dev`, because 1.0
+        # has no Dedicated agents.
         _v1_agent("approval", tools=[_mcp("http", "delete_pod", requireApproval=True)]),
         _v1_agent("output", outputSchema=schema),
     ]

@@ -38,7 +38,7 @@ _PIXEL: Final = "R0lGODlhAQABAIAAAAAAAP///yH5BAEAAAAALAAAAAABAAEAAAIBRAA7"
 
 @dataclass(frozen=True, slots=True)
 class Context:
-    """A running agent and the servers that it calls. Their records are empty when a check starts.
+    """A running agent and the servers that it calls. Their request logs are cleared before each check.
 
     `timeout` is the time limit of the whole check, in seconds.
     """
@@ -49,7 +49,11 @@ class Context:
     timeout: float
 
     def script(self, root: Call | None = None, child: Call | None = None) -> None:
-        """Make each agent's model call a tool, if that tool is offered, and reply with the result."""
+        """Script the model to make the tool call `root` for the root agent, and `child` for a Shared agent.
+
+        The model then replies with the tool's result. If no call is given or the tool is not offered, the
+        model echoes the user's message.
+        """
 
         def reply(request: ModelRequest) -> Reply:
             call = child if CHILD_PROMPT in request.system else root
@@ -150,7 +154,8 @@ async def _interruption(context: Context) -> None:
         context.script()
         require("Received" in await context.runtime.ask(), "the next turn did not get its own reply")
         require(not resumed.is_set(), "the runtime waited for the model to finish")
-    # A turn that is still running now receives a tool call, and repeats it in its next model request.
+    # The stalled reply now ends with a tool call that contains `late`. If the canceled turn is still
+    # running, that call will appear in its next model request.
     await context.runtime.ask()
     await asyncio.sleep(0.5)
     require(late not in str(context.model.requests), "the canceled turn continued in the background")
@@ -167,7 +172,7 @@ async def _resume(context: Context) -> None:
 
 
 async def _checkpoint(context: Context) -> None:
-    """Check that a copy of the data directory remembers what the original does, and then diverges."""
+    """Check that a copy of the data directory keeps earlier turns and is independent of the original."""
     source = context.runtime
     fork = RuntimeProcess(source.command, source.agent, source.data.with_name(_marker()))
     before, in_source, in_fork = _marker(), _marker(), _marker()
@@ -243,7 +248,10 @@ async def _skills(context: Context) -> None:
 
 
 async def _delegate(context: Context, call: Call | None = None) -> ModelRequest:
-    """Have the root agent call its Shared agent, which makes `call`. Return the latter's last request."""
+    """Have the root agent call its Shared agent, and return the Shared agent's last model request.
+
+    `call` is a tool call for the Shared agent to make.
+    """
     marker = _marker()
     context.script(Call("researcher", {"task": marker}), call)
     await context.runtime.ask()
@@ -343,7 +351,7 @@ class Check:
 
     Attributes:
         agent: The agent to run, from `agents.render_agents`.
-        proves: What passing shows: True, a depth, or one item of a list such as `sse`.
+        proves: The capability's value if the check passes: True, a nesting depth, or a list item like `sse`.
         fallback: The agent to run if the runtime cannot start with `agent`.
     """
 

@@ -29,7 +29,7 @@ class ToolCall:
 
 @dataclass
 class McpServer:
-    """A running server with its tool calls and the lowercase headers of each request."""
+    """A running server's URL, and the tool calls and headers that it received. Header names are lowercase."""
 
     url: str
     calls: list[ToolCall] = field(default_factory=list)

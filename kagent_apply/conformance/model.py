@@ -9,7 +9,7 @@ The request's path selects the API, and the same callback works for all three:
     with scripted_model(script) as model:
         ...  # use model.url as the base URL, then inspect model.requests
 
-The callback runs on the request's thread, so it may block. A generator streams its items one by one.
+The callback runs on the request's thread, so it may block. If it is a generator, each item is streamed.
 """
 
 from __future__ import annotations

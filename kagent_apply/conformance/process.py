@@ -48,7 +48,7 @@ def new_message(text: str) -> Message:
 
 
 class RuntimeProcess:
-    """One actor. Only its data directory, `data`, is kept from one start to the next."""
+    """A runtime process that stands in for an actor. Only its data directory, `data`, survives a restart."""
 
     client: protocol.ActorClient
 

@@ -101,7 +101,10 @@ def _contradicts(result: Result, declared: Capability) -> bool:
 
 
 def custom_record(adapter: str, results: Sequence[Result]) -> CapabilityRecord:
-    """Return the starting point for a user's own runtime, which inherits no claims from kagent-runtime."""
+    """Return a minimal record for a user's own runtime, to which `format_record` adds the observed values.
+
+    Nothing is copied from the built-in record, because that describes only kagent-runtime.
+    """
     called_model = any(not result.problem for result in results)
     capabilities = {
         "modelProviders": Capability(

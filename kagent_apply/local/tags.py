@@ -48,10 +48,11 @@ class Tags:
             actor = self.database.read(lambda view: resources.read_actor(view, source))
             if actor.status.state != api.ACTOR_STATE_SUSPENDED:
                 raise ControlError("FAILED_PRECONDITION", f"actor `{source.name}` is not suspended")
-            # An interrupted resume may already have moved the files back to `live/`.
+            # An interrupted resume may have moved the snapshot to the actor's `live/` directory. Move it
+            # back.
             self.directories.save_snapshot(actor.metadata.uid, include_scratch=True)
             data = self.directories.saved_data(actor.metadata.uid)
-            _make_directory(data)  # An echo agent has no files before its first message.
+            _make_directory(data)  # An actor may have no files before its first message.
             _copy_directory(data, directory / "data")
             (directory / "checksum").write_bytes(_checksum(directory / "data"))
             _flush(directory / "checksum")

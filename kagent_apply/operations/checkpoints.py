@@ -41,7 +41,7 @@ _DELETE_SECONDS: Final = 30.0
 """The time limit for deleting the snapshots of one checkpoint."""
 
 _LATE_SNAPSHOT_SECONDS: Final = 30.0
-"""How long after a checkpoint fails its snapshots are deleted repeatedly.
+"""How long to keep repeating the deletion of a failed checkpoint's snapshots.
 
 A request for a snapshot that timed out may reach Substrate after the first deletion.
 """
@@ -63,7 +63,7 @@ _REFUSALS: Final = {
 
 
 class Checkpoints:
-    """Manages checkpoints on behalf of the user `creator`. Thread-safe.
+    """Creates, forks and deletes checkpoints. The `creator` argument is the calling user. Thread-safe.
 
     Creating a checkpoint is an operation on its instance, so `operations` runs it under a lease and resumes
     it after a crash. Methods raise OperationError or StoreError, and timeouts are in seconds.
@@ -90,7 +90,7 @@ class Checkpoints:
                     return found
                 waiter.check()
                 if instance.status.operation is Operation.CHECKPOINT:
-                    # This may be another request's checkpoint, in which case this request goes next.
+                    # If the running operation belongs to another request, a later iteration starts ours.
                     await_operation(self._executor, instance, instance.status, waiter)
                 elif found is None and self._run(instance, request.request_id, waiter) and find() is None:
                     raise abandoned_error()
@@ -232,7 +232,10 @@ def _is_finished(existing: Checkpoint, instance: Instance) -> bool:
 
 
 def _take_snapshots(context: StepContext, checkpoint: Checkpoint) -> dict[str, Snapshot]:
-    """Suspend all of an instance's actors and then save each one. Their next task resumes them."""
+    """Suspend all of an instance's actors, and then snapshot each one. Return the snapshots by binding path.
+
+    The actors stay suspended until their next task.
+    """
     driver = require_snapshots(context.drivers, context.revision)
     actors = {member.path: _suspend(context, member) for member in context.instance.members}
     return {
@@ -249,7 +252,7 @@ def _suspend(context: StepContext, member: Member) -> Actor:
         actor = context.call_driver(Phase.SUSPEND, partial(context.driver.suspend, actor))
         if actor.state is ActorState.SUSPENDED:
             return actor
-        # Its last snapshot may lack turns that the history contains.
+        # The actor has crashed, so its last snapshot may lack turns that the history contains.
         problem, hint = (
             "has crashed",
             "send a message that uses this agent, which restarts it, and then retry",

@@ -75,7 +75,7 @@ def await_claim(
 ) -> Instance | None:
     """Wait for the operation that this request tried to start, and return the updated instance.
 
-    Return None if a concurrent request got in first. The caller must then try again.
+    Return None if a concurrent request changed the instance first. The caller must then try again.
     """
     if run is not None and run.lease is not None:
         return await_operation(executor, run.lease.instance, run.lease.claimed, waiter, run)

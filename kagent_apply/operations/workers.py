@@ -17,10 +17,10 @@ from kagent_apply.operations.lease import Clock
 from kagent_apply.substrate.driver import Actor, ActorName, ActorState
 
 _RETRY_LOCK: Final = Lock()
-"""Lets only one instance of this process at a time try again after it found the pool full."""
+"""Makes the agent instances that found the worker pool full retry one at a time, within this replica."""
 
 _WAITING: Final[dict[ActorName, tuple[str, str]]] = {}
-"""The error message and hint of each instance that last found the pool full, by its first actor."""
+"""The last PoolFullError's message and hint for each waiting instance, keyed by its first actor's name."""
 
 _MAX_WAITING: Final = 10_000
 """`_WAITING` is cleared at this size, because deleted instances are not removed from it."""
@@ -37,9 +37,9 @@ def start_together(
 ) -> None:
     """Start an instance's actors. If the worker pool is full, suspend those that are already running.
 
-    First attempts run concurrently, but instances that have found the pool full take turns. A partly started
-    one tries again and, if that fails, releases its workers to the next. Without turns, waiting instances
-    could keep taking one released worker each, and none would ever get enough. Replicas do not share the
+    First attempts run concurrently, but retries hold a lock. Otherwise, waiting instances could keep taking
+    one free worker each, and none would ever get enough. An instance that got only some of its workers
+    retries once and, if that fails, suspends its actors to free their workers. Replicas do not share the
     lock, so a random delay separates their attempts.
 
     Args:
@@ -103,7 +103,8 @@ def _first_attempt(group: _Group, clock: Clock) -> None:
         if not group.running():
             raise
         clock.sleep(clock.jitter() * _MAX_JITTER_SECONDS)
-        # Continue after the timeout too, so that one stuck actor cannot tie up other instances' workers.
+        # Continue without the lock after a timeout, so that a stuck lock holder cannot keep this instance
+        # from releasing its workers.
         with _take_turn(_PARTLY_STARTED_WAIT_SECONDS):
             group.start_all_or_release()
 

@@ -33,7 +33,7 @@ class ToolCall:
     """A tool call that must not run until the user approves it.
 
     Attributes:
-        call_id: Identifies the call to the engine, which may use any text.
+        call_id: The engine's own ID for the call. It has no fixed format.
         agent: The Shared agent that made the call. Empty for the actor's main agent.
         id: Identifies the call to the user. It is random, because a model may reuse its own IDs, and a late
             answer must not approve a newer call.

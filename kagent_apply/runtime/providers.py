@@ -29,7 +29,11 @@ _PROBLEMS: Final = {
 
 
 def api_key(config: ModelConfig, variable: str) -> str:
-    """Read an API key from the environment. Raise TurnError if it is unset, unless the endpoint is custom."""
+    """Read an API key from the environment. If it is unset, return `NO_KEY` for a model with a custom URL.
+
+    Raises:
+        TurnError: The key is unset, and the model uses the provider's default URL.
+    """
     key = os.environ.get(variable, "").strip()
     if not key and not config.base_url:
         raise TurnError(

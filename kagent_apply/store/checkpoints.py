@@ -62,7 +62,7 @@ class CheckpointStore:
     def begin(
         self, checkpoint: Checkpoint, request_id: str, before: Instance, after: Instance, lease: LeaseRequest
     ) -> Instance | Refusal | None:
-        """Insert an unfinished checkpoint, and replace its instance `before` with the fenced one, `after`.
+        """Insert an unfinished checkpoint, and fence its instance by replacing `before` with `after`.
 
         Return the stored instance. Return None if the instance was modified since `before` was read, or if a
         concurrent request used the same `request_id`.
@@ -134,7 +134,7 @@ class CheckpointStore:
         return self.database.write(write)
 
     def list_garbage(self, checkpoint_id: str = "") -> Sequence[Checkpoint]:
-        """List the deleted and failed checkpoints whose snapshots no fork needs, optionally filtered by ID."""
+        """List deleted and failed checkpoints whose snapshots no fork needs, optionally filtered by ID."""
         query = _SELECT.where(_DELETING, ~_HAS_FORKS)
         return self._all(query.where(CHECKPOINT.c.id == checkpoint_id) if checkpoint_id else query)
 
@@ -179,7 +179,7 @@ def publish_or_discard(connection: Connection, instance_id: str) -> None:
 
 
 def attach_fork(connection: Connection, fork: Instance) -> None:
-    """Give a new fork the history of its checkpoint, which cannot be deleted until the transaction ends.
+    """Give a new fork its checkpoint's history, and lock the checkpoint until the transaction ends.
 
     Raises:
         CheckpointGoneError: The checkpoint is not READY.

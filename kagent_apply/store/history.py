@@ -1,8 +1,8 @@
 """Share conversation history between an instance, its checkpoints and its forks without copying tasks.
 
-A task always belongs to the instance that ran it. A checkpoint or fork holds one reference for each instance
-that it descends from, which covers that instance's tasks up to a certain key. Keys increase over time, so
-inherited tasks sort before a fork's own.
+A task always belongs to the instance that ran it. A checkpoint or fork has one `history_reference` row for
+each instance that it inherits tasks from. The row holds the primary key of the last inherited task. Task keys
+increase over time, so inherited tasks sort before a fork's own.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ _RANGES: Final = union_all(
 ).subquery("history")
 
 IN_HISTORY: Final = (TASK.c.instance == _RANGES.c.instance) & (TASK.c.key <= _RANGES.c.last_task)
-"""An SQL condition that selects the own and inherited tasks of the bind parameter `instance_id`."""
+"""An SQL condition that matches the tasks that an instance ran or inherited. Bind its ID as `instance_id`."""
 
 _DELETE_REFERENCES: Final = (
     delete(HISTORY_REFERENCE)
@@ -57,8 +57,8 @@ def release(connection: Connection, owner: str) -> None:
     """Drop the history of a deleted instance or checkpoint, keeping the tasks that others still refer to."""
     connection.execute(_DELETE_UNREFERENCED, {"instance_id": owner})
     references = connection.execute(_DELETE_REFERENCES, {"owner_id": owner}).all()
-    # Without the lock, two concurrent deletions could each keep the tasks for the other. Locking the newest
-    # ancestor first gives all transactions the same lock order.
+    # Without the lock, two concurrent deletions could each see the other's reference, and neither would
+    # delete the tasks. Locking the newest ancestor first gives all transactions the same lock order.
     for _, ancestor in sorted(references, reverse=True):
         if connection.scalar(_LOCK_INSTANCE, {"instance_id": ancestor}) == State.DELETED:
             connection.execute(_DELETE_UNREFERENCED, {"instance_id": ancestor})

@@ -72,7 +72,10 @@ def command(
 
 
 def _hide_credentials(lines: Iterable[str]) -> Iterator[str]:
-    """Mask the values in a diff that look like credentials, given their key or the `name` before them."""
+    """Mask the values in a diff that look like credentials.
+
+    A value is judged together with its YAML key or, in a `name`/`value` pair, with the name.
+    """
     previous = ""
     for line in lines:
         shown = line

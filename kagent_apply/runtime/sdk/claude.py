@@ -34,7 +34,7 @@ _STOP_SECONDS: Final = 5.0
 _MAX_RESULT_LENGTH: Final = 400_000
 """The length, in characters, at which a tool result is cut off.
 
-Above 500,000, its highest limit, Claude Code would write the result to a file that the model cannot read.
+Claude Code accepts at most 500,000 characters. It writes longer results to a file that the model cannot read.
 """
 
 _SETTINGS: Final = {
@@ -172,7 +172,7 @@ class ClaudeSession(Session):
 
 
 class _TranscriptStore:
-    """Keeps the transcript in the actor's data directory, where Claude Code's 30-day cleanup cannot reach."""
+    """Saves the transcript in the actor's data directory. Claude Code deletes its own copy after 30 days."""
 
     def __init__(self, session: Session) -> None:
         self._session = session

@@ -1,7 +1,7 @@
 """Answer a message with Codex, through openai-codex and the `codex app-server` protocol.
 
-Codex's own session files record absolute paths, so a copy of them keeps writing to the original. Each
-message therefore gets an in-memory Codex thread, into which this module loads the saved conversation.
+Codex's session files contain absolute paths, so a fork that copied them would write to the original's files.
+Each message therefore gets an in-memory Codex thread, into which this module loads the saved conversation.
 """
 
 from __future__ import annotations
@@ -167,8 +167,8 @@ class CodexSession(Session):
 class _TurnReader:
     """Handles Codex's messages during one turn: records the conversation and answers tool calls.
 
-    The calls of one model response run together once it is complete, so that the user is asked for all
-    their approvals at once.
+    Tool calls are collected until the model's response is complete and then run together, so that the user
+    is asked for all approvals at once.
     """
 
     def __init__(self, session: CodexSession, client: _Client) -> None:
@@ -178,7 +178,7 @@ class _TurnReader:
         self._streaming = False
         self._partial_text = ""
         self._calls: dict[str, dict[str, Any]] = {}  # made by the model but not started, by call ID
-        self._requests: list[dict[str, Any]] = []  # Codex's unanswered requests for their results
+        self._requests: list[dict[str, Any]] = []  # Codex's unanswered requests for tool results
         self._results: dict[str, ToolResult] = {}
 
     async def read(self) -> None:
@@ -310,7 +310,7 @@ def _configure(model: ModelConfig, home: Path) -> CodexConfig:
 def _catalog_entry(model: ModelConfig) -> dict[str, Any]:
     """Describe a model as text-only, with no built-in tools.
 
-    Codex's own catalog gives known models a shell and a patch tool, and only a replacement disables them.
+    Codex's built-in catalog gives known models shell and patch tools. Only a custom catalog disables them.
     Without a `context_window`, Codex never summarizes the conversation.
     """
     efforts = [model.reasoning_effort] if model.reasoning_effort else []

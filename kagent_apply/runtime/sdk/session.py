@@ -1,8 +1,8 @@
-"""What Claude Code and Codex have in common while they answer a message: tools, approvals and history.
+"""Handle tool calls, approvals and saved history for both the Claude Code and the Codex engine.
 
 No CLI process runs while a task waits for approval. A call that needs approval gets a placeholder as its
-result, and the CLI is stopped before the model sees it. After the user's decision, the real result replaces
-the placeholder in the saved conversation, and a new CLI process continues from there.
+result, and the CLI is stopped before the model sees the placeholder. After the user's decision, the real
+result replaces it in the saved conversation, and a new CLI process continues from there.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ class History:
 
 
 class Session(ABC):
-    """One agent's work on one message. Each subclass drives one CLI.
+    """Runs one agent until it has answered one message. There is a subclass for each CLI.
 
     Attributes:
         program: The CLI's name, for error messages.
@@ -87,7 +87,7 @@ class Session(ABC):
         self._responded = False
         self._reply = ""
         self._error: Exception | None = None
-        self._calls: dict[str, asyncio.Task[ToolResult]] = {}  # those of the model's latest response
+        self._calls: dict[str, asyncio.Task[ToolResult]] = {}  # the latest response's tool calls, by ID
 
     @abstractmethod
     async def converse(self, prompt: str | None, home: Path) -> None:
@@ -129,7 +129,10 @@ class Session(ABC):
         self._progress.count_request()
 
     def write(self, text: str) -> None:
-        """Record the model's text. Stream it to the user, unless it is for a parent or needs validation."""
+        """Add the model's text to the reply, and stream it to the user.
+
+        Text is not streamed if it comes from a Shared agent or must first match an output schema.
+        """
         if text and not self._binding and self.config.output is None:
             separator = "\n\n" if self._progress.has_text and not self._reply else ""
             self._progress.turn.write(separator + text)
@@ -163,7 +166,10 @@ class Session(ABC):
         return await task
 
     def model_error(self, reason: str, status: int, detail: str) -> TurnError:
-        """Describe a failed model request. `status` is the HTTP status, or 0 if there is none."""
+        """Return the error for a failed model request. `status` is the HTTP status, or 0 if there is none.
+
+        If the provider rejected the input, also replace the latest tool results in `history` with a notice.
+        """
         if reason in REJECTED_INPUT:  # For example, an oversized result would make every later turn fail too.
             for call_id in self._calls:
                 self.replace_result(call_id, _REJECTED)
