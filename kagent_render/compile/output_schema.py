@@ -100,7 +100,10 @@ def read_output_schema(
 
 
 def walk_schemas(schema: Any, path: FieldPath = ()) -> Iterator[tuple[FieldPath, Any]]:
-    """Yield a schema and all schemas nested in it, each with its path. Stop iterating at an invalid one."""
+    """Yield a schema and all schemas nested in it, each with its path.
+
+    The caller must stop iterating when it receives an invalid schema, because descending into it may raise.
+    """
     yield path, schema
     for keyword in ("properties", "$defs"):
         for name, child in schema.get(keyword, {}).items():
@@ -113,7 +116,7 @@ def walk_schemas(schema: Any, path: FieldPath = ()) -> Iterator[tuple[FieldPath,
 
 
 def _find_problems(root: Any, *, strict: bool) -> Iterator[_Problem]:
-    """Yield a schema's problems. Take only the first, because each check relies on the earlier ones."""
+    """Yield a schema's problems. The caller must stop at the first, as each check relies on earlier ones."""
     if not isinstance(root, dict) or root.get("type") != "object":
         yield ("type",), "the answer must be a JSON object", "set `type: object` at the top of the schema"
     if len(canonical_json(root)) > _MAX_BYTES:

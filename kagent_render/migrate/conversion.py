@@ -48,7 +48,13 @@ _NOT_FOUND: Final = {
 
 @dataclass(frozen=True, slots=True)
 class Expectation:
-    """A 1.0 object that a build must produce. `name` is its name in the file, before any overlay."""
+    """A 1.0 object that must be deployed after the migration.
+
+    Attributes:
+        build: The deployed 0.x object that it replaces, or for which it was generated.
+        name: The name that is written in the file, before an overlay adds a prefix or suffix.
+        value: The manifest as it must be deployed.
+    """
 
     build: Build
     name: str
@@ -57,7 +63,13 @@ class Expectation:
 
 @dataclass(slots=True)
 class Converted:
-    """How one object is converted. `generated` has the new objects to write after it, in the same file."""
+    """The conversion of one 0.x object.
+
+    Attributes:
+        converter: Rewrites the object's manifest and the patches that apply to it.
+        generated: New objects, such as a Harness, to write after the object in the same file.
+        expected: What must be deployed afterwards. `plan.py` checks the edited files against this.
+    """
 
     converter: Converter
     generated: list[dict[str, Any]] = field(default_factory=list)
@@ -80,7 +92,7 @@ class Conversion:
 
     Attributes:
         converted: The objects to rewrite.
-        findings: The errors and losses of each object, with the build in which they were found.
+        findings: Each object's errors and `MigrationLossy` warnings, with the build that has the problem.
     """
 
     def __init__(
@@ -95,7 +107,8 @@ class Conversion:
         candidates = [it for it in catalog.objects if it not in skipped]
         agents = [it for it in candidates if it.is_old("Agent")]
         self._agents = set(agents)
-        # Skipped parents count too, so that they find their children's templates when they are migrated.
+        # An Agent that another Agent calls gets a separate AgentTemplate. This applies even if the caller is
+        # skipped, so that the template exists when the caller is migrated later.
         self._children = {
             used for it in catalog.objects if it.is_old("Agent") for used in self._find_used(it)
         }
@@ -156,7 +169,7 @@ class Conversion:
                 yield blocked(agent, it.field, f"it uses {it.kind} `{it.name}`, {problem[0]}", problem[1])
 
     def _check_target(self, source: SourceObject, used: Document, *, is_self: bool) -> tuple[str, str] | None:
-        """Return why a converted Agent cannot refer to an object and what to do, or None if it can."""
+        """Return a problem and a hint if a converted Agent cannot refer to `used`, or else None."""
         if used.ref.kind in _DEPENDENCIES and used.ref.api_version.endswith("v1alpha1"):
             return "which is `v1alpha1`", "rewrite that object as `kagent.dev/v1alpha2` first"
         if used.ref.kind in _DEPENDENCIES and not isinstance(used.value.get("spec"), dict):
@@ -225,7 +238,10 @@ class Conversion:
                 converter.children[name] = add_styles(get_field(child.value, "spec", "description"))
 
     def _list_needs(self, source: SourceObject, build: Build) -> Iterator[tuple[tuple[str, str, str], Any]]:
-        """Yield ((kind, what it replaces, preferred name), spec) for each new object besides the Harness."""
+        """Yield the EgressPolicy, ModelConfigs and RemoteMCPServers that must be generated for an Agent.
+
+        Each item is `((kind, replaces, preferred name), spec)`. `AgentConverter.names` explains `replaces`.
+        """
         agent = build.document
         if domains := get_list(agent.value, "spec", "sandbox", "network", "allowedDomains"):
             destinations = [{"origin": f"https://{it}"} for it in dict.fromkeys(map(str.lower, domains))]
@@ -273,9 +289,11 @@ class Conversion:
     def _generate(
         self, source: SourceObject, result: Converted, kind: str, names: list[str], specs: Mapping[Build, Any]
     ) -> str:
-        """Add an object that has the given spec in each build of an Agent, and return the object's name.
+        """Generate an object for the Agent `source`, add it to `result`, and return the object's name.
 
-        An object that was generated for another Agent is reused if it is deployed wherever it is needed.
+        `specs` has the spec that the object needs in each build of the Agent. The object gets the first free
+        name in `names`, or else a numbered one. If an object that was generated earlier is already deployed
+        with the right spec in all of these builds, its name is returned instead.
         """
         wanted: dict[object, Any] = {build.place: spec for build, spec in specs.items()}
         for name, provided in self._shared[kind]:
@@ -297,7 +315,7 @@ class Conversion:
         return name
 
     def _claim(self, source: SourceObject, kind: str, name: str) -> bool:
-        """Reserve a name for an object beside `source`, and return whether the name was available."""
+        """Reserve a name for an object generated for the Agent `source`. Return False if it is taken."""
         namespaces = {source.ref.namespace, *(it.document.ref.namespace for it in source.builds)}
         keys = [(kind, namespace, name) for namespace in namespaces]
         # Copies of one Agent, such as one per cluster, get the same names and so remain identical.

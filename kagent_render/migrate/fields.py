@@ -122,8 +122,9 @@ class AgentConverter(Converter):
 
     Attributes:
         templated: Whether the system prompt is a Go template.
-        names: The names of the objects that were generated for this Agent. The key is the generated kind
-            and what the object replaces: a ModelConfig's name, a `server_key`, or "" for nothing.
+        names: The names of the objects that were generated for this Agent, by `(kind, replaces)`.
+            `replaces` is the old name for a ModelConfig, the tool's `server_key` for a RemoteMCPServer,
+            and "" for a Harness or EgressPolicy.
         children: The description of each Agent that can be bound as a sub-agent, by name.
         foreign_namespaces: Other namespaces in which the Agent calls agents. Those tools are dropped.
         skills: The Agent's skills, in the 1.0 format.

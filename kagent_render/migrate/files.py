@@ -94,7 +94,7 @@ def convert_manifests(workspace: Workspace, converted: Mapping[SourceObject, Con
 
 
 def can_expand(template: str, objects: Sequence[SourceObject]) -> bool:
-    """Return whether replacing a Helm template with the given objects loses nothing else that it defines."""
+    """Return whether a Helm template defines only `objects`, so that its output can safely replace it."""
     kinds = set(re.findall(r"""(?m)^kind: *["']?([^\s"']+)""", template))
     includes_more = re.search(r"\{\{-? *define |(?m:^\{\{-? *(include|template|tpl|toYaml) )", template)
     return kinds == {it.ref.kind for it in objects} and "Secret" not in kinds and not includes_more

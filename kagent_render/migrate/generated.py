@@ -180,8 +180,8 @@ def service_server_spec(server: Document, namespace: str | None) -> dict[str, An
 def dependency_converter(document: Document, namespaces: Collection[str | None]) -> Converter:
     """Return the converter for a ModelConfig or RemoteMCPServer.
 
-    Substrate has no DNS search path, so the converter completes abbreviated Service names in URLs. A host
-    such as `tools.shop` counts as one only if it is reached without TLS and `shop` is in `namespaces`.
+    Substrate has no DNS search path, so the converter expands short Service names in URLs. A host such as
+    `tools.shop` is taken to be a Service only if the URL does not use HTTPS and `shop` is in `namespaces`.
     """
     urls = {}
     for field, url in walk_fields(document.value.get("spec")):

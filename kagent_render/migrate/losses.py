@@ -1,4 +1,8 @@
-"""Check kagent 0.x objects before they are converted: what is invalid, what is lost and what is widened."""
+"""Check kagent 0.x objects for errors and for losses before they are converted.
+
+A *loss* is a setting that the conversion drops or a change that widens access. It is reported as a
+`MigrationLossy` warning, which the user accepts with `--allow-lossy`.
+"""
 
 from __future__ import annotations
 

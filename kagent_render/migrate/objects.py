@@ -1,4 +1,8 @@
-"""Find the kagent objects of some projects, both as they are written and as they are deployed."""
+"""Find the kagent objects to migrate, both as they are written and as they are deployed.
+
+For example, take an Agent in a kustomize base that a staging and a production overlay include. Each overlay
+is a `Unit`. The Agent is one `SourceObject` with two `Build`s, one for each overlay.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +29,8 @@ from kagent_render.source.external import EXTERNAL_DIRECTORY
 class Unit:
     """Objects that are deployed together: those of one entry point, or the plain files of one directory.
 
-    `key` is the same before and after the files are edited.
+    `key` matches a unit with its counterpart after the files are edited. It consists of the project's
+    directory, the entry point's label or the files' directory, and a number that tells equal labels apart.
     """
 
     key: tuple[Path, str, int]
@@ -40,7 +45,7 @@ class Unit:
 
     @cached_property
     def checkout(self) -> Checkout:
-        """The repository's files. It is kept so that each file is parsed only once."""
+        """The repository's files, cached so that each file is parsed only once."""
         return self.root.checkout
 
     @cached_property
@@ -66,7 +71,7 @@ class Build:
 
     @property
     def place(self) -> tuple[Unit, str | None, str, str]:
-        """A key that is equal for objects that are deployed together, with the same change to their names."""
+        """A key that is equal for objects with the same unit, namespace, name prefix and name suffix."""
         return self.unit, self.document.ref.namespace, self.prefix, self.suffix
 
     def rename(self, name: str) -> str:
@@ -78,7 +83,7 @@ class Build:
 class SourceObject:
     """An object in a file, with one build for each time that it is deployed.
 
-    For an object in a Helm template, `written` is the first build.
+    A Helm template cannot be parsed as YAML, so for its objects `written` is the first build's document.
     """
 
     file: Path
@@ -116,7 +121,7 @@ def read_units(root: Root) -> tuple[Sources, list[Unit]]:
 
 
 class Catalog:
-    """All objects of some units, with look-up by the name under which they are deployed."""
+    """An index of the objects in `units`, by the kind, namespace and name with which they are deployed."""
 
     def __init__(self, units: Sequence[Unit]) -> None:
         self.units = units
@@ -138,7 +143,10 @@ class Catalog:
     def find(
         self, build: Build, kind: str, name: str, namespace: str | None = None
     ) -> list[tuple[SourceObject, Document]]:
-        """Return every definition of an object in the project and, by default, the namespace of `build`."""
+        """Return every definition of an object in `build`'s project, each with its deployed document.
+
+        `namespace` defaults to the namespace of `build`.
+        """
         return self._deployed.get(
             (build.unit.root.directory, kind, namespace or build.document.ref.namespace, name), []
         )

@@ -1,7 +1,7 @@
 """Update the patches and field paths in kustomizations, Flux Kustomizations and Argo CD Applications.
 
-The translation need not be complete. `plan` builds every entry point afterwards, and calls `add_patches`
-for any field that still differs from what the entry point must deploy.
+Not every patch can be converted. `plan.py` therefore builds every entry point afterwards, and calls
+`add_patches` to correct any field that differs from the expected 1.0 object.
 """
 
 from __future__ import annotations
@@ -90,7 +90,7 @@ def add_patches(workspace: Workspace, unit: Unit, patches: Sequence[Mapping[str,
 class _Overlay:
     """Converts one kustomization or deployer file, and the patch files that it lists.
 
-    `objects` has the 0.x objects that the file can affect, each with its converter, or None if it stays.
+    `objects` maps each 0.x object that the file can affect to its converter, or to None if it is unconverted.
     """
 
     def __init__(
@@ -213,8 +213,9 @@ class _Overlay:
     def _select(self, selector: Any, *, is_for_agents: bool = False) -> dict[SourceObject, Converter | None]:
         """Return the objects that a kustomize selector matches.
 
-        A selector that may also match objects of other applications must stay as it is, so the result for it
-        is empty. The exception is a patch that sets Agent fields, which `is_for_agents` indicates.
+        Return nothing if the selector names neither a single kind nor the group `kagent.dev`. It may then
+        also match objects of other applications, and must not be rewritten. `is_for_agents` lifts this
+        restriction for a patch that is known to set Agent fields.
         """
         is_specific = (
             str(get_field(selector, "kind") or "").isalpha() or get_field(selector, "group") == OLD_GROUP
@@ -287,7 +288,7 @@ def _convert_merge_patch(converter: Converter, patch: Any) -> dict[str, Any]:
 
 
 def _convert_operation(converter: Converter, operation: Any) -> Iterator[dict[str, Any]]:
-    """Yield the JSON patch operations that replace one. There are none if its field leaves the object."""
+    """Convert one JSON patch operation. Yield nothing if its field is dropped or moves to another object."""
     paths = {key: tuple(str(operation[key]).split("/")[1:]) for key in ("path", "from") if key in operation}
     moved = {key: "/" + "/".join(map(str, it)) for key, path in paths.items() if (it := converter.move(path))}
     if moved.keys() != paths.keys():

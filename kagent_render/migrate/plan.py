@@ -176,7 +176,7 @@ def _check_settings(root: Root, agents: Sequence[SourceObject]) -> Iterator[Find
 
 
 def _check_charts(catalog: Catalog, workspace: Workspace, *, expand: bool) -> Iterator[Finding]:
-    """Report each 0.x object in a Helm template: as a loss if the template is replaced, else as an error."""
+    """Report each 0.x object in a Helm template: a warning if the template is expanded, or else an error."""
     for source in catalog.objects:
         unit, document = source.builds[0].unit, source.written
         if not unit.is_chart or not source.is_old(*_CONVERTED_KINDS):
@@ -243,7 +243,10 @@ def _build(workspace: Workspace, roots: Sequence[Root]) -> tuple[_Specs, list[Fi
 def _compare(
     specs: _Specs, conversion: Conversion
 ) -> Iterator[tuple[SourceObject, Expectation, list[dict[str, Any]]]]:
-    """Yield each unmet expectation with the JSON patch that meets it, which is empty for a missing object."""
+    """Yield each expected object that the edited files deploy incorrectly, with a JSON patch to correct it.
+
+    The patch is empty if the object is not deployed at all.
+    """
     for source, result in conversion.converted.items():
         for expected in result.expected:
             actual = specs[expected.build.unit.key].get(_deployed_ref(expected), [])

@@ -23,7 +23,7 @@ from kagent_render.diagnostics.model import FieldPath
 _DOCUMENT_START: Final = re.compile(r"(^(?:---|\.\.\.)[ \t]*(?:#.*)?(?:\n|\Z))", re.MULTILINE)
 _INDENTED_LIST: Final = re.compile(r"^( *)\w+:\n\1 +- ", re.MULTILINE)
 _SAFE_UNQUOTED: Final = re.compile(r"(?!(?i:y|n|yes|no|on|off)$)[A-Za-z/].*")
-"""Matches text that YAML 1.1, which Kubernetes reads, and YAML 1.2, which ruamel.yaml writes, agree on."""
+"""Matches text that is read the same without quotes in YAML 1.1 (Kubernetes) and YAML 1.2 (ruamel.yaml)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,7 +74,7 @@ def format_document(value: Any) -> str:
 
 
 def add_styles(value: Any) -> Any:
-    """Prepare data that ruamel.yaml did not load for writing: quote ambiguous strings and use `|` blocks."""
+    """Mark the strings in plain data so that ruamel.yaml quotes ambiguous ones and uses `|` for multiline."""
     if isinstance(value, dict):
         return {add_styles(key): add_styles(item) for key, item in value.items()}
     if isinstance(value, list):

@@ -1,4 +1,4 @@
-"""Find changes that could make the deployer apply other agents than those that the review compares.
+"""Find changes that could make the deployed agents differ from the agents that the review compares.
 
 The review compares what each project's entry points build. A pull request could evade it by changing which
 entry point is compiled, or by editing an overlay that no project compiles. Both count as widening.
@@ -31,10 +31,10 @@ from kagent_render.source.parsing import mentions_deployer
 
 
 def find_changed_entrypoints(before: RootRun, after: RootRun) -> Iterator[Change]:
-    """Report entry points that took over or gave up an object that exists in both versions.
+    """Report entry points that started or stopped building an object that both the base and the head have.
 
-    Otherwise, a new overlay that nothing deploys could undo a change to the deployed one, and so hide it.
-    Files whose effect on the deployed objects has become unknown are reported too.
+    Without this check, a pull request could hide a change by compiling a new overlay that reverts the change
+    but is never deployed. Files that the renderer can no longer follow completely are reported too.
     """
     old, new = _entrypoints_by_object(before), _entrypoints_by_object(after)
     labels = {label for ref in old.keys() & new.keys() for label, _ in old[ref] ^ new[ref]}
@@ -82,7 +82,7 @@ def _widening(name: str, kind: ChangeKind, note: str) -> Change:
 
 @dataclass
 class _Compiled:
-    """The objects that some projects compile, and the repository paths of the files behind them."""
+    """The objects that one or more projects compile, and the repository paths of their input files."""
 
     objects: list[Document]
     files: set[str]
@@ -116,7 +116,10 @@ class UncompiledOverlays:
         self._finder = self._open(head)
 
     def find_changes(self, run: RootRun) -> Iterator[Change]:
-        """Report each one that now deploys something else, apart from the changes that the review shows."""
+        """Report the uncompiled overlays and deployers whose edits change the agents of `run`'s project.
+
+        Changes that they only inherit from compiled files are left out, because the review shows those.
+        """
         if not self._candidates:
             return
         own = _Compiled([], set(), set())

@@ -31,9 +31,9 @@ from kagent_render.source.substitution import MARKER_PREFIX, Variables, load_var
 
 
 class Builder:
-    """Builds candidates and the deployers below them, and collects the results.
+    """Builds entry points, including any deployers that they deploy, and collects the results.
 
-    `is_relevant` decides whether a kustomization includes something that is worth building. `consumed`
+    `is_relevant` returns whether a kustomization includes objects that the caller needs. `consumed`
     collects the repository paths of the manifests, patches and templates that the builds have used.
     """
 
@@ -47,9 +47,9 @@ class Builder:
         self._outputs: dict[str, list[tuple[str, str]]] = {}
 
     def leads_to_input(self, candidate: Candidate) -> bool:
-        """Return whether a candidate, or a deployer below it, includes something that is worth building.
+        """Return whether `is_relevant` accepts a candidate or any deployer that the candidate deploys.
 
-        If the path of a deployer below it has a variable, only the build can tell.
+        Also return True if such a deployer has a variable in its `path`, which only a build can resolve.
         """
         plans = [it.plan for it in self._finder.descend(candidate)]
         return any(map(self._is_relevant, plans)) or any("${" in it.path for it in plans[1:])
@@ -57,7 +57,8 @@ class Builder:
     def add(self, candidate: Candidate, peers: Sequence[Candidate] = (), *, listed: bool = False) -> None:
         """Build a candidate and the deployers that it deploys.
 
-        `peers` may define the ConfigMaps that hold its variables. `listed` makes every failure an error.
+        `peers` are other candidates in which to look for the ConfigMaps that hold Flux variables. If `listed`
+        is true, a failure to build `candidate` is an error even if it includes no agents.
         """
         seen: set[object] = set()
         pending: list[tuple[Candidate, Sequence[Candidate], tuple[object, ...]]] = [(candidate, peers, ())]
@@ -110,7 +111,8 @@ class Builder:
         try:
             documents = self._build(candidate, context, inputs, label)
         except BuildError as error:
-            # Without its transformations, a parent could not pass patches or variables on to its children.
+            # A parent that transforms its resources may pass patches or variables to the deployers below it,
+            # so its failure affects their agents too.
             affected = self._finder.descend(candidate) if plan.transforms else [candidate]
             required = listed or any(self._finder.has_agents(it.plan) for it in affected)
             self.diagnostics += error.diagnostics if required else map(as_skipped, error.diagnostics)
@@ -195,7 +197,7 @@ class Builder:
         return documents
 
     def _guess_source(self, plan: BuildPlan, built: Document) -> Document:
-        """Find an object's file by the object's name, for when a patch has replaced all its annotations."""
+        """Find a built object's file by its kind and name, if a patch removed the origin annotation."""
         written = (it for path in sorted(plan.resources) for it in self._finder.parse(path).documents)
         return replace(built, path=next((it.path for it in written if may_be_source(it, built)), built.path))
 
@@ -256,7 +258,10 @@ def _without_origin(document: Document) -> Document:
 
 
 def _expose_unresolved(document: Document) -> Document:
-    """Turn the markers of unresolved Flux variables into errors that are reported when it is validated."""
+    """Replace the markers of unresolved Flux variables with `${...}`, and record the affected fields.
+
+    The fields are reported as errors when the object is validated. See `substitution.py` for the markers.
+    """
     if not isinstance(document.locator, SourceTrace) or MARKER_PREFIX not in repr(document.value):
         return document
     found: list[tuple[FieldPath, str]] = []

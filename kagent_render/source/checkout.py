@@ -47,7 +47,7 @@ def parent_paths(path: str) -> Iterator[str]:
 
 
 class Checkout:
-    """One version of a repository, as seen from the project in its directory `root`.
+    """The files of one version of a repository. `root` is the path of the project's directory in it.
 
     `project` supplies the files inside the project, and `repository` supplies all others.
     """
@@ -76,7 +76,7 @@ class Checkout:
         return self.read(self.to_repository(path))
 
     def peek(self, path: str) -> bytes:
-        """Return the content of a file, or nothing if it cannot be read."""
+        """Return the content of a file, or empty bytes if it cannot be read."""
         try:
             return self.read(path)
         except ReadError:

@@ -77,7 +77,7 @@ class Deployer:
 
     @property
     def origin(self) -> str:
-        """A text that changes if the deployer starts to read another repository or branch."""
+        """An opaque string that identifies the repository and branch, as far as the deployer names them."""
         source = sorted(as_mapping(self.options.get("sourceRef")).items())
         return repr([source, self.options.get("repoURL"), self.options.get("targetRevision")])
 
@@ -93,7 +93,7 @@ class Deployer:
         return {name: value for name, value in edits.items() if value}
 
     def finish(self, built: Document) -> Document:
-        """Apply what the deployer does after the build: common metadata, or the default namespace."""
+        """Apply the deployer's last step to an object: Flux's `commonMetadata` or Argo CD's namespace."""
         if self.kind == "argocd":
             return with_default_namespace(
                 built, get_field(self.document.value, "spec", "destination", "namespace")
@@ -173,7 +173,10 @@ def plan_deployer(planner: Planner, deployer: Deployer) -> BuildPlan:
 
 
 def read_as_kustomizations(checkout: Checkout, paths: Iterable[str]) -> Iterator[Document]:
-    """Express each deployer in these files as a kustomization that lies in place of the deployer's file."""
+    """Yield an equivalent kustomization for each deployer in these files.
+
+    The kustomization has the path of the deployer's file, and its resources are relative to that file.
+    """
     files = (it for it in paths if it.endswith((".yaml", ".yml")) and mentions_deployer(checkout.peek(it)))
     deployers = (it for path in files for found in checkout.documents(path) for it in find_deployers(found))
     for deployer in deployers:

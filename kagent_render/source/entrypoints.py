@@ -36,7 +36,10 @@ class Candidate:
 
     @property
     def identity(self) -> tuple[str, str | None, str]:
-        """The file, name and kustomization, which are the same before and after a parent has built it."""
+        """The defining file, the deployer's name if any, and the path of the kustomization to build.
+
+        This key matches a deployer as it is written with the same deployer in its parent's build output.
+        """
         return self.path, self.deployer.document.ref.name if self.deployer else None, self.plan.path
 
 
@@ -46,7 +49,7 @@ class Finder:
     Args:
         checkout: The repository.
         parsed: The files that have already been parsed.
-        is_skipped: Whether to leave a path out of every build, as for the rendered output.
+        is_skipped: Returns True for a path to leave out of every build, such as the rendered output.
     """
 
     def __init__(
@@ -69,7 +72,10 @@ class Finder:
         return any(map(is_primary, parsed.documents)) or any(it.is_error for it in parsed.diagnostics)
 
     def has_agents(self, plan: BuildPlan) -> bool:
-        """Return whether a kustomization includes more than the models and servers that agents may use."""
+        """Return whether a kustomization includes a kagent or kube-agents object, or a file with errors.
+
+        ModelConfigs and MCP servers do not count, because they matter only if an agent uses them.
+        """
         documents = (it for path in plan.resources for it in self.parse(path).documents)
         return any(is_primary(it) and it.ref.kind not in _DEPENDENCY_KINDS for it in documents) or any(
             it.is_error for path in plan.resources for it in self.parse(path).diagnostics
@@ -129,7 +135,7 @@ class Finder:
         reach = {it: self.reach(it) for it in candidates if not self._is_component(it)}
 
         def includes(outer: Candidate, inner: Candidate) -> bool:
-            if outer.path in reach[inner]:  # In a cycle, a deployer comes before its kustomization.
+            if outer.path in reach[inner]:  # If each includes the other, the deployer is the outer one.
                 return outer.deployer is not None and inner.deployer is None
             return True
 
@@ -146,7 +152,7 @@ class Finder:
         )
 
     def is_foreign(self, candidate: Candidate) -> bool:
-        """Return whether a Flux Kustomization reads another repository than the one that Flux bootstraps.
+        """Return whether a Flux Kustomization reads a different repository from the `flux-system` source.
 
         Git remotes are not consulted, because the result must not depend on how the repository was cloned.
         """
@@ -155,7 +161,7 @@ class Finder:
         if not source or name == "flux-system" or not candidate.plan.resources:
             return False
         if get_field(source, "kind") != "GitRepository":
-            return not posixpath.dirname(candidate.plan.path)  # `./` is the top of some other artifact
+            return not posixpath.dirname(candidate.plan.path)  # `./` is the root of an OCI artifact or bucket
         own, other = self._git_sources.get("flux-system"), self._git_sources.get(name)
         return bool(own and other and own != other)
 

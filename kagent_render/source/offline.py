@@ -1,4 +1,4 @@
-"""The exception to the rule that `--offline` starts no programs."""
+"""A flag that lets kustomize and Helm run under `--offline`, which otherwise forbids subprocesses."""
 
 from contextvars import ContextVar
 from typing import Final

@@ -24,7 +24,8 @@ from kagent_render.source.objects import as_list, get_field, walk_strings
 _INCLUDE_FIELDS: Final = ("resources", "bases", "components")
 _INERT_FIELDS: Final = frozenset(("apiVersion", "kind", "metadata", *_INCLUDE_FIELDS))
 _LABEL_EQUALS: Final = re.compile(r"\s*([\w./-]+)\s*==?\s*([\w.-]*)\s*")
-# Names and wildcards. Other regular expressions are assumed to match, because they could take very long.
+# Matches selectors that consist of a name and `.*` wildcards. Other regular expressions could be very slow
+# to evaluate, so they are assumed to select every object.
 _SIMPLE_PATTERN: Final = re.compile(r"\^?(?:\.\*)?[\w.-]*(?:\.\*)?\$?")
 
 
@@ -45,7 +46,7 @@ class Overlay:
 class Kustomizations:
     """The kustomizations among `paths`. Invalid ones are ignored, because kustomize cannot build them.
 
-    `deployers` has a kustomization for the changes that each Flux or Argo CD object makes.
+    `deployers` has the Flux Kustomizations and Argo CD Applications, converted by `read_as_kustomizations`.
     """
 
     def __init__(self, reader: Reader, paths: Iterable[str], deployers: Iterable[Document] = ()) -> None:

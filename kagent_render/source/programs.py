@@ -118,7 +118,8 @@ def _environment(directory: Path) -> dict[str, str]:
         "KUBERC": "off",
         # With Go's defaults, kustomize spends much of its time collecting garbage.
         "GOGC": "300",
-        # Callers reject remote references. These settings stop any that a future release may add.
+        # Callers reject the known kinds of remote reference. These settings also block downloads through any
+        # kind that a future kustomize or Helm adds.
         **dict.fromkeys(("HTTP_PROXY", "HTTPS_PROXY"), "http://127.0.0.1:0"),
         "GIT_ALLOW_PROTOCOL": "none",
     }

@@ -91,7 +91,10 @@ class _ProjectBuild:
         return path in self.builder.consumed
 
     def _is_skipped(self, path: str) -> bool:
-        """Return whether a path is output or, unless entry points are listed, in a nested project."""
+        """Return whether to leave a path out of builds.
+
+        The rendered output is always left out. So are nested projects, unless `spec.entrypoints` is set.
+        """
         root = self._checkout.root
         directories = (it for it in (path, *parent_paths(path)) if it != root and is_within(it, root))
         return is_within(path, self._output) or (

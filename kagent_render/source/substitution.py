@@ -3,8 +3,9 @@
 Flux substitutes in the YAML text of each built object, so a value can become a number or a list. See
 https://fluxcd.io/flux/components/kustomize/kustomizations/#post-build-variable-substitution.
 
-An expression whose value is unknown is replaced with a marker. The marker becomes an error only if it ends up
-in an object that an agent uses, possibly after passing through another Kustomization's variables.
+An expression whose value is unknown is replaced with a *marker*: a placeholder word that encodes the error
+message. A marker can pass through another Kustomization's variables, and is reported only if it ends up in an
+object that an agent uses.
 """
 
 from __future__ import annotations
@@ -44,7 +45,7 @@ class Variables:
     Attributes:
         values: The value of each variable, which is a marker if it comes from a Secret.
         unknown: The ConfigMaps and Secrets in `substituteFrom` that are not in the repository.
-        overridable: For each variable that a later, unknown source could override, that source.
+        overridable: Maps a variable to an entry of `unknown` that is listed later and so could override it.
         assumed: The entries of `overridable` that `substitute` has used.
     """
 
@@ -127,7 +128,7 @@ def _mark(problem: str) -> str:
 
 
 def take_unresolved(value: Any, found: list[tuple[FieldPath, str]], path: FieldPath = ()) -> Any:
-    """Return `value` with `${...}` in place of each marker, and add its field and message to `found`."""
+    """Return `value` with `${...}` in place of each marker. Add each marker's field and error to `found`."""
     if isinstance(value, str):
         found.extend((path, problem) for problem in _read_markers(value))
         return _MARKER.sub("${...}", value)

@@ -1,1 +1,1 @@
-"""Move the pins of images and skills to the versions that their tags and branches point to."""
+"""Update pinned images and skills to the versions that their tags and branches now point to."""

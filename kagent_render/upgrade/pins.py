@@ -1,4 +1,4 @@
-"""Find the pins in a project's manifests, and the text that must change to move each one.
+"""Find the pins in a project's manifests, and the text that must change to update each one.
 
 A *pin* is an image digest, a Git commit or an S3 version ID. The manifests are not validated first, so
 that a user can write a plain tag or branch and have it pinned.
@@ -42,7 +42,10 @@ _AFTER_VALUE: Final = r"""(?=["']?(?:[\s,}\]]|$))"""
 
 @dataclass(frozen=True, slots=True)
 class Occurrence:
-    """The characters from `start` to `end` in `text`, the content of the project's file `path`."""
+    """A place where a pin is written: `text[start:end]`, where `text` is the content of the file `path`.
+
+    `path` is relative to the project.
+    """
 
     path: str
     text: str
@@ -113,7 +116,7 @@ class Pin:
 
     @property
     def names(self) -> set[str]:
-        """The names that select this pin: those of its object, its skills and its image or repository."""
+        """The names by which `upgrade NAME` selects this pin: its object, skills, image or repository."""
         ref = self.document.ref
         names = {ref.name, f"{ref.kind}/{ref.name}", f"{ref.namespace}/{ref.name}"} if ref.name else set()
         if "source" in self.field:
@@ -167,7 +170,8 @@ class _OccurrenceFinder:
         )
 
     def find(self, document: Document, field: FieldPath, value: str) -> list[Occurrence]:
-        # A patch wins even if it repeats the base's value, so that other environments keep their pin.
+        # Prefer a patch even if the base has the same value, because editing the base would also upgrade
+        # other environments.
         trace = document.locator
         patches = list(trace.find_patches(field, value)) if isinstance(trace, SourceTrace) else []
         if found := [it for at in patches or [document.position(field)] for it in self._at(at, value)]:

@@ -34,7 +34,10 @@ from kagent_render.source.edits import FileEdit, write_edits
 from kagent_render.upgrade.pins import Pin, find_pins
 
 _MAX_PASSES: Final = 5
-"""A pin can be written in both a patch and its base, so the manifests are read again after each edit."""
+"""The maximum number of times that the manifests are edited and read again.
+
+One pass may not be enough, because a pin can be written in both a patch and its base.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,7 +99,7 @@ def upgrade_projects(
     reports = []
     for before, planned in zip(found.reports, plans, strict=True):
         report = write_root(planned, progress)
-        # The plan was made before the vendored store was updated.
+        # The plan predates the update of the vendored store, so its `StoreDrift` diagnostics are obsolete.
         current = (it for it in report.diagnostics if it.reason is not Reason.STORE_DRIFT)
         reports.append(replace(report, diagnostics=deduplicate([*before.diagnostics, *current])))
     return UpgradeResult(found.updates, reports, written=True)

@@ -1,4 +1,4 @@
-"""The adapters for kagent 1.0's stock runtimes, which the target `kagent/v1` uses.
+"""The adapters for the stock runtimes, the images that ship with kagent 1.0. Used by the target `kagent/v1`.
 
 kagent's controller writes the configuration of these runtimes. The adapters work out which credentials and
 tools an agent gets, and report the settings that the controller rejects or ignores. Limits that a capability
@@ -48,7 +48,10 @@ class StockAdapter:
         self.KEY_HEADERS: KeyHeaders = {**python.KEY_HEADERS, "ANTHROPIC_API_KEY": (("x-api-key", ""),)}
 
     def adapt(self, bundle: Bundle, policy: Policy, record: CapabilityRecord) -> AdapterOutput:
-        """Return a boundary's variables, built-in tools and errors. The documents are not deployed."""
+        """Return a boundary's environment variables, built-in tools and diagnostics.
+
+        The result also has a runtime configuration. It is never deployed, as the controller writes its own.
+        """
         output = python.adapt(bundle, policy, record)
         tools = [tool for tool in all_tools(bundle.agent) if isinstance(tool, McpTool)]
         servers = [it for tool in tools for it in credential_env(tool.server, self.CREDENTIAL_PREFIX)]
@@ -125,7 +128,7 @@ def _explained_paths(agent: AgentConfiguration) -> ConfigPaths:
 
 
 def _claude_variables(bundle: Bundle) -> Iterator[EnvVar]:
-    """Yield the variables that the controller adds for Claude, because they count toward the limit."""
+    """Yield the variables that the controller adds for Claude. They count toward Substrate's size limits."""
     if bundle.harness.variant is Variant.CLAUDE:
         provider = bundle.agent.provider
         yield EnvVar("IS_SANDBOX", "1")
