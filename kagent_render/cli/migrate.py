@@ -18,6 +18,8 @@ from kagent_render.console import ExitCode, print_error
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.text import printable
 from kagent_render.diagnostics.wording import plural
+from kagent_render.errors import RenderError
+from kagent_render.git.repository import find_work_tree_root
 from kagent_render.migrate.plan import Migration, plan_migration
 from kagent_render.pipeline.results import RootReport
 from kagent_render.source.edits import write_edits
@@ -40,6 +42,13 @@ def command(
 
     Files are edited in place and keep their comments. Nothing is written unless the result compiles.
     """
+    recovery_file = (find_work_tree_root(path) or path).resolve() / "kagent-migrate-recovery.txt"
+    if os.path.lexists(recovery_file):
+        raise RenderError(
+            "an earlier migration was interrupted, and may have converted only some files",
+            f"restore them with the commands in `{os.path.relpath(recovery_file)}`, "
+            "which also delete that file; then migrate again",
+        )
     options = CliOptions(path, offline=offline)
     migration = plan_migration(options, keep_going=keep_going, expand_charts=expand_charts)
     if dry_run:
@@ -63,7 +72,7 @@ def command(
         print_error(message, "review the warnings above, then pass `--allow-lossy`")
         raise SystemExit(ExitCode.FINDINGS)
     if not dry_run:
-        write_edits(migration.edits)
+        write_edits(migration.edits, recovery_file)
     _print_summary(migration, dry_run=dry_run)
     if not dry_run:
         click.echo(f"next: kagent-render render {shlex.quote(str(path))}", err=True)
@@ -110,6 +119,4 @@ def _print_summary(migration: Migration, *, dry_run: bool) -> None:
         lines += [f"  {it.ref} in {os.path.relpath(it.file)}" for it in migration.remaining]
     if any(is_external(it.written) for it in migration.converted):
         lines.append("note: after you install kagent 1.0, record the objects in .kagent/external/ again")
-    if any(build.unit.config.target == "kagent/v1" for it in migration.converted for build in it.builds):
-        lines.append("note: kagent 1.0's stock runtime gives every agent shell and file tools")
     click.echo("\n".join(map(printable, lines)), err=True)

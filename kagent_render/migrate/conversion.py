@@ -31,7 +31,7 @@ from kagent_render.migrate.generated import (
     harness_spec,
     service_server_spec,
 )
-from kagent_render.migrate.losses import blocked, check_agent, check_dependency, lossy
+from kagent_render.migrate.losses import blocked, check_agent, check_child, check_dependency, lossy
 from kagent_render.migrate.objects import Build, Catalog, SourceObject
 from kagent_render.migrate.rewrite import add_styles
 from kagent_render.source.external import is_external, report_missing
@@ -132,7 +132,7 @@ class Conversion:
     def _check(self, build: Build) -> Iterator[Diagnostic]:
         """Yield an Agent's losses, and errors for invalid fields and for references that do not resolve."""
         agent = build.document
-        found = check_agent(agent)
+        found = check_agent(agent, build.unit.config.target)
         yield from found
         if any(it.is_error for it in found):
             return
@@ -147,7 +147,10 @@ class Conversion:
                 )
             elif any(other.value != definitions[0][1].value for _, other in definitions):
                 places = " and ".join(f"`{other.entrypoint or other.path}`" for _, other in definitions)
-                hint = "give each environment or example its own `kagent-render.yaml`, or remove a definition"
+                hint = (
+                    "keep one definition and exclude the other files in `spec.sources`, "
+                    "or give each its own directory and `kagent-render.yaml`"
+                )
                 message = f"{it.kind} `{it.name}` is defined differently in {places}"
                 yield agent.diagnostic(Reason.DUPLICATE_OBJECT, it.field, message, hint=hint)
             elif definitions and (
@@ -182,6 +185,8 @@ class Conversion:
         needs: defaultdict[tuple[str, str, str], dict[Build, Any]] = defaultdict(dict)
         for build in source.builds:
             self._read_tools(build, converter)
+            if source in self._children:
+                self.findings[source] += [(build, it) for it in check_child(build.document)]
             for key, spec in self._list_needs(source, build):
                 needs[key][build] = spec
         for (kind, replaces, preferred), specs in needs.items():

@@ -10,7 +10,7 @@ import json
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import Any, Final
+from typing import Any, Final, cast
 
 from kagent_render.diagnostics.model import FieldPath
 from kagent_render.source.objects import as_list, get_field
@@ -156,7 +156,7 @@ class AgentConverter(Converter):
             return value
         if isinstance(value, str):
             if path[-1] == "systemMessage" and self.templated:
-                return type(value)(_TEMPLATE_ACTION.sub(_rename_variables, value))
+                return _convert_prompt(value)
             return self.model_name(value) if path[-1] == "modelConfig" else value
         if isinstance(value, list) and path[-1] == "tools":
             # Extra bindings go last, so that the indexes in JSON patches stay valid.
@@ -236,6 +236,16 @@ def _merge_at(target: dict[Any, Any], path: FieldPath, value: Any) -> None:
         target.update(value)
     elif path:
         target[path[-1]] = value
+
+
+def _convert_prompt(prompt: str) -> str:
+    """Rename the variables in a prompt template, keeping its YAML style and line breaks."""
+    new: Any = type(prompt)(_TEMPLATE_ACTION.sub(_rename_variables, prompt))
+    if folds := getattr(prompt, "fold_pos", None):
+        # ruamel.yaml records which spaces were line breaks. Renaming moves spaces, but adds none.
+        spaces = [it.start() for it in re.finditer(r" |\Z", new)]
+        new.fold_pos = [spaces[prompt.count(" ", 0, it)] for it in folds]
+    return cast("str", new)
 
 
 def _rename_variables(action: re.Match[str]) -> str:

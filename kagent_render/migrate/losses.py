@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from typing import Any, Final
 
@@ -83,12 +84,39 @@ def check_dependency(document: Document) -> Iterator[Diagnostic]:
     return (_dropped(document, field) for field in REMOVED_FIELDS if get_field(document.value, *field))
 
 
-def check_agent(agent: Document) -> list[Diagnostic]:
+def check_agent(agent: Document, target: str | None) -> list[Diagnostic]:
     """Return an Agent's errors and losses. If there is no error, all converted fields have the right type."""
     found = list(_check_fields(agent, ("spec",), agent.value.get("spec"), _CONVERTED))
     if any(it.is_error for it in found):
         return found
-    return [*found, *_check_identity(agent), *_check_type(agent), *_check_tools(agent), *_check_pod(agent)]
+    found += [*_check_identity(agent), *_check_type(agent), *_check_tools(agent), *_check_pod(agent)]
+    return [*found, *_check_runtime(agent, target)]
+
+
+def check_child(agent: Document) -> Iterator[Diagnostic]:
+    """Report the settings of an Agent that do not apply when another Agent calls it as a sub-agent."""
+    for field in (
+        (*DECLARATIVE, "memory"),
+        (*DECLARATIVE, "context", "compaction"),
+        (*DECLARATIVE, "deployment", "env"),
+        ("spec", "sandbox", "network", "allowedDomains"),
+    ):
+        if get_field(agent.value, *field) not in (None, []):
+            message = f"`{_describe(field)}` does not apply when this Agent runs as a sub-agent"
+            yield lossy(agent, field, message, "a sub-agent uses its parent's Harness and EgressPolicies")
+
+
+def _check_runtime(agent: Document, target: str | None) -> Iterator[Diagnostic]:
+    if get_field(agent.value, "spec", "type") == "BYO":
+        return
+    if runtime := get_field(agent.value, *DECLARATIVE, "runtime"):
+        message = f"`runtime: {runtime}` is dropped, and the Agent runs on the default `kagent` image"
+        hint = "to choose another image, set `spec.workload.image` in the new Harness"
+        yield lossy(agent, (*DECLARATIVE, "runtime"), message, hint)
+    if target == "kagent/v1":
+        message = "widens access: kagent 1.0's stock runtime gives every agent shell and file tools"
+        hint = "with a shell, an agent can call its MCP servers directly, bypassing tool lists and approvals"
+        yield lossy(agent, DECLARATIVE, message, hint)
 
 
 def _check_fields(agent: Document, field: FieldPath, value: Any, shape: Any) -> Iterator[Diagnostic]:
@@ -125,6 +153,11 @@ def _check_type(agent: Document) -> Iterator[Diagnostic]:
     if spec.get("type") == "BYO":
         message = "in kagent 1.0, this image must serve A2A over gRPC on port 80 and `/readyz` on port 8081"
         yield lossy(agent, ("spec", "byo"), message)
+        if spec.get("declarative"):
+            message = (
+                "kagent 0.x ignores `declarative` in a BYO Agent, but 1.0 would grant its model and tools"
+            )
+            yield blocked(agent, DECLARATIVE, message, "remove `spec.declarative`")
         for key in ("image", "cmd"):
             if not get_field(spec, "byo", "deployment", key):
                 message = "a `byo` Harness needs an image and an explicit command"
@@ -177,6 +210,9 @@ def _check_pod(agent: Document) -> Iterator[Diagnostic]:
             yield lossy(
                 agent, (*field, index), f"the variable `{variable.get('name')}` is dropped, because {why}"
             )
+        elif re.search(r"\$\(\w+\)", variable.get("value") or ""):
+            message = f"Kubernetes no longer expands `$(...)` in the variable `{variable.get('name')}`"
+            yield lossy(agent, (*field, index), message, "write out the full value")
     field = ("spec", "sandbox", "network", "allowedDomains")
     if get_list(agent.value, *field):
         message = (

@@ -12,6 +12,7 @@ import re
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, Final
 
 import yaml
@@ -19,6 +20,7 @@ from ruamel.yaml import YAML
 from ruamel.yaml.scalarstring import DoubleQuotedScalarString, LiteralScalarString
 
 from kagent_render.diagnostics.model import FieldPath
+from kagent_render.source.objects import get_field, walk_fields
 
 _DOCUMENT_START: Final = re.compile(r"(^(?:---|\.\.\.)[ \t]*(?:#.*)?(?:\n|\Z))", re.MULTILINE)
 _INDENTED_LIST: Final = re.compile(r"^( *)\w+:\n\1 +- ", re.MULTILINE)
@@ -63,7 +65,8 @@ def rewrite_documents(text: str, replace: Callable[[Any], Replacement | None]) -
         value = editor.load(bare)
         if value is not None and (replacement := replace(value)) is not None:
             first, *rest = [_dump(editor, document) for document in replacement.documents] or [""]
-            parts[index] = "---\n".join([_insert_comments(first, comments, replacement.move), *rest])
+            move = partial(_follow_field, value, replacement)
+            parts[index] = "---\n".join([_insert_comments(first, comments, move), *rest])
             changed = True
     return "".join(parts).replace("\n", "\r\n" if "\r\n" in text else "\n") if changed else text
 
@@ -127,6 +130,18 @@ def _remove_comments(text: str) -> tuple[str, list[_Comment]]:
             comments.append(_Comment(line[column:], below, inline=False))
     # If the last line was a comment, the line break before it may belong to a block scalar.
     return "\n".join(lines) + ("\n" if column >= 0 else ""), comments
+
+
+def _follow_field(old: Any, replacement: Replacement, path: FieldPath) -> FieldPath | None:
+    """Return the new path of a field. A string in a list is found by value, because lists can be split."""
+    moved, text = replacement.move(path), get_field(old, *path)
+    if not (moved and replacement.documents and isinstance(moved[-1], int) and isinstance(text, str)):
+        return moved
+    fields = walk_fields(replacement.documents[0])
+    matches = [it for it, value in fields if value == text and it[-2:-1] == moved[-2:-1]]
+    if moved in matches or not matches:
+        return moved
+    return next((it for it in matches if it[:-1] == moved[:-1]), matches[-1])
 
 
 def _insert_comments(

@@ -5,6 +5,7 @@ from __future__ import annotations
 import difflib
 import os
 import re
+import shlex
 import shutil
 import signal
 import tempfile
@@ -71,10 +72,15 @@ class EditedFiles:
         return self.contents.get(self.directory / path, b"") is None
 
 
-def write_edits(edits: Sequence[FileEdit]) -> None:
+def write_edits(edits: Sequence[FileEdit], recovery_file: Path | None = None) -> None:
     """Apply all edits, keeping file modes. Ctrl-C and SIGTERM take effect only afterwards.
 
     Every new file and a backup of every old one are written first, so a full disk changes nothing.
+
+    Args:
+        edits: The changes to apply.
+        recovery_file: A file that exists only while files are being replaced. If the process is killed,
+            it remains and lists the shell commands that restore the backups.
 
     Raises:
         RenderError: A file cannot be written, or has changed since it was read. No file was changed.
@@ -89,6 +95,8 @@ def write_edits(edits: Sequence[FileEdit]) -> None:
                     message = f"`{os.path.relpath(edit.path)}` changed while the command was running"
                     raise RenderError(message, "nothing was written; run the command again")
                 staged.append([_stage(edit.path, data or b"", cleanup) for data in (edit.before, edit.after)])
+            if recovery_file:
+                _write_recovery_file(recovery_file, edits, staged, cleanup)
             for edit, (backup, new) in zip(edits, staged, strict=True):
                 if edit.after is None:
                     edit.path.unlink()
@@ -96,9 +104,30 @@ def write_edits(edits: Sequence[FileEdit]) -> None:
                     new.replace(edit.path)
                 rollback.callback(backup.replace, edit.path)
         except OSError as error:
-            message = f"cannot write `{os.path.relpath(edit.path)}`: {error.strerror}"
-            raise RenderError(message, "no file was changed; fix the problem and try again") from None
+            raise _write_error(edit.path, error) from None
         rollback.pop_all()
+
+
+def _write_recovery_file(
+    path: Path, edits: Sequence[FileEdit], staged: Sequence[Sequence[Path]], cleanup: ExitStack
+) -> None:
+    def quote(file: Path) -> str:
+        return shlex.quote(os.path.relpath(file, path.parent))
+
+    lines = ["# kagent-render was interrupted. To restore your files, run these commands in this directory."]
+    for edit, (backup, new) in zip(edits, staged, strict=True):
+        lines += [f"mv -f -- {quote(backup)} {quote(edit.path)}", f"rm -f -- {quote(new)}"]
+    try:
+        with path.open("xb") as file:
+            cleanup.callback(path.unlink, missing_ok=True)
+            file.write(os.fsencode("\n".join([*lines, f"rm -- {quote(path)}\n"])))
+    except OSError as error:
+        raise _write_error(path, error) from None
+
+
+def _write_error(path: Path, error: OSError) -> RenderError:
+    message = f"cannot write `{os.path.relpath(path)}`: {error.strerror}"
+    return RenderError(message, "no file was changed; fix the problem and try again")
 
 
 def _stage(path: Path, data: bytes, cleanup: ExitStack) -> Path:

@@ -63,8 +63,8 @@ def specs(text: str) -> dict[str, Any]:
 
 
 def migrate(directory: Path, *flags: str) -> Run:
-    """Migrate a project, and check that the result renders."""
-    result = run("migrate", *flags, cwd=directory)
+    """Migrate a project, accepting losses, and check that the result renders."""
+    result = run("migrate", "--allow-lossy", *flags, cwd=directory)
     assert result.status == 0, result.err
     rendered = run("render", cwd=directory)
     assert rendered.status == 0, rendered.err

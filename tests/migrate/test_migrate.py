@@ -31,6 +31,7 @@ from tests.migrate.samples import (
 )
 from tests.running import run, tree
 
+_PINNED_POD = {"image": f"registry.example.com/own@sha256:{'a' * 64}", "cmd": "/serve"}
 _COMMENTED = """\
 # 1 above the file
 apiVersion: kagent.dev/v1alpha2
@@ -92,10 +93,10 @@ def test_comment_at_the_very_end_does_not_change_the_prompt(tmp_path: Path) -> N
 
 def test_dry_run_prints_the_patch_that_would_be_applied(tmp_path: Path) -> None:
     preview, real = (project(tmp_path / name, agent().rstrip()) for name in ("preview", "real"))
-    result = run("migrate", "--dry-run", cwd=preview)
+    result = run("migrate", "--allow-lossy", "--dry-run", cwd=preview)
     assert (result.status, tree(preview)) == (0, tree(real))
     subprocess.run(["git", "apply"], input=result.out.encode(), cwd=preview, check=True)
-    run("migrate", cwd=real)
+    run("migrate", "--allow-lossy", cwd=real)
     assert tree(preview) == tree(real)
 
 
@@ -103,7 +104,7 @@ def test_dry_run_hides_credentials(tmp_path: Path) -> None:
     token = "q8Zr2LmX9vB4nT7kW1yH5cJ3dF6sP0aG"
     secret = "apiVersion: v1\nkind: Secret\nmetadata: {name: llm}\nstringData: {token: hunter2}\n"
     project(tmp_path, secret + agent(deployment={"env": [{"name": "API_TOKEN", "value": token}]}))
-    diff = run("migrate", "--dry-run", cwd=tmp_path).out
+    diff = run("migrate", "--allow-lossy", "--dry-run", cwd=tmp_path).out
     assert [text in diff for text in ("API_TOKEN", token, "hunter2")] == [True, False, False]
 
 
@@ -125,8 +126,46 @@ def test_losses_and_widening_need_consent(tmp_path: Path, snapshot: SnapshotAsse
     project(tmp_path, parent + agent("helper"))
     write(tmp_path, {"shared.yaml": MODEL + "  tls: {caCertSecretRef: ca, caCertSecretKey: crt}\n" + SERVER})
     assert refuse(tmp_path) == snapshot
-    migrate(tmp_path, "--allow-lossy")
+    migrate(tmp_path)
     assert (tmp_path / "agents.yaml").read_text() == snapshot
+
+
+def test_shell_of_the_stock_runtime_needs_consent(tmp_path: Path) -> None:
+    assert "shell and file tools" in refuse(project(tmp_path, agent()))
+
+
+@pytest.mark.parametrize(
+    ("agents", "field"),
+    [
+        (agent(runtime="python"), "runtime"),
+        (agent(runtime="go"), "runtime"),
+        (agent(deployment={"env": [{"name": "URL", "value": "$(HOST)/v1"}]}), "deployment.env[0]"),
+        (
+            agent(tools=[{"agent": {"name": "helper"}}])
+            + agent("helper", deployment={"env": [{"name": "TIER", "value": "prod"}]}),
+            "deployment.env",
+        ),
+    ],
+    ids=["python", "go", "variable-reference", "setting-of-a-child"],
+)
+def test_other_targets_need_consent_only_for_losses(tmp_path: Path, agents: str, field: str) -> None:
+    config = CONFIG.replace("kagent/v1", f"ateapi/v1\n  images:\n    kagent: {_PINNED_POD['image']}")
+    write(project(tmp_path, agents), {"kagent-render.yaml": config})
+    assert f"spec.declarative.{field}" in refuse(tmp_path).partition("warning[MigrationLossy]")[2]
+    assert run("migrate", cwd=write(tmp_path, {"agents.yaml": agent()})).status == 0
+
+
+def test_comments_follow_tools_into_separate_bindings(tmp_path: Path) -> None:
+    text = agent(tools=[tool(toolNames=["refund", "find"], requireApproval=["refund"])])
+    migrate(project(tmp_path, text.replace("refund", "refund # risky", 1).replace("find", "find # safe")))
+    lines = set(map(str.strip, (tmp_path / "agents.yaml").read_text().splitlines()))
+    assert {"- refund # risky", "- find # safe"} <= lines
+
+
+def test_folded_prompt_keeps_its_lines(tmp_path: Path) -> None:
+    prompt = ">\n      You are {{ .AgentName }}.\n      Be brief."
+    migrate(project(tmp_path, agent(promptTemplate={}).replace("Look up orders.", prompt)))
+    assert "{{ .AgentTemplateName }}.\n        Be brief.\n" in (tmp_path / "agents.yaml").read_text()
 
 
 def test_every_kind_of_server_becomes_a_remote_server(tmp_path: Path) -> None:
@@ -165,9 +204,7 @@ def test_pins_skills_and_images(
         "s3Refs": [{"uri": "s3://skills/c.zip"}],
     }
     byo = {"type": "BYO", "byo": {"deployment": {"image": "registry.example.com/own:2", "cmd": "/serve"}}}
-    migrate(
-        project(tmp_path, agent(spec={"skills": sources}) + manifest("Agent", "own", byo)), "--allow-lossy"
-    )
+    migrate(project(tmp_path, agent(spec={"skills": sources}) + manifest("Agent", "own", byo)))
     assert (tmp_path / "agents.yaml").read_text() == snapshot
 
 
@@ -175,6 +212,7 @@ def test_pins_skills_and_images(
     ("fields", "reason"),
     [
         ({"modelConfig": None}, "ModelConfigNotFound"),
+        ({"spec": {"type": "BYO", "byo": {"deployment": _PINNED_POD}}}, "MigrationBlocked"),
         ({"tools": "all"}, "MigrationBlocked"),
         ({"tools": [None]}, "MigrationBlocked"),
         ({"tools": [{"type": "Agent"}]}, "MigrationBlocked"),
@@ -202,11 +240,11 @@ def test_keep_going_leaves_the_model_of_an_unconverted_agent(tmp_path: Path) -> 
         "bad", systemMessage="{{ .SkillNames }}", promptTemplate={}, tools=[{"agent": {"name": "clerk"}}]
     )
     write(project(tmp_path, agent()), {"bad.yaml": bad})
-    assert run("migrate", "--keep-going", cwd=tmp_path).status == 1
+    assert run("migrate", "--allow-lossy", "--keep-going", cwd=tmp_path).status == 1
     assert (tmp_path / "bad.yaml").read_text() == bad
     assert MODEL in (tmp_path / "shared.yaml").read_text()
     assert [it["template"] for it in run("render", "-o", "json", cwd=tmp_path).json["pairs"]] == ["clerk"]
-    migrate(write(tmp_path, {"bad.yaml": bad.replace("SkillNames", "ToolNames")}), "--allow-lossy")
+    migrate(write(tmp_path, {"bad.yaml": bad.replace("SkillNames", "ToolNames")}))
     assert len(list(tmp_path.rglob("revision.lock.yaml"))) == 2
 
 
@@ -227,7 +265,28 @@ def test_failed_write_restores_earlier_files(tmp_path: Path, monkeypatch: pytest
         return rename(source, target)
 
     monkeypatch.setattr(Path, "replace", fail_second)
-    assert (run("migrate", cwd=tmp_path).status, tree(tmp_path)) == (2, before)
+    assert (run("migrate", "--allow-lossy", cwd=tmp_path).status, tree(tmp_path)) == (2, before)
+
+
+@pytest.mark.process
+def test_killed_migration_says_how_to_recover(tmp_path: Path) -> None:
+    before = tree(project(tmp_path, agent()))
+    kill_at_second_rename = """
+import os, sys
+from kagent_render.cli.migrate import command
+def kill(event, args):
+    if event == "os.rename" and str(args[1]).endswith("shared.yaml"):
+        os.kill(os.getpid(), 9)
+sys.addaudithook(kill)
+command(["--allow-lossy"])
+"""
+    assert subprocess.run([sys.executable, "-c", kill_at_second_rename], cwd=tmp_path).returncode == -9
+    assert "harnessRef" in (tmp_path / "agents.yaml").read_text()
+    result = run("migrate", "--allow-lossy", cwd=tmp_path)
+    assert (result.status, "kagent-migrate-recovery.txt" in result.err) == (2, True)
+    subprocess.run(["sh", "-e", "kagent-migrate-recovery.txt"], cwd=tmp_path, check=True)
+    assert tree(tmp_path) == before
+    migrate(tmp_path)
 
 
 @pytest.mark.process

@@ -45,7 +45,7 @@ def _build(directory: Path) -> dict[str, Any]:
 
 def _adopt(repo: Path) -> None:
     assert run("init", cwd=repo).status == 0
-    migrate(repo, "--allow-lossy")
+    migrate(repo)
 
 
 def test_each_environment_keeps_its_patches(repo: Path, snapshot: SnapshotAssertion) -> None:
@@ -66,7 +66,7 @@ def test_each_environment_keeps_its_patches(repo: Path, snapshot: SnapshotAssert
     _overlay(repo, "staging", patches=[{"target": _TARGET, "patch": _NEW_PROMPT}])
     assert run("init", cwd=repo).err == snapshot
 
-    migrate(repo, "--allow-lossy", "environments/staging")
+    migrate(repo, "environments/staging")
 
     prod, staging = _build(repo / "prod"), _build(repo / "staging")
     assert [it["AgentTemplate/helper"]["systemPrompt"] for it in (prod, staging)] == [
@@ -157,9 +157,7 @@ def test_chart_is_expanded_only_on_request(tmp_path: Path) -> None:
     assert "helm: chart" in run("init", cwd=tmp_path).err
     assert "--expand-charts" in refuse(tmp_path, "--allow-lossy")
     assert "also defines other things" in refuse(tmp_path, "--allow-lossy", "--expand-charts")
-    migrate(
-        write(tmp_path, {"chart/templates/agent.yaml": template + MODEL}), "--allow-lossy", "--expand-charts"
-    )
+    migrate(write(tmp_path, {"chart/templates/agent.yaml": template + MODEL}), "--expand-charts")
     assert "Hello clerk" in (tmp_path / "rendered/shop/kagent/clerk/revision.lock.yaml").read_text()
 
 
