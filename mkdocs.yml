@@ -70,3 +70,4 @@ nav:
   - design/dependencies.md
   - design/instance-lifecycle.md
   - design/performance.md
+  - design/requirements.md

@@ -10,6 +10,7 @@ from kagent_render.agentplugin.lock import pin_agent
 from kagent_render.api.hub import PluginEnvVar
 from kagent_render.formats.json import text_digest
 from kagent_render.output.layout import COMPONENT_FILES
+from tests.agentplugin.agents import compile_plugins
 from tests.agentplugin.builders import (
     agent_plugin,
     compiled_agent,
@@ -155,6 +156,20 @@ def test_files_with_one_plugin(file: str, expected: str) -> None:
 )
 def test_files_without_plugins(file: str, expected: str) -> None:
     assert files_of(compiled_agent())[file].decode() == expected
+
+
+def test_every_plugin_change_alters_the_pod_template() -> None:
+    agents = [
+        compile_plugins(),
+        compile_plugins(agent_plugin("p")),
+        compile_plugins(agent_plugin("p", PluginEnvVar("A", "1"))),
+        compile_plugins(agent_plugin("p", image="registry.example.com/other:v2")),
+        compile_plugins(agent_plugin("p", pull_policy="Always")),
+        compile_plugins(agent_plugin("p", profile="platform")),
+        compile_plugins(agent_plugin("p", config="approvals: {mode: manual}")),
+    ]
+    templates = {str(yaml.safe_load(files_of(agent)["gateway.yaml"])["spec"]["template"]) for agent in agents}
+    assert len(templates) == len(agents)
 
 
 def test_file_names() -> None:

@@ -502,6 +502,12 @@ def test_rejects_invalid_template(spec: str, reason: str, field: str, line: int)
     assert decode_invalid("AgentTemplate", spec) == [(reason, field, line)]
 
 
+def test_template_needs_only_a_model() -> None:
+    inventory, diagnostics = decode_text(yaml_manifest("v1alpha2", "AgentTemplate", "modelConfig: {name: m}"))
+    assert diagnostics == []
+    assert inventory.templates["team", "subject"].model_config == "m"
+
+
 def decode_invalid(kind: str, spec: str) -> list[tuple[str, str | None, int | None]]:
     inventory, diagnostics = decode_text(yaml_manifest("v1alpha2", kind, spec))
     assert inventory.broken == {(kind, "team", "subject")}

@@ -7,6 +7,7 @@ import os
 from pathlib import Path
 
 import pytest
+import yaml
 from syrupy.assertion import SnapshotAssertion
 
 from tests.cli.team import (
@@ -52,6 +53,16 @@ def test_edit_rewrites_only_affected_pair(team: Path) -> None:
     assert all(path.startswith(f"{PAIR_DIRECTORY}/") for path in changed)
     after = tree(team)
     assert {path for path in after if before.get(path) != after[path]} == {*changed, "lead.yaml"}
+
+
+def test_uid_and_generation_do_not_affect_the_lock(team: Path) -> None:
+    before = lock_spec(team)
+    for name in ("harness.yaml", "lead.yaml"):
+        manifest = yaml.safe_load((team / name).read_text())
+        manifest["metadata"].update(uid="recreated", generation=7)
+        (team / name).write_text(yaml.safe_dump(manifest))
+    assert run("render", cwd=team).status == 0
+    assert lock_spec(team) == before
 
 
 @pytest.mark.parametrize("flag", ["--locked", "--frozen"])

@@ -39,6 +39,12 @@ def test_source_files_cited_in_the_docs_exist() -> None:
     assert {name for name in cited if not (REPOSITORY / name).exists()} == set()
 
 
+def test_tests_cited_for_requirements_exist() -> None:
+    cited = re.findall(r"`([^`\s]+)::([^`]+)`", read_page("docs/design/requirements.md"))
+    assert cited
+    assert [name for path, name in cited if f"def {name}(" not in (REPOSITORY / path).read_text()] == []
+
+
 def test_index_lists_every_page() -> None:
     docs = REPOSITORY / "docs"
     pages = {path.relative_to(docs).as_posix() for path in docs.glob("*/*.md")}

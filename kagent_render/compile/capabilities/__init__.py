@@ -62,7 +62,7 @@ _MODALITY = re.compile("[a-z][a-z0-9./+-]{0,62}")
 
 
 CAPABILITY_DESCRIPTIONS: Mapping[str, str] = {
-    "nativeAgentTools": "Shared agents run in their parent's process",
+    "nativeAgentTools": "Shared agents run in their parent's sandbox",
     "maxNativeAgentDepth": "maximum nesting depth of Shared agents",
     "dedicatedAgentTools": "Dedicated agents are called through one MCP tool each",
     "mcpInjection": "agents get exactly the selected MCP tools",

@@ -143,6 +143,13 @@ def test_child_failure_reaches_the_model_as_a_reason_code(tree: Tree) -> None:
     assert tree.chat.ask("left>again") == "left(AGAIN)"
 
 
+def test_endpoint_offers_only_invoke(tree: Tree) -> None:
+    with tree.open_turn() as (lead, _):
+        (tool,) = tree.post(lead, "left").json()["result"]["tools"]
+    assert (tool["name"], tool["description"]) == ("invoke", "Ask left.")
+    assert list(tool["inputSchema"]["properties"]) == tool["inputSchema"]["required"] == ["task"]
+
+
 def test_member_token_opens_only_its_own_bindings_while_its_task_is_open(tree: Tree) -> None:
     paths = ("left", "mid", "mid/aide/deep", "mid/aide", "", "unknown")
     with tree.open_turn() as (lead, mid):

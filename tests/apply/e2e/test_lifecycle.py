@@ -147,6 +147,7 @@ def test_other_callers_cannot_see_instance(deployment: Deployment, caller: Clien
     assert other.call("CreateAgentInstanceShare", permission=1, **about).code == "NOT_FOUND"
     assert other.call("ListAgentInstanceShares", **about).code == "NOT_FOUND"
     assert other.listed() == []
+    assert other.listed(match_labels=dict(created.labels)) == []
     elsewhere = caller.call("GetAgentInstance", namespace="elsewhere", agent_instance_id=created.id)
     assert elsewhere.code == "NOT_FOUND"
     assert caller.act_ok("Get", created.id) == created
