@@ -7,6 +7,7 @@ metadata:
 spec:
   claude: {}
   workload:
+    # This image does not exist. Set your own image and tag, then run `kagent-render upgrade`.
     image: registry.example.com/claude-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
   allowedAgentTemplates:
     selector: {}

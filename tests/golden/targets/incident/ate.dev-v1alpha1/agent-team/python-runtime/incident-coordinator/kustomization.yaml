@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/incident-coordinator-python-runtime-e77c8d2f991e.yaml
-- actortemplates/incident-coordinator-python-runtime-reviewer-4b062893f12f.yaml
+- actortemplates/incident-coordinator-python-runtime-6a33d83ca61b.yaml
+- actortemplates/incident-coordinator-python-runtime-reviewer-65c7f058e1dc.yaml

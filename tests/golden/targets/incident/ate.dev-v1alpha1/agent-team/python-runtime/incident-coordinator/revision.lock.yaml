@@ -7,18 +7,18 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:a26eb56230d138ad6c5bdbe655252417e349963fa8b5a4dbd58fc12959f9e4c3
+  revision: sha256:da88a9829df1cc78071ed39aacae230d3011e5af102aa9ff14acfe300eef4e8e
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
     name: python-runtime
     variant: python
-    image: registry.example.com/agent-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    specDigest: sha256:1b769a7b3a10d61c40810f82cd8bceb20bfe0d87ddddffdd1e1eb1de38104df7
+    image: registry.example.com/agent-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
+    specDigest: sha256:c94dc02ab7cf526044bbf7d5f82f77767a239e008626d52de3049f23da5716e2
     fields:
       allowedAgentTemplates: 3bbdbf116380
       python: 44136fa355b3
-      workload: 76dae52dd1f2
+      workload: bae8bb4be6d9
   templates:
   - path: ""
     name: incident-coordinator
@@ -197,9 +197,9 @@ spec:
     - outputModalities=text
     - privateDedicatedTools
     - skills
-    actorTemplate: incident-coordinator-python-runtime-e77c8d2f991e
-    specDigest: sha256:156a51c5e170ccacc534d48dc3d3bebf2b70b9ba7e3e470ba0ff287676ebcaba
-    manifest: actortemplates/incident-coordinator-python-runtime-e77c8d2f991e.yaml
+    actorTemplate: incident-coordinator-python-runtime-6a33d83ca61b
+    specDigest: sha256:1d5bd316ff6333bc7b7b7dcbed4d378b9a7e99cd91568f78f04f44ee988b5480
+    manifest: actortemplates/incident-coordinator-python-runtime-6a33d83ca61b.yaml
   - path: reviewer
     adapter:
       name: python
@@ -208,7 +208,7 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: incident-coordinator-python-runtime-reviewer-4b062893f12f
-    specDigest: sha256:638c209bedf0b3c6bd269139127297665d28be8baee72be9f3654a7cc33c5356
-    manifest: actortemplates/incident-coordinator-python-runtime-reviewer-4b062893f12f.yaml
+    actorTemplate: incident-coordinator-python-runtime-reviewer-65c7f058e1dc
+    specDigest: sha256:11e03dd530d326e964cd1967705bb31877af873ca8c1cbccb0723db5e729953a
+    manifest: actortemplates/incident-coordinator-python-runtime-reviewer-65c7f058e1dc.yaml
   retained: []

@@ -2,4 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/incident-researcher-python-runtime-3eec6fb99179.yaml
+- actortemplates/incident-researcher-python-runtime-8c711879a018.yaml

@@ -7,18 +7,18 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:f0c0a69d932fb0162ffd6275e5a1fcc8c441f9660ea086eb79bcf33d9cd35a94
+  revision: sha256:6f6ea08f6c19cfa8ebdefe3e2cd0ceca5851ad81bdcd0cd9b005f282e1c15d87
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
     name: python-runtime
     variant: python
-    image: registry.example.com/agent-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    specDigest: sha256:1b769a7b3a10d61c40810f82cd8bceb20bfe0d87ddddffdd1e1eb1de38104df7
+    image: registry.example.com/agent-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
+    specDigest: sha256:c94dc02ab7cf526044bbf7d5f82f77767a239e008626d52de3049f23da5716e2
     fields:
       allowedAgentTemplates: 3bbdbf116380
       python: 44136fa355b3
-      workload: 76dae52dd1f2
+      workload: bae8bb4be6d9
   templates:
   - path: ""
     name: incident-researcher
@@ -101,7 +101,7 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: incident-researcher-python-runtime-3eec6fb99179
-    specDigest: sha256:61a8b71b211fcfab9cb97711ed56f10f48c24c3d71588bdcfda494ca0d01d2a5
-    manifest: actortemplates/incident-researcher-python-runtime-3eec6fb99179.yaml
+    actorTemplate: incident-researcher-python-runtime-8c711879a018
+    specDigest: sha256:19d9fa0eace09f7889aace3b7a7c860b4b3678644fb57445f8271c1fcf07f014
+    manifest: actortemplates/incident-researcher-python-runtime-8c711879a018.yaml
   retained: []

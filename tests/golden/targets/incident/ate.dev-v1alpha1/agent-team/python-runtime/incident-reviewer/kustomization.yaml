@@ -2,4 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/incident-reviewer-python-runtime-cfcb7d1d1d82.yaml
+- actortemplates/incident-reviewer-python-runtime-aa51ed7f8004.yaml

@@ -7,18 +7,18 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:dc0ad10ee5150cfc53f2e7f7c31a2aa5aaf2a654ff07ff2568c6b599f978befb
+  revision: sha256:0fdcd7dca72a507b66a8f5b435e5342237dd0c44af3500a52584c1640696f6a5
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
     name: python-runtime
     variant: python
-    image: registry.example.com/agent-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    specDigest: sha256:1b769a7b3a10d61c40810f82cd8bceb20bfe0d87ddddffdd1e1eb1de38104df7
+    image: registry.example.com/agent-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
+    specDigest: sha256:c94dc02ab7cf526044bbf7d5f82f77767a239e008626d52de3049f23da5716e2
     fields:
       allowedAgentTemplates: 3bbdbf116380
       python: 44136fa355b3
-      workload: 76dae52dd1f2
+      workload: bae8bb4be6d9
   templates:
   - path: ""
     name: incident-reviewer
@@ -101,7 +101,7 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: incident-reviewer-python-runtime-cfcb7d1d1d82
-    specDigest: sha256:0af846d99d114a51522b2d1f1907b94f703a54f8f941d92b4592f3f22bdb7811
-    manifest: actortemplates/incident-reviewer-python-runtime-cfcb7d1d1d82.yaml
+    actorTemplate: incident-reviewer-python-runtime-aa51ed7f8004
+    specDigest: sha256:e6e0333741de01d6083788690d40f60b55f8b12e111a26b87df18125460fed2e
+    manifest: actortemplates/incident-reviewer-python-runtime-aa51ed7f8004.yaml
   retained: []

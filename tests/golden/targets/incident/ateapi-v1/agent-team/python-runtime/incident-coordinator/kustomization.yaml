@@ -15,6 +15,6 @@ configMapGenerator:
       argocd.argoproj.io/sync-options: ServerSideApply=true
       render.kagent.dev/pair: agent-team/python-runtime/incident-coordinator
   files:
-  - actortemplates/incident-coordinator-python-runtime-02a12ed6159f.yaml
-  - actortemplates/incident-coordinator-python-runtime-reviewer-f3adc8d9de54.yaml
+  - actortemplates/incident-coordinator-python-runtime-c97ff9cff360.yaml
+  - actortemplates/incident-coordinator-python-runtime-reviewer-746587f8ef7c.yaml
   - revision.lock.yaml

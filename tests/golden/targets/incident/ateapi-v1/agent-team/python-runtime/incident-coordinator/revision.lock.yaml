@@ -7,18 +7,18 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:c190ad06f3ba87f7bb899844e683b0df2785382fb7d99e0e33730741b1cb7a5f
+  revision: sha256:cdfcfc87376c037ff4dc2197d73e9589ec1ea70dafee5218c361c0562063efca
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
     name: python-runtime
     variant: python
-    image: registry.example.com/agent-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    specDigest: sha256:1b769a7b3a10d61c40810f82cd8bceb20bfe0d87ddddffdd1e1eb1de38104df7
+    image: registry.example.com/agent-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
+    specDigest: sha256:c94dc02ab7cf526044bbf7d5f82f77767a239e008626d52de3049f23da5716e2
     fields:
       allowedAgentTemplates: 3bbdbf116380
       python: 44136fa355b3
-      workload: 76dae52dd1f2
+      workload: bae8bb4be6d9
   templates:
   - path: ""
     name: incident-coordinator
@@ -251,9 +251,9 @@ spec:
     - outputModalities=text
     - privateDedicatedTools
     - skills
-    actorTemplate: incident-coordinator-python-runtime-02a12ed6159f
-    specDigest: sha256:ad3f7e46f2305620a536e8d4a8e48eb6400a9eccb951cca7eb30681a6de9632f
-    manifest: actortemplates/incident-coordinator-python-runtime-02a12ed6159f.yaml
+    actorTemplate: incident-coordinator-python-runtime-c97ff9cff360
+    specDigest: sha256:8765e88dd5a47cd1a38a85d0fd85b1bfe75f78005d2e806be1ec17532d1f9fd7
+    manifest: actortemplates/incident-coordinator-python-runtime-c97ff9cff360.yaml
   - path: reviewer
     adapter:
       name: python
@@ -262,7 +262,7 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: incident-coordinator-python-runtime-reviewer-f3adc8d9de54
-    specDigest: sha256:3e53d76bda95538730f837fc16fddd5d8c6b78e919ad55d660aefb3a1c02fa0b
-    manifest: actortemplates/incident-coordinator-python-runtime-reviewer-f3adc8d9de54.yaml
+    actorTemplate: incident-coordinator-python-runtime-reviewer-746587f8ef7c
+    specDigest: sha256:ea8bdc5a5087f05845beb1037a6d1baf781792238dff5dd28bf462498ea1913b
+    manifest: actortemplates/incident-coordinator-python-runtime-reviewer-746587f8ef7c.yaml
   retained: []

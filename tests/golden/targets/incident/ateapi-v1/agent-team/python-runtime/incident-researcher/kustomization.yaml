@@ -15,5 +15,5 @@ configMapGenerator:
       argocd.argoproj.io/sync-options: ServerSideApply=true
       render.kagent.dev/pair: agent-team/python-runtime/incident-researcher
   files:
-  - actortemplates/incident-researcher-python-runtime-a43dff0fb851.yaml
+  - actortemplates/incident-researcher-python-runtime-14c376d703cf.yaml
   - revision.lock.yaml

@@ -7,18 +7,18 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:1a650ea1f35c8ad459e4772c5583fa0280c57a3526e22edb8a0761e2bed34e79
+  revision: sha256:b1c4488bd9fc70b46f5cb24f7a0348aee2f6973429d5863059c8ef87d034bf9c
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
     name: python-runtime
     variant: python
-    image: registry.example.com/agent-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    specDigest: sha256:1b769a7b3a10d61c40810f82cd8bceb20bfe0d87ddddffdd1e1eb1de38104df7
+    image: registry.example.com/agent-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
+    specDigest: sha256:c94dc02ab7cf526044bbf7d5f82f77767a239e008626d52de3049f23da5716e2
     fields:
       allowedAgentTemplates: 3bbdbf116380
       python: 44136fa355b3
-      workload: 76dae52dd1f2
+      workload: bae8bb4be6d9
   templates:
   - path: ""
     name: incident-researcher
@@ -131,7 +131,7 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: incident-researcher-python-runtime-a43dff0fb851
-    specDigest: sha256:e4b9df2a27098ae109bc00723f65388223097819f1d870616c6f9b4942e5a8f4
-    manifest: actortemplates/incident-researcher-python-runtime-a43dff0fb851.yaml
+    actorTemplate: incident-researcher-python-runtime-14c376d703cf
+    specDigest: sha256:2aff9e8a0aa7869e8491ebf7b98593459524a0cadb9c3edbe44fc27a18864869
+    manifest: actortemplates/incident-researcher-python-runtime-14c376d703cf.yaml
   retained: []

@@ -15,5 +15,5 @@ configMapGenerator:
       argocd.argoproj.io/sync-options: ServerSideApply=true
       render.kagent.dev/pair: agent-team/python-runtime/incident-reviewer
   files:
-  - actortemplates/incident-reviewer-python-runtime-1e2a13508931.yaml
+  - actortemplates/incident-reviewer-python-runtime-825acb00c4d6.yaml
   - revision.lock.yaml

@@ -7,18 +7,18 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:18a459cae78c1c2fdfa56ad00727c7102c8cae883dfc128354d8d5cd45a19d84
+  revision: sha256:0c6dfae9662e7d5236e7de38a64cba530eefbc9721d57065cb9fba1fb26f9356
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
     name: python-runtime
     variant: python
-    image: registry.example.com/agent-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    specDigest: sha256:1b769a7b3a10d61c40810f82cd8bceb20bfe0d87ddddffdd1e1eb1de38104df7
+    image: registry.example.com/agent-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
+    specDigest: sha256:c94dc02ab7cf526044bbf7d5f82f77767a239e008626d52de3049f23da5716e2
     fields:
       allowedAgentTemplates: 3bbdbf116380
       python: 44136fa355b3
-      workload: 76dae52dd1f2
+      workload: bae8bb4be6d9
   templates:
   - path: ""
     name: incident-reviewer
@@ -131,7 +131,7 @@ spec:
     - inputModalities=text
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: incident-reviewer-python-runtime-1e2a13508931
-    specDigest: sha256:ed9756aafcfe31ae74c4fbf12731aa6b99125fc54b8cc4c91c76ef346d1afd8a
-    manifest: actortemplates/incident-reviewer-python-runtime-1e2a13508931.yaml
+    actorTemplate: incident-reviewer-python-runtime-825acb00c4d6
+    specDigest: sha256:63733ed2e66335c0c5dfb367f118107ad4632a52f9d060f80b74c4c64d0f694b
+    manifest: actortemplates/incident-reviewer-python-runtime-825acb00c4d6.yaml
   retained: []

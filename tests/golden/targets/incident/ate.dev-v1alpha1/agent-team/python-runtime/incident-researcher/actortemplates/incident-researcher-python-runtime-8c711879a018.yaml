@@ -1,13 +1,13 @@
 apiVersion: ate.dev/v1alpha1
 kind: ActorTemplate
 metadata:
-  name: incident-researcher-python-runtime-3eec6fb99179
+  name: incident-researcher-python-runtime-8c711879a018
   namespace: agent-team
   labels:
     app.kubernetes.io/managed-by: kagent
     kagent.dev/agent-template: incident-researcher
     kagent.dev/harness: python-runtime
-    kagent.dev/revision: 3eec6fb99179
+    kagent.dev/revision: 8c711879a018
   annotations:
     argocd.argoproj.io/compare-options: IgnoreExtraneous
     argocd.argoproj.io/sync-options: Prune=false
@@ -17,7 +17,7 @@ spec:
   sandboxClass: gvisor
   containers:
   - name: kagent
-    image: registry.example.com/agent-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    image: registry.example.com/agent-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
     command:
     - /opt/kagent-runtime/bin/kagent-runtime
     env:

@@ -1,21 +1,20 @@
-# binding path: reviewer
 metadata:
   atespace: agent-team
-  name: incident-coordinator-python-runtime-reviewer-f3adc8d9de54
+  name: incident-researcher-python-runtime-14c376d703cf
 workerSelector:
   matchLabels:
     kagent.dev/worker-pool-name: shared-pool
     kagent.dev/worker-pool-namespace: agent-team
 containers:
 - name: kagent
-  image: registry.example.com/agent-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
+  image: registry.example.com/agent-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
   command:
   - /opt/kagent-runtime/bin/kagent-runtime
   env:
   - name: OPENAI_API_KEY
     value: kagent-credential-injected
   - name: KAGENT_NAME
-    value: incident-coordinator-python-runtime-reviewer
+    value: incident-researcher-python-runtime
   - name: KAGENT_NAMESPACE
     value: agent-team
   - name: KAGENT_URL
@@ -41,9 +40,9 @@ containers:
   - name: GIT_SSL_CAINFO
     value: /run/kagent/egress/trust-bundle.pem
   - name: KAGENT_CONFIG_JSON
-    value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"Review a proposed conclusion for unsupported claims.","instruction":"Review the investigation for unsupported conclusions.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"reviewer"}'
+    value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"","instruction":"Investigate the available evidence.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"incident_researcher"}'
   - name: KAGENT_AGENT_CARD_JSON
-    value: '{"name":"reviewer","description":"Review a proposed conclusion for unsupported claims.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+    value: '{"name":"incident_researcher","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
   wakeupProbe:
     httpGet:
       path: /readyz

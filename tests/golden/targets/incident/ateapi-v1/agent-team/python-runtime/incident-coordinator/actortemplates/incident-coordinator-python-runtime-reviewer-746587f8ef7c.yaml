@@ -1,20 +1,21 @@
+# binding path: reviewer
 metadata:
   atespace: agent-team
-  name: incident-coordinator-python-runtime-02a12ed6159f
+  name: incident-coordinator-python-runtime-reviewer-746587f8ef7c
 workerSelector:
   matchLabels:
     kagent.dev/worker-pool-name: shared-pool
     kagent.dev/worker-pool-namespace: agent-team
 containers:
 - name: kagent
-  image: registry.example.com/agent-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
+  image: registry.example.com/agent-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
   command:
   - /opt/kagent-runtime/bin/kagent-runtime
   env:
   - name: OPENAI_API_KEY
     value: kagent-credential-injected
   - name: KAGENT_NAME
-    value: incident-coordinator-python-runtime
+    value: incident-coordinator-python-runtime-reviewer
   - name: KAGENT_NAMESPACE
     value: agent-team
   - name: KAGENT_URL
@@ -27,8 +28,6 @@ containers:
     value: "[::]:80"
   - name: KAGENT_PRE_RESPONSE_TRACE_FLUSH
     value: "true"
-  - name: KAGENT_TOOLS_URL
-    value: https://kagent-apply.kagent.svc.cluster.local:8085
   - name: SSL_CERT_FILE
     value: /run/kagent/egress/trust-bundle.pem
   - name: REQUESTS_CA_BUNDLE
@@ -42,9 +41,9 @@ containers:
   - name: GIT_SSL_CAINFO
     value: /run/kagent/egress/trust-bundle.pem
   - name: KAGENT_CONFIG_JSON
-    value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"","instruction":"Coordinate the incident investigation.","http_tools":[{"params":{"url":"http://127.0.0.1:8082/mcp/reviewer","headers":{},"timeout":3600,"sse_read_timeout":3600,"terminate_on_close":true},"tools":["invoke"]}],"stream":true,"agent_plugins":{"skills":[{"name":"code-review","source":{"s3":{"endpoint":"https://s3.eu-central-1.amazonaws.com","bucket":"agent-content","key":"plugins/repository-practices.zip","versionId":"3HL4kqtJlcpXroDTDmJ+rmSpXd3dIbrHY","region":"eu-central-1"},"path":"skills/code-review"},"sha256":"5c26c8d3cd1c87145e30c74f3159ea38cf18e051a2e31e01f6b55ac7fcd92c6c"}]},"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"incident_coordinator","sub_agents":[{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"Research the available evidence before conclusions are drawn.","instruction":"Investigate the available evidence.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"researcher"}]}'
+    value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"Review a proposed conclusion for unsupported claims.","instruction":"Review the investigation for unsupported conclusions.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"reviewer"}'
   - name: KAGENT_AGENT_CARD_JSON
-    value: '{"name":"incident_coordinator","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+    value: '{"name":"reviewer","description":"Review a proposed conclusion for unsupported claims.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
   wakeupProbe:
     httpGet:
       path: /readyz

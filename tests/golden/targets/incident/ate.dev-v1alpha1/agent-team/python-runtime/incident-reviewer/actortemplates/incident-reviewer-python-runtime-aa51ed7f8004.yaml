@@ -1,24 +1,23 @@
 apiVersion: ate.dev/v1alpha1
 kind: ActorTemplate
 metadata:
-  name: incident-coordinator-python-runtime-reviewer-4b062893f12f
+  name: incident-reviewer-python-runtime-aa51ed7f8004
   namespace: agent-team
   labels:
     app.kubernetes.io/managed-by: kagent
-    kagent.dev/agent-template: incident-coordinator
+    kagent.dev/agent-template: incident-reviewer
     kagent.dev/harness: python-runtime
-    kagent.dev/revision: 4b062893f12f
+    kagent.dev/revision: aa51ed7f8004
   annotations:
     argocd.argoproj.io/compare-options: IgnoreExtraneous
     argocd.argoproj.io/sync-options: Prune=false
     kustomize.toolkit.fluxcd.io/prune: disabled
-    render.kagent.dev/binding-path: reviewer
 spec:
   pauseImage: registry.k8s.io/pause:3.10.2@sha256:f548e0e8e3dc1896ca956272154dde3314e8cc4fde0a57577ee9fa1c63f5baf4
   sandboxClass: gvisor
   containers:
   - name: kagent
-    image: registry.example.com/agent-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    image: registry.example.com/agent-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
     command:
     - /opt/kagent-runtime/bin/kagent-runtime
     env:
@@ -28,7 +27,7 @@ spec:
           name: model-credentials
           key: token
     - name: KAGENT_NAME
-      value: incident-coordinator-python-runtime-reviewer
+      value: incident-reviewer-python-runtime
     - name: KAGENT_NAMESPACE
       value: agent-team
     - name: KAGENT_URL
@@ -42,9 +41,9 @@ spec:
     - name: KAGENT_PRE_RESPONSE_TRACE_FLUSH
       value: "true"
     - name: KAGENT_CONFIG_JSON
-      value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"Review a proposed conclusion for unsupported claims.","instruction":"Review the investigation for unsupported conclusions.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"reviewer"}'
+      value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"","instruction":"Review the investigation for unsupported conclusions.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"incident_reviewer"}'
     - name: KAGENT_AGENT_CARD_JSON
-      value: '{"name":"reviewer","description":"Review a proposed conclusion for unsupported claims.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+      value: '{"name":"incident_reviewer","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
     readyz:
       httpGet:
         path: /readyz

@@ -1,13 +1,13 @@
 apiVersion: ate.dev/v1alpha1
 kind: ActorTemplate
 metadata:
-  name: incident-coordinator-python-runtime-e77c8d2f991e
+  name: incident-coordinator-python-runtime-6a33d83ca61b
   namespace: agent-team
   labels:
     app.kubernetes.io/managed-by: kagent
     kagent.dev/agent-template: incident-coordinator
     kagent.dev/harness: python-runtime
-    kagent.dev/revision: e77c8d2f991e
+    kagent.dev/revision: 6a33d83ca61b
   annotations:
     argocd.argoproj.io/compare-options: IgnoreExtraneous
     argocd.argoproj.io/sync-options: Prune=false
@@ -17,7 +17,7 @@ spec:
   sandboxClass: gvisor
   containers:
   - name: kagent
-    image: registry.example.com/agent-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    image: registry.example.com/agent-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
     command:
     - /opt/kagent-runtime/bin/kagent-runtime
     env:

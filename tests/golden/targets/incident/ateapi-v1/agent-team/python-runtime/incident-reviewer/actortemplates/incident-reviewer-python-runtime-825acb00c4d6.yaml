@@ -1,13 +1,13 @@
 metadata:
   atespace: agent-team
-  name: incident-reviewer-python-runtime-1e2a13508931
+  name: incident-reviewer-python-runtime-825acb00c4d6
 workerSelector:
   matchLabels:
     kagent.dev/worker-pool-name: shared-pool
     kagent.dev/worker-pool-namespace: agent-team
 containers:
 - name: kagent
-  image: registry.example.com/agent-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
+  image: registry.example.com/agent-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
   command:
   - /opt/kagent-runtime/bin/kagent-runtime
   env:

@@ -1,23 +1,24 @@
 apiVersion: ate.dev/v1alpha1
 kind: ActorTemplate
 metadata:
-  name: incident-reviewer-python-runtime-cfcb7d1d1d82
+  name: incident-coordinator-python-runtime-reviewer-65c7f058e1dc
   namespace: agent-team
   labels:
     app.kubernetes.io/managed-by: kagent
-    kagent.dev/agent-template: incident-reviewer
+    kagent.dev/agent-template: incident-coordinator
     kagent.dev/harness: python-runtime
-    kagent.dev/revision: cfcb7d1d1d82
+    kagent.dev/revision: 65c7f058e1dc
   annotations:
     argocd.argoproj.io/compare-options: IgnoreExtraneous
     argocd.argoproj.io/sync-options: Prune=false
     kustomize.toolkit.fluxcd.io/prune: disabled
+    render.kagent.dev/binding-path: reviewer
 spec:
   pauseImage: registry.k8s.io/pause:3.10.2@sha256:f548e0e8e3dc1896ca956272154dde3314e8cc4fde0a57577ee9fa1c63f5baf4
   sandboxClass: gvisor
   containers:
   - name: kagent
-    image: registry.example.com/agent-runtime@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    image: registry.example.com/agent-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
     command:
     - /opt/kagent-runtime/bin/kagent-runtime
     env:
@@ -27,7 +28,7 @@ spec:
           name: model-credentials
           key: token
     - name: KAGENT_NAME
-      value: incident-reviewer-python-runtime
+      value: incident-coordinator-python-runtime-reviewer
     - name: KAGENT_NAMESPACE
       value: agent-team
     - name: KAGENT_URL
@@ -41,9 +42,9 @@ spec:
     - name: KAGENT_PRE_RESPONSE_TRACE_FLUSH
       value: "true"
     - name: KAGENT_CONFIG_JSON
-      value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"","instruction":"Review the investigation for unsupported conclusions.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"incident_reviewer"}'
+      value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"Review a proposed conclusion for unsupported claims.","instruction":"Review the investigation for unsupported conclusions.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"reviewer"}'
     - name: KAGENT_AGENT_CARD_JSON
-      value: '{"name":"incident_reviewer","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+      value: '{"name":"reviewer","description":"Review a proposed conclusion for unsupported claims.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
     readyz:
       httpGet:
         path: /readyz
