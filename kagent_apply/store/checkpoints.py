@@ -134,7 +134,7 @@ class CheckpointStore:
         return self.database.write(write)
 
     def list_garbage(self, checkpoint_id: str = "") -> Sequence[Checkpoint]:
-        """List deleted and failed checkpoints whose snapshots no fork needs, optionally filtered by ID."""
+        """List deleted and failed checkpoints whose snapshots no fork needs, optionally by ID."""
         query = _SELECT.where(_DELETING, ~_HAS_FORKS)
         return self._all(query.where(CHECKPOINT.c.id == checkpoint_id) if checkpoint_id else query)
 

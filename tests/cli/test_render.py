@@ -180,10 +180,10 @@ def test_hand_edits_are_replaced(team: Path) -> None:
 def test_strict_turns_warnings_into_errors(team: Path) -> None:
     add_warning(team)
     before = tree(team)
-    for command in ("render", "check"):
+    for command, others in (("render", ()), ("check", ("PlaceholderDigest",))):
         result = run(command, "--strict", "-o", "json", cwd=team)
         assert result.status == 1
-        assert {error["reason"] for error in result.errors} == {"CapabilityUnproven"}
+        assert {error["reason"] for error in result.errors} == {"CapabilityUnproven", *others}
     assert tree(team) == before
 
 

@@ -76,7 +76,7 @@ _RECORD = f"""\
 apiVersion: render.kagent.dev/v1alpha1
 kind: CapabilityRecord
 metadata: {{name: our-adk}}
-spec: {{sameAs: kagent-adk-0.10.4, images: ["sha256:{"0" * 64}"]}}
+spec: {{sameAs: kagent-adk-0.10.4, images: ["sha256:{"0123456789abcdef" * 4}"]}}
 """
 SINGLE = Base(
     (

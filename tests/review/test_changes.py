@@ -305,7 +305,8 @@ def test_every_pair_lock_digest_is_tracked() -> None:
     lock = full_lock()
     templates = {(template.name, field) for template in lock.templates for field in template.fields}
     inputs = {(entry.kind, entry.name, entry.key) for entry in lock.inputs}
-    assert len(lock_fields(lock)) == len(lock.harness.fields) + len(templates) + len(inputs)
+    digests = [name for name in lock_fields(lock) if not name.endswith(" is external")]
+    assert len(digests) == len(lock.harness.fields) + len(templates) + len(inputs)
 
 
 def test_every_platform_agent_lock_digest_is_tracked() -> None:

@@ -91,7 +91,7 @@ class ClaudeSession(Session):
             content = entry.get("message", {}).get("content")
             for block in content if isinstance(content, list) else ():
                 if block.get("tool_use_id") == call_id:
-                    block.update(content=result.text, is_error=result.failed)
+                    block.update(content=_truncate(result.text), is_error=result.failed)
                     entry.pop("toolUseResult", None)  # a second copy of the old result
                     return
 
@@ -151,9 +151,7 @@ class ClaudeSession(Session):
     async def _call_tool(self, _context: object, params: types.CallToolRequestParams) -> types.CallToolResult:
         call_id = cast(dict[str, str], params.meta)["claudecode/toolUseId"]
         result = await self.call_tool(call_id, params.name, params.arguments or {})
-        text = result.text
-        if len(text) > _MAX_RESULT_LENGTH:
-            text = f"{text[:_MAX_RESULT_LENGTH]}\n[The rest of this result was too long to show.]"
+        text = _truncate(result.text)
         return types.CallToolResult(content=[types.TextContent(text=text)], is_error=result.failed)
 
     async def _allow_tool(self, call: Any, *_: object) -> Any:
@@ -219,3 +217,9 @@ def _model_variables(model: ModelConfig) -> dict[str, str]:
         variables["CLAUDE_CODE_MAX_OUTPUT_TOKENS"] = str(model.max_tokens)
     headers = "\n".join(f"{name}: {value}" for name, value in model.headers.items())
     return {**variables, "ANTHROPIC_CUSTOM_HEADERS": headers}
+
+
+def _truncate(text: str) -> str:
+    if len(text) <= _MAX_RESULT_LENGTH:
+        return text
+    return f"{text[:_MAX_RESULT_LENGTH]}\n[The rest of this result was too long to show.]"
