@@ -10,7 +10,7 @@ import json
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import Any, Final
+from typing import Any, Final, cast
 
 from kagent_render.diagnostics.model import FieldPath
 from kagent_render.source.objects import as_list, get_field
@@ -122,8 +122,9 @@ class AgentConverter(Converter):
 
     Attributes:
         templated: Whether the system prompt is a Go template.
-        names: The names of the objects that were generated for this Agent. The key is the generated kind
-            and what the object replaces: a ModelConfig's name, a `server_key`, or "" for nothing.
+        names: The names of the objects that were generated for this Agent, by `(kind, replaces)`.
+            `replaces` is the old name for a ModelConfig, the tool's `server_key` for a RemoteMCPServer,
+            and "" for a Harness or EgressPolicy.
         children: The description of each Agent that can be bound as a sub-agent, by name.
         foreign_namespaces: Other namespaces in which the Agent calls agents. Those tools are dropped.
         skills: The Agent's skills, in the 1.0 format.
@@ -156,7 +157,7 @@ class AgentConverter(Converter):
             return value
         if isinstance(value, str):
             if path[-1] == "systemMessage" and self.templated:
-                return type(value)(_TEMPLATE_ACTION.sub(_rename_variables, value))
+                return _convert_prompt(value)
             return self.model_name(value) if path[-1] == "modelConfig" else value
         if isinstance(value, list) and path[-1] == "tools":
             # Extra bindings go last, so that the indexes in JSON patches stay valid.
@@ -236,6 +237,16 @@ def _merge_at(target: dict[Any, Any], path: FieldPath, value: Any) -> None:
         target.update(value)
     elif path:
         target[path[-1]] = value
+
+
+def _convert_prompt(prompt: str) -> str:
+    """Rename the variables in a prompt template, keeping its YAML style and line breaks."""
+    new: Any = type(prompt)(_TEMPLATE_ACTION.sub(_rename_variables, prompt))
+    if folds := getattr(prompt, "fold_pos", None):
+        # ruamel.yaml records which spaces were line breaks. Renaming moves spaces, but adds none.
+        spaces = [it.start() for it in re.finditer(r" |\Z", new)]
+        new.fold_pos = [spaces[prompt.count(" ", 0, it)] for it in folds]
+    return cast("str", new)
 
 
 def _rename_variables(action: re.Match[str]) -> str:

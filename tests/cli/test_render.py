@@ -7,6 +7,7 @@ import os
 from pathlib import Path
 
 import pytest
+import yaml
 from syrupy.assertion import SnapshotAssertion
 
 from tests.cli.team import (
@@ -52,6 +53,16 @@ def test_edit_rewrites_only_affected_pair(team: Path) -> None:
     assert all(path.startswith(f"{PAIR_DIRECTORY}/") for path in changed)
     after = tree(team)
     assert {path for path in after if before.get(path) != after[path]} == {*changed, "lead.yaml"}
+
+
+def test_uid_and_generation_do_not_affect_the_lock(team: Path) -> None:
+    before = lock_spec(team)
+    for name in ("harness.yaml", "lead.yaml"):
+        manifest = yaml.safe_load((team / name).read_text())
+        manifest["metadata"].update(uid="recreated", generation=7)
+        (team / name).write_text(yaml.safe_dump(manifest))
+    assert run("render", cwd=team).status == 0
+    assert lock_spec(team) == before
 
 
 @pytest.mark.parametrize("flag", ["--locked", "--frozen"])
@@ -169,10 +180,10 @@ def test_hand_edits_are_replaced(team: Path) -> None:
 def test_strict_turns_warnings_into_errors(team: Path) -> None:
     add_warning(team)
     before = tree(team)
-    for command in ("render", "check"):
+    for command, others in (("render", ()), ("check", ("PlaceholderDigest",))):
         result = run(command, "--strict", "-o", "json", cwd=team)
         assert result.status == 1
-        assert {error["reason"] for error in result.errors} == {"CapabilityUnproven"}
+        assert {error["reason"] for error in result.errors} == {"CapabilityUnproven", *others}
     assert tree(team) == before
 
 
