@@ -8,6 +8,7 @@ beginning.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final, TypeVar
@@ -290,7 +291,8 @@ class StepContext:
         return self.lease.release(_require_status(ended), members)
 
     def fail(self, failure: Failure) -> Instance:
-        """Mark the instance FAILED and release the lease."""
+        """Suspend any actors that the operation started, mark the instance FAILED and release the lease."""
+        _release_workers(self)
         failed = lifecycle.fail(self.instance.status, self.lease.claimed, failure)
         return self.lease.release(_require_status(failed), self.instance.members)
 
@@ -467,6 +469,23 @@ def _start_actors(context: StepContext, actors: Actors) -> None:
         _call_existing(context, members[path], Phase.SUSPEND, call)
 
     start_together(restricted, start, release, context.clock)
+
+
+def _release_workers(context: StepContext) -> None:
+    """Suspend the actors of an instance that failed to start, so that they do not keep their workers.
+
+    A failed call is only logged, so that it does not hide the reason why the instance failed.
+    """
+    status = context.instance.status
+    starting = status.operation in {Operation.CREATE, Operation.RESUME}
+    if not (starting and status.issued) or _has_unconfirmed_actors(context):
+        return  # The operation has not started any actor.
+    context.record(_with_progress(context, MemberProgress.FENCED, {}))
+    for member in context.instance.members:
+        with suppress(DriverError, MemberFailedError):
+            actor = _get_actor(context, member)
+            if actor is not None and actor.state not in _STOPPED_STATES:
+                context.call_driver(Phase.SUSPEND, partial(context.driver.suspend, actor))
 
 
 def _suspend_for_deletion(

@@ -230,12 +230,24 @@ def _output_type(output: OutputConfig | None, model: Model, *, has_tools: bool) 
     if output is None:
         return str
     schema = pydantic_ai.StructuredDict(copy.deepcopy(output.json_schema), name="answer", validate=False)
+    if _has_map(output.json_schema):  # In Anthropic's own field, a map could only ever be empty.
+        return pydantic_ai.PromptedOutput(schema)
     profile = model.profile
     if profile.get("supports_json_schema_output") and (
         not has_tools or profile.get("google_supports_tool_combination", True)
     ):
         return pydantic_ai.NativeOutput(schema, strict=output.strict or None)
     return pydantic_ai.PromptedOutput(schema)
+
+
+def _has_map(schema: dict[str, Any]) -> bool:
+    """Return whether a schema contains an object whose keys the model chooses, such as a set of labels."""
+    lists_no_keys = "object" in schema.get("type", ()) and not schema.get("properties")
+    if schema.get("additionalProperties", lists_no_keys) is not False:
+        return True
+    children = [*schema.get("properties", {}).values(), *schema.get("$defs", {}).values()]
+    children += [*schema.get("anyOf", ()), schema.get("items")]
+    return any(_has_map(child) for child in children if isinstance(child, dict))
 
 
 def _validate_output(output: OutputConfig, value: object) -> str:

@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from dataclasses import dataclass, field
+from itertools import chain, repeat
 from pathlib import Path
 from typing import Any
 from unittest.mock import Mock, patch
@@ -27,8 +28,10 @@ from kagent_apply.errors import RequestError
 from kagent_apply.loop import run_on_loop
 from kagent_apply.model.instance import InstanceName
 from kagent_apply.operations.lease import OperationLimits
-from kagent_apply.runtime.engine import EchoEngine
+from kagent_apply.runtime.approvals import Decision, ToolCall
+from kagent_apply.runtime.engine import ApprovalRequiredError, EchoEngine
 from kagent_apply.runtime.protocol import reply_text
+from kagent_apply.substrate.driver import ActorName, ActorState
 from kagent_apply.substrate.transport import StatusError, Transport
 from tests.apply.checkpoints.harness import (
     MEMBERS,
@@ -258,6 +261,29 @@ def test_running_task_prevents_a_checkpoint_and_is_not_canceled(client: Client) 
     assert save(client, source, "busy")
 
 
+@pytest.mark.parametrize("canceled", [False, True])
+def test_pending_approval_prevents_a_checkpoint_and_cannot_be_answered_in_a_fork(
+    client: Client, canceled: bool
+) -> None:
+    source, call = start(client), ToolCall("1", "delete", {})
+    approval = [Decision(call, approved=True)]
+    with patch.object(EchoEngine, "run", side_effect=[ApprovalRequiredError([call]), None]) as run:
+        task = client.send(NAMESPACE, source, "ask")
+        for change in (client.suspend, client.resume):
+            change(NAMESPACE, source)
+            with rejected("FAILED_PRECONDITION", "TASK_IN_PROGRESS"):
+                save(client, source)
+        if canceled:
+            client.cancel_task(NAMESPACE, source, task.id)
+        else:
+            client.send(NAMESPACE, source, approval, task_id=task.id)
+        forked = fork(client, save(client, source))
+        with rejected("FAILED_PRECONDITION", "TASK_FINISHED"):
+            client.send(NAMESPACE, forked, approval, task_id=task.id)
+    assert run.call_count == (1 if canceled else 2)
+    assert "next" in reply_text(client.send(NAMESPACE, forked, "next"))
+
+
 def test_instance_is_fenced_and_checkpoint_is_hidden_until_it_is_complete(
     service: Service, client: Client
 ) -> None:
@@ -346,6 +372,25 @@ def test_damaged_snapshot_fails_only_the_fork(
         fork(client, checkpoint)
     assert "two" in reply_text(client.send(NAMESPACE, source, "two"))
     assert history(client, fork(client, save(client, source))) == ["one", "two"]
+
+
+@pytest.mark.parametrize(
+    ("method", "fault"),
+    [("CreateActor", "DATA_LOSS"), ("ResumeActor", "DATA_LOSS"), ("ResumeActor", "FAILED_PRECONDITION")],
+)
+def test_failed_fork_holds_no_workers(service: Service, client: Client, method: str, fault: str) -> None:
+    source = start(client, "one")
+    checkpoint = save(client, source)
+    # The sub-agent comes first and succeeds.
+    service.hooks[method] = Mock(side_effect=chain([None], repeat(StatusError(fault, "injected"))))
+    with pytest.raises(RequestError):
+        client.fork(NAMESPACE, checkpoint, on_retry=no_retry)
+
+    (failed,) = (it for it in client.list_instances(NAMESPACE).agent_instances if it.id != source)
+    assert failed.state == api.AGENT_INSTANCE_STATE_FAILED
+    _, child = service.dependencies.store.instance(InstanceName(NAMESPACE, failed.id)).members
+    driver = service.dependencies.operations.executor.drivers("ateapi/v1")
+    assert driver.actor(ActorName(NAMESPACE, child.actor), 60).state is ActorState.SUSPENDED
 
 
 def test_number_of_checkpoints_is_limited(client: Client) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import copy
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
@@ -36,7 +37,7 @@ pytestmark = [pytest.mark.server, pytest.mark.oracle]
 
 AGENT = AgentName(NAMESPACE, "python-runtime", "incident-coordinator")
 _PLURALS = {"Agent": "agents", "Harness": "harnesses", "AgentTemplate": "agenttemplates"}
-_WORKER_POOL_CRD = {
+_WORKER_POOL_CRD: dict[str, Any] = {
     "apiVersion": "apiextensions.k8s.io/v1",
     "kind": "CustomResourceDefinition",
     "metadata": {"name": "workerpools.ate.dev"},
@@ -263,6 +264,25 @@ def test_leader_writes_status_and_collects_garbage(cluster: RestartableApiServer
     assert len(leaders) == 1  # The follower wrote nothing.
     assert leaders[0].event_names(EventKind.TEMPLATE_DELETED) == [old["metadata"]["name"]]
     assert not leaders[0].event_names(EventKind.FAILED)
+
+
+def test_finds_a_substrate_1_0_worker_pool_by_its_label(incident: Path) -> None:
+    """Substrate 1.0 serves WorkerPools as `ate.dev/v1` and has no ActorTemplate CRD."""
+    pools = copy.deepcopy(_WORKER_POOL_CRD)
+    pools["spec"]["versions"][0]["name"] = "v1"
+    labels = {"kagent.dev/worker-pool-name": "shared-pool", "kagent.dev/worker-pool-namespace": NAMESPACE}
+    metadata = {"namespace": NAMESPACE, "name": "workers", "labels": labels}
+    pool = {"apiVersion": "ate.dev/v1", "kind": "WorkerPool", "metadata": metadata}
+    (harness,) = (value for value in _manifests(incident) if value["kind"] == "Harness")
+    with RestartableApiServer() as server:
+        for definition in (*generated_crds("v1alpha2"), pools):
+            server.define(definition)
+        server.post("harnesses", harness)
+        server.post("workerpools", pool)
+        with _running(Replica(server, incident, "pools")):
+            eventually(lambda: _conditions(server, harness) == {"Ready": ("True", "Ready")})
+            server.delete("workerpools", pool)
+            eventually(lambda: _conditions(server, harness) == {"Ready": ("False", "WorkerPoolNotFound")})
 
 
 def test_each_agent_gets_its_own_status(cluster: RestartableApiServer, tmp_path: Path) -> None:

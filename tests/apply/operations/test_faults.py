@@ -121,6 +121,8 @@ def test_fault_at_each_call(case: Case) -> None:
     if reason is not None:
         assert error is not None
         assert (error.status, error.reason) == (StatusCode.FAILED_PRECONDITION, reason)
+        if case.operation in {Operation.CREATE, Operation.RESUME}:
+            assert ActorState.RUNNING not in scenario.states()
         _assert_deletable(scenario, case, reason)
     elif case.fault in STATUSES:
         assert error is not None

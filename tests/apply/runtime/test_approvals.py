@@ -15,6 +15,7 @@ from syrupy.assertion import SnapshotAssertion
 from kagent_apply.conformance.mcp_server import McpServer, serving_mcp
 from kagent_apply.conformance.model import Call, ModelRequest, Reply, ScriptedModel, scripted_model
 from kagent_apply.runtime.approvals import Decision, answer_message, pending_calls
+from kagent_apply.runtime.output import serialize_output
 from tests.apply.runtime.actors import Caller, Outcome, running
 
 SCHEMA = {
@@ -157,6 +158,30 @@ def test_invalid_output_fails_the_task(
     assert (outcome.failure.reason, outcome.text) == ("OUTPUT_SCHEMA_MISMATCH", "")
     assert outcome.failure == snapshot
     assert model.requests[0].body["response_format"]["json_schema"]["strict"] is True
+
+
+@pytest.mark.parametrize("pattern", [r"^\p{L}+$", "^[[:alpha:]]+$", "b$"])
+def test_output_patterns_use_re2_syntax(pattern: str) -> None:
+    schema = {"type": "object", "properties": {"name": {"pattern": pattern}}}
+    assert serialize_output({"name": "ab"}, schema) == '{"name": "ab"}'
+    with pytest.raises(ValueError, match=r"\$\.name"):
+        serialize_output({"name": "ab\n"}, schema)
+
+
+@pytest.mark.parametrize("values", [{}, {"additionalProperties": {"type": "string"}}])
+def test_model_may_fill_a_map_in_the_output(
+    values: dict[str, Any], model: ScriptedModel, server: McpServer, tmp_path: Path
+) -> None:
+    reply = '{"labels": {"app": "shop"}}'
+    model.script = lambda _: reply
+    schema = {"type": "object", "properties": {"labels": {"type": "object", **values}}}
+    config = {"type": "anthropic", "model": "claude-sonnet-5-5", "base_url": model.url}
+    with running(
+        environment(model, server, model=config, output={"json_schema": schema}), tmp_path
+    ) as caller:
+        assert caller.ask().text == reply
+    assert "output_config" not in model.requests[0].body
+    assert '"labels"' in model.requests[0].system
 
 
 def test_mistral_gets_only_what_it_accepts(model: ScriptedModel, server: McpServer, tmp_path: Path) -> None:
