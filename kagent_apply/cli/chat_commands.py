@@ -1,4 +1,4 @@
-"""The commands that a user can type in a chat: `/checkpoint`, `/fork` and `/switch`."""
+"""The commands that a user can type in a chat, such as `/checkpoint` and `/fork`."""
 
 from __future__ import annotations
 
@@ -12,7 +12,12 @@ from kagent_apply.client import Client
 from kagent_apply.errors import ConfigError, RequestError
 from kagent_render.diagnostics.text import printable
 
-_USAGE: Final = {"/checkpoint": "/checkpoint", "/fork": "/fork [CHECKPOINT]", "/switch": "/switch ID"}
+_USAGE: Final = {
+    "/checkpoint": "/checkpoint",
+    "/fork": "/fork [CHECKPOINT]",
+    "/switch": "/switch ID",
+    "/help": "/help",
+}
 
 
 def is_command(line: str) -> bool:
@@ -36,6 +41,9 @@ class ChatCommands:
             RequestError: The server rejected a request.
         """
         match words := line.split():
+            case ["/help"]:
+                _note(f"Commands: {', '.join(_USAGE.values())}. Ctrl-D exits.")
+                return instance_id
             case ["/checkpoint"]:
                 self.latest = self.client.create_checkpoint(self.namespace, instance_id).id
                 _note(f"Saved checkpoint {self.latest}.")

@@ -61,7 +61,7 @@ def create(
 ) -> None:
     """Create an instance of an agent and wait until it is ready.
 
-    AGENT is a template's name or NAMESPACE/HARNESS/TEMPLATE. Omit it if there is only one agent.
+    AGENT is an agent's name or NAMESPACE/HARNESS/NAME. Omit it if there is only one agent.
 
     Repeating the command with the same --request-id returns the same instance. If the server is
     unavailable, the command retries until --timeout expires.

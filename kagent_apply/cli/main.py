@@ -53,6 +53,9 @@ _LOCATIONS: Final = {
     "completion": "main:completion",
 }
 
+# These commands are not clients of a separate server, so their work ends when they exit.
+_LOCAL_COMMANDS: Final = ("run", "serve", "conformance")
+
 _EXTRA_PACKAGES: Final = (
     "a2a",
     "alembic",
@@ -103,14 +106,18 @@ def main() -> None:
     os.environ["PYDANTIC_DISABLE_PLUGINS"] = "__all__"
     # gRPC's native log would repeat errors that the commands already report.
     os.environ.setdefault("GRPC_VERBOSITY", "NONE")
-    with handle_errors("kagent-apply", "any operation that has started continues on the server"):
+    interrupted = "any operation that has started continues on the server"
+    if len(sys.argv) > 1 and sys.argv[1] in _LOCAL_COMMANDS:
+        interrupted = f"`{sys.argv[1]}` has stopped"
+    with handle_errors("kagent-apply", interrupted):
         try:
             sys.exit(program(prog_name="kagent-apply", standalone_mode=False))
         except ModuleNotFoundError as error:
             if not is_extra_module(error.name or ""):
                 raise
             message = f"this command requires `{error.name}`, which is part of the `apply` extra"
-            raise ConfigError(message, "run `pip install '.[apply]'` in the kagent-gitops clone") from None
+            hint = "in the kagent-gitops clone, run `uv tool install '.[apply]'` or `pip install '.[apply]'`"
+            raise ConfigError(message, hint) from None
 
 
 def is_extra_module(module: str) -> bool:

@@ -89,7 +89,7 @@ def command(
 ) -> None:
     """Chat with an agent from the working tree. No commit, server or cluster is needed.
 
-    AGENT is a template's name or NAMESPACE/HARNESS/TEMPLATE. Omit it if the project has one top-level agent.
+    AGENT is an agent's name or NAMESPACE/HARNESS/NAME. Omit it if the project has one top-level agent.
     The agent runs in local processes, without a sandbox. Nothing is written to the project.
 
     Keys come from --secrets, or from OPENAI_API_KEY, ANTHROPIC_API_KEY, GOOGLE_API_KEY or MISTRAL_API_KEY.
@@ -101,7 +101,7 @@ def command(
       kagent-apply run assistant -m "What can you do?"
       kagent-apply run --base-url http://localhost:11434/v1 --model qwen3
     """  # noqa: D301
-    project = kagent_render.Project.open(repo)
+    project = _open_project(repo)
     plan = _render(project, agent, color)
 
     # Imported late so that --help and errors in manifests do not wait for the server's libraries.
@@ -152,6 +152,14 @@ def command(
             ),
             message,
         )
+
+
+def _open_project(repo: str) -> Project:
+    projects = kagent_render.Project.discover(repo)
+    if len(projects) > 1:
+        options = ", ".join(f"`--repo {shlex.quote(os.path.relpath(it.path))}`" for it in projects)
+        raise ConfigError(f"`{repo}` contains {len(projects)} projects", printable(f"pass one of {options}"))
+    return projects[0] if projects else kagent_render.Project.open(repo)  # `open` reports that there is none
 
 
 def _render(project: Project, agent: str, color: str) -> Plan:

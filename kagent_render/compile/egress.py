@@ -165,6 +165,8 @@ def _check_hosts(uses: Iterable[EgressUse]) -> Iterator[Diagnostic]:
         problem = host_problem(use.destination.host.removeprefix("*."))
         if problem is not None and use.host_field is not None:
             hint = "use a DNS name, such as a Service's full name, or `localhost` for a local test"
+            if use.destination.host in ("127.0.0.1", "::1"):
+                hint = "write `localhost` instead, which `kagent-apply run` and the local backend can reach"
             yield _egress_error(use.host_field, problem, hint)
 
 

@@ -72,11 +72,12 @@ def test_message_and_continue(project: Path, tmp_path: Path, monkeypatch: pytest
     with scripted_model(script) as model:
         first = _run("--base-url", model.url, "--model", "tiny", "--skill", f"oncall={skill}", "-m", "one")
         assert (first.returncode, first.stdout) == (0, "Re: one\n"), first.stderr
-        second = _run("--continue", stdin="fail\n\ntwo\n")
+        second = _run("--continue", stdin="fail\n\n/help\ntwo\n")
 
     assert (second.returncode, second.stdout) == (1, "Re: two\n"), second.stderr
     assert "MODEL_AUTHENTICATION_FAILED" in second.stderr
     assert "original revision" in second.stderr
+    assert "/switch ID" in second.stderr
     last = model.requests[-1]
     assert (last.body["model"], last.texts("user")[0]) == ("tiny", "one")
     assert last.results == [(skill / "SKILL.md").read_text()]
@@ -189,6 +190,7 @@ def test_missing_key_leaves_no_conversation(project: Path, tmp_path: Path) -> No
         (["--base-url", "https://user:hunter2@example.com"], "--base-url"),
         (["--base-url", "http://localhost:11434v1"], "--base-url"),
         (["--repo", str(REPOSITORY / "examples")], "examples/environments/production"),
+        (["--repo", str(REPOSITORY / "examples/environments")], "`--repo "),
         (["-m", " "], "empty"),
         (["-m", "\udcff"], "UTF-8"),
     ],
@@ -198,6 +200,26 @@ def test_invalid_arguments(project: Path, arguments: list[str], expected: str) -
     assert (done.status, done.out) == (2, "")
     assert expected in done.err
     assert "hunter2" not in done.err
+
+
+def test_interrupt_during_startup_does_not_mention_a_server(project: Path) -> None:
+    program = (
+        "import signal; from kagent_apply.cli import main, run;"
+        " run._render = lambda *_: signal.default_int_handler(signal.SIGINT, None); main.main()"
+    )
+    done = subprocess.run([sys.executable, "-c", program, "run"], capture_output=True, text=True)
+    assert done.returncode == 130
+    assert "interrupted" in done.stderr
+    assert "server" not in done.stderr
+
+
+@pytest.mark.parametrize("host", ["127.0.0.1", "[::1]"])
+def test_loopback_address_suggests_localhost(project: Path, host: str) -> None:
+    path = project / "agents/assistant.yaml"
+    path.write_text(f"{path.read_text()}  openAI: {{baseUrl: 'http://{host}:8000/v1'}}\n")
+    done = call("run", "-m", "hello")
+    assert done.status == 1
+    assert "write `localhost`" in done.err
 
 
 def test_manifest_errors_have_a_position(project: Path) -> None:
