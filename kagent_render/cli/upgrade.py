@@ -97,7 +97,8 @@ def _print_result(result: UpgradeResult, options: CliOptions) -> None:
         else:
             summary = "nothing to upgrade"
         print_summary(summary, report, options, named=len(result.reports) > 1, stopped=result.failed)
-    if result.written and any(it.path.startswith("../") for u in result.updates for it in u.pin.occurrences):
+    edited = (it.root.directory / place.path for it in result.updates for place in it.pin.occurrences)
+    if result.written and not all(path.resolve().is_relative_to(options.path.resolve()) for path in edited):
         hint = Style(options.color).hint("hint")
-        text = "files outside the project changed; render any other projects that use them"
+        text = "files outside this directory changed; render any other projects that use them"
         click.echo(f"  {hint}: {text}", err=True, color=options.color)

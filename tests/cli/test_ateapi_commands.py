@@ -38,7 +38,9 @@ def root(initialized: Path, tmp_path: Path) -> Path:
 
 CALLS: dict[str, tuple[tuple[str, ...], str]] = {
     # (arguments, expected output)
-    "check": (("check", "--frozen", "--strict"), "1 pair current"),
+    "check": (("check", "--frozen"), "1 pair current"),
+    "migrate": (("migrate",), "to migrate"),
+    "upgrade": (("upgrade", "--dry-run"), "nothing to upgrade"),
     "diff": (("diff",), "No agent changed"),
     "explain": (("explain", PAIR, "bindings"), "authorization of api.openai.com"),
     "capabilities": (("explain", PAIR, "capabilities"), "python"),

@@ -35,7 +35,10 @@ def test_example_renders_without_warnings(tmp_path: Path) -> None:
     assert [pair["template"] for pair in result.json["pairs"]] == ["assistant"]
     assert result.json["diagnostics"] == []
     assert "rendered/.gitattributes" not in result.json["changed"]
-    assert run("check", "--strict", "--frozen", cwd=tmp_path).status == 0
+    assert run("check", "--frozen", "-o", "json", cwd=tmp_path).json["diagnostics"] == []
+    (error,) = run("check", "--strict", "-o", "json", cwd=tmp_path).errors
+    assert (error["reason"], error["field"]) == ("PlaceholderDigest", "spec.workload.image")
+    assert "warning[PlaceholderDigest]" in run("verify", cwd=tmp_path).err
 
 
 def test_lists_created_files_and_next_step(tmp_path: Path, snapshot: SnapshotAssertion) -> None:

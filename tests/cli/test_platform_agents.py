@@ -257,7 +257,10 @@ def test_explain_works_in_mixed_project(mixed: Path) -> None:
 
 @pytest.mark.parametrize(
     ("name", "hint"),
-    [("ops/platform-agen", "did you mean `ops/platform-agent`?"), ("keeper", "did you mean `lab/keeper`?")],
+    [
+        ("ops/platform-agen", "did you mean `ops/platform-agent`?"),
+        ("lab/keepr", "did you mean `lab/keeper`?"),
+    ],
 )
 def test_explain_suggests_similar_agent(platform: Path, name: str, hint: str) -> None:
     result = run("explain", name, "--offline", cwd=platform)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 import hashlib
 import json
 import re
@@ -15,6 +16,7 @@ import yaml
 
 from kagent_render.agentplugin.lock import to_document as agent_document
 from kagent_render.lock.io import to_document
+from kagent_render.lock.model import LockedAgent
 from tests.agentplugin.locks import full_lock as full_agent_lock
 from tests.docs.embedded import embedded
 from tests.docs.markdown import code_blocks, read_page, sections
@@ -164,8 +166,9 @@ def test_artifact_digests() -> None:
 
 
 def test_every_pair_lock_field_is_documented() -> None:
+    lock = dataclasses.replace(full_lock(), agent=LockedAgent("api.kagent.dev/v1alpha3", "planner", {}))
     listed = re.findall(_ROW, sections(read_page("docs/reference/lock.md"), 2)["Pair lock"], re.MULTILINE)
-    assert list(dict.fromkeys(listed)) == list(to_document(full_lock())["spec"])
+    assert list(dict.fromkeys(listed)) == list(to_document(lock)["spec"])
 
 
 def test_every_agent_lock_field_is_documented() -> None:

@@ -138,7 +138,7 @@ def test_terminal_uses_colour_unless_disabled(
 def test_never_quotes_file_that_contains_secret(text: str, tmp_path: Path) -> None:
     fault = Fault("UnknownField", None, None, "", (Edit("agents/secret.yaml", "", text),))
     outcome = render(fault, tmp_path / "repository")
-    (block,) = [part for part in outcome.err.split("\n\n") if part.startswith("error")]
+    (block,) = [part for part in outcome.err.split("\n\n") if part.startswith(("error", "warning"))]
     assert "--> agents/secret.yaml:" in block
     assert "hint: " in block
     assert " | " not in block

@@ -99,16 +99,17 @@ def test_harness_reports_only_proven_capabilities(incident: Path) -> None:
     assert harness.worker_pool == "shared-pool"
     assert harness.error is None
     assert set(harness.capabilities) == {"version", *STATUS_CAPABILITIES}
-    record = run(
-        "explain",
-        f"{NAMESPACE}/python-runtime/incident-coordinator",
-        "capabilities",
-        "-o",
-        "json",
-        cwd=incident,
+    assert (harness.capabilities["streaming"], harness.capabilities["checkpoint"]) == (True, True)
+
+    (incident / ".kagent/record.yaml").write_text(
+        "apiVersion: render.kagent.dev/v1alpha1\nkind: CapabilityRecord\nmetadata: {name: adk}\n"
+        f"spec: {{sameAs: kagent-adk-0.10.4, images: ['sha256:{'0123456789abcdef' * 4}']}}\n"
     )
-    assert '"unproven"' in record.out
-    assert (harness.capabilities["streaming"], harness.capabilities["checkpoint"]) == (True, False)
+    with (incident / "kagent-render.yaml").open("a") as config:
+        config.write("  capabilities: [.kagent/record.yaml]\n")
+    commit(incident)
+    (harness,) = _read(incident).harnesses
+    assert harness.capabilities["checkpoint"] is False  # unproven for that runtime
 
 
 def test_ignores_working_tree(incident: Path) -> None:
