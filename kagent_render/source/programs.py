@@ -74,6 +74,8 @@ def run_builder(
         problem = f"it did not finish within {TIMEOUT_SECONDS} seconds"
     except OSError as error:
         problem = error.strerror or "it could not be started"
+    except ValueError:
+        problem = "a name contains a character that is not allowed, such as NUL"
     hint = f"run `{' '.join(_COMMANDS[program][0])}` yourself to see the full error"
     raise BuildError(build_diagnostic(Reason.BUILD_FAILED, position, f"{program} failed: {problem}", hint))
 

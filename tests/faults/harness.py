@@ -8,10 +8,8 @@ from tests.faults.repository import CONFIG, EXTRA, HARNESS, SINGLE, V1ALPHA3, Ed
 
 _NAME = "Harness/python-runtime"
 _VARIANT = "  python: {}\n"
-_IMAGE = (
-    "    image: registry.example.com/agent-runtime@sha256:"
-    "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef\n"
-)
+_DIGEST = "0123456789abcdef" * 4
+_IMAGE = f"    image: registry.example.com/agent-runtime@sha256:{_DIGEST}\n"
 _ADMISSION = "    selector:\n      matchLabels:\n        example.com/runtime: python\n"
 
 
@@ -45,8 +43,8 @@ WORKLOAD = {
     "an image by tag": _fault(
         "spec.workload.image", "image:", _IMAGE, "    image: registry.example.com/agent-runtime:1.0\n",
     ),
-    "an image with a truncated digest": _fault("spec.workload.image", "image:", "0123456789abcdef" * 4, "0" * 63),
-    "an image with an upper-case digest": _fault("spec.workload.image", "image:", "0123456789abcdef" * 4, "A" * 64),
+    "an image with a truncated digest": _fault("spec.workload.image", "image:", _DIGEST, "0" * 63),
+    "an image with an upper-case digest": _fault("spec.workload.image", "image:", _DIGEST, "A" * 64),
     "no image anywhere": _fault(
         "spec.workload.image", "spec:", f"  workload:\n{_IMAGE}", ""
     ),
