@@ -78,7 +78,8 @@ def test_long_values_wrap(project: Path) -> None:
     table = lines[5 : lines.index("", 5)]
     start, end = table[0].index("VALUE"), table[0].index("EVIDENCE")
     first = next(at for at, line in enumerate(table) if line.startswith("modelOptions"))
-    assert " ".join(line[start:end].strip() for line in table[first:]) == ", ".join(options)
+    last = next(at for at, line in enumerate(table) if line.startswith("outputSchema"))
+    assert " ".join(line[start:end].strip() for line in table[first:last]) == ", ".join(options)
 
 
 def test_ambiguous_pair_needs_a_path(project: Path, tmp_path: Path) -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-import time
+from difflib import SequenceMatcher
 
 import pytest
 from hypothesis import given, settings
@@ -91,12 +91,20 @@ def test_moved_block_in_long_text_gives_minimal_diff() -> None:
     assert sum(line.startswith("-") for line in hunks) == 100
 
 
-def test_worst_case_input_is_fast() -> None:
-    started = time.perf_counter()
+def test_worst_case_input_limits_quadratic_work(monkeypatch: pytest.MonkeyPatch) -> None:
+    comparisons = 0
+
+    def count(_junk: None, old: list[str], new: list[str]) -> SequenceMatcher[str]:
+        nonlocal comparisons
+        comparisons += len(old) * len(new)
+        assert comparisons < 100_000_000
+        return SequenceMatcher(None, old, new)
+
+    monkeypatch.setattr("kagent_render.review.textdiff.SequenceMatcher", count)
     unified_diff("\n".join(map(str, range(50_000))), "\n".join(map(str, range(50_000, 0, -1))))
     unified_diff("\n".join(["a", "b"] * 100_000), "\n".join(["b", "a", "c"] * 100_000))
     unified_diff("\n".join(["a"] * 999), "\n".join(["b", "a"] * 500))
-    assert time.perf_counter() - started < 5
+    assert comparisons
 
 
 def package(**files: bytes) -> Package:
