@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import atexit
 import gc
 import os
 import sys
@@ -57,7 +58,8 @@ def program() -> None:
 def main() -> None:
     """Run the command line and exit."""
     # Most objects live until the process exits, so frequent garbage collection only wastes time.
-    gc.set_threshold(50_000, 20, 20)
+    gc.set_threshold(500_000, 2, 20)
+    atexit.register(gc.freeze)  # skips the collections that Python runs while it shuts down
     # Installed pydantic plugins could change validation, and searching for them slows startup.
     os.environ["PYDANTIC_DISABLE_PLUGINS"] = "__all__"
     with handle_errors("kagent-render", "no file was left partially written"):

@@ -22,10 +22,10 @@ MAX_SAFE_INTEGER: Final = 2**53
 _SORTED: Final = json.JSONEncoder(ensure_ascii=False, sort_keys=True, separators=(",", ":"))
 _UNSORTED: Final = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"))
 # Matches floats and long integers. A false match inside a string only costs time.
-_SLOW_PATH_NUMBER: Final = re.compile(
-    r"""[0-9NI] (?: (?<=":.) | (?<=":-.) | (?<=[,\[].) | (?<=[,\[]-.) )
-        (?: [0-9]{15} | [0-9]* (?: \.[0-9] | e[-+] ) | aN | nfinity )""",
-    re.VERBOSE,
+# One pattern per prefix is several times faster than a combined one, because `re` scans for literal prefixes.
+_SLOW_PATH_NUMBERS: Final = tuple(
+    re.compile(prefix + r"-?[0-9NI](?:[0-9]{15}|[0-9]*(?:\.[0-9]|e[-+])|aN|nfinity)")
+    for prefix in ('":', ",", r"\[")
 )
 _NON_BMP: Final = re.compile("[\U00010000-\U0010ffff]")
 _INVALID_IN_YAML: Final = re.compile("[\x7f-\x9f\ufffe\uffff]")
@@ -108,10 +108,8 @@ def _encode(value: Any, encoder: json.JSONEncoder) -> str:
         text = encoder.encode(value)
     except (TypeError, ValueError, RecursionError):
         return _encode_in_python(value, encoder)
-    if text.isascii():
-        return _encode_in_python(value, encoder) if _SLOW_PATH_NUMBER.search(text) else text
-    needs_slow_path = (
-        _SLOW_PATH_NUMBER.search(text) or _NON_BMP.search(text) or _UNPAIRED_SURROGATE.search(text)
+    needs_slow_path = any(pattern.search(text) for pattern in _SLOW_PATH_NUMBERS) or (
+        not text.isascii() and (_NON_BMP.search(text) or _UNPAIRED_SURROGATE.search(text))
     )
     return _encode_in_python(value, encoder) if needs_slow_path else text
 

@@ -54,7 +54,8 @@ _DUPLICATE_HINT: Final = "remove the duplicate key"
 _LONE_TAG: Final = re.compile(r"!(?:<!>)?(?:[\s,\]}]|$)")
 _COMMENT: Final = re.compile(r"(?<!\S)#[^\r\n]*")
 
-_RISKY_SEQUENCES: Final = ("?", "!", " :", ",:", "[:", "{:", "\n:", "\t:", "\r:")
+# A list cannot start right after a quote, so strings such as "[::]:80" do not match.
+_LEADING_COLON: Final = re.compile(r':(?<=[ ,\[{\n\t\r]:)(?<!"\[:)')
 _INNER_BOM: Final = re.compile(r"(?:^|(?<=[\n\r\x85\u2028\u2029]))\ufeff")
 _SLASH_ESCAPE: Final = re.compile(r"(?<!\\)(?:\\\\)*\\/")
 
@@ -333,7 +334,8 @@ def reject_incompatible_syntax(get_event: Callable[[], Any], text: str) -> Calla
         nonlocal flow_depth
         event = get_event()
         if isinstance(event, ScalarEvent):
-            _check_scalar(event, text, in_flow=flow_depth > 0)
+            if flow_depth or event.style:
+                _check_scalar(event, text, in_flow=flow_depth > 0)
         elif isinstance(event, CollectionStartEvent):
             flow_depth += 1 if flow_depth or event.flow_style else 0
         elif isinstance(event, CollectionEndEvent):
@@ -350,7 +352,7 @@ def _may_be_incompatible(text: str) -> bool:
     """
     if "\\/" in text:
         return True
-    return ("[" in text or "{" in text) and any(suspect in text for suspect in _RISKY_SEQUENCES)
+    return ("[" in text or "{" in text) and ("?" in text or "!" in text or bool(_LEADING_COLON.search(text)))
 
 
 def _check_scalar(event: Any, text: str, *, in_flow: bool) -> None:

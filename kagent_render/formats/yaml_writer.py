@@ -37,7 +37,7 @@ _PLAIN: Final = re.compile(
         ) \Z )
     (?: [a-z0-9_/.+$()^;~=<\\] | -{{1,2}} [a-z]
       | [^\0-\xa0\u1680\u2000-\u200b\u202f\u205f\u3000{_UNSAFE}{_SURROGATES}] )
-    (?: : (?! [ ] | \Z ) | [ ] (?! [ ]* (?: [#] | \Z ) ) | [^: \t\n{_UNSAFE}{_SURROGATES}] )* \Z
+    (?: [^: \t\n{_UNSAFE}{_SURROGATES}]++ | : (?! [ ] | \Z ) | [ ] (?! [ ]* (?: [#] | \Z ) ) )* \Z
     """,
     re.VERBOSE | re.IGNORECASE | re.ASCII,
 )

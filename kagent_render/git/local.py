@@ -7,6 +7,7 @@ dulwich does not limit their size. Every object is verified against its ID.
 from __future__ import annotations
 
 import mmap
+import os
 import zlib
 from collections.abc import Collection, Iterator
 from contextlib import suppress
@@ -174,8 +175,10 @@ class LocalObjects:
         for directory in self._directories:
             with suppress(FileNotFoundError, NotADirectoryError):
                 try:
-                    with (directory / object_id[:2] / object_id[2:]).open("rb") as file:
-                        packed = file.read(2 * limit + _MAX_HEADER_BYTES)
+                    with open(f"{directory}/{object_id[:2]}/{object_id[2:]}", "rb") as file:
+                        # `read` allocates as many bytes as it is asked for, even if the file is small.
+                        size = os.fstat(file.fileno()).st_size
+                        packed = file.read(min(size, 2 * limit + _MAX_HEADER_BYTES))
                 except PermissionError:
                     raise ObjectError(f"cannot read the object `{object_id}`: permission denied") from None
                 return _inflate_loose(object_id, packed, limit)

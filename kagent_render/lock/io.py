@@ -60,7 +60,7 @@ _INFORMATIONAL_FIELDS: Final = frozenset({"labels", "description"})
 
 _OBJECT_NAME: Final = re.compile(r"[a-z0-9](?:[-a-z0-9.]{0,251}[a-z0-9])?")
 # Multi-line strings are always indented, so a prompt cannot be mistaken for a conflict marker.
-_CONFLICT_MARKER: Final = re.compile(rb"^(?:<{7}|\|{7}|={7}|>{7})", re.MULTILINE)
+_CONFLICT_MARKER: Final = re.compile(rb"\n(?:<{7}|\|{7}|={7}|>{7})")
 _RENDER_AGAIN: Final = "run `kagent-render render` to regenerate the lock"
 _VALIDATION_MESSAGES: Final = {
     "missing": "is missing",
@@ -241,7 +241,7 @@ def read_lock_file(text: bytes, path: str, codec: LockCodec[AnyLock]) -> AnyLock
 
 
 def _check_text(text: bytes, path: str) -> LockProblem[Any] | None:
-    if marker := _CONFLICT_MARKER.search(text):
+    if marker := _CONFLICT_MARKER.search(b"\n" + text):  # much faster than a pattern with `^`
         return _make_problem(
             LockProblemKind.CONFLICT,
             path,

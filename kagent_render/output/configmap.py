@@ -6,6 +6,7 @@ See docs/design/decisions/package-each-pair-in-one-configmap.md.
 
 from __future__ import annotations
 
+import functools
 import hashlib
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
@@ -94,6 +95,7 @@ def build_generator(pair: PairRef, paths: Iterable[str], *, substitution: bool) 
     }
 
 
+@functools.lru_cache(maxsize=65_536)
 def config_map_name(pair: PairRef) -> str:
     """Return `<template>-<harness>`, truncated to 50 characters, plus a hash of the pair's names.
 

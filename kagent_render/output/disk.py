@@ -9,7 +9,6 @@ from __future__ import annotations
 import errno
 import fcntl
 import os
-import re
 import shutil
 import stat
 import time
@@ -27,7 +26,7 @@ _CREATE_FLAGS: Final = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os
 _READ_FLAGS: Final = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
 _FILE_MODE: Final = 0o644
 _EXECUTABLE_MODE: Final = 0o755
-_UNSAFE_PATH: Final = re.compile(r"(?:\A|/)\.{0,2}(?:/|\Z)|\0")
+_UNSAFE_SEGMENTS: Final = frozenset({"", ".", ".."})
 _NO_SPACE_ERRORS: Final = (errno.ENOSPC, errno.EDQUOT)
 _SYMLINK_ERRORS: Final = (errno.ELOOP, errno.ENOTDIR, errno.EMLINK)
 
@@ -194,14 +193,15 @@ class DiskOutput:
 
 def _join(prefix: str, name: str) -> str:
     """Join path segments for display, replacing bytes that are not valid UTF-8."""
-    readable = os.fsencode(name).decode(errors="replace")
+    readable = name if name.isascii() else os.fsencode(name).decode(errors="replace")
     return f"{prefix}/{readable}" if prefix else readable
 
 
 def _segments(path: str) -> list[str]:
-    if path and _UNSAFE_PATH.search(path):
+    segments = path.split("/") if path else []
+    if "\0" in path or not _UNSAFE_SEGMENTS.isdisjoint(segments):
         raise ValueError(f"`{path}` is not a plain relative path")
-    return path.split("/") if path else []
+    return segments
 
 
 def _split(path: str) -> tuple[str, str]:

@@ -75,6 +75,7 @@ class PairOutput:
         retained: Manifests from earlier revisions, newest first.
         packaged: Whether the files are delivered to the cluster in a ConfigMap.
         other_target: Retained manifests that were rendered for a different target. They are not applied.
+        cached_kustomization: The result of `pair_kustomization` for these files, or "" if it is not known.
     """
 
     pair: PairRef
@@ -83,6 +84,7 @@ class PairOutput:
     retained: Mapping[str, bytes] = field(default_factory=dict)
     packaged: bool = False
     other_target: frozenset[str] = frozenset()
+    cached_kustomization: str = field(default="", compare=False)
 
     @property
     def resource_names(self) -> list[str]:
@@ -243,7 +245,9 @@ def _kustomizations(outputs: list[PairOutput], pairs: list[PairRef]) -> dict[str
     """Return the pair, namespace and top-level kustomizations, keyed by path."""
     texts = {}
     for output in outputs:
-        texts[f"{pair_directory(output.pair)}/{KUSTOMIZATION}"] = pair_kustomization(output)
+        texts[f"{pair_directory(output.pair)}/{KUSTOMIZATION}"] = (
+            output.cached_kustomization or pair_kustomization(output)
+        )
     directories: defaultdict[str, list[str]] = defaultdict(list)
     for pair in pairs:
         directories[pair.namespace].append(pair_directory(pair).removeprefix(f"{pair.namespace}/"))

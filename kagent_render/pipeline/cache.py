@@ -52,6 +52,7 @@ _BUSY_TIMEOUT_SECONDS = 2.0
 _CHECKSUM_BYTES = 32
 _SCHEMA = "CREATE TABLE IF NOT EXISTS memo (key TEXT PRIMARY KEY, content BLOB NOT NULL)"
 _SELECT = "SELECT key, content FROM memo WHERE key IN (SELECT value FROM json_each(?))"
+_SELECT_ONE = "SELECT key, content FROM memo WHERE key = ?"
 
 _SECRET_KINDS: Final = ("Secret", "ExternalSecret", "SealedSecret")
 _URL_CREDENTIALS: Final = re.compile(rb'://[^\s"]*[@?]')
@@ -154,7 +155,9 @@ class SqliteRenderCache:
         """Return the entries that exist for the given keys and have a valid checksum."""
         entries: dict[str, bytes] = {}
         with suppress(sqlite3.Error):
-            rows = self._connection.execute(_SELECT, (json.dumps(list(keys)),))
+            wanted = list(keys)
+            query, argument = (_SELECT_ONE, wanted[0]) if len(wanted) == 1 else (_SELECT, json.dumps(wanted))
+            rows = self._connection.execute(query, (argument,))
             entries.update(
                 (key, content[_CHECKSUM_BYTES:]) for key, content in rows if _checksum_matches(key, content)
             )
@@ -239,31 +242,32 @@ class CachedPair:
     """A pair's rendered files, as stored in the render cache.
 
     `manifests` maps the names of the current ActorTemplates to their YAML. `retained` names the
-    ActorTemplates kept from earlier revisions.
+    ActorTemplates kept from earlier revisions. `kustomization` is valid only if there are none.
     """
 
     revision: str
     lock: bytes
     manifests: Mapping[str, bytes]
     retained: tuple[str, ...]
+    kustomization: str = ""
 
 
 def encode_pair(pair: CachedPair) -> bytes:
     """Serialize a pair as a JSON header line with the file sizes, followed by the file contents."""
     sizes = {name: len(text) for name, text in pair.manifests.items()}
-    head = json.dumps([pair.revision, len(pair.lock), sizes, pair.retained])
+    head = json.dumps([pair.revision, len(pair.lock), sizes, pair.retained, pair.kustomization])
     return b"\n".join([head.encode(), pair.lock + b"".join(pair.manifests.values())])
 
 
 def decode_pair(content: bytes) -> CachedPair:
     """Parse the output of `encode_pair`."""
     head, _, texts = content.partition(b"\n")
-    revision, lock_size, sizes, retained = json.loads(head)
+    revision, lock_size, sizes, retained, kustomization = json.loads(head.decode())
     manifests, start = {}, lock_size
     for name, size in sizes.items():
         manifests[name] = texts[start : start + size]
         start += size
-    return CachedPair(revision, texts[:lock_size], manifests, tuple(retained))
+    return CachedPair(revision, texts[:lock_size], manifests, tuple(retained), kustomization)
 
 
 def root_cache_key(policy: Policy, config: RenderConfig) -> str:

@@ -110,7 +110,7 @@ def check_overlays(
     kustomizations: Kustomizations, config: RenderConfig, preparation: Preparation
 ) -> Iterator[Diagnostic]:
     """Report kustomizations that would modify the rendered objects when they are deployed."""
-    if kustomizations.has_transformations:
+    if kustomizations.has_transformations and kustomizations.includes(config.output):
         yield from kustomizations.report_changes(index_objects(config, preparation))
 
 

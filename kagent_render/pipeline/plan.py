@@ -22,7 +22,7 @@ from kagent_render.lock.inputs import CompiledPair
 from kagent_render.lock.retention import LockHistory, select_retained
 from kagent_render.output.configmap import MAX_CONFIG_MAP_BYTES, packaged_size
 from kagent_render.output.layout import FileRole, Owner, classify_path, lock_path, manifest_path
-from kagent_render.output.plan import AgentOutput, OutputPlan, PairOutput, plan_output
+from kagent_render.output.plan import AgentOutput, OutputPlan, PairOutput, pair_kustomization, plan_output
 from kagent_render.pipeline.cache import (
     CachedPair,
     RenderCache,
@@ -159,7 +159,9 @@ class _PairPlanner:
         in_use = self._in_use.get(pair.namespace, frozenset())
         listed = {*files.manifests, *files.retained}
         retained = [*files.retained, *self._find_unlisted_in_use(pair, in_use, listed)]
-        output = self._build_output(pair, files.lock, files.manifests, retained)
+        output = self._build_output(
+            pair, files.lock, files.manifests, retained, "" if retained else files.kustomization
+        )
         self.diagnostics += _check_config_map_size(output, pending.compiled.nodes[0].template.document)
         return LockedPair(pending.outcome, files.revision, output, lambda: pending.build_lock()[0])
 
@@ -167,7 +169,10 @@ class _PairPlanner:
         lock, text = pending.build_lock()
         manifests = {manifest.name: manifest.built.content for manifest in pending.compiled.manifests}
         names = tuple(name for earlier in lock.retained for name in earlier.actor_templates)
-        written = CachedPair(lock.revision, text, manifests, names)
+        current = self._build_output(pending.outcome.pair, text, manifests, ())
+        written = CachedPair(
+            lock.revision, text, manifests, names, "" if names else pair_kustomization(current)
+        )
         self._cache.put(pending.key, encode_pair(written))
         return written
 
@@ -188,11 +193,16 @@ class _PairPlanner:
         return self._build_output(pair, None, {}, names)
 
     def _build_output(
-        self, pair: PairRef, lock: bytes | None, manifests: Mapping[str, bytes], names: Iterable[str]
+        self,
+        pair: PairRef,
+        lock: bytes | None,
+        manifests: Mapping[str, bytes],
+        names: Iterable[str],
+        kustomization: str = "",
     ) -> PairOutput:
         retained, packaged = self._read_retained(pair, names), uses_config_maps(self._config.target)
         other_target = find_other_target_manifests(retained, self._config.target)
-        return PairOutput(pair, lock, manifests, retained, packaged, other_target)
+        return PairOutput(pair, lock, manifests, retained, packaged, other_target, kustomization)
 
     def _read_retained(self, pair: PairRef, names: Iterable[str]) -> dict[str, bytes]:
         """Read the manifests of earlier revisions, and report any that are missing or edited."""

@@ -12,14 +12,14 @@ from typing import Any, Final
 
 from kagent_render.api.paths import LOCK
 from kagent_render.errors import RenderError
-from kagent_render.formats.json import CanonicalFormError, canonical_json, json_digest
+from kagent_render.formats.json import CanonicalFormError, canonical_json, text_digest
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.lock.io import LockProblem, read_lock
 from kagent_render.lock.model import Lock, LockedBoundary
 from kagent_render.net import sanitize_text
 from kagent_render.source.config import CONTROLLER_TARGET, TARGETS
 from kagent_render.target.ate_v1alpha1 import validate_resource
-from kagent_render.target.ateapi_validation import read_rules, read_template
+from kagent_render.target.ateapi_validation import validate_rules, validate_template
 from kagent_render.target.base import identity_hash
 from kagent_render.target.registry import get_substrate_target
 
@@ -119,10 +119,11 @@ def _check_integrity(
     spec = (
         value.get("spec") if target.IS_RESOURCE else {key: value[key] for key in value if key != "metadata"}
     )
-    if json_digest(spec) != boundary.spec_digest:
+    encoded = canonical_json(spec)
+    if text_digest(encoded.decode()) != boundary.spec_digest:
         return "does not match the spec digest in the lock"
     pair = (lock.pair.namespace, lock.pair.harness, lock.pair.template)
-    if not boundary.actor_template.endswith(f"-{identity_hash(*pair, boundary.path, canonical_json(spec))}"):
+    if not boundary.actor_template.endswith(f"-{identity_hash(*pair, boundary.path, encoded)}"):
         return "has a name that does not match its content hash"
     if not target.is_intact(content, value, boundary.actor_template, *pair):
         return "was modified after rendering"
@@ -130,8 +131,10 @@ def _check_integrity(
 
 
 def _check_schema(value: dict[str, Any], target: str) -> str | None:
-    result = validate_resource(value) if get_substrate_target(target).IS_RESOURCE else read_template(value)
-    if not isinstance(result, list) or not result:
+    result = (
+        validate_resource(value) if get_substrate_target(target).IS_RESOURCE else validate_template(value)
+    )
+    if not result:
         return None
     location = f"`{result[0].path}`: " if result[0].path else ""
     return f"is not a valid `{target}` ActorTemplate: {location}{result[0].message}"
@@ -142,8 +145,7 @@ def _check_egress(rules: tuple[Mapping[str, Any], ...] | None, lock: Lock) -> st
         return "are missing" if rules is None else f"are not supported by `{lock.target}`"
     if rules is None:
         return None
-    result = read_rules(list(rules))
-    if isinstance(result, list):
+    if result := validate_rules(rules):
         return f"are invalid: `{result[0].path}`: {result[0].message}"
     if not all(_is_in_namespace(uri, lock.pair.namespace) for uri in _credential_uris(rules)):
         return "refer to a credential in another namespace"

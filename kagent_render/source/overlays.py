@@ -18,7 +18,7 @@ from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.document import Document
 from kagent_render.formats.yaml_reader import YAMLDocument, YAMLInvalidError, read_yaml
 from kagent_render.fs import Reader, ReadError
-from kagent_render.source.checkout import is_kustomization
+from kagent_render.source.checkout import is_kustomization, is_within
 from kagent_render.source.objects import as_list, get_field, walk_strings
 
 _INCLUDE_FIELDS: Final = ("resources", "bases", "components")
@@ -73,6 +73,11 @@ class Kustomizations:
     def has_transformations(self) -> bool:
         """Whether any kustomization does more than list resources."""
         return any(each.value.keys() - _INERT_FIELDS for each in self._by_directory.values())
+
+    def includes(self, directory: str) -> bool:
+        """Return whether a kustomization is inside `directory`, or lists it or a path inside it."""
+        listed = (path for each in self._by_directory.values() for path in _included(each, _INCLUDE_FIELDS))
+        return any(is_within(path, posixpath.normpath(directory)) for path in (*self._by_directory, *listed))
 
     def patch_files(self) -> set[str]:
         """Return the files that are used only as patches, and therefore are not complete objects."""

@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-import functools
 import hashlib
-import json
 import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
 from kagent_render.api.hub import Harness, ManifestObject
-from kagent_render.api.syntax import is_dns_label, is_label_value
+from kagent_render.api.syntax import is_label_value
 from kagent_render.compile.env import EnvVar
 from kagent_render.diagnostics.model import Diagnostic
 from kagent_render.formats.json import canonical_json
@@ -179,31 +177,17 @@ def count_characters(variable: EnvVar) -> int:
 def _assert_valid(value: dict[str, Any]) -> None:
     """Assert that the manifest is a valid ActorTemplate. A failure is a bug in the renderer.
 
-    For speed, this validates a copy in which the name and environment values are replaced. That copy is
-    identical for most pairs of a Harness, so the result can be cached. The real name and values are checked
-    separately.
+    Environment values are left out, because `check_environment` reports their problems to the user.
     """
-    metadata = {**value["metadata"], "name": "name"}
+    from kagent_render.target.ateapi_validation import validate_template  # protobuf is slow to import
+
     containers = [{**container, "env": _names(container["env"])} for container in value["containers"]]
-    violations = _validation_errors(canonical_json({**value, "metadata": metadata, "containers": containers}))
-    if violations or not is_dns_label(value["metadata"]["name"]):
-        raise AssertionError("; ".join(violations) or "`metadata.name`: not a DNS label")
+    if violations := validate_template({**value, "containers": containers}):
+        raise AssertionError("; ".join(f"`{it.path}`: {it.message}" for it in violations))
 
 
 def _names(env: list[dict[str, str]]) -> list[dict[str, str]]:
     return [{"name": variable["name"]} for variable in env]
-
-
-@functools.lru_cache(maxsize=256)
-def _validation_errors(encoded: bytes) -> tuple[str, ...]:
-    from kagent_render.target.ateapi_validation import read_template  # protobuf is slow to import
-
-    read = read_template(json.loads(encoded))
-    return (
-        tuple(f"`{violation.path}`: {violation.message}" for violation in read)
-        if isinstance(read, list)
-        else ()
-    )
 
 
 def _resource(name: str, namespace: str, spec: dict[str, Any]) -> dict[str, Any]:

@@ -7,6 +7,8 @@ Allowing only one form keeps diffs and digests meaningful.
 from __future__ import annotations
 
 import dataclasses
+import functools
+import json
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import chain
@@ -48,6 +50,8 @@ _ONE_OF: Final = {
 
 _PORTS = {"http": 80, "https": 443}
 
+_MAX_CACHED_LENGTH: Final = 16_384
+
 
 def read_template(value: Mapping[str, Any]) -> ateapi_v1_pb2.ActorTemplate | list[SchemaViolation]:
     """Parse an ActorTemplate, or return all validation errors."""
@@ -66,6 +70,50 @@ def read_rules(value: Sequence[Any]) -> ateapi_v1_pb2.EgressPolicyTemplate | lis
     if isinstance(read, list):
         return [dataclasses.replace(violation, field=violation.field[1:]) for violation in read]
     return read
+
+
+def validate_template(value: dict[str, Any]) -> list[SchemaViolation]:
+    """Return the errors that `read_template` finds in JSON data, reusing results for similar templates.
+
+    Most ActorTemplates of a Harness differ only in their name and environment values. No rule relates these
+    to other fields, so the valid ones are replaced with a constant and the result for that copy is cached.
+    """
+    try:
+        containers = [
+            {**container, "env": [_mask(variable, "EnvVar", "value") for variable in container["env"]]}
+            for container in value["containers"]
+        ]
+        metadata = _mask(value["metadata"], "ResourceMetadata", "name")
+        # An empty `env` could have been a value of the wrong type, such as `{}`.
+        if containers and all(container["env"] for container in containers):
+            value = {**value, "metadata": metadata, "containers": containers}
+    except (KeyError, TypeError, AttributeError):
+        pass  # a template with another structure is validated as it is
+    return _validate(read_template, value)
+
+
+def validate_rules(value: Sequence[Any]) -> list[SchemaViolation]:
+    """Return the errors that `read_rules` finds in JSON data, reusing results for identical rules."""
+    return _validate(read_rules, value)
+
+
+def _mask(value: dict[str, Any], message: str, field: str) -> dict[str, Any]:
+    """Replace a string field with a constant if it is set and valid."""
+    text = value.get(field)
+    if text and _is_text(text) and not any(_check_value_limits(text, RULES[f"{message}.{field}"], ())):
+        return {**value, field: "valid"}
+    return value
+
+
+def _validate(read: Callable[[Any], object], value: object) -> list[SchemaViolation]:
+    encoded = json.dumps(value, ensure_ascii=False)
+    result = _read_cached(read, encoded) if len(encoded) <= _MAX_CACHED_LENGTH else read(value)
+    return list(result) if isinstance(result, list) else []
+
+
+@functools.lru_cache(maxsize=256)
+def _read_cached(read: Callable[[Any], object], encoded: str) -> object:
+    return read(json.loads(encoded))
 
 
 def _read(value: Mapping[str, Any], message: _Read) -> _Read | list[SchemaViolation]:

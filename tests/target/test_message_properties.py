@@ -10,7 +10,7 @@ from google.protobuf.message_factory import GetMessageClass
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kagent_render.target.ateapi_validation import check_shape, read_rules, read_template
+from kagent_render.target.ateapi_validation import check_shape, read_rules, read_template, validate_template
 from kagent_render.target.messages import ateapi_june_pb2, ateapi_v1_pb2
 from tests.target.templates import RULES, TEMPLATE, with_field
 
@@ -104,6 +104,29 @@ def test_template_validation_never_raises(path: str, content: Any) -> None:
 def test_rule_validation_never_raises(path: str, content: Any) -> None:
     read = read_rules(with_field(RULES, path, content))
     assert isinstance(read, ateapi_v1_pb2.EgressPolicyTemplate) or read
+
+
+def test_cached_validation_agrees_with_full_validation() -> None:
+    assert validate_template(TEMPLATE) == []
+    contents: list[Any] = [
+        None,
+        "",
+        {},
+        [],
+        [1],
+        1,
+        1.0,
+        True,
+        "other",
+        "Not a label",
+        "\ud800",
+        "x" * 32_769,
+    ]
+    for path in field_paths(TEMPLATE):
+        for content in contents:
+            template = with_field(TEMPLATE, path, content)
+            read = read_template(template)
+            assert validate_template(template) == (read if isinstance(read, list) else []), path
 
 
 SECRET = "Zq7-vX9"
