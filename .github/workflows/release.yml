@@ -54,7 +54,10 @@ jobs:
         TOKEN: ${{ github.token }}
       run: |
         image="ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/${{ matrix.name }}:$GITHUB_REF_NAME"
-        docker build --file ${{ matrix.file }} ${{ matrix.options }} --tag "$image" .
+        docker build --file ${{ matrix.file }} ${{ matrix.options }} --tag "$image" \
+          --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" \
+          --label "org.opencontainers.image.revision=$GITHUB_SHA" \
+          --label "org.opencontainers.image.version=${GITHUB_REF_NAME#v}" .
         docker run --rm "$image" --version
         docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
         docker push "$image"
