@@ -6,10 +6,12 @@ entry point is compiled, or by editing an overlay that no project compiles. Both
 
 from __future__ import annotations
 
+import re
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
+from typing import Final
 
 from kagent_render.diagnostics.model import Diagnostic, ObjectRef, Severity
 from kagent_render.diagnostics.reasons import Reason
@@ -28,6 +30,9 @@ from kagent_render.source.discovery import discover_sources
 from kagent_render.source.entrypoints import Candidate, Finder
 from kagent_render.source.objects import as_mapping, find_config_map_names, is_primary
 from kagent_render.source.parsing import mentions_deployer
+
+_READS_CLUSTER: Final = re.compile(rb"""\blookup\s+["`$.(]|[."]Capabilities\b|[."]Revision\b""")
+"""Matches the Helm expressions whose values depend on the cluster or on the release's history."""
 
 
 def find_changed_entrypoints(before: RootRun, after: RootRun) -> Iterator[Change]:
@@ -133,6 +138,7 @@ class UncompiledOverlays:
         """
         if run.config.target == CONTROLLER_TARGET:
             yield from self._find_hidden_agents(run)
+            yield from self._find_computed_files(run)
         if not self._candidates:
             return
         own = _Compiled([], set(), set())
@@ -165,6 +171,22 @@ class UncompiledOverlays:
                 continue
             if path not in self._compiled.manifests:
                 note = "this file has a new Agent that is not compiled; move it or exclude it in spec.sources"
+                yield _widening(path, ChangeKind.CHANGED if base.exists(path) else ChangeKind.ADDED, note)
+
+    def _find_computed_files(self, run: RootRun) -> Iterator[Change]:
+        """Report edits to Jsonnet, and to Helm templates that read the cluster. Their output is unknown."""
+        base, head, entrypoints = Checkout(self._base), self._finder.checkout, run.preparation.entrypoints
+        charts = {
+            run.root.checkout.to_repository(path)
+            for it in entrypoints
+            if it.kind == "helm"
+            for path in it.inputs
+        }
+        paths = {path for path in charts if _READS_CLUSTER.search(head.peek(path))}
+        paths.update(it for it in head.files(run.root.repo_path) if it.endswith((".jsonnet", ".libsonnet")))
+        for path in sorted(paths):
+            if base.peek(path) != head.peek(path):
+                note = "only the deployer can evaluate this file; check that it does not add or change agents"
                 yield _widening(path, ChangeKind.CHANGED if base.exists(path) else ChangeKind.ADDED, note)
 
     def _open(self, reader: Reader) -> Finder:

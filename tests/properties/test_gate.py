@@ -11,9 +11,11 @@ import pytest
 from hypothesis import event, given, settings
 from hypothesis import strategies as st
 
-from kagent_render.source.config import TARGETS
 from tests.review.pull_requests import BYPASSES, GRANT, KINDS, ROOT, STEPS, PullRequest, write_workspace
 from tests.support import find_program
+
+TARGETS = ("ateapi/v1", "ate.dev/v1alpha1")
+"""The targets that write ActorTemplates, which the property inspects."""
 
 pytestmark = pytest.mark.oracle
 

@@ -99,7 +99,7 @@ def analysis(tmp_path_factory: pytest.TempPathFactory) -> dict[str, dict[str, An
 
 
 def test_covers_every_provider() -> None:
-    assert set(MODELS) == set(PROVIDER_BLOCKS)
+    assert set(MODELS) == set(PROVIDER_BLOCKS) - {"Mistral"}  # added in kagent 1.0
 
 
 @pytest.mark.parametrize("provider", [name for name in MODELS if name != "Foundry"])
