@@ -45,7 +45,7 @@ def test_planted_fault_fails_its_capability(
 def test_record_of_the_echo_agent_rejects_tools(tmp_path: Path, snapshot: SnapshotAssertion) -> None:
     project = shutil.copytree(REPOSITORY / "examples/incident", tmp_path / "project")
     command, record = ("conformance", "--adapter", "python", "--runtime", ECHO), str(project / "echo.yaml")
-    done = call(*command, "--write", record, "--image", f"runtime@sha256:{'0' * 64}")
+    done = call(*command, "--write", record, "--image", f"runtime@sha256:{'0123456789abcdef' * 4}")
     assert done.status == 1
     assert done.out == snapshot
     assert call(*command, "--record", record, "--only", "mcpInjection").status == 0

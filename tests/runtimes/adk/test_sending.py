@@ -11,8 +11,8 @@ from tests.runtimes.adk.environment import run_script
 
 pytestmark = pytest.mark.server
 
-UNTESTED = ("FOUNDRY_API_KEY",)
-"""kagent-adk does not support Foundry."""
+UNTESTED = ("FOUNDRY_API_KEY", "MISTRAL_API_KEY")
+"""kagent-adk does not support Foundry or Mistral."""
 
 
 @pytest.fixture(scope="module")
