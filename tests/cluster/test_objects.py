@@ -16,7 +16,8 @@ pytestmark = pytest.mark.server
 _KINDS = ("AgentPlugin", "AgentTemplate", "Harness", "ModelConfig", "RemoteMCPServer")
 
 
-_OBJECTS = [document for document in valid_manifests() if document.ref.kind in _KINDS]
+# The CRDs of kagent 1.0 are not among those that `make upstream-crds` downloads.
+_OBJECTS = [it for it in valid_manifests() if it.ref.kind in _KINDS and it.ref.group != "api.kagent.dev"]
 
 
 def _name(document: Document) -> str:

@@ -67,7 +67,7 @@ def test_in_use_job_has_valid_flags() -> None:
 @pytest.mark.server
 def test_namespace_directory_builds(root: Path) -> None:
     (directory,) = re.findall(r"`path: (rendered/\S+)`", _PAGE)
-    assert [item["kind"] for item in build(root / directory)] == ["ActorTemplate"]
+    assert [item["kind"] for item in build(root / directory)] == ["ConfigMap"]
 
 
 @pytest.mark.server
@@ -112,7 +112,7 @@ def test_flux_path_builds(tmp_path: Path) -> None:
     assert run("init", cwd=tmp_path).status == 0
     assert run("render", cwd=tmp_path).status == 0
     path = yaml.safe_load((_FLUX_EXAMPLE / "agents.yaml").read_text())["spec"]["path"]
-    assert [item["kind"] for item in build(tmp_path / path)] == ["ActorTemplate"]
+    assert [item["kind"] for item in build(tmp_path / path)] == ["ConfigMap"]
 
 
 def test_function_config_shows_defaults() -> None:
@@ -143,5 +143,5 @@ def test_kustomize_runs_function(role: str, root: Path) -> None:
     )
     assert done.returncode == 0, done.stderr
     kinds = [value["kind"] for value in yaml.safe_load_all(done.stdout)]
-    assert kinds.count("ActorTemplate") == 1
+    assert kinds.count("ConfigMap") == 1
     assert ("Harness" in kinds) is (role == "transformer")
