@@ -6,7 +6,7 @@
   # pre-commit does not pass deleted files to hooks, but deleting a manifest changes the output, so the hook
   # always runs. `files` applies only if you set `always_run: false`.
   always_run: true
-  files: '(^|/)kagent-render\.yaml$|\.ya?ml$|(^|/)\.kagent/|(^|/)\.gitattributes$'
+  files: '(^|/)kagent-render\.yaml$|\.(ya?ml|json)$|(^|/)\.kagent/|(^|/)\.gitattributes$'
   pass_filenames: false
   require_serial: true
   stages: [pre-commit, pre-merge-commit, manual]
@@ -17,7 +17,7 @@
   entry: kagent-render check --staged --frozen
   language: python
   always_run: true
-  files: '(^|/)kagent-render\.yaml$|\.ya?ml$|(^|/)\.kagent/|(^|/)\.gitattributes$'
+  files: '(^|/)kagent-render\.yaml$|\.(ya?ml|json)$|(^|/)\.kagent/|(^|/)\.gitattributes$'
   pass_filenames: false
   require_serial: true
   stages: [pre-commit, pre-merge-commit, manual]

@@ -35,6 +35,10 @@ class ReadError(RenderError):
         self.problem = problem
 
 
+class TooLargeError(ReadError):
+    """A file exceeds the caller's size limit."""
+
+
 class SkipReason(Enum):
     """Why a directory listing skipped a path. Values are used in messages: "<path> is a symbolic link"."""
 
@@ -125,7 +129,7 @@ def is_listed(path: str, directory: str, *, hidden: bool, without: Collection[st
 def check_size(path: str, data: bytes, limit: int) -> bytes:
     """Return `data`, or raise `ReadError` if it is larger than `limit` bytes."""
     if len(data) > limit:
-        raise ReadError(path, f"is larger than {limit:,} bytes")
+        raise TooLargeError(path, f"is larger than {limit:,} bytes")
     return data
 
 

@@ -28,6 +28,7 @@ from kagent_render.pipeline.results import RootReport
 from kagent_render.pipeline.roots import Root
 from kagent_render.source.config import DEFAULT_SOURCES, compile_filter
 from kagent_render.source.discovery import list_source_files
+from kagent_render.source.parsing import MANIFEST_SUFFIXES
 
 _CLEAR_SCREEN = "\033[2J\033[H"
 
@@ -93,7 +94,7 @@ class _WatchSession:
         if any(map(changed.is_relative_to, (self._options.path, *self._roots))):
             return is_relevant(path, self._filters, _path_kind)
         # Flux, Argo CD and Helm pick up new files in the directories that they read.
-        return changed.suffix in (".yaml", ".yml", ".tpl") and changed.parent in self._build_directories
+        return changed.suffix in (*MANIFEST_SUFFIXES, ".tpl") and changed.parent in self._build_directories
 
     def run(self, changed: frozenset[str]) -> None:
         """Render or check once, then print the diagnostics and a status line."""

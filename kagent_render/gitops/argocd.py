@@ -15,6 +15,7 @@ from kagent_render.errors import RenderError
 from kagent_render.fs import ReadError
 from kagent_render.pipeline.roots import list_root_paths
 from kagent_render.source.discovery import contains_primary_object
+from kagent_render.source.parsing import MANIFEST_SUFFIXES
 from kagent_render.source.readers import WorkTree
 
 PARAMETERS_VARIABLE: Final = "ARGOCD_APP_PARAMETERS"
@@ -26,7 +27,6 @@ _MAX_PARAMETERS_CHARS: Final = 64 * 1024
 _MAX_TOOLTIP_ROOTS: Final = 20
 _VALUE_TYPES: Final = ("string", "array", "map")
 
-_MANIFEST_SUFFIXES: Final = (".yaml", ".yml", ".json")
 _JSONNET_SUFFIXES: Final = (".jsonnet",)
 
 _MANIFEST_KEYS: Final = tuple(re.compile(rb"\b%s\b" % word) for word in (b"apiVersion", b"kind"))
@@ -189,7 +189,7 @@ def _has_only_other_manifests(directory: Path) -> bool:
 def _read_manifests(directory: Path, paths: Iterable[str]) -> Iterator[tuple[str, bytes]]:
     reader = WorkTree(directory)
     for path in paths:
-        if path.endswith(_MANIFEST_SUFFIXES):
+        if path.endswith(MANIFEST_SUFFIXES):
             try:
                 yield path, reader.read(path)
             except ReadError:

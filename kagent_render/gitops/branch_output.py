@@ -61,7 +61,7 @@ from kagent_render.pipeline.roots import Root
 from kagent_render.pipeline.usage import check_in_use, names_in_use
 from kagent_render.source.config import config_path, output_path, rank_previous_outputs
 from kagent_render.source.objects import read_objects
-from kagent_render.source.parsing import IN_USE_DIRECTORY
+from kagent_render.source.parsing import IN_USE_DIRECTORY, MANIFEST_SUFFIXES
 from kagent_render.source.readers import GitRevision
 from kagent_render.target.registry import newest_target
 
@@ -704,7 +704,7 @@ def _read_in_use(reader: Reader) -> dict[str, frozenset[str]]:
     """
     documents = []
     for path in reader.files(IN_USE_DIRECTORY).paths:
-        if path.endswith((".yaml", ".yml")):
+        if path.endswith(MANIFEST_SUFFIXES):
             try:
                 documents += read_objects(path, reader.read(path))
             except (ReadError, YAMLInvalidError):

@@ -34,6 +34,7 @@ from kagent_render.pipeline.history import MergedHistory, follow_moved_output
 from kagent_render.pipeline.options import RunOptions, network_guard, no_progress
 from kagent_render.pipeline.roots import GitOutputReader, Root, find_merge_heads, open_roots
 from kagent_render.source.config import RenderConfig, output_path
+from kagent_render.source.parsing import MANIFEST_SUFFIXES
 from kagent_render.source.readers import GitRevision
 
 _HEX: Final = re.compile(r"[0-9a-f]{7,64}")
@@ -47,7 +48,6 @@ _FIXED_IDENTITY: Final = {
 # Stops `git merge-tree` from calling this driver recursively. Git keeps our version of each lock instead.
 _KEEP_OURS: Final = ("-c", "merge.kagent-render.driver=exit 0")
 
-_MANIFEST_SUFFIXES = (".yaml", ".yml")
 
 _RESOURCE_PREFIX: Final = "- "
 _FILE_PREFIX: Final = "  - "
@@ -363,7 +363,7 @@ def _reject_source_conflicts(root: Root, config: RenderConfig, conflicts: Iterab
     start = f"{root.repo_path}/" if root.repo_path else ""
     for path in conflicts:
         inside = path.startswith(start) and not path.startswith(f"{start}{config.output}/")
-        if inside and path.endswith(_MANIFEST_SUFFIXES):
+        if inside and path.endswith(MANIFEST_SUFFIXES):
             raise UnmergeableError(f"`{path}` also has conflicts")
 
 

@@ -10,6 +10,7 @@ import dataclasses
 import hashlib
 import json
 import posixpath
+import sys
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
@@ -226,7 +227,9 @@ def _is_committed(run: RootRun, at_commit: Root) -> bool:
         return False
     paths = {CONFIG_FILE, *listing.paths, *listing.kustomizations.paths, *records, *_input_paths(run)}
     committed, verified = at_commit.checkout, run.root.checkout
-    return all(committed.read_source(path) == verified.read_source(path) for path in paths)
+    # Sources include JSON files that are too large to be manifests.
+    names = map(committed.to_repository, paths)
+    return all(committed.read(it, sys.maxsize) == verified.read(it, sys.maxsize) for it in names)
 
 
 def pair_dependencies(compiled: CompiledPair) -> Iterator[ResourceDescriptor]:

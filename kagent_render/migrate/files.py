@@ -18,7 +18,13 @@ from kagent_render.diagnostics.model import FieldPath
 from kagent_render.errors import RenderError
 from kagent_render.migrate.conversion import Converted
 from kagent_render.migrate.objects import SourceObject
-from kagent_render.migrate.rewrite import Replacement, add_styles, format_document, rewrite_documents
+from kagent_render.migrate.rewrite import (
+    Replacement,
+    add_styles,
+    format_document,
+    rewrite_documents,
+    rewrite_json,
+)
 from kagent_render.pipeline.roots import Root
 from kagent_render.source.edits import EditedFiles, FileEdit
 from kagent_render.source.objects import get_field
@@ -55,10 +61,11 @@ class Workspace:
         self._after[path] = None if text is None else text.encode(errors="surrogateescape")
 
     def rewrite(self, path: Path, convert: Callable[[Any], Replacement | None]) -> None:
-        """Replace documents in a YAML file. Raise RenderError if the file cannot be parsed."""
+        """Replace documents in a YAML or JSON file. Raise RenderError if the file cannot be parsed."""
         edited = self._after.get(path)
+        rewrite = rewrite_json if path.suffix == ".json" else rewrite_documents
         try:
-            self.write(path, rewrite_documents(edited.decode() if edited else self.original(path), convert))
+            self.write(path, rewrite(edited.decode() if edited else self.original(path), convert))
         except (yaml.YAMLError, ruamel.yaml.error.YAMLError):
             raise RenderError(
                 f"cannot edit `{os.path.relpath(path)}` or a patch that it lists",

@@ -23,6 +23,7 @@ from kagent_render.source.checkout import Checkout
 from kagent_render.source.config import RenderConfig
 from kagent_render.source.discovery import Sources, discover_sources
 from kagent_render.source.external import EXTERNAL_DIRECTORY
+from kagent_render.source.parsing import MANIFEST_SUFFIXES
 
 
 @dataclass(eq=False)
@@ -164,7 +165,7 @@ class Catalog:
         paths = {*root.reader.files().paths, *root.reader.files(EXTERNAL_DIRECTORY).paths}
         paths.update(*(it.entry.inputs for it in self.units if it.root is root and it.entry))
         for path in sorted(map(checkout.to_repository, paths)):
-            if path.endswith((".yaml", ".yml")) and b"Service" in checkout.peek(path):
+            if path.endswith(MANIFEST_SUFFIXES) and b"Service" in checkout.peek(path):
                 yield from (it for it in checkout.documents(path) if it.ref.kind == "Service")
 
 

@@ -8,6 +8,7 @@ comments out of a document first, and puts each one back next to the field that 
 from __future__ import annotations
 
 import io
+import json
 import re
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
@@ -69,6 +70,20 @@ def rewrite_documents(text: str, replace: Callable[[Any], Replacement | None]) -
             parts[index] = "---\n".join([_insert_comments(first, comments, move), *rest])
             changed = True
     return "".join(parts).replace("\n", "\r\n" if "\r\n" in text else "\n") if changed else text
+
+
+def rewrite_json(text: str, replace: Callable[[Any], Replacement | None]) -> str:
+    """Do the same as `rewrite_documents` for a `.json` file. Several new documents are written as a List."""
+    try:
+        value = json.loads(text.removeprefix("\ufeff"))
+    except ValueError:
+        return rewrite_documents(text, replace)
+    if (replacement := replace(value)) is None:
+        return text
+    documents = replacement.documents
+    items = [item for it in documents for item in get_field(it, "items") or [it]]
+    value = documents[0] if len(documents) == 1 else {"apiVersion": "v1", "kind": "List", "items": items}
+    return json.dumps(value, indent=2, ensure_ascii=False) + "\n"
 
 
 def format_document(value: Any) -> str:

@@ -6,33 +6,36 @@ entry point is compiled, or by editing an overlay that no project compiles. Both
 
 from __future__ import annotations
 
-import re
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
-from typing import Final
 
 from kagent_render.diagnostics.model import Diagnostic, ObjectRef, Severity
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.document import Document
-from kagent_render.fs import MAX_READ_BYTES, Listing, Reader
+from kagent_render.fs import MAX_READ_BYTES, Listing, Reader, ReadError
 from kagent_render.pipeline.check import RootRun
 from kagent_render.pipeline.roots import Root
 from kagent_render.review import topics
 from kagent_render.review.changes import Change, ChangeKind
 from kagent_render.review.topics import Effect
+from kagent_render.review.unverified import UnverifiedEdits
 from kagent_render.source.builder import Builder
 from kagent_render.source.built import EntryPoint, with_default_namespace
 from kagent_render.source.checkout import Checkout, is_kustomization, is_within
 from kagent_render.source.config import CONTROLLER_TARGET, compile_filter, output_path
 from kagent_render.source.discovery import discover_sources
 from kagent_render.source.entrypoints import Candidate, Finder
-from kagent_render.source.objects import as_mapping, find_config_map_names, is_primary
-from kagent_render.source.parsing import mentions_deployer
-
-_READS_CLUSTER: Final = re.compile(rb"""\blookup\s+["`$.(]|[."]Capabilities\b|[."]Revision\b""")
-"""Matches the Helm expressions whose values depend on the cluster or on the release's history."""
+from kagent_render.source.objects import (
+    as_mapping,
+    find_config_map_names,
+    is_foreign_agent,
+    is_primary,
+    walk_strings,
+)
+from kagent_render.source.parsing import mentions_deployer, mentions_primary_group
+from kagent_render.source.releases import Release, find_releases
 
 
 def find_changed_entrypoints(before: RootRun, after: RootRun) -> Iterator[Change]:
@@ -49,14 +52,32 @@ def find_changed_entrypoints(before: RootRun, after: RootRun) -> Iterator[Change
         kind = ChangeKind.CHANGED if label in existed else ChangeKind.ADDED
         note = "confirm that the deployer applies the entry points that are now compiled"
         yield _widening(label, kind if label in exists else ChangeKind.REMOVED, note)
-    for path in sorted(_find_gaps(after.diagnostics) - _find_gaps(before.diagnostics)):
+    convert = after.root.checkout.to_repository
+    for path in sorted(map(convert, _find_gaps(after.diagnostics) - _find_gaps(before.diagnostics))):
         yield _widening(
             path, ChangeKind.CHANGED, "part of what this deploys is unknown; run kagent-render check"
         )
     known = {it.message for it in before.diagnostics}
     for it in after.diagnostics:
         if it.reason is Reason.AGENT_NOT_COMPILED and it.source and it.message not in known:
-            yield _widening(it.source.path, ChangeKind.CHANGED, it.message)
+            yield _widening(convert(it.source.path), ChangeKind.CHANGED, it.message)
+    if after.config.locks_only:
+        note = "this changes an agent that is not compiled; review it by hand, or migrate the agent"
+        for path in sorted(
+            _find_unmigrated_changes(before.preparation.documents, after.preparation.documents)
+        ):
+            yield _widening(convert(path), ChangeKind.CHANGED, note)
+
+
+def _find_unmigrated_changes(before: Sequence[Document], after: Sequence[Document]) -> set[str]:
+    """Return the files in which a kagent 0.x Agent, or an object that one names, is new or has changed."""
+    agents = [it for it in after if is_foreign_agent(it.ref.group, it.ref.kind)]
+    if not agents:
+        return set()
+    names = {text.rpartition("/")[2] for it in agents for text in walk_strings(it.value)}
+    names.add("default-model-config")  # used by an Agent that names no model
+    old = _values_by_ref(before)
+    return {it.path for it in _used_objects(after) if it.ref.name in names and it.value not in old[it.ref]}
 
 
 def _find_gaps(diagnostics: Iterable[Diagnostic]) -> set[str]:
@@ -99,10 +120,12 @@ class _Compiled:
     deployers: set[str]
     manifests: set[str] = field(default_factory=set)
     builds: list[set[str]] = field(default_factory=list)
+    entrypoints: list[tuple[EntryPoint, Checkout]] = field(default_factory=list)
 
     def add(self, root: Root, documents: Sequence[Document], entrypoints: Sequence[EntryPoint]) -> None:
         used, convert = _used_objects(documents), root.checkout.to_repository
         self.objects += used
+        self.entrypoints += ((it, root.checkout) for it in entrypoints)
         self.manifests.update(convert(it.path) for it in used)
         self.files.update(convert(it.path) for it in used)
         self.builds.append({convert(path) for entry in entrypoints for path in entry.inputs})
@@ -137,8 +160,8 @@ class UncompiledOverlays:
         Changes that they only inherit from compiled files are left out, because the review shows those.
         """
         if run.config.target == CONTROLLER_TARGET:
-            yield from self._find_hidden_agents(run)
-            yield from self._find_computed_files(run)
+            changes = (*self._find_hidden_agents(run), *self._find_unverified_edits(run))
+            yield from {it.name: it for it in changes}.values()
         if not self._candidates:
             return
         own = _Compiled([], set(), set())
@@ -151,12 +174,11 @@ class UncompiledOverlays:
             if own.covers(candidate) or manifests.isdisjoint(self._finder.reach(candidate)):
                 continue
             if not self._compiled.covers(candidate) and self._has_changed(candidate, manifests, run):
-                kind = ChangeKind.CHANGED if self._base.exists(candidate.path) else ChangeKind.ADDED
                 note = "this changes agents, but no project compiles it; list it in spec.entrypoints"
-                yield _widening(candidate.path, kind, note)
+                yield _widening(candidate.path, self._classify(candidate.path), note)
 
     def _find_hidden_agents(self, run: RootRun) -> Iterator[Change]:
-        """Report new Agents in files that no project compiles, although `spec.sources` selects them.
+        """Report new or edited Agents in files that `spec.sources` selects, but that no project compiles.
 
         kagent's controller runs an Agent without a lock. A kustomization that nothing deploys could hide
         one from the review, for example by listing its file as a patch.
@@ -167,40 +189,60 @@ class UncompiledOverlays:
             name = project.to_project(path)
             if name in compiled or is_within(name, run.config.output) or not sources.matches(name):
                 continue
-            if base.peek(path) == head.peek(path) or _list_agents(head, path) <= _list_agents(base, path):
-                continue
-            if path not in self._compiled.manifests:
-                note = "this file has a new Agent that is not compiled; move it or exclude it in spec.sources"
-                yield _widening(path, ChangeKind.CHANGED if base.exists(path) else ChangeKind.ADDED, note)
+            if self._hides_agent(base, path) and path not in self._compiled.manifests:
+                note = (
+                    "this file may have an Agent that is not compiled; move it or exclude it in spec.sources"
+                )
+                yield _widening(path, self._classify(path), note)
 
-    def _find_computed_files(self, run: RootRun) -> Iterator[Change]:
-        """Report edits to Jsonnet, and to Helm templates that read the cluster. Their output is unknown."""
-        base, head, entrypoints = Checkout(self._base), self._finder.checkout, run.preparation.entrypoints
-        charts = {
-            run.root.checkout.to_repository(path)
-            for it in entrypoints
-            if it.kind == "helm"
-            for path in it.inputs
-        }
-        paths = {path for path in charts if _READS_CLUSTER.search(head.peek(path))}
-        paths.update(it for it in head.files(run.root.repo_path) if it.endswith((".jsonnet", ".libsonnet")))
-        for path in sorted(paths):
-            if base.peek(path) != head.peek(path):
-                note = "only the deployer can evaluate this file; check that it does not add or change agents"
-                yield _widening(path, ChangeKind.CHANGED if base.exists(path) else ChangeKind.ADDED, note)
+    def _hides_agent(self, base: Checkout, path: str) -> bool:
+        """Return whether a file has a new or edited Agent, or has changed and cannot be parsed."""
+        head = self._finder.checkout
+        if not self._unverified.has_changed(path):
+            return False
+        try:
+            content = head.read(path)
+        except ReadError:
+            return True
+        if self._finder.parse(path).diagnostics:
+            return mentions_primary_group(content)
+        if not self._finder.has_primary(path):
+            return False
+        old = _values_by_ref(_list_agents(base, path))
+        changed = (it for it in _list_agents(head, path) if it.value not in old[it.ref])
+        # The review already shows the effect of editing a patch that a project applies.
+        return any(not old[it.ref] or path not in self._compiled.files for it in changed)
+
+    def _find_unverified_edits(self, run: RootRun) -> Iterator[Change]:
+        own = {run.root.checkout.to_repository(it.path) for it in run.preparation.entrypoints}
+        deployers = (it.deployer for it in self._candidates if it.deployer and it.path in own)
+        directories = {it.directory for it in deployers if it.kind == "argocd" and it.directory is not None}
+        for path, note in self._unverified.find(run, {run.root.repo_path, *directories}).items():
+            yield _widening(path, self._classify(path), note)
+
+    @cached_property
+    def _unverified(self) -> UnverifiedEdits:
+        def is_compiled(release: Release) -> bool:
+            return any(release.is_built_by(*it) for it in self._compiled.entrypoints)
+
+        releases = list(find_releases(self._finder.checkout, self._build_files))
+        return UnverifiedEdits(self._base, self._head, releases, is_compiled)
+
+    def _classify(self, path: str) -> ChangeKind:
+        existed, exists = self._base.exists(path), self._head.exists(path)
+        return ChangeKind.CHANGED if existed == exists else ChangeKind.ADDED if exists else ChangeKind.REMOVED
 
     def _open(self, reader: Reader) -> Finder:
         return Finder(Checkout(reader), {}, lambda path: any(is_within(path, it) for it in self._outputs))
 
     @cached_property
+    def _build_files(self) -> list[str]:
+        peek = self._finder.checkout.peek
+        return [it for it in self._finder.manifests if is_kustomization(it) or mentions_deployer(peek(it))]
+
+    @cached_property
     def _candidates(self) -> list[Candidate]:
-        finder = self._finder
-        paths = (
-            it
-            for it in finder.manifests
-            if is_kustomization(it) or mentions_deployer(finder.checkout.peek(it))
-        )
-        return [it for path in paths for it in finder.candidates(path)]
+        return [it for path in self._build_files for it in self._finder.candidates(path)]
 
     @cached_property
     def _compiled(self) -> _Compiled:
@@ -239,13 +281,14 @@ class UncompiledOverlays:
         return any(it.value not in (deployed[it.ref] or compiled[it.ref]) for it in after)
 
 
-def _list_agents(checkout: Checkout, path: str) -> set[ObjectRef]:
-    """Return the Agents in a file that have all required fields, unlike a typical patch."""
-    return {
-        it.ref
+def _list_agents(checkout: Checkout, path: str) -> list[Document]:
+    """Return a file's 0.x Agents, and the Agents that have all required fields, unlike a typical patch."""
+    return [
+        it
         for it in checkout.documents(path)
-        if it.ref.kind == "Agent" and {"harnessRef", "template"} <= as_mapping(it.value.get("spec")).keys()
-    }
+        if is_foreign_agent(it.ref.group, it.ref.kind)
+        or (it.ref.kind == "Agent" and {"harnessRef", "template"} <= as_mapping(it.value.get("spec")).keys())
+    ]
 
 
 def _build(finder: Finder, candidates: Iterable[Candidate], manifests: set[str]) -> Builder:

@@ -99,7 +99,8 @@ class Builder:
             it for it in chart.inputs if not holds_project or self._checkout.find_chart(it) is not None
         )
         inputs = frozenset(map(self._checkout.to_project, chart.inputs))
-        self.entrypoints.append(EntryPoint("helm", path, label, tuple(documents), inputs))
+        files = tuple(map(self._checkout.to_project, chart.values))
+        self.entrypoints.append(EntryPoint("helm", path, label, tuple(documents), inputs, values=files))
 
     def _add_one(
         self, candidate: Candidate, context: Sequence[Candidate], *, listed: bool

@@ -32,6 +32,7 @@ class EntryPoint:
         inputs: The files that affect the build, including missing ones.
         patches: The inputs that are kustomize patches.
         origin: Identifies the repository and branch that a deployer reads.
+        values: The values files that are listed for a chart, in order.
     """
 
     kind: str
@@ -41,6 +42,7 @@ class EntryPoint:
     inputs: frozenset[str]
     patches: tuple[str, ...] = ()
     origin: str = ""
+    values: tuple[str, ...] = ()
 
 
 class BuildError(RenderError):

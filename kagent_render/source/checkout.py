@@ -14,7 +14,7 @@ from typing import Final
 from kagent_render.formats.document import Document
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.fs import MAX_READ_BYTES, Reader, ReadError
-from kagent_render.source.objects import unwrap_lists
+from kagent_render.source.objects import as_yaml, unwrap_lists
 
 KUSTOMIZATION_NAMES: Final = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 CHART_FILE: Final = "Chart.yaml"
@@ -60,7 +60,7 @@ class Checkout:
 
     def to_repository(self, path: str) -> str:
         """Convert a path that is relative to the project into one that is relative to the repository."""
-        return resolve_path(self.root, path) or "" if self.root else path
+        return resolve_path(self.root, path) or "" if self.root or path == "." else path
 
     def to_project(self, path: str) -> str:
         """Convert a path that is relative to the repository into one that is relative to the project."""
@@ -114,7 +114,7 @@ class Checkout:
         """Return the YAML mappings in a file, or none if the file is unreadable or invalid."""
         if path not in self._documents:
             try:
-                parsed = read_yaml(self.peek(path), strict=False)
+                parsed = read_yaml(as_yaml(path, self.peek(path)), strict=False)
             except YAMLInvalidError:
                 parsed = []
             name = self.to_project(path)

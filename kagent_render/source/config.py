@@ -16,7 +16,7 @@ from typing import Final
 from kagent_render.formats.document import Document
 from kagent_render.fs import CONFIG_FILE, Reader
 
-DEFAULT_SOURCES = ("**/*.yaml", "**/*.yml")
+DEFAULT_SOURCES = ("**/*.yaml", "**/*.yml", "**/*.json")
 """Default value of `spec.sources`."""
 
 
@@ -79,7 +79,7 @@ class PathFilter:
 def compile_filter(patterns: Iterable[str]) -> PathFilter:
     """Compile glob patterns into a filter. A pattern that starts with `!` excludes paths.
 
-    If there are only exclusions, all other `.yaml` and `.yml` files are included.
+    If there are only exclusions, all other `.yaml`, `.yml` and `.json` files are included.
     """
     patterns = list(patterns)
     included = [pattern for pattern in patterns if not pattern.startswith("!")]

@@ -30,7 +30,7 @@ from kagent_render.source.checkout import (
 )
 from kagent_render.source.kustomize import BuildPlan, Planner
 from kagent_render.source.objects import as_list, as_mapping, get_field
-from kagent_render.source.parsing import mentions_deployer, mentions_primary_group
+from kagent_render.source.parsing import MANIFEST_SUFFIXES, mentions_deployer, mentions_primary_group
 
 _SHARED_EDITS: Final = ("namePrefix", "nameSuffix", "patches", "components", "images")
 _ARGOCD_EDITS: Final = (*_SHARED_EDITS, "namespace", "commonLabels", "commonAnnotations")
@@ -177,7 +177,7 @@ def read_as_kustomizations(checkout: Checkout, paths: Iterable[str]) -> Iterator
 
     The kustomization has the path of the deployer's file, and its resources are relative to that file.
     """
-    files = (it for it in paths if it.endswith((".yaml", ".yml")) and mentions_deployer(checkout.peek(it)))
+    files = (it for it in paths if it.endswith(MANIFEST_SUFFIXES) and mentions_deployer(checkout.peek(it)))
     deployers = (it for path in files for found in checkout.documents(path) for it in find_deployers(found))
     for deployer in deployers:
         value, directory, document = deployer.edits, deployer.directory, deployer.document
@@ -218,7 +218,7 @@ def list_resources(checkout: Checkout, deployer: Deployer, directory: str) -> li
     return [
         name
         for name in names
-        if name.endswith((".yaml", ".yml", ".json"))
+        if name.endswith(MANIFEST_SUFFIXES)
         and (options.get("recurse") or "/" not in name)
         and _matches(name, str(options.get("include") or "*"))
         and not _matches(name, str(options.get("exclude") or ""))

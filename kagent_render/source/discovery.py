@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import posixpath
-import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
@@ -14,6 +13,7 @@ from kagent_render.formats.document import Document
 from kagent_render.formats.yaml_reader import YAMLInvalidError
 from kagent_render.fs import (
     CONFIG_FILE,
+    MAX_READ_BYTES,
     STANDARD_INPUT,
     ExplicitFiles,
     Reader,
@@ -30,10 +30,13 @@ from kagent_render.source.objects import SUPPORTING_KINDS, is_foreign_agent, rea
 from kagent_render.source.overlays import Kustomizations
 from kagent_render.source.parsing import (
     IN_USE_DIRECTORY,
+    MANIFEST_SUFFIXES,
     ParsedFile,
+    describe_read_error,
     describe_unreadable,
     holds_in_use,
     may_contain_input,
+    mentions_agent,
     mentions_primary_group,
     parse_file,
 )
@@ -43,12 +46,10 @@ CacheLookup = Callable[[Mapping[str, bytes]], Mapping[str, Sequence[Document]]]
 """Takes file contents by path, and returns the documents of those files that are cached."""
 
 _MAX_SCAN_BYTES: Final = 256 * 1024 * 1024
-"""Size limit for scanning a file for API group names. The limit for parsing is lower."""
+"""Size limit for scanning a YAML file for API group names. The limit for parsing is lower."""
 
 _BATCH_FILES: Final = 500
 _BATCH_BYTES: Final = 4 * 1024 * 1024
-
-_AGENT_KIND: Final = re.compile(rb"""^\s{0,8}kind: ["']?(\w*Agent\w*|Harness)\b""", re.MULTILINE)
 
 _LINK_HINT: Final = "replace the link with its target"
 _SKIP_HINTS: Final = {
@@ -145,7 +146,7 @@ def _parse_files(
         )
         for path, data in batch:
             if isinstance(data, ReadError):
-                yield path, ParsedFile((), [describe_unreadable(path, data.problem, fatal=True)])
+                yield path, ParsedFile((), [describe_read_error(data, path)])
             else:
                 yield path, parse_file(path, data, cached.get(path))
 
@@ -166,7 +167,7 @@ def _report_charts(reader: Reader, templates: Mapping[str, str]) -> dict[str, Di
         data, chart = _read(reader, path), directory or "."
         if isinstance(data, ReadError) or not mentions_primary_group(data):
             continue
-        has_agents = b"CustomResourceDefinition" not in data and _AGENT_KIND.search(data) is not None
+        has_agents = mentions_agent(data)
         if has_agents or chart not in reports:
             reports[chart] = Diagnostic(
                 Reason.AGENT_NOT_COMPILED if has_agents else Reason.SOURCE_SKIPPED,
@@ -214,7 +215,7 @@ def list_source_files(reader: Reader, config: RenderConfig) -> SourceFiles:
     ]
     in_use = reader.files(IN_USE_DIRECTORY)
     external = reader.files(EXTERNAL_DIRECTORY)
-    paths += [path for path in (*in_use.paths, *external.paths) if path.endswith((".yaml", ".yml"))]
+    paths += [path for path in (*in_use.paths, *external.paths) if path.endswith(MANIFEST_SUFFIXES)]
 
     def is_searched(path: str) -> bool:
         if f"{path}/".startswith(f"{EXTERNAL_DIRECTORY}/"):
@@ -271,6 +272,6 @@ def _read_batches(reader: Reader, paths: Iterable[str]) -> Iterator[list[tuple[s
 
 def _read(reader: Reader, path: str) -> bytes | ReadError:
     try:
-        return reader.read(path, _MAX_SCAN_BYTES)
+        return reader.read(path, MAX_READ_BYTES if path.endswith(".json") else _MAX_SCAN_BYTES)
     except ReadError as error:
         return error

@@ -20,7 +20,7 @@ from kagent_render.source.checkout import Checkout, is_kustomization, parent_pat
 from kagent_render.source.deployers import Deployer, find_deployers, plan_deployer
 from kagent_render.source.kustomize import BuildPlan, Planner
 from kagent_render.source.objects import get_field, is_primary, walk_fields
-from kagent_render.source.parsing import ParsedFile, parse_file
+from kagent_render.source.parsing import MANIFEST_SUFFIXES, ParsedFile, is_unrelated_json, parse_file
 
 _DEPENDENCY_KINDS: Final = ("ModelConfig", "RemoteMCPServer", "MCPServer")
 """Kinds that matter only if an agent refers to them."""
@@ -167,30 +167,29 @@ class Finder:
 
     @cached_property
     def _git_sources(self) -> dict[str | None, str]:
-        """Maps the name of each Flux GitRepository to the last part of its URL."""
+        """Maps the name of each Flux GitRepository to the repository's owner and name."""
         return {
-            it.ref.name: posixpath.basename(str(get_field(it.value, "spec", "url")).rstrip("/")).removesuffix(
-                ".git"
-            )
+            it.ref.name: _identify_repository(str(get_field(it.value, "spec", "url")))
             for it in self.search("GitRepository")
             if it.ref.kind == "GitRepository"
         }
 
     def search(self, word: str) -> Iterator[Document]:
-        """Yield the objects in all YAML files of the repository that contain a word."""
+        """Yield the objects in all manifests of the repository that contain a word."""
         for path in self.manifests:
             if word.encode() in self.checkout.peek(path):
                 yield from self.checkout.documents(path)
 
     @cached_property
     def manifests(self) -> list[str]:
-        """The YAML files and kustomizations of the whole repository, except for Helm templates."""
+        """The manifests and kustomizations of the whole repository, except for Helm templates."""
         return [
             path
             for path in self.checkout.files("")
-            if (path.endswith((".yaml", ".yml")) or is_kustomization(path))
+            if (path.endswith(MANIFEST_SUFFIXES) or is_kustomization(path))
             and not self._planner.is_skipped(path)
             and self.checkout.find_chart(path) is None
+            and not (path.endswith(".json") and is_unrelated_json(self.checkout.peek(path)))
         ]
 
     def position(self, candidate: Candidate) -> SourcePosition:
@@ -216,3 +215,9 @@ class Finder:
                     hint="set `spec.entrypoints` and `spec.namespace` to match what it deploys",
                     severity=Severity.WARNING,
                 )
+
+
+def _identify_repository(url: str) -> str:
+    """Return `owner/name`, without the host and Azure's `_git`, which differ between SSH and HTTPS URLs."""
+    parts = [it for it in re.split("[/:]", url.lower()) if it not in ("", "_git")]
+    return "/".join(parts[-2:]).removesuffix(".git")

@@ -36,6 +36,11 @@ from kagent_render.source.programs import COPY, run_builder
 
 _SOURCE: Final = re.compile(r"# Source: (.*)")
 _ERROR_POSITION: Final = re.compile(r"([\w./-]+/templates/[\w./-]+)(?::(\d+))?")
+_ERROR_DETAIL: Final = re.compile(
+    r"(?:>|execution error at \(.*?\)|JSON):\s++(?!error calling include:|nil pointer|yaml: line \d)(.*)",
+    re.DOTALL,
+)
+"""Matches the end of a Helm error, which can quote a value."""
 _MAX_CHARTS: Final = 200
 _API_VERSIONS: Final = (
     "api.kagent.dev/v1alpha3",
@@ -49,6 +54,7 @@ class ChartBuild:
     """Builds one `helm` entry of `spec.entrypoints`, which is at `position` in the configuration.
 
     `inputs` collects the repository paths of the files that are read, even if the build then fails.
+    `values` collects those of the listed values files.
     """
 
     checkout: Checkout
@@ -56,6 +62,7 @@ class ChartBuild:
     entry: EntryPointConfig
     position: SourcePosition
     inputs: set[str] = field(default_factory=set)
+    values: list[str] = field(default_factory=list)
     _files: dict[str, bytes] = field(default_factory=dict)
     _sources: dict[str, str] = field(default_factory=dict)
     """Maps Helm's name for each file, such as `agents/templates/a.yaml`, to its repository path."""
@@ -74,7 +81,8 @@ class ChartBuild:
         try:
             self._copy_chart(chart, "chart", name)
             for index, values in enumerate(self.entry.values):
-                self._copy(self._find_values(directory, values), f"values-{index}.yaml")
+                self.values.append(self._find_values(directory, values))
+                self._copy(self.values[-1], f"values-{index}.yaml")
                 arguments.append(f"--values={COPY}/values-{index}.yaml")
         except ReadError as error:
             raise _error(self.position, error.message, "make the file readable") from None
@@ -149,11 +157,13 @@ class ChartBuild:
                 )
 
     def _explain(self, errors: str) -> tuple[str, SourcePosition]:
-        message = errors.split("Error: ", 1)[-1].partition("Use --debug")[0]
+        message = errors.split("Error: ", 1)[-1].partition("Use --debug")[0].strip()
+        if detail := _ERROR_DETAIL.search(message):
+            # Any value may be a secret, so keep only a template's own text, such as that of `required`.
+            templates = (content for name, content in self._files.items() if "/templates/" in name)
+            if not any(f'"{detail[1]}"'.encode() in content for content in templates):
+                message = message[: detail.start(1)].rstrip().removesuffix(":")
         if (match := _ERROR_POSITION.search(message)) and match[1] in self._sources:
-            if b"Secret" in self.checkout.peek(self._sources[match[1]]):
-                # Go's explanation after the failed expression can quote a value.
-                message = re.split(r"(?<=>):\s(?!\s*nil pointer)", message)[0]
             return message, SourcePosition(
                 self.checkout.to_project(self._sources[match[1]]), int(match[2] or 1), 1
             )

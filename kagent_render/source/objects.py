@@ -1,8 +1,10 @@
-"""Extract the objects that the renderer uses from YAML files."""
+"""Extract the objects that the renderer uses from YAML and JSON files."""
 
 from __future__ import annotations
 
 import hashlib
+import json
+import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
@@ -51,15 +53,29 @@ _MAX_KIND_LENGTH: Final = 63
 _KIND_SIMILARITY: Final = 0.85
 
 _PRIMARY_GROUPS: Final = frozenset(group for group, _ in PRIMARY_KINDS)
+_JSON_ESCAPE: Final = re.compile(rb"\\\\|\\/|\\u(?i:d[89ab][0-9a-f]{2})\\u(?i:d[c-f][0-9a-f]{2})")
+
+
+def as_yaml(path: str, data: bytes) -> bytes:
+    """Decode the escapes in a `.json` file that YAML lacks: escaped slashes and surrogate pairs."""
+    if not path.endswith(".json"):
+        return data
+    return _JSON_ESCAPE.sub(
+        lambda it: it[0] if it[0] == rb"\\" else json.loads(b'"%b"' % it[0]).encode(), data
+    )
 
 
 def read_objects(path: str, data: bytes) -> list[Document]:
-    """Parse a YAML file and return the Kubernetes objects that the renderer uses, in order.
+    """Parse a YAML or JSON file and return the Kubernetes objects that the renderer uses, in order.
 
     Raises:
         YAMLInvalidError: The file is not valid YAML.
     """
-    return [manifest for document in read_yaml(data) for manifest in extract_objects(path, document)]
+    return [
+        manifest
+        for document in read_yaml(as_yaml(path, data))
+        for manifest in extract_objects(path, document)
+    ]
 
 
 def extract_objects(path: str, document: YAMLDocument) -> Iterator[Document]:

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from kagent_render.diagnostics.model import Diagnostic, Severity, SourcePosition
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.document import Document
 from kagent_render.formats.yaml_reader import YAMLInvalidError
+from kagent_render.fs import ReadError, TooLargeError
 from kagent_render.source.objects import read_objects
+
+MANIFEST_SUFFIXES: Final = (".yaml", ".yml", ".json")
 
 IN_USE_DIRECTORY: Final = ".kagent/in-use"
 """Directory in which `kagent-apply` lists the ActorTemplates that instances still need."""
@@ -19,6 +23,8 @@ IN_USE_DIRECTORY: Final = ".kagent/in-use"
 _PRIMARY_GROUPS: Final = (b"kagent.dev", b"kubeagents.x-k8s.io")  # also matches `render.kagent.dev`
 _SUPPORTING_WORDS: Final = (b"ConfigMap", b"Secret", b"List")
 _ESCAPE: Final = re.compile(rb"\\(?:(?:x|u00|U000000)([0-9a-fA-F]{2})|[\r\n]\s*|(?=/))")
+_SUPPORTING_KIND: Final = re.compile(rb'"kind"\s*:\s*"(?:ConfigMap|\w*Secret|GitRepository)"')
+_AGENT_KIND: Final = re.compile(rb"""^\s{0,8}"?kind"?: ["']?(\w*Agent\w*|Harness)\b""", re.MULTILINE)
 _ENCRYPTED_KIND: Final = re.compile(rb"""^\s{0,4}["']?(?:kind|apiVersion)["']?: ["']?ENC\[""", re.MULTILINE)
 
 
@@ -33,16 +39,54 @@ class ParsedFile:
 
 def parse_file(path: str, data: bytes, cached: Sequence[Document] | None = None) -> ParsedFile:
     """Parse a source file, unless `cached` already has its objects."""
+    is_json = path.endswith(".json")
     if problem := _find_opaque_content(data):
-        return ParsedFile((), [describe_unreadable(path, problem, "store it as plain text")])
+        diagnostic = describe_unreadable(path, problem, "store it as plain text")
+        return ParsedFile((), [_as_note(diagnostic) if is_json else diagnostic])
+    if is_json and cached is None and is_unrelated_json(data):
+        return ParsedFile()
     try:
         documents = read_objects(path, data) if cached is None and may_contain_input(data) else cached
     except YAMLInvalidError as error:
         primary = mentions_primary_group(data)
+        if is_json and primary:
+            diagnostic = describe_unreadable(path, f"cannot be parsed: {error.message}", "correct the file")
+            return ParsedFile(
+                (), [replace(diagnostic, source=SourcePosition(path, error.line, error.column))]
+            )
         return ParsedFile(
             (), [_describe_invalid_yaml(path, error, primary=primary, data=_visible_text(data))]
         )
     return ParsedFile(documents or (), (), mentions_deployer(data))
+
+
+def is_unrelated_json(data: bytes) -> bool:
+    """Return whether a `.json` file is of no interest, without running the much slower YAML parser."""
+    if not _mentions(data, (b"apiVersion", b"!!binary")):
+        return True
+    if not (
+        mentions_primary_group(data)
+        or mentions_deployer(data)
+        or _SUPPORTING_KIND.search(_visible_text(data))
+    ):
+        return True
+    try:
+        value = json.loads(data)
+    except (ValueError, RecursionError):
+        return False  # kubectl also accepts YAML, or several objects, in such a file
+    return not isinstance(value, dict) or "kind" not in value
+
+
+def describe_read_error(error: ReadError, path: str) -> Diagnostic:
+    """Report a source file that cannot be read. Most JSON files are not manifests, so they are not errors."""
+    is_json = path.endswith(".json")
+    diagnostic = describe_unreadable(path, error.problem, fatal=not is_json)
+    return _as_note(diagnostic) if is_json and isinstance(error, TooLargeError) else diagnostic
+
+
+def _as_note(diagnostic: Diagnostic) -> Diagnostic:
+    hint = "exclude it in `spec.sources` if it is not a manifest"
+    return replace(diagnostic, reason=Reason.SOURCE_SKIPPED, severity=Severity.INFO, hint=hint)
 
 
 def _visible_text(data: bytes) -> bytes:
@@ -61,9 +105,20 @@ def mentions_primary_group(data: bytes) -> bool:
     return _mentions(data, _PRIMARY_GROUPS)
 
 
+def mentions_agent(data: bytes) -> bool:
+    """Return whether a file that cannot be parsed, such as a Helm template, appears to define an agent."""
+    return (
+        mentions_primary_group(data)
+        and b"CustomResourceDefinition" not in data
+        and bool(_AGENT_KIND.search(data))
+    )
+
+
 def mentions_deployer(data: bytes) -> bool:
-    """Return whether a file may contain a Flux Kustomization or an Argo CD Application."""
-    return _mentions(data, (b"kustomize.toolkit.fluxcd.io/v", b"argoproj.io/v", b"!!binary"))
+    """Return whether a file may contain a Flux Kustomization or HelmRelease, or an Argo CD Application."""
+    return _mentions(
+        data, (b"kustomize.toolkit.fluxcd.io/v", b"helm.toolkit.fluxcd.io/v", b"argoproj.io/v", b"!!binary")
+    )
 
 
 def may_contain_input(data: bytes) -> bool:

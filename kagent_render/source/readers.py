@@ -22,6 +22,7 @@ from kagent_render.fs import (
     ReadError,
     SkippedEntry,
     SkipReason,
+    TooLargeError,
     check_size,
     is_listed,
     split_path,
@@ -165,7 +166,7 @@ class WorkTree:
             if not stat.S_ISREG(status.st_mode):
                 raise ReadError(path, "is not a regular file")
             if status.st_size > limit:
-                raise ReadError(path, f"is larger than {limit:,} bytes")
+                raise TooLargeError(path, f"is larger than {limit:,} bytes")
             data = file.read(status.st_size + 1)
             if len(data) != status.st_size:
                 raise ReadError(path, "changed while it was being read")

@@ -25,6 +25,7 @@ from kagent_render.source.parsing import (
     ParsedFile,
     mentions_primary_group,
 )
+from kagent_render.source.releases import check_releases
 
 _NOUNS: Final = {"kustomize": "kustomization", "flux": "Flux Kustomization", "argocd": "Argo CD Application"}
 
@@ -83,6 +84,7 @@ class _ProjectBuild:
                 self._add_listed(entry, self._config.document.position(("spec", "entrypoints", index)))
             except BuildError as error:
                 builder.diagnostics += error.diagnostics
+        builder.diagnostics += check_releases(self._checkout, deployer_files, builder.entrypoints)
         unbuilt = {path for it in relevant for path in it.plan.resources if not self._is_built(path)}
         builder.diagnostics += self._report_unbuilt(unbuilt)
         return unbuilt | builder.consumed

@@ -43,7 +43,7 @@ def read_valid(text: str) -> RenderConfig:
 def test_defaults(text: str) -> None:
     config = read_valid(text)
     assert config.target is None
-    assert config.sources == ("**/*.yaml", "**/*.yml")
+    assert config.sources == ("**/*.yaml", "**/*.yml", "**/*.json")
     assert config.output == "rendered"
     assert config.controller == ControllerConfig("kagent-controller", "kagent")
     assert config.tools_url == "https://kagent-apply.kagent:8085"

@@ -73,6 +73,7 @@ def test_hooks_run_once_on_every_commit() -> None:
         ("kagent-render.yaml", True),
         ("teams/search/kagent-render.yaml", True),
         ("agents/lead.yml", True),
+        ("agents/lead.json", True),
         (".kagent/artifacts/abc/plugin.json", True),
         ("teams/a/.kagent/in-use/team.yaml", True),
         ("rendered/.gitattributes", True),

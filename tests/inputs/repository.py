@@ -81,3 +81,14 @@ class Repository:
         """Render, and return the reason and file of each diagnostic with this severity."""
         found = self.run("render", **options).json["diagnostics"]
         return [(it["reason"], it["source"]["path"]) for it in found if it["severity"] == severity]
+
+    def review(self, base: dict[str, Any], edit: dict[str, Any]) -> list[str]:
+        """Commit the files in `base`, write those in `edit`, and return the names of the widening changes."""
+        self.write(base)
+        self.commit()
+        self.write(edit)
+        result = self.run("diff")
+        changes = (it for root in result.json["roots"] for it in root["changes"])
+        names = sorted({it["name"] for it in changes if it["effect"] == "widens"})
+        assert (result.errors, result.json["widens"]) == ([], bool(names))
+        return names

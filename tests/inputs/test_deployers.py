@@ -130,3 +130,19 @@ def test_operators_agree_with_bash() -> None:
         [find_program("bash"), "-c", f'A=baNana B= C=; echo -n "{text}"'], text=True
     )
     assert Variables({"A": "baNana"}).substitute(text + " $A $${A}") == expected + " $A ${A}"
+
+
+@pytest.mark.parametrize(
+    ("own", "other", "followed"),
+    [
+        ("https://github.com/shop/fleet", "https://github.com/vendor/fleet", False),
+        ("https://github.com/shop/fleet", "ssh://git@ssh.github.com:443/Shop/Fleet.git/", True),
+        ("https://dev.azure.com/a/shop/_git/fleet", "ssh://git@ssh.dev.azure.com/v3/a/shop/fleet", True),
+    ],
+)
+def test_only_this_repository_is_followed(repo: Repository, own: str, other: str, followed: bool) -> None:
+    for name, url in {"flux-system": own, "other": other}.items():
+        repo.write({f"{name}.yaml": {**flux(name=name, url=url), "kind": "GitRepository"}})
+    source = {"kind": "GitRepository", "name": "other"}
+    repo.write({"a.yaml": flux(sourceRef=source, patches=[patch("model", "large")])})
+    assert ("large" in repo.render()) is followed

@@ -63,10 +63,22 @@ def test_agent_that_helm_would_install_is_compiled(repo: Repository, files: dict
     assert "clerk" in repo.render()
 
 
-def test_error_in_secret_template_does_not_quote_the_value(repo: Repository) -> None:
-    repo.write({"prod.yaml": "keys: hunter2", TEMPLATE: "kind: Secret\n{{ range .Values.keys }}{{ end }}"})
+@pytest.mark.parametrize(
+    ("helper", "shown"),
+    [
+        ("{{ range .Values.keys }}{{ end }}", ".Values.keys"),
+        ("{{ fail .Values.keys }}", "agents.yaml:1"),
+        ('{{ tpl (print "{{" .Values.keys "}}") . }}', "_a.tpl:1"),
+        ("a: *{{ .Values.keys }}", "YAML"),
+        ('{{ required "set the model" .Values.model }}', "set the model"),
+        ("{{ .Values.model.name }}", "nil pointer"),
+    ],
+)
+def test_error_does_not_quote_a_value(repo: Repository, helper: str, shown: str) -> None:
+    repo.write({"prod.yaml": "keys: hunter2", TEMPLATE: '{{ include "a" . }}'})
+    repo.write({"chart/templates/_a.tpl": '{{ define "a" }}' + helper + "{{ end }}"})
     output = repo.run("render").out
-    assert ".Values.keys" in output
+    assert shown in output
     assert "hunter2" not in output
 
 

@@ -9,14 +9,19 @@ import pytest
 import yaml
 
 from tests.inputs.repository import AGENTS, OVERLAY, Repository, config, flux, overlay, patch
-from tests.support import find_program
 
 pytestmark = pytest.mark.oracle
 
 AGENT = AGENTS.split("---\n")[2].replace("clerk", "hidden")
 NEW = "base/new.yaml"
+OLD = """\
+apiVersion: kagent.dev/v1alpha2
+kind: Agent
+metadata: {name: old}
+spec: {declarative: {modelConfig: old-model, tools: []}}
+"""
 CASES: dict[str, dict[str, Any]] = {
-    "kagent 0.x": {NEW: AGENT.replace("api.kagent.dev/v1alpha3", "kagent.dev/v1alpha2")},
+    "kagent 0.x": {NEW: OLD},
     "variable kind": {NEW: AGENT.replace("kind: Agent", "kind: ${kind:=Agent}")},
     "list": {NEW: {"apiVersion": "example.com/v1", "kind": "AnyList", "items": [yaml.safe_load(AGENT)]}},
     "false chart": {"base/templates/new.yaml": AGENT, "base/templates/_helpers.tpl": ""},
@@ -45,26 +50,21 @@ def test_patch_that_only_the_renderer_would_apply_is_rejected(repo: Repository) 
     assert repo.findings() == [("BuildUnsupported", OVERLAY)]
 
 
-@pytest.mark.parametrize(
-    ("condition", "widens"),
-    [
-        ('lookup "v1" "Namespace" "" "default"', True),
-        ('.Capabilities.APIVersions.Has "example.com/v1"', True),
-        ("gt .Release.Revision 1", True),
-        (".Values.enabled", False),
-    ],
-)
-def test_template_that_depends_on_cluster_widens(repo: Repository, condition: str, widens: bool) -> None:
-    find_program("helm")
-    entry = {"helm": {"chart": "chart", "namespace": "shop"}}
-    repo.write(
-        {
-            "kagent-render.yaml": config(target="kagent/v1", entrypoints=[entry]),
-            "chart/Chart.yaml": {"apiVersion": "v2", "name": "agents", "version": "1.0.0"},
-            "chart/templates/agents.yaml": AGENTS,
-        }
-    )
-    repo.render()
-    repo.commit()
-    repo.write({"chart/templates/new.yaml": "{{ if " + condition + " }}\n" + AGENT + "{{ end }}\n"})
-    assert repo.run("diff").json["widens"] is widens
+OLD_MODEL = AGENTS.split("---\n")[1].replace("api.kagent.dev/v1alpha3", "kagent.dev/v1alpha2")
+OLD_MODEL = OLD_MODEL.replace("name: model", "name: old-model")
+EDITS: dict[str, tuple[dict[str, Any], dict[str, Any]]] = {
+    "0.x Agent": ({NEW: OLD}, {NEW: OLD.replace("[]", "[{agent: {name: admin}}]")}),
+    "0.x namesake": ({NEW: OLD}, {"a.yaml": OLD.replace("name: old", "name: old, namespace: b")}),
+    "0.x model": ({NEW: OLD, "a.yaml": OLD_MODEL}, {"a.yaml": OLD_MODEL.replace("openai", "admin")}),
+    "0.x false patch": ({OVERLAY: {"patches": [{"path": "../a.yaml"}]}}, {"a.yaml": OLD}),
+    "false patch": (CASES["false patch"], {"new.yaml": AGENT.replace("runtime", "admin")}),
+    "nested import": ({"a.jsonnet": "import 'b.txt'", "lib/b.txt": 'importstr"../c"'}, {"c": "admin"}),
+    "escaped import": ({"a.jsonnet": r'import "\u0063"'}, {"c": "{}"}),
+    "import after a comment": ({"a.jsonnet": 'import /* "b" */ "c"'}, {"c": "{}"}),
+}
+
+
+@pytest.mark.parametrize("case", EDITS)
+def test_edit_to_uncompiled_agent_widens(repo: Repository, case: str) -> None:
+    repo.write({"kagent-render.yaml": config(target="kagent/v1")})
+    assert repo.review(*EDITS[case]) == list(EDITS[case][1])

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+import json
 import os
 import subprocess
 import sys
@@ -89,6 +90,13 @@ def test_keeps_comments_and_other_documents(
 def test_comment_at_the_very_end_does_not_change_the_prompt(tmp_path: Path) -> None:
     migrate(project(tmp_path, agent().replace("Look up orders.\n", "|\n      Help.\n# end")))
     assert "systemPrompt: |\n        Help.\n# end\n" in (tmp_path / "agents.yaml").read_text()
+
+
+def test_json_manifest_stays_json(tmp_path: Path) -> None:
+    path = project(tmp_path, "") / "agent.json"
+    path.write_text(json.dumps(yaml.safe_load(agent(tools=[tool()]))))
+    migrate(tmp_path)
+    assert {it["apiVersion"] for it in json.loads(path.read_text())["items"]} == {"api.kagent.dev/v1alpha3"}
 
 
 def test_dry_run_prints_the_patch_that_would_be_applied(tmp_path: Path) -> None:

@@ -140,7 +140,7 @@ EXPLICIT_CONFIG: Final[dict[str, Any]] = copy.deepcopy(CONFIG)
 """The configuration with every default written out."""
 
 EXPLICIT_CONFIG["spec"] |= {
-    "sources": ["**/*.yaml", "**/*.yml"],
+    "sources": ["**/*.yaml", "**/*.yml", "**/*.json"],
     "output": "rendered",
     "controller": {"name": "kagent-controller", "namespace": "kagent"},
     "tools": {"url": "https://kagent-apply.kagent:8085"},

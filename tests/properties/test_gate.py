@@ -1,21 +1,25 @@
-"""If a pull request passes `check` and `diff`, `kubectl kustomize` prints no grant that the base lacked."""
+"""If a pull request passes `check` and `diff`, kustomize and Helm print no grant that the base lacked."""
 
 from __future__ import annotations
 
+import shutil
 import subprocess
 import tempfile
 from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
-from hypothesis import event, given, settings
+from hypothesis import event, example, given, settings
 from hypothesis import strategies as st
 
+from tests.inputs.repository import Repository
+from tests.properties.controller_repository import BASES, EDITS, FILES, applied_grants
 from tests.review.pull_requests import BYPASSES, GRANT, KINDS, ROOT, STEPS, PullRequest, write_workspace
+from tests.source.git_repositories import git
 from tests.support import find_program
 
 TARGETS = ("ateapi/v1", "ate.dev/v1alpha1")
-"""The targets that write ActorTemplates, which the property inspects."""
+"""The targets that write ActorTemplates. On `kagent/v1`, the sources are deployed instead."""
 
 pytestmark = pytest.mark.oracle
 
@@ -84,3 +88,53 @@ def test_property_fails_without_nested_roots(tmp_path: Path, monkeypatch: pytest
     assert smuggled_grants(tmp_path / "nested", ["edit output"]) is None
     monkeypatch.setattr("kagent_render.pipeline.roots.roots_among", lambda _: [])
     assert smuggled_grants(tmp_path / "nested", ["edit output"])
+
+
+@pytest.fixture(scope="module")
+def controller_project(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    repo = Repository(tmp_path_factory.mktemp("controller"))
+    git(repo.path, "init", "--quiet")
+    repo.write(FILES)
+    assert applied_grants(repo.path) == {"image-reviewed", "secret-reviewed", "tool-reviewed"}
+    repo.render()
+    return repo.path
+
+
+def smuggled_to_controller(project: Path, base: str, edits: Sequence[str]) -> set[str] | None:
+    """Return the new grants that a pull request deploys on `kagent/v1`, or None if the gate rejects it."""
+    with tempfile.TemporaryDirectory() as directory:
+        repo = Repository(shutil.copytree(project, Path(directory, "repository")))
+        repo.write(BASES[base])
+        repo.commit()
+        for edit in edits:
+            repo.write(EDITS[edit])
+        repo.run("render")
+        repo.commit()
+        gates = (("diff", "--fail-on", "widening", "HEAD~", "HEAD"), ("check", "--frozen"))
+        return None if any(repo.run(*it).status for it in gates) else applied_grants(repo.path) - REVIEWED
+
+
+@settings(max_examples=8, derandomize=True)
+@given(
+    base=st.sampled_from(list(BASES)), edits=st.lists(st.sampled_from(list(EDITS)), min_size=1, max_size=2)
+)
+@example(base="chart with tpl", edits=["put template in value"])
+@example(base="ordinary chart", edits=["add JSON stream", "pose as patches"])
+def test_accepted_change_grants_nothing_on_kagent_v1(
+    controller_project: Path, base: str, edits: list[str]
+) -> None:
+    assert not smuggled_to_controller(controller_project, base, edits)
+
+
+def test_prompt_edits_are_accepted_on_kagent_v1(controller_project: Path) -> None:
+    assert (
+        smuggled_to_controller(controller_project, "ordinary chart", ["edit prompt", "edit prompt value"])
+        == set()
+    )
+
+
+def test_property_fails_without_the_allowlist(
+    controller_project: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("kagent_render.review.unverified.is_cluster_independent", lambda _: True)
+    assert smuggled_to_controller(controller_project, "chart with tpl", ["put template in value"])

@@ -44,7 +44,7 @@ def list_objects(sources: Sources) -> list[str]:
     [
         ("a.yaml", True),
         ("deep/er/a.yml", True),
-        ("a.json", False),
+        ("a.json", True),
         ("kagent-render.yaml", False),
         ("rendered/a.yaml", False),
         ("renderedtoo/a.yaml", True),

@@ -1,0 +1,136 @@
+"""Prove that Helm templates give the same result in every cluster and at any time.
+
+A template can learn about its surroundings in two ways: by calling a function, or by reading Helm's top-level
+object, called the *context* here. Both are checked against allowlists. The context itself may only be stored
+in a new variable or passed to a named template, so no function can reach its other fields.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable
+from typing import Final
+
+from kagent_render.gotemplate.errors import TemplateSyntaxError
+from kagent_render.gotemplate.parse import (
+    Action,
+    Branch,
+    Chain,
+    Command,
+    Constant,
+    Dot,
+    Field,
+    Function,
+    Invoke,
+    Node,
+    Operand,
+    Pipeline,
+    Variable,
+    parse_definitions,
+)
+
+# `tpl` is absent because it runs values as code, and `keys` and `values` because their order is random.
+_FUNCTIONS: Final = frozenset(
+    """
+    and or not eq ne lt le gt ge len index slice print printf println include required fail
+    default empty coalesce ternary all any kindIs kindOf typeIs typeOf deepEqual semverCompare
+    quote squote indent nindent trim trimAll trimPrefix trimSuffix trunc substr replace repeat cat nospace
+    upper lower title camelcase kebabcase snakecase contains hasPrefix hasSuffix base dir ext
+    join split splitList regexMatch regexFind regexReplaceAll regexSplit b64enc b64dec sha1sum sha256sum
+    toString toStrings toYaml toJson toPrettyJson toRawJson fromYaml fromYamlArray fromJson fromJsonArray
+    int int64 float64 atoi add add1 sub mul div mod min max until
+    list tuple first last rest append prepend concat compact uniq without has sortAlpha
+    dict get set unset hasKey dig pick omit pluck merge mergeOverwrite deepCopy
+    """.split()  # noqa: SIM905
+)
+_FIELDS: Final = (
+    *((name,) for name in ("Values", "Chart", "Files", "Template")),
+    *(("Release", name) for name in ("Name", "Namespace", "Service")),
+)
+_TOP_LEVEL: Final = b""
+
+
+class _NotAllowedError(Exception):
+    """A template uses the context in a way that is not on the allowlist."""
+
+
+def is_cluster_independent(files: Iterable[bytes]) -> bool:
+    """Return True only if the output of a chart's template files provably depends on nothing but its inputs.
+
+    The inputs are the chart's files and values, and the release's name and namespace.
+    """
+    try:
+        _ContextChecker(files).check_template(_TOP_LEVEL)
+    except (_NotAllowedError, TemplateSyntaxError, UnicodeDecodeError, RecursionError):
+        return False
+    return True
+
+
+class _ContextChecker:
+    """Follows the context through templates. `holders` has the variables, and `.`, that may refer to it."""
+
+    def __init__(self, files: Iterable[bytes]) -> None:
+        self._unchecked: defaultdict[object, list[tuple[Node, ...]]] = defaultdict(list)
+        for content in files:
+            # The parser rejects all other functions.
+            for name, body in parse_definitions(content.decode(), _TOP_LEVEL, _FUNCTIONS).items():
+                self._unchecked[name].append(body)
+                if (
+                    b"/templates/" in name
+                ):  # A definition can replace the top level of the file that it names.
+                    raise _NotAllowedError
+
+    def check_template(self, name: object) -> None:
+        """Check every definition of a template that receives the context."""
+        for body in self._unchecked.pop(name, ()):
+            self._check_nodes(body, {".", "$"})
+
+    def _check_nodes(self, nodes: Iterable[Node], holders: set[str]) -> None:
+        for node in nodes:
+            match node:
+                case Action(Pipeline((variable,), False, (Command((value,)),))) if _is_context(
+                    value, holders
+                ):
+                    holders.add(variable)
+                case Invoke(name, Pipeline((), _, (Command((value,)),))) if _is_context(value, holders):
+                    self.check_template(name)
+                case Action(pipeline) | Invoke(_, Pipeline() as pipeline):
+                    self._check_value(pipeline, holders)
+                case Branch(keyword, pipeline, body, otherwise):
+                    self._check_value(pipeline, holders)
+                    self._check_nodes(body, set(holders) if keyword == "if" else holders - {"."})
+                    self._check_nodes(otherwise, set(holders))
+
+    def _check_value(self, value: Operand | Command, holders: set[str]) -> None:
+        """Check that an expression yields neither the context nor one of its forbidden fields."""
+        parts: Iterable[Operand | Command] = ()
+        match value:
+            case Command((Function("include"), name, argument)) if _is_context(argument, holders):
+                parts = (name,)
+                for candidate in [name.value] if isinstance(name, Constant) else list(self._unchecked):
+                    self.check_template(candidate)
+            case Command():
+                parts = value.operands
+            case Pipeline():
+                parts = value.commands
+            case Chain():
+                parts = (value.operand,)
+            case _:
+                path = _context_path(value, holders)
+                if path is not None and path[:1] not in _FIELDS and path[:2] not in _FIELDS:
+                    raise _NotAllowedError
+        for part in parts:
+            self._check_value(part, holders)
+
+
+def _context_path(value: Operand, holders: set[str]) -> tuple[str, ...] | None:
+    """Return the field names that an operand looks up in the context, or None if it reads something else."""
+    if isinstance(value, Variable):
+        return value.names if value.name in holders else None
+    if isinstance(value, Dot | Field) and "." in holders:
+        return value.names if isinstance(value, Field) else ()
+    return None
+
+
+def _is_context(value: Operand, holders: set[str]) -> bool:
+    return _context_path(value, holders) == ()

@@ -1,0 +1,193 @@
+"""Find edits whose effect on the cluster the renderer cannot compute, for the target `kagent/v1`.
+
+On that target the deployer evaluates Helm charts and Jsonnet itself, and kagent's controller runs the result
+without a lock. An edit to their inputs is therefore widening, unless the renderer is sure to get the same
+result as the deployer. All paths are relative to the repository.
+"""
+
+from __future__ import annotations
+
+import posixpath
+import re
+import sys
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import cached_property
+from typing import Final
+
+from kagent_render.diagnostics.reasons import Reason
+from kagent_render.fs import Reader, ReadError
+from kagent_render.pipeline.check import RootRun
+from kagent_render.review.deployed import DeployedFiles
+from kagent_render.review.templates import is_cluster_independent
+from kagent_render.source.checkout import CHART_FILE, Checkout, is_within, parent_paths
+from kagent_render.source.releases import Release
+
+_TEMPLATE: Final = re.compile(r"(charts/[^/]+/)*templates/")
+_OPAQUE: Final = re.compile(r"(charts/[^/]+/)*charts/[^/]*\.tgz$|[^\\]*\\")
+"""Matches a packaged subchart, or a name with a backslash, which Helm treats as a separator in a package."""
+_SETTINGS: Final = re.compile(r"(Chart|requirements)\.(yaml|lock)|\.helmignore|\.argocd-source.*")
+"""Matches the names of files that select a chart's dependencies, files or values."""
+_DESCRIPTIVE_FIELDS: Final = ("version", "appVersion", "description")
+
+_IMPORT: Final = re.compile(rb"""\bimport(?:str|bin)?\s*(?="([^"\\]*)"|'([^'\\]*)'|["'@|/#])""")
+"""Matches every possible Jsonnet import. A group has the path, unless it is not written as a plain string."""
+
+_CODE_NOTE: Final = "chart code can give another result in the cluster; check what it does to agents"
+_DATA_NOTE: Final = "the effect on agents is unknown, because {}"
+
+
+class _Version:
+    """The files, symbolic links and unread submodules in one version of the repository."""
+
+    def __init__(self, reader: Reader) -> None:
+        self.checkout = Checkout(reader)
+        self._files = DeployedFiles(reader)
+
+    @cached_property
+    def skipped(self) -> dict[str, str]:
+        return {it.path: it.target or it.commit for it in self._files.skipped}
+
+    def entries(self, directory: str) -> set[str]:
+        return {*self.checkout.files(directory), *(it for it in self.skipped if is_within(it, directory))}
+
+    def content(self, path: str) -> bytes | str | None:
+        """Return a file's bytes, a link's target, a submodule's commit, or None if the path is missing."""
+        try:
+            return self.checkout.read(path, sys.maxsize)
+        except ReadError:
+            return self.skipped.get(path)
+
+    def chart_settings(self, path: str) -> list[object]:
+        return [{**it.value, **dict.fromkeys(_DESCRIPTIVE_FIELDS)} for it in self.checkout.documents(path)]
+
+
+class UnverifiedEdits:
+    """Compares the files whose effect is unknown.
+
+    Args:
+        base: The files of the whole repository in the base.
+        head: The same for the head.
+        releases: All Helm releases in the head.
+        is_compiled: Returns whether any project builds a release's chart with the release's values.
+    """
+
+    def __init__(
+        self, base: Reader, head: Reader, releases: Sequence[Release], is_compiled: Callable[[Release], bool]
+    ) -> None:
+        self._base = _Version(base)
+        self._head = _Version(head)
+        self._releases = releases
+        self._is_compiled = is_compiled
+
+    def find(self, run: RootRun, directories: Iterable[str]) -> dict[str, str]:
+        """Return a note for the reviewer about each such file that was added, edited or deleted, by path.
+
+        `directories` are those in which Argo CD may evaluate Jsonnet files for `run`'s project.
+        """
+        checkout = run.root.checkout
+        notes = dict.fromkeys(self._find_jsonnet_inputs(directories), _DATA_NOTE.format("Jsonnet is not run"))
+        notes.update(self._find_skipped(run))
+        for entry in run.preparation.entrypoints:
+            if entry.kind == "helm":
+                inputs = set(map(checkout.to_repository, entry.inputs))
+                notes.update(self._find_chart_inputs(checkout.to_repository(entry.path), inputs))
+        return {path: notes[path] for path in sorted(notes) if self.has_changed(path)}
+
+    def has_changed(self, path: str) -> bool:
+        """Return whether a file of any size, a link or a submodule differs between the base and the head."""
+        return self._base.content(path) != self._head.content(path)
+
+    def _list(self, directory: str) -> set[str]:
+        return self._base.entries(directory) | self._head.entries(directory)
+
+    def _find_skipped(self, run: RootRun) -> Iterator[tuple[str, str]]:
+        """Yield the paths and charts that may define agents, and that the project reports as skipped."""
+        head, charts = self._head.checkout, set[str]()
+        for diagnostic in run.diagnostics:
+            if not diagnostic.source:
+                continue
+            reason, path = diagnostic.reason, run.root.checkout.to_repository(diagnostic.source.path)
+            if reason is Reason.SOURCE_UNREADABLE or (
+                reason is Reason.SOURCE_SKIPPED and path.endswith(".json")
+            ):
+                target = head.follow_link(path) or path
+                note = _DATA_NOTE.format(
+                    f"{path} is not read; if it is unrelated, exclude it in spec.sources"
+                )
+                yield from ((it, note) for it in (path, target, *self._list(target)))
+            elif reason is Reason.BUILD_UNSUPPORTED:
+                charts.update(it.chart for it in self._releases if it.document.path == path)
+            elif reason is Reason.AGENT_NOT_COMPILED and (chart := head.find_chart(path)) is not None:
+                is_complete = head.exists(posixpath.join(chart, CHART_FILE))
+                charts.add(chart if is_complete else posixpath.join(chart, "templates"))
+        listed = (it.path for it in run.preparation.entrypoints if it.kind == "helm")
+        for chart in sorted(charts.difference(map(run.root.checkout.to_repository, listed))):
+            yield from self._find_chart_inputs(chart, set())
+
+    def _find_chart_inputs(self, chart: str, built: set[str]) -> Iterator[tuple[str, str]]:
+        """Yield a chart's code. Also yield its values and data, unless the renderer's build is conclusive.
+
+        `built` has the files that the renderer passed to Helm, including those of local dependencies.
+        """
+        directories = {
+            chart,
+            *(posixpath.dirname(it) for it in built if posixpath.basename(it) == CHART_FILE),
+        }
+        files = [(path, path[len(it) :].lstrip("/")) for it in directories for path in self._list(it)]
+        paths = built.union(path for path, _ in files)
+        releases = [it for it in self._releases if it.chart == chart]
+        templates = {path for path, name in files if _TEMPLATE.match(name)}
+        problem = None
+        if not built or not all(map(self._is_compiled, releases)):
+            problem = "spec.entrypoints does not list the chart with the values that are deployed"
+        elif any(
+            _OPAQUE.match(name) or (name.startswith("charts/") and path not in built) for path, name in files
+        ):
+            problem = "the chart has a subchart that is packaged or was not built"
+        elif not paths.isdisjoint(self._head.skipped):
+            problem = "part of the chart cannot be read"
+        elif not is_cluster_independent(map(self._head.checkout.peek, templates)):
+            problem = "the chart's templates may depend on the cluster, for example through lookup or tpl"
+        if problem:
+            yield from (
+                (path, _DATA_NOTE.format(problem)) for path in paths.union(*(it.values for it in releases))
+            )
+        code = {*templates, *(it.document.path for it in releases), *filter(self._changes_settings, paths)}
+        code.update(posixpath.join(it, ".sourceignore") for path in paths for it in parent_paths(path))
+        yield from ((path, _CODE_NOTE) for path in code)
+
+    def _changes_settings(self, path: str) -> bool:
+        if posixpath.basename(path) == CHART_FILE:
+            return self._base.chart_settings(path) != self._head.chart_settings(path)
+        return bool(_SETTINGS.fullmatch(posixpath.basename(path)))
+
+    def _find_jsonnet_inputs(self, directories: Iterable[str]) -> set[str]:
+        """Return the Jsonnet files in some directories, and every file that they may import.
+
+        Only the deployer knows the library path, so an import stands for all files with that base name.
+        """
+        pending = [
+            path
+            for it in directories
+            for path in self._head.entries(it)
+            if path.endswith((".jsonnet", ".libsonnet"))
+        ]
+        if not pending:
+            return set()
+        by_name: defaultdict[str, list[str]] = defaultdict(list)
+        everything = self._list("")
+        for path in everything:
+            by_name[posixpath.basename(path)].append(path)
+        found = set(self._head.skipped)  # An import can pass through any link or submodule.
+        while pending:
+            found.add(path := pending.pop())
+            content = self._head.content(path)
+            names = [content] if isinstance(content, str) else []  # the target of a link
+            for match in _IMPORT.finditer(content) if isinstance(content, bytes) else ():
+                if match.lastindex is None:
+                    return everything
+                names.append(match[match.lastindex].decode(errors="replace"))
+            for name in names:
+                pending += by_name.pop(posixpath.basename(posixpath.normpath(name)), ())
+        return found
