@@ -157,8 +157,9 @@ class _Handler(BaseHTTPRequestHandler):
             request = ModelRequest(
                 self.path, {key.lower(): value for key, value in self.headers.items()}, body
             )
+            script = self.server.script  # Callers may replace the script as soon as they see the request.
             self.server.requests.append(request)
-            reply = self.server.script(request)
+            reply = script(request)
             if isinstance(reply, Raw):
                 self._start(reply.status, reply.content_type)
                 self.wfile.write(reply.body.encode() if isinstance(reply.body, str) else reply.body)

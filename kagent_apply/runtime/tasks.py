@@ -199,6 +199,8 @@ class _Run:
             self.log.finish(a2a_pb2.TASK_STATE_COMPLETED)
 
     def _write(self, text: str) -> None:
+        if self._task.done():  # An event after the final one would make the task appear to run forever.
+            return
         self._reply_bytes += len(text.encode())
         if self._reply_bytes > MAX_REPLY_BYTES:
             raise TurnError(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import json
 import shutil
@@ -19,8 +20,9 @@ from syrupy.assertion import SnapshotAssertion
 
 from kagent_apply.conformance.model import Call, ModelRequest, Raw, Reply, ScriptedModel, scripted_model
 from kagent_apply.loop import run_on_loop
+from kagent_apply.runtime.engine import EchoEngine, Turn
 from kagent_apply.runtime.protocol import event_number
-from kagent_apply.runtime.tasks import MAX_INPUT_BYTES, MAX_REPLY_BYTES
+from kagent_apply.runtime.tasks import MAX_INPUT_BYTES, MAX_REPLY_BYTES, Actor
 from tests.apply.runtime.actors import Caller, Outcome, connect, message, running
 from tests.support import REPOSITORY
 
@@ -100,6 +102,28 @@ def test_new_task_cancels_abandoned_task(actor: Caller) -> None:
     actor.begin("wait", "t", events=2)
     assert actor.reply() == "Hi"
     assert Outcome(actor.subscribe("t")).events[-1].status_update.status.state == a2a_pb2.TASK_STATE_CANCELED
+
+
+def test_text_written_after_cancellation_does_not_reopen_the_task(tmp_path: Path) -> None:
+    turns = asyncio.Queue[Turn]()
+
+    class StalledEngine(EchoEngine):
+        async def run(self, turn: Turn) -> None:
+            turns.put_nowait(turn)
+            await asyncio.Event().wait()
+
+    async def cancel_then_write() -> None:
+        actor = Actor(StalledEngine(), tmp_path)
+        log = await actor.start(message("wait", "t"), "")
+        turn = await turns.get()
+        await actor.cancel("t")
+        turn.write("late")
+        await asyncio.sleep(0.01)  # Timers run in order, so a pending write comes first.
+        assert log.finished
+        assert not log.task().artifacts
+        assert (await actor.start(message("next"), "")).running
+
+    asyncio.run(cancel_then_write())
 
 
 def test_copy_of_data_directory_continues_the_conversation(
