@@ -147,7 +147,7 @@ class Client:
             namespace=namespace,
             harness=harness,
             agent_template=template,
-            request_id=str(uuid.uuid4()) if request_id is None else request_id,
+            request_id=_ensure_request_id(request_id),
         )
         return self._call_with_retries(request, api.CreateAgentInstanceResponse, on_retry).agent_instance
 
@@ -312,7 +312,7 @@ class Client:
         request = checkpoints_pb2.CreateCheckpointRequest(
             namespace=namespace,
             agent_instance_id=instance_id,
-            request_id=str(uuid.uuid4()) if request_id is None else request_id,
+            request_id=_ensure_request_id(request_id),
         )
         return self._call_with_retries(request, checkpoints_pb2.CreateCheckpointResponse, on_retry).checkpoint
 
@@ -350,7 +350,7 @@ class Client:
         request = checkpoints_pb2.ForkAgentInstanceRequest(
             namespace=namespace,
             checkpoint_id=checkpoint_id,
-            request_id=str(uuid.uuid4()) if request_id is None else request_id,
+            request_id=_ensure_request_id(request_id),
         )
         return self._call_with_retries(
             request, checkpoints_pb2.ForkAgentInstanceResponse, on_retry
@@ -542,3 +542,8 @@ def _read_error_info(metadata: Any) -> error_details_pb2.ErrorInfo | None:
         return info if any(detail.Unpack(info) for detail in reversed(status.details)) else None
     except DecodeError:
         return None
+
+
+def _ensure_request_id(request_id: str | None) -> str:
+    """Return the caller's idempotency key, or a random one if the caller gave none."""
+    return str(uuid.uuid4()) if request_id is None else request_id

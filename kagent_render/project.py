@@ -128,14 +128,15 @@ class Project:
     def preview(self, options: Options | None = None) -> Plan:
         """Return a plan whose revisions can run locally, as `kagent-apply run` needs.
 
-        This differs from `plan` only for the target `kagent/v1`. Its agents are compiled for kagent-runtime,
-        those that kagent-runtime cannot run are left out, and the plan cannot be written.
+        On the target `kagent/v1`, the agents are compiled for kagent-runtime, and those that it cannot run
+        are left out. There and on `ateapi/v1`, `localhost` replaces loopback addresses in the URLs of models
+        and MCP servers, and the plan cannot be written.
         """
         config = self._root.config
-        if config is None or not config.locks_only:
+        if config is None:
             return self.plan(options)
         root = dataclasses.replace(self._root, config=preview_config(config))
-        return Project(root, self._source).plan(options, keep_going=True)
+        return Project(root, self._source).plan(options, keep_going=config.locks_only)
 
     def diff(
         self, base: str = "HEAD", options: Options | None = None, *, progress: Progress = no_progress

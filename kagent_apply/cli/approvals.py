@@ -7,6 +7,7 @@ import re
 import sys
 import termios
 from collections.abc import Sequence
+from itertools import takewhile
 from typing import Final
 
 import click
@@ -15,7 +16,8 @@ from kagent_apply.errors import RequestError
 from kagent_apply.runtime.approvals import Decision, ToolCall
 from kagent_render.diagnostics.text import printable
 
-APPROVAL_BY_ID: Final = re.compile(r"\s*approve(\s+[0-9a-f]{8})+\s*")
+_CALL_ID: Final = re.compile("[0-9a-f]{8}")
+ANSWER_BY_ID: Final = re.compile(rf"\s*(approve|deny)(\s+{_CALL_ID.pattern})+\s*")
 
 _YES: Final = ("approve", "yes", "y")
 _NO: Final = ("deny", "no", "n")
@@ -48,7 +50,7 @@ def parse_answer(text: str, calls: Sequence[ToolCall]) -> list[Decision]:
     """Parse the user's answer into one decision for each waiting call.
 
     `approve` and `deny [REASON]` apply to all calls. `approve ID...` approves the listed calls and denies
-    the others.
+    the others. `deny ID... [REASON]` must list every call, so that no call is ever approved implicitly.
 
     Raises:
         RequestError: The text has none of these forms, or names a call that is not waiting.
@@ -57,11 +59,11 @@ def parse_answer(text: str, calls: Sequence[ToolCall]) -> list[Decision]:
         return decisions
     for call in calls:
         show_call(call)
-    raise RequestError(
-        "the message was not sent, because it does not answer the tool calls above (INPUT_REQUIRED)",
-        f"send `{approval_text(calls)}` or `deny [REASON]` first",
-        reason="INPUT_REQUIRED",
-    )
+    hint = f"send `{approval_text(calls)}` or `deny [REASON]` first"
+    if len(calls) > 1:
+        hint += "; to deny only some calls, approve the others"
+    message = "the message was not sent, because it does not answer the tool calls above (INPUT_REQUIRED)"
+    raise RequestError(message, hint, reason="INPUT_REQUIRED")
 
 
 def approval_text(calls: Sequence[ToolCall]) -> str:
@@ -72,7 +74,10 @@ def approval_text(calls: Sequence[ToolCall]) -> str:
 def _parse(text: str, calls: Sequence[ToolCall]) -> list[Decision]:
     verb, *words = text.split() or [""]
     if verb.lower().rstrip(",") in _NO:
-        return [Decision(call, approved=False, reason=" ".join(words)) for call in calls]
+        ids = list(takewhile(_CALL_ID.fullmatch, (word.rstrip(",:") for word in words)))
+        if ids and set(ids) != {call.id for call in calls}:
+            return []
+        return [Decision(call, approved=False, reason=" ".join(words[len(ids) :])) for call in calls]
     if verb.lower() in _YES and set(words) <= {call.id for call in calls}:
         return [Decision(call, approved=not words or call.id in words) for call in calls]
     return []

@@ -78,8 +78,8 @@ def _open_terminal(options: ClientOptions, namespace: str, instance: str) -> Ite
 def send(options: ClientOptions, namespace: str, instance_id: str, text: str, message_id: str | None) -> None:
     """Send a message to an instance and print the reply.
 
-    If TEXT is `-`, the message is read from stdin. Ctrl-C cancels the task. The exit code is 1 if the task
-    fails or is left waiting for input.
+    If TEXT is `-`, the message is read from stdin. Ctrl-C cancels the task, and so does a pipe that closes
+    early, as with `| head`. The exit code is 1 if the task fails or is left waiting for input.
 
     If a task is waiting, TEXT answers it. For tool calls that need approval, send `approve`, `deny [REASON]`,
     or `approve CALL...` to approve only the calls with those IDs.

@@ -51,7 +51,7 @@ def format_instances(
     namespaces: bool = False,
 ) -> str:
     """Format a table of instances, with optional CREATOR and NAMESPACE columns."""
-    headers = ["ID", "HARNESS", "TEMPLATE", "REVISION", "STATE", *(["CREATOR"] if creators else []), "AGE"]
+    headers = ["ID", "HARNESS", "AGENT", "REVISION", "STATE", *(["CREATOR"] if creators else []), "AGE"]
     rows = [_instance_row(instance, now, creators=creators) for instance in instances]
     if namespaces:
         headers.insert(0, "NAMESPACE")
@@ -187,7 +187,7 @@ def format_pairs(pairs: Sequence[revisions_pb2.Pair], screen: Screen) -> str:
     On a terminal, each pair's error message goes below the table instead of in a column, because it can be
     long.
     """
-    headers = ["NAMESPACE", "HARNESS", "TEMPLATE", "SERVING", "COMMITTED", "COMMIT", "PROBLEM"]
+    headers = ["NAMESPACE", "HARNESS", "AGENT", "SERVING", "COMMITTED", "COMMIT", "PROBLEM"]
     rows = [_pair_row(pair) for pair in pairs]
     if screen.width is None:
         return format_table(headers, rows, screen)

@@ -181,7 +181,7 @@ def _render(project: Project, agent: str, color: str) -> Plan:
         click.echo(f"{text}\n", err=True, color=colored)
     if not runnable:
         raise click.exceptions.Exit(ExitCode.FINDINGS)
-    if (config := plan.report.root.config) and config.preview:
+    if (config := plan.report.root.config) and config.replaces_runtimes:
         click.echo(
             "note: this run uses kagent-runtime, without the shell and file tools of kagent's own runtimes",
             err=True,

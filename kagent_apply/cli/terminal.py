@@ -56,8 +56,8 @@ class Terminal:
     def send(self, text: str, message_id: str | None = None) -> bool:
         """Send a message, print the reply, and return whether the task completed successfully.
 
-        If a task is waiting for input, the message answers it. On Ctrl-C, cancel the task on the server and
-        re-raise `KeyboardInterrupt`.
+        If a task is waiting for input, the message answers it. On Ctrl-C, or if the reader of stdout exits,
+        cancel the task on the server and re-raise the exception.
         """
         return self._report_outcome(self._exchange(text, message_id))
 
@@ -113,7 +113,7 @@ class Terminal:
         elif task.status.state in WAITING_STATES and task.history[0].message_id != message_id:
             calls = pending_calls(task.status)
             task = self._stream(approvals.parse_answer(text, calls) if calls else text, task, message_id)
-        elif approvals.APPROVAL_BY_ID.fullmatch(text):
+        elif approvals.ANSWER_BY_ID.fullmatch(text):
             hint = "it was already answered, or its task was canceled"
             raise RequestError("this tool call is not waiting for approval", hint)
         else:
@@ -142,7 +142,7 @@ class Terminal:
             if error.reason == "TASK_IN_PROGRESS":
                 error.hint = f"wait for it, or run `kagent-apply tasks {self.instance_id} --cancel`"
             raise
-        except (KeyboardInterrupt, SystemExit):
+        except (KeyboardInterrupt, SystemExit, BrokenPipeError):
             self._cancel(task.id or self._find_task(message_id))
             raise
         return task

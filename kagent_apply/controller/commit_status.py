@@ -41,12 +41,16 @@ class CommittedPair:
 
 @dataclass(frozen=True, slots=True)
 class CommittedHarness:
-    """The status of a Harness. `error` is the reason code and message of its first error, if any."""
+    """The status of a Harness. `error` is the reason code and message of its first error, if any.
+
+    `pool_labels` are the labels that its WorkerPool must have. The pool is expected in `pool_namespace`.
+    """
 
     namespace: str
     name: str
     capabilities: Mapping[str, Any]
-    worker_pool: str
+    pool_namespace: str
+    pool_labels: Mapping[str, str]
     error: tuple[str, str] | None = None
 
 

@@ -109,15 +109,12 @@ class ClusterCache:
         """Return all cached objects of a type, which must be Agent, Harness or AgentTemplate."""
         return self._all(resource, LiveObject)
 
-    def has_worker_pool(self, namespace: str, name: str) -> bool | None:
-        """Return whether a WorkerPool is called `name` or has a label that selects it by that name.
+    def has_worker_pool(self, namespace: str, labels: Mapping[str, str]) -> bool | None:
+        """Return whether a WorkerPool in any watched namespace has all of these labels.
 
-        Return None if there is no match and the namespace's WorkerPools have not been loaded.
+        Return None if there is no match and the WorkerPools of `namespace` have not been loaded.
         """
-        pools = self._all(WORKER_POOLS, LivePool)
-        if any(pool.selected_by == name for pool in pools):
-            return True
-        if any((pool.identity.namespace, pool.identity.name) == (namespace, name) for pool in pools):
+        if any(labels.items() <= pool.labels.items() for pool in self._all(WORKER_POOLS, LivePool)):
             return True
         listed = {SyncState.WATCHED, SyncState.STALE}
         return False if self.state(WORKER_POOLS, namespace).sync in listed else None

@@ -50,8 +50,6 @@ MANAGED_BY: Final = "app.kubernetes.io/managed-by"
 HARNESS: Final = "kagent.dev/harness"
 AGENT_TEMPLATE: Final = "kagent.dev/agent-template"
 REVISION: Final = "kagent.dev/revision"
-WORKER_POOL: Final = "kagent.dev/worker-pool"
-WORKER_POOL_NAME: Final = "kagent.dev/worker-pool-name"
 _PRUNE_PROTECTION: Final = {
     "argocd.argoproj.io/sync-options": "Prune=false",
     "kustomize.toolkit.fluxcd.io/prune": "disabled",
@@ -198,10 +196,10 @@ class LiveObject:
 
 @dataclass(frozen=True, slots=True)
 class LivePool:
-    """A WorkerPool in the cluster. `selected_by` is the label value by which ActorTemplates select it."""
+    """A WorkerPool in the cluster. ActorTemplates select it by its labels, not by its name."""
 
     identity: ObjectIdentity
-    selected_by: str = field(default="")
+    labels: Mapping[str, Any]
 
 
 LiveResource = LiveTemplate | LiveObject | LivePool
@@ -215,8 +213,7 @@ def parse_resource(resource: ApiResource, value: object) -> LiveResource | None:
         case "ActorTemplate":
             return _parse_template(identity, value)
         case "WorkerPool":
-            labels = _labels(value)
-            return LivePool(identity, _as_string(labels.get(WORKER_POOL_NAME) or labels.get(WORKER_POOL)))
+            return LivePool(identity, _labels(value))
         case _:
             return LiveObject(
                 identity,

@@ -121,7 +121,8 @@ def strip_timestamps(value: Any) -> Any:
 
 
 def _harness_ready_condition(committed: CommittedHarness, has_pool: bool | None) -> StatusCondition:
-    pool = f"WorkerPool `{committed.namespace}/{committed.worker_pool}`"
+    selector = ",".join(f"{key}={value}" for key, value in committed.pool_labels.items())
+    pool = f"a WorkerPool labeled `{selector}`"
     if committed.error is not None:
         return StatusCondition("Ready", "False", *committed.error)
     if has_pool is None:
@@ -129,7 +130,7 @@ def _harness_ready_condition(committed: CommittedHarness, has_pool: bool | None)
             "Ready", "Unknown", "WorkerPoolUnknown", f"cannot determine whether {pool} exists"
         )
     if not has_pool:
-        return StatusCondition("Ready", "False", "WorkerPoolNotFound", f"{pool} not found")
+        return StatusCondition("Ready", "False", "WorkerPoolNotFound", f"cannot find {pool}")
     return StatusCondition("Ready", "True", "Ready")
 
 
@@ -287,8 +288,9 @@ class StatusWriter:
                     case "same" if resource is AGENTS and key in agents:
                         yield resource, live, agent_status(live, *agents[key], now)
                     case "same" if resource is HARNESSES and key in harnesses:
-                        pool = self._cache.has_worker_pool(key[0], harnesses[key].worker_pool)
-                        yield resource, live, harness_status(live, harnesses[key], pool, now)
+                        harness = harnesses[key]
+                        pool = self._cache.has_worker_pool(harness.pool_namespace, harness.pool_labels)
+                        yield resource, live, harness_status(live, harness, pool, now)
                     case "gone":
                         yield resource, live, {}
 

@@ -134,16 +134,16 @@ class Conversations:
     async def follow(
         self, instance: Instance, task_id: str, *, path: str = "", after: int | None = None
     ) -> AsyncGenerator[StreamResponse, None]:
-        """Yield a task's events, starting with number `after + 1`, until it ends or is waiting for input.
+        """Yield a task's events, starting with number `after + 1`, until it ends or pauses for input.
 
-        If `after` is None, start with the Task in its current state. Do not modify the events, because other
-        subscribers receive the same objects.
+        If `after` is None, start with the Task in its current state. If it is already paused, wait for it to
+        continue. Do not modify the events, because other subscribers receive the same objects.
         """
         stored = await asyncio.to_thread(self._find, instance, path, task_id)
         if after is None:
             current = StreamResponse(task=await asyncio.to_thread(self._build, instance, stored))
             yield current
-            if is_final(current) or is_waiting(current):
+            if is_final(current):
                 return
             after = event_number(current)
         async with aclosing(self._log.follow(stored, max(after, 0))) as events:
@@ -165,8 +165,10 @@ class Conversations:
 
     async def wait(self, instance: Instance, task_id: str, *, path: str = "") -> Task:
         """Return a task once it has ended or is waiting for input."""
-        async for _ in self.follow(instance, task_id, path=path):
-            pass
+        async with aclosing(self.follow(instance, task_id, path=path)) as events:
+            if not is_waiting(await anext(events)):
+                async for _ in events:
+                    pass
         return await self.get(instance, task_id, path=path)
 
     async def get(self, instance: Instance, task_id: str, *, path: str = "") -> Task:

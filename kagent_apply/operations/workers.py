@@ -6,15 +6,21 @@ rest, they could fill the pool and wait for each other forever.
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from threading import Lock
 from typing import Final
 
-from kagent_apply.model.errors import PoolFullError
+from kagent_apply.model.errors import DriverError, PoolFullError
 from kagent_apply.operations.lease import Clock
 from kagent_apply.substrate.driver import Actor, ActorName, ActorState
+
+_LOGGER: Final = logging.getLogger(__name__)
+
+_STATES_WITH_WORKER: Final = {ActorState.RESUMING, ActorState.RUNNING, ActorState.SUSPENDING}
+"""An actor also keeps its worker if a call to resume or suspend it was interrupted."""
 
 _RETRY_LOCK: Final = Lock()
 """Makes the agent instances that found the worker pool full retry one at a time, within this replica."""
@@ -49,8 +55,8 @@ def start_together(
         clock: The source of the random delay.
 
     Raises:
-        PoolFullError: There are too few workers. None of the actors is running, and the caller should retry
-            after a delay.
+        PoolFullError: There are too few workers. The caller should retry after a delay. If an actor could
+            not be suspended, the failure is logged, and the retry suspends it again.
     """
     group = _Group(actors, start, suspend)
     if len(actors) <= 1:
@@ -58,7 +64,7 @@ def start_together(
         return
     key = next(iter(actors.values())).name
     try:
-        if (previous := _WAITING.pop(key, None)) is None or group.running():
+        if (previous := _WAITING.pop(key, None)) is None or group.holding_workers():
             _first_attempt(group, clock)
             return
         with _take_turn(_UNSTARTED_WAIT_SECONDS) as has_turn:
@@ -80,8 +86,8 @@ class _Group:
     start: Callable[[str], Actor]
     suspend: Callable[[str], object]
 
-    def running(self) -> list[str]:
-        return [path for path, actor in self.actors.items() if actor.state is ActorState.RUNNING]
+    def holding_workers(self) -> list[str]:
+        return [path for path, actor in self.actors.items() if actor.state in _STATES_WITH_WORKER]
 
     def start_all(self) -> None:
         for path in self.actors:
@@ -91,8 +97,12 @@ class _Group:
         try:
             self.start_all()
         except PoolFullError:
-            for path in reversed(self.running()):
-                self.suspend(path)
+            for path in reversed(self.holding_workers()):
+                try:
+                    self.suspend(path)
+                except DriverError as error:
+                    details = {"actor": self.actors[path].name.name, "error": error.message}
+                    _LOGGER.warning("cannot suspend an actor to free its worker", extra=details)
             raise
 
 
@@ -100,7 +110,7 @@ def _first_attempt(group: _Group, clock: Clock) -> None:
     try:
         group.start_all()
     except PoolFullError:
-        if not group.running():
+        if not group.holding_workers():
             raise
         clock.sleep(clock.jitter() * _MAX_JITTER_SECONDS)
         # Continue without the lock after a timeout, so that a stuck lock holder cannot keep this instance

@@ -14,7 +14,7 @@ from uuid import uuid4
 
 from a2a.types import a2a_pb2
 from a2a.types.a2a_pb2 import Message, Part
-from google.protobuf import json_format
+from google.protobuf import json_format, struct_pb2
 
 from kagent_apply.errors import ApplyError
 
@@ -70,7 +70,7 @@ def request_message(calls: Sequence[ToolCall]) -> Message:
             "id": call.id,
             "call_id": call.call_id,
             "name": call.name,
-            "args": call.arguments,
+            "args": _struct_arguments(call.arguments),
             "args_json": json.dumps(call.arguments),  # protobuf rounds the large integers in `args`
             "agent": call.agent,
         }
@@ -134,6 +134,17 @@ def read_decisions(message: Message, calls: Sequence[ToolCall]) -> list[Decision
             + ", ".join(f"{call.id} ({call.name})" for call in calls),
         )
     return decisions
+
+
+def _struct_arguments(arguments: dict[str, Any]) -> dict[str, Any]:
+    """Return `arguments`, or their JSON text if protobuf cannot represent a value, such as infinity."""
+    struct = struct_pb2.Struct()
+    try:
+        struct.update(arguments)
+        json_format.MessageToDict(struct)
+    except (OverflowError, ValueError):
+        return {"json": json.dumps(arguments)}
+    return arguments
 
 
 def _message(role: a2a_pb2.Role, text: str, payload: dict[str, Any]) -> Message:

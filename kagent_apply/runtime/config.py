@@ -124,8 +124,8 @@ class _Plugins(_Strict):
 class AgentConfig(_Strict):
     """The configuration of an agent and its Shared agents.
 
-    This runtime accepts but ignores `stream` and `session_db_url`. kagent-render writes them for other
-    runtimes, which are based on Google's Agent Development Kit (ADK).
+    This runtime accepts but ignores `session_db_url`. kagent-render writes it for other runtimes, which
+    are based on Google's Agent Development Kit (ADK).
     """
 
     name: str = Field(pattern=r"^\w+$")
@@ -138,7 +138,7 @@ class AgentConfig(_Strict):
     agent_plugins: _Plugins = _Plugins()
     sub_agents: list[AgentConfig] = []
     output: OutputConfig | None = None
-    stream: Literal[True] = True
+    stream: bool = True
     session_db_url: str = ""
 
     def skill_names(self) -> dict[str, str]:

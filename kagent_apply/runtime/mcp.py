@@ -142,6 +142,10 @@ class _Session:
 
     async def call(self, name: str, arguments: dict[str, Any], meta: Any = None) -> str:
         try:
+            json.dumps(arguments, allow_nan=False)  # The MCP SDK would send null instead of such a number.
+        except ValueError:
+            raise ToolError("Numbers in the arguments must be finite.") from None
+        try:
             result = await self._client.call_tool(name, arguments, self._call_seconds, meta=meta)
         except MCPError as error:
             if self._status > 400 or error.code in (types.CONNECTION_CLOSED, types.REQUEST_TIMEOUT):

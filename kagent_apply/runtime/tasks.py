@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import base64
+import codecs
 import hashlib
 import logging
 import os
@@ -163,6 +164,7 @@ class _Run:
         text = "" if decisions else "\n".join(part.text for part in message.parts)
         self.turn = Turn(text, actor.directory, self._write, self._report, token, decisions)
         self._pending = ""
+        self._decoder = codecs.getincrementaldecoder("utf-16-le")("replace")
         self._reply_bytes = len(protocol.reply_text(log.task()).encode())
         self._has_artifact = self._reply_bytes > 0
         self._separator = "\n\n" if self._has_artifact else ""
@@ -201,6 +203,8 @@ class _Run:
     def _write(self, text: str) -> None:
         if self._task.done():  # An event after the final one would make the task appear to run forever.
             return
+        # A chunk can end with half of a surrogate pair. The decoder keeps it until the other half arrives.
+        text = self._decoder.decode(text.encode("utf-16-le", "surrogatepass"))
         self._reply_bytes += len(text.encode())
         if self._reply_bytes > MAX_REPLY_BYTES:
             raise TurnError(

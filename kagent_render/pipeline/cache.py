@@ -279,7 +279,7 @@ def root_cache_key(policy: Policy, config: RenderConfig) -> str:
             dataclasses.asdict(policy),
             retention.revisions,
             retention.protect,
-            config.preview,
+            config.replaces_runtimes,
         ]
     )
 

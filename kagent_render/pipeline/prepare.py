@@ -49,7 +49,7 @@ from kagent_render.pipeline.policy import (
     effective_worker_pool,
     qualify_service_names,
 )
-from kagent_render.pipeline.preview import replace_stock_runtimes
+from kagent_render.pipeline.preview import replace_stock_runtimes, use_localhost
 from kagent_render.pipeline.records import RecordSet, check_records_used
 from kagent_render.pipeline.usage import (
     check_in_use,
@@ -158,6 +158,9 @@ def prepare(
     """
     decoded, diagnostics = decode_documents(documents, decode_one)
     if config.preview:
+        decoded, renamed = use_localhost(decoded)
+        diagnostics += renamed
+    if config.replaces_runtimes:
         decoded, omitted = replace_stock_runtimes(decoded)
         diagnostics += omitted
     policy = build_policy(config)

@@ -1,11 +1,13 @@
-"""Adapt a `kagent/v1` project so that `kagent-apply run` can start its agents on kagent-runtime."""
+"""Adapt a project so that `kagent-apply run` can start its agents on this machine."""
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 from typing import Final
 
-from kagent_render.api.hub import Inventory, Variant
+from kagent_render.api.hub import PROVIDER_BLOCKS, Inventory, ManifestObject, Variant
+from kagent_render.compile.providers import provider_block
 from kagent_render.diagnostics.model import Diagnostic, Severity
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.source.config import RenderConfig
@@ -14,10 +16,49 @@ from kagent_render.target import ateapi_v1
 _IMAGE: Final = f"kagent-runtime@sha256:{'1' * 64}"
 """A placeholder. The local backend starts kagent-runtime instead of pulling an image."""
 
+_LOOPBACK: Final = re.compile(r"^(http://|)(?:127\.0\.0\.1|\[::1\])(?=(?::\d+)?(?:/|$))")
+"""Matches a URL up to its loopback address. With HTTPS, another name could fail the certificate check."""
+_URL_FIELDS: Final = ("baseUrl", "host", "endpoint", "azureEndpoint")
+
 
 def preview_config(config: RenderConfig) -> RenderConfig:
-    """Return the configuration for compiling a `kagent/v1` project into local ActorTemplates."""
-    return replace(config, target=ateapi_v1.TARGET, images={}, capabilities=(), preview=True)
+    """Return the configuration for compiling a project into local ActorTemplates."""
+    if config.locks_only:
+        config = replace(config, target=ateapi_v1.TARGET, images={}, capabilities=(), replaces_runtimes=True)
+    return replace(config, preview=config.target == ateapi_v1.TARGET)
+
+
+def use_localhost(inventory: Inventory) -> tuple[Inventory, list[Diagnostic]]:
+    """Replace loopback addresses in model and MCP URLs, because egress rules cannot hold IP addresses.
+
+    Return the new inventory and a warning for each replaced address.
+    """
+    warnings = []
+
+    def rewrite(url: str, owner: ManifestObject, *field: str) -> str:
+        warnings.append(
+            owner.document.diagnostic(
+                Reason.EGRESS_UNSUPPORTED,
+                ("spec", *field),
+                "this run uses `localhost`, because Substrate's egress rules do not allow IP addresses",
+                hint="write `localhost` here, so that `kagent-render render` accepts it too",
+                severity=Severity.WARNING,
+            )
+        )
+        return _LOOPBACK.sub(r"\1localhost", url)
+
+    models, servers = dict(inventory.model_configs), dict(inventory.mcp_servers)
+    for name, model in inventory.model_configs.items():
+        section, block = PROVIDER_BLOCKS[model.provider], provider_block(model)
+        for field in _URL_FIELDS:
+            if _LOOPBACK.match(block.get(field) or ""):
+                url = rewrite(block[field], model, section, field)
+                models[name] = replace(model, spec={**model.spec, section: {**block, field: url}})
+    for key, server in inventory.mcp_servers.items():
+        if _LOOPBACK.match(server.url):
+            url = rewrite(server.url, server, "url")
+            servers[key] = replace(server, url=url, spec={**server.spec, "url": url})
+    return replace(inventory, model_configs=models, mcp_servers=servers), warnings
 
 
 def replace_stock_runtimes(inventory: Inventory) -> tuple[Inventory, list[Diagnostic]]:

@@ -21,6 +21,7 @@ from kagent_render.pipeline.policy import effective_image, effective_worker_pool
 from kagent_render.pipeline.results import RootReport
 from kagent_render.pipeline.roots import GitOutputReader
 from kagent_render.pipeline.usage import in_use_documents_valid, names_in_use
+from kagent_render.target import ate_v1alpha1, ateapi_v1
 
 _MAX_LOCK_BYTES: Final = 64 * 1024 * 1024
 _MAX_LIST_ITEMS: Final = 16
@@ -44,12 +45,16 @@ STATUS_CAPABILITIES: Final = (
 
 @dataclass(frozen=True, slots=True)
 class HarnessSummary:
-    """The status of a Harness. `error` is the reason code and message of its first error, if any."""
+    """The status of a Harness. `error` is the reason code and message of its first error, if any.
+
+    `pool_labels` are the labels that its WorkerPool must have. The pool is expected in `pool_namespace`.
+    """
 
     namespace: str
     name: str
     capabilities: Mapping[str, Any]
-    worker_pool: str
+    pool_namespace: str
+    pool_labels: Mapping[str, str]
     error: tuple[str, str] | None = None
 
 
@@ -140,11 +145,20 @@ def _summarize_harness(harness: Harness, run: RootRun) -> HarnessSummary:
         if diagnostic.is_error and diagnostic.object == harness.ref
     )
     error = next(((str(diagnostic.reason), diagnostic.message) for diagnostic in errors), None)
+    pool, namespace = (
+        effective_worker_pool(harness, policy),
+        policy.worker_pool_namespace or harness.namespace,
+    )
+    if policy.target == ate_v1alpha1.TARGET:
+        labels = ate_v1alpha1.worker_labels(pool)
+    else:
+        labels = ateapi_v1.worker_labels(pool, namespace)
     return HarnessSummary(
         harness.namespace,
         harness.name,
         _status_capabilities(record) if record is not None else {},
-        effective_worker_pool(harness, policy),
+        namespace,
+        labels,
         error,
     )
 

@@ -52,9 +52,10 @@ class Builder:
         self._outputs: dict[str, list[tuple[str, str]]] = {}
 
     def leads_to_input(self, candidate: Candidate) -> bool:
-        """Return whether `is_relevant` accepts a candidate or any deployer that the candidate deploys.
+        """Return whether building `candidate` may produce objects that the caller needs, such as Agents.
 
-        Also return True if such a deployer has a variable in its `path`, which only a build can resolve.
+        The objects can also come from a Flux Kustomization or Argo CD Application that `candidate` deploys.
+        If one of those has a `${variable}` in its `path`, its contents are unknown, so the result is True.
         """
         plans = [it.plan for it in self._finder.descend(candidate)]
         return any(map(self._is_relevant, plans)) or any("${" in it.path for it in plans[1:])

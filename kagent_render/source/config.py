@@ -216,6 +216,8 @@ class RenderConfig:
     namespace: str | None = None
     entrypoints: tuple[EntryPointConfig, ...] | None = None
     preview: bool = False
+    """True if the agents are compiled only to run on this machine. Only `Project.preview` sets this."""
+    replaces_runtimes: bool = False
     """True if kagent-runtime replaces kagent's stock runtimes. Only `Project.preview` sets this."""
 
     @property

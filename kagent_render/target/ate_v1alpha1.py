@@ -100,6 +100,11 @@ def build_manifest(actor: ActorTemplate, *, protect: bool) -> BuiltManifest:
     return BuiltManifest(name, f"sha256:{hashlib.sha256(spec_json).hexdigest()}", value)
 
 
+def worker_labels(pool: str) -> dict[str, str]:
+    """Return the labels by which an ActorTemplate selects a WorkerPool."""
+    return {"kagent.dev/worker-pool": pool}
+
+
 def _build_object(name: str, identity: _Identity, spec: dict[str, Any], protect: bool) -> dict[str, Any]:
     namespace, harness, template, path = identity
     metadata: dict[str, Any] = {
@@ -133,7 +138,7 @@ def _build_spec(actor: ActorTemplate) -> dict[str, Any]:
             }
         ],
         "volumes": FIXED["spec.volumes"],
-        "workerSelector": {"matchLabels": {"kagent.dev/worker-pool": actor.worker_pool}},
+        "workerSelector": {"matchLabels": worker_labels(actor.worker_pool)},
         "snapshotsConfig": {
             "location": actor.snapshot_location,
             "onPause": FIXED["spec.snapshotsConfig.onPause"],

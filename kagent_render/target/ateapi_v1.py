@@ -198,14 +198,14 @@ def _heading(path: str) -> str:
     return f"{_HEADING}{path}\n" if path else ""
 
 
+def worker_labels(pool: str, namespace: str) -> dict[str, str]:
+    """Return the labels by which an ActorTemplate selects a WorkerPool."""
+    return {"kagent.dev/worker-pool-name": pool, "kagent.dev/worker-pool-namespace": namespace}
+
+
 def _spec(actor: ActorTemplate) -> dict[str, Any]:
     return {
-        "workerSelector": {
-            "matchLabels": {
-                "kagent.dev/worker-pool-name": actor.worker_pool,
-                "kagent.dev/worker-pool-namespace": actor.worker_pool_namespace,
-            }
-        },
+        "workerSelector": {"matchLabels": worker_labels(actor.worker_pool, actor.worker_pool_namespace)},
         "containers": [
             {
                 "name": FIXED[f"{CONTAINER}.name"],

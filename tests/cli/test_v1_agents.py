@@ -211,6 +211,11 @@ def _nest_sub_agents(shop: Shop) -> None:
     shop.inline["tools"] = [sub_agent("middle")]
 
 
+def _disable_streaming_on_codex(shop: Shop) -> None:
+    shop.harness["codex"] = shop.harness.pop("kagent")
+    _edit("ModelConfig-model", stream=False, openAI={"apiFormat": "responses"})(shop)
+
+
 def _use_two_keys(shop: Shop) -> None:
     shop.add("ModelConfig", "second", **{**shop.model, "apiKeySecret": "other"})
     shop.add("AgentTemplate", "child", modelConfig={"name": "second"})
@@ -228,6 +233,12 @@ def _approve_in_dedicated_agent(shop: Shop) -> None:
 def _authenticate_without_gateway(shop: Shop) -> None:
     shop.config.update(target="ate.dev/v1alpha1", substrate={"pauseImage": IMAGE})
     shop.allow({"origin": "https://a.example", "authentication": SECRET_HEADER})
+
+
+def _use_the_url_of_a_dedicated_agent(shop: Shop) -> None:
+    shop.config.update(target="ate.dev/v1alpha1", substrate={"pauseImage": IMAGE})
+    shop.add("RemoteMCPServer", "orders", description="d", url="http://127.0.0.1:8082/mcp/")
+    shop.inline["tools"] = [{"mcp": {"server": SERVER}}]
 
 
 ERRORS: dict[str, Callable[[Shop], object]] = {
@@ -260,7 +271,8 @@ ERRORS: dict[str, Callable[[Shop], object]] = {
     "CapabilityUnsupported spec.actorJwt": lambda shop: shop.add(
         "ModelConfig", "model", model="gpt", actorJwt=JWT
     ),
-    "CapabilityUnsupported spec.stream": _edit("ModelConfig-model", stream=False),
+    "CapabilityUnsupported spec.url": _use_the_url_of_a_dedicated_agent,
+    "CapabilityUnsupported spec.stream": _disable_streaming_on_codex,
     "CapabilityUnsupported spec.tools[0].mcp.requireApproval": _approve_in_dedicated_agent,
     "CapabilityUnsupported spec.template.inline.outputSchema": lambda shop: shop.inline.update(
         outputSchema={"type": "object", "properties": {"a": {"pattern": r"\p{L}"}}}

@@ -77,7 +77,6 @@ class _Agent:
         self._model: Model | None = None
         self._busy = asyncio.Lock()  # a model can call one Shared agent twice in parallel
         self._uses_mcp = bool(config.http_tools or config.sse_tools)
-        self._streams = not binding and config.output is None
         import_provider(config.model)
         if config.output:
             import_module("kagent_apply.runtime.output")
@@ -85,7 +84,7 @@ class _Agent:
             import_module("kagent_apply.runtime.mcp")
 
     async def answer(self, prompt: str, progress: Progress) -> str:
-        model = self._model = self._model or create_model(self._config.model)
+        model = self._model = self._model or create_model(self._config.model, stream=self._config.stream)
         name = f"shared/{self._binding}.json" if self._binding else "main.json"
         history = _History(progress.turn.directory / "history" / name)
         async with self._busy, contextlib.AsyncExitStack() as stack:
@@ -136,18 +135,24 @@ class _Agent:
                     if responded:
                         history.save([*run.all_messages(), node.request])
                     progress.count_request()
+                    if not self._config.stream:
+                        continue  # The next step of `run` sends the request and waits for the whole response.
                     async with node.stream(run.ctx) as events:
                         try:
                             await self._forward_text(events, progress)
                         except asyncio.CancelledError:
                             # The next message often refers to the interrupted reply: "Shorter, please."
-                            if text := (events.response.text or "").strip():
+                            if text := _join_surrogates(events.response.text or "").strip():
                                 partial = messages.ModelResponse([messages.TextPart(text)])
                                 history.save([*run.all_messages(), partial])
                             raise
                 elif Agent.is_call_tools_node(node) and node.model_response.parts:
                     responded = True
+                    _repair_text(node.model_response)
                     history.save(run.all_messages())
+                    # After an approval, the run begins with a saved response that the user has already seen.
+                    if not self._config.stream and run.usage.requests:
+                        self._show_text(node.model_response.text or "", progress, is_first=True)
         assert run.result is not None
         if isinstance(run.result.output, DeferredToolRequests):
             history.save(run.result.all_messages())
@@ -155,20 +160,26 @@ class _Agent:
         return str(run.result.output)
 
     async def _forward_text(self, events: AsyncIterable[object], progress: Progress) -> None:
-        """Append the model's streamed text to the reply that the user sees.
-
-        A blank line separates successive model responses. Text from Shared sub-agents is not shown, and an
-        answer that must match a schema is held back until it has been validated.
-        """
-        separator = "\n\n" if progress.has_text else ""
+        """Show the text of a streamed response as it arrives."""
+        is_first = True
         async for event in events:
             match event:
                 case (
                     messages.PartStartEvent(part=messages.TextPart(content=text))
                     | messages.PartDeltaEvent(delta=messages.TextPartDelta(content_delta=text))
-                ) if text and self._streams:
-                    progress.turn.write(separator + text)
-                    separator, progress.has_text = "", True
+                ) if text:
+                    self._show_text(text, progress, is_first=is_first)
+                    is_first = False
+
+    def _show_text(self, text: str, progress: Progress, *, is_first: bool) -> None:
+        """Append text to the reply that the user sees. `is_first` is true if it begins a model response.
+
+        A blank line separates successive model responses. Text from Shared sub-agents is not shown, and an
+        answer that must match a schema is held back until it has been validated.
+        """
+        if text and not self._binding and self._config.output is None:
+            progress.turn.write(f"\n\n{text}" if is_first and progress.has_text else text)
+            progress.has_text = True
 
     async def _tools(self, progress: Progress, stack: contextlib.AsyncExitStack) -> list[AgentTool]:
         tools = [child.as_tool(progress) for child in self._children]
@@ -223,6 +234,19 @@ class _Agent:
             return await self.answer(task_argument(arguments), progress)
 
         return AgentTool("shared", self._binding, self._config.description, TASK_SCHEMA, call)
+
+
+def _repair_text(response: messages.ModelResponse) -> None:
+    """Make a response valid UTF-8. Some servers split an emoji's two UTF-16 surrogates across chunks."""
+    for part in response.parts:
+        if isinstance(part, messages.TextPart | messages.ThinkingPart):
+            part.content = _join_surrogates(part.content)
+        elif isinstance(part, messages.ToolCallPart) and isinstance(part.args, str):
+            part.args = _join_surrogates(part.args)
+
+
+def _join_surrogates(text: str) -> str:
+    return text.encode("utf-16-le", "surrogatepass").decode("utf-16-le", "replace")
 
 
 def _output_type(output: OutputConfig | None, model: Model, *, has_tools: bool) -> Any:

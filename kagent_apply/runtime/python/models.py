@@ -24,6 +24,8 @@ from kagent_apply.runtime.providers import NO_KEY, api_key, model_error
 
 _SAMPLING: Final = {"temperature", "top_p", "top_k", "seed", "frequency_penalty", "presence_penalty"}
 _DEFAULT_TIMEOUT: Final = 600.0
+_UNSTREAMED_MAX_TOKENS: Final = 16_384
+"""The default output limit for Claude with `stream: false`. Without a limit, pydantic-ai streams anyway."""
 
 
 def import_provider(config: ModelConfig) -> None:
@@ -31,8 +33,10 @@ def import_provider(config: ModelConfig) -> None:
     import_module(f"pydantic_ai.models.{_PROVIDERS[config.type][0]}")
 
 
-def create_model(config: ModelConfig) -> Model:
+def create_model(config: ModelConfig, *, stream: bool) -> Model:
     """Create a client for the configured model. Raise TurnError if a required API key is not set."""
+    if not stream and _PROVIDERS[config.type][0] == "anthropic" and not config.max_tokens:
+        config = config.model_copy(update={"max_tokens": _UNSTREAMED_MAX_TOKENS})
     return _PROVIDERS[config.type][1](config)
 
 
@@ -142,7 +146,15 @@ def _anthropic(config: ModelConfig) -> Model:
     sampling = _sampling(config)
     # Later API versions reject all sampling options.
     version = {"anthropic-version": "2023-06-01"} if sampling else {}
-    settings = _settings(config, extra_body=sampling, extra_headers=version | config.headers)
+    cache = config.prompt_caching and config.cache_ttl
+    settings = _settings(
+        config,
+        extra_body=sampling,
+        extra_headers=version | config.headers,
+        anthropic_cache_tool_definitions=cache,
+        anthropic_cache_instructions=cache,
+        anthropic_cache_messages=cache,
+    )
     profile = AnthropicModelProfile(
         anthropic_disallows_sampling_settings=False,
         anthropic_restricts_sampling_with_thinking=False,

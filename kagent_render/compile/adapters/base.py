@@ -35,7 +35,8 @@ INVOKE = "invoke"
 INVOKE_TIMEOUT = 3600
 """The timeout, in seconds, for a call to a Dedicated agent. It must cover a whole task."""
 
-_INVOKE_ENDPOINT = "http://127.0.0.1:8082/mcp"
+INVOKE_PREFIX = "http://127.0.0.1:8082/mcp/"
+"""The start of every MCP URL that stands for a Dedicated agent. The agent's binding path follows."""
 
 
 _SAFE_DOCUMENT_LENGTH = 32_000
@@ -156,7 +157,7 @@ def agent_card(agent: AgentConfiguration) -> dict[str, Any]:
 
 def invoke_url(tool: DedicatedTool) -> str:
     """Return the loopback URL at which the runtime exposes a Dedicated agent as an MCP server."""
-    return f"{_INVOKE_ENDPOINT}/{tool.path}"
+    return f"{INVOKE_PREFIX}{tool.path}"
 
 
 def all_tools(agent: AgentConfiguration) -> Iterator[McpTool | DedicatedTool]:

@@ -183,7 +183,7 @@ def build_output(
     for member in members:
         diagnostics += check_tool_names(member, bundle)
         if bundle.on_kagent_runtime:
-            diagnostics += check_runtime_limits(member)
+            diagnostics += check_runtime_limits(member, engine)
     return AdapterOutput(
         engine,
         version,

@@ -9,6 +9,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Final
 
+from kagent_render.compile.adapters.base import INVOKE_PREFIX
 from kagent_render.compile.bundle import AgentConfiguration, McpTool, OutputSchema
 from kagent_render.compile.output_schema import walk_schemas
 from kagent_render.compile.providers import Provider
@@ -34,13 +35,21 @@ _SYSTEM_CAS: Final[_Problem] = (
     "`disableSystemCAs`",
     "remove the field, and set SSL_CERT_FILE in the image to use other CAs",
 )
+_RESERVED_URL: Final[_Problem] = (
+    ("url",),
+    f"MCP servers under `{INVOKE_PREFIX}`, which is reserved for Dedicated agents",
+    "write `localhost` instead of `127.0.0.1`, or use another port",
+)
 
 
-def check_runtime_limits(agent: AgentConfiguration) -> Iterator[Diagnostic]:
+def check_runtime_limits(agent: AgentConfiguration, engine: str) -> Iterator[Diagnostic]:
     """Report the unsupported settings of one agent's model and MCP servers."""
-    problems = [(agent.provider.model.document, problem) for problem in _model_problems(agent.provider)]
+    problems = [
+        (agent.provider.model.document, problem) for problem in _model_problems(agent.provider, engine)
+    ]
     servers = [tool.server.server for tool in agent.tools if isinstance(tool, McpTool)]
     problems += [(each.document, _SYSTEM_CAS) for each in servers if each.tls and each.tls.disable_system_cas]
+    problems += [(each.document, _RESERVED_URL) for each in servers if each.url.startswith(INVOKE_PREFIX)]
     if output := agent.output_schema:
         problems += [(output.provenance.document, problem) for problem in _pattern_problems(output)]
     for document, (field, feature, hint) in problems:
@@ -67,26 +76,20 @@ def _is_python_pattern(pattern: str) -> bool:
         return False
 
 
-def _model_problems(provider: Provider) -> Iterator[_Problem]:
+def _model_problems(provider: Provider, engine: str) -> Iterator[_Problem]:
     spec = provider.model.spec
     tls = spec.get("tls") or {}
     if spec.get("apiKeyPassthrough"):
         yield ("apiKeyPassthrough",), "forwarding the caller's credentials", "use `apiKeySecret` instead"
     if tls.get("disableSystemCAs"):
         yield _SYSTEM_CAS
-    if spec.get("stream") is False:
-        yield ("stream",), "`stream: false`", "remove the field"
+    if spec.get("stream") is False and engine != "python":
+        yield ("stream",), f"`stream: false` on the `{engine}` variant", "remove the field"
     match provider.model.provider:
         case "SAPAICore":
             yield ("provider",), "SAP AI Core", "use another provider, or an OpenAI-compatible proxy"
         case "Bedrock" if tls.get("disableVerify"):
             yield ("tls", "disableVerify"), "`disableVerify` for Bedrock", "remove it"
-        case "Anthropic" if provider.block.get("promptCaching") or provider.block.get("cacheTTL") == "1h":
-            yield (
-                ("anthropic", "promptCaching"),
-                "prompt caching for Anthropic",
-                "remove `promptCaching` and `cacheTTL`",
-            )
         case "AzureOpenAI" if provider.block.get("apiFormat") == "responses":
             yield ("azureOpenAI", "apiFormat"), "Azure's Responses API", "set `apiFormat: chatCompletions`"
         case "Foundry" if provider.block.get("apiFormat") == "Anthropic":

@@ -66,6 +66,14 @@ def test_unlisted_calls_are_denied(instance: str) -> None:
     assert call("send", instance, f"approve {ids[1]}").out == "a=False b=True\n"
 
 
+def test_denial_by_id_must_name_exactly_the_waiting_calls(instance: str) -> None:
+    first, second = re.findall(r"\? (\w+)", call("send", instance, "a b").err)
+    for text in (f"deny {first}", f"deny {first}, too risky", "deny 00000000"):
+        assert "INPUT_REQUIRED" in call("send", instance, text).err
+    assert call("send", instance, f"deny {second} {first} !").out == "a=False! b=False!\n"
+    assert "not waiting" in call("send", instance, f"deny {first}").err
+
+
 def test_piped_chat_answers_with_the_next_line(instance: str) -> None:
     done = call("chat", instance, stdin=b"a\ny\nb\ndeny !\n")
     assert (done.status, done.out) == (0, "a=True\nb=False!\n")

@@ -34,9 +34,9 @@ def store_instances(fakes: Fakes, *kept: Any) -> None:
 def test_list_prints_table(fakes: Fakes) -> None:
     store_instances(fakes, instance(1), instance(2, State.FAILED), instance(3, creator="bob"))
     assert call("list", *IN).out == (
-        "ID                                    HARNESS         TEMPLATE  REVISION      STATE   AGE\n"
-        "00000000-0000-4000-8000-000000000001  python-runtime  triage    000000000000  READY   3h\n"
-        "00000000-0000-4000-8000-000000000002  python-runtime  triage    000000000000  FAILED  3h\n"
+        "ID                                    HARNESS         AGENT   REVISION      STATE   AGE\n"
+        "00000000-0000-4000-8000-000000000001  python-runtime  triage  000000000000  READY   3h\n"
+        "00000000-0000-4000-8000-000000000002  python-runtime  triage  000000000000  FAILED  3h\n"
     )
     assert call("list", *IN, "--all-creators").out.splitlines()[3] == (
         "00000000-0000-4000-8000-000000000003  python-runtime  triage    000000000000  READY   bob      3h"
@@ -230,10 +230,10 @@ def test_revisions_prints_table_and_problems(fakes: Fakes) -> None:
     fakes.revisions.ref_problem = "the ref cannot be read\x1b[2J"
     found = call("revisions")
     assert found.out == (
-        "NAMESPACE  HARNESS  TEMPLATE  SERVING       COMMITTED     COMMIT        PROBLEM\n"
-        "a          h        same      111111111111  111111111111  cccccccccccc\n"
-        "a          h        behind    111111111111  none          cccccccccccc  the lock is not valid\n"
-        "b          h        none      none          222222222222  cccccccccccc  it is not ready\n"
+        "NAMESPACE  HARNESS  AGENT   SERVING       COMMITTED     COMMIT        PROBLEM\n"
+        "a          h        same    111111111111  111111111111  cccccccccccc\n"
+        "a          h        behind  111111111111  none          cccccccccccc  the lock is not valid\n"
+        "b          h        none    none          222222222222  cccccccccccc  it is not ready\n"
     )
     assert found.err == "warning: the ref cannot be read\N{REPLACEMENT CHARACTER}[2J\n"
     assert len(call("revisions", "-n", "b", "-o", "json").json["pairs"]) == 1

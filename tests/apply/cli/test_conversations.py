@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
+import os
+import subprocess
+import sys
 from collections.abc import Iterator
 from contextlib import closing
 from itertools import count, islice
@@ -13,6 +17,7 @@ import pytest
 
 from kagent_apply import Client, RequestError, Settings, serve
 from kagent_apply.cli.views import MarkdownView
+from kagent_apply.runtime.engine import EchoEngine, Turn
 from tests.apply.cli.calling import call
 from tests.docs.console import run_command
 
@@ -58,6 +63,23 @@ def test_send_and_list_tasks(monkeypatch: pytest.MonkeyPatch) -> None:
     assert [task["id"] == repeated["id"] for task in _json("tasks", short)["tasks"]] == [False, True]
     latest = call("tasks", short, "--limit", "1")
     assert ("second" in latest.out, "first" in latest.out, "--limit" in latest.err) == (True, False, True)
+
+
+@pytest.mark.process
+def test_closed_pipe_cancels_the_task(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def never_finish(_engine: EchoEngine, turn: Turn) -> None:
+        turn.write("first line\n")
+        await asyncio.Event().wait()
+
+    monkeypatch.setattr(EchoEngine, "run", never_finish)
+    instance = _create()
+    reader, writer = os.pipe()
+    os.close(reader)
+    with open(writer, "wb") as pipe:
+        command = [sys.executable, "-m", "kagent_apply.cli.main", "send", instance, "hello"]
+        done = subprocess.run(command, stdout=pipe, stderr=subprocess.PIPE, text=True, timeout=180)
+    assert (done.returncode, "task canceled" in done.stderr) == (141, True), done.stderr
+    assert "CANCELED" in call("tasks", instance).out
 
 
 def test_chat_continues_after_invalid_messages() -> None:

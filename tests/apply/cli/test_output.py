@@ -101,7 +101,7 @@ def test_problems_follow_table_on_terminal() -> None:
     bad = revisions_pb2.Pair(**{**AGENT, "agent_template": "x"}, committed="b" * 12, problem="p " * 60 + "p")
     shown = format_pairs([good, bad], screen(80)).splitlines()
     assert [line.split()[2:] for line in shown[:3]] == [
-        ["TEMPLATE", "SERVING", "COMMITTED"],
+        ["AGENT", "SERVING", "COMMITTED"],
         ["incident-coordinator", "a" * 12, "a" * 12],
         ["x", "none", "b" * 12],
     ]

@@ -17,6 +17,7 @@ from typing import Any
 import pytest
 
 from kagent_apply import Client, RequestError
+from kagent_apply.conformance.mcp_server import serving_mcp
 from kagent_apply.conformance.model import Call, ModelRequest, Raw, Reply, scripted_model
 from kagent_apply.model.errors import DriverRejectedError
 from kagent_apply.model.instance import Credential, PreparedMember
@@ -214,12 +215,38 @@ def test_interrupt_during_startup_does_not_mention_a_server(project: Path) -> No
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "[::1]"])
-def test_loopback_address_suggests_localhost(project: Path, host: str) -> None:
+def test_only_a_preview_accepts_a_loopback_address(project: Path, host: str) -> None:
     path = project / "agents/assistant.yaml"
     path.write_text(f"{path.read_text()}  openAI: {{baseUrl: 'http://{host}:8000/v1'}}\n")
-    done = call("run", "-m", "hello")
+    assert Project.open(project).preview().pairs
+    done = run("render", cwd=project)
     assert done.status == 1
     assert "write `localhost`" in done.err
+
+
+@pytest.mark.process
+def test_model_and_mcp_server_on_a_loopback_address(project: Path, tmp_path: Path) -> None:
+    path, secrets = project / "agents/assistant.yaml", tmp_path / "secrets.yaml"
+    secrets.write_text(
+        "apiVersion: v1\nkind: Secret\nmetadata: {namespace: agent-team, name: model-credentials}\n"
+        "stringData: {token: local-key}\n"
+    )
+    binding = "  tools: [{mcp: {server: {kind: RemoteMCPServer, name: files}}}]\n"
+    with (
+        scripted_model(lambda request: "Done." if request.results else Call("read", {"task": "a"})) as model,
+        serving_mcp(["read"]) as server,
+    ):
+        path.write_text(
+            path.read_text().replace("  systemPrompt:", f"{binding}  systemPrompt:")
+            + f"  openAI: {{baseUrl: '{model.url}'}}\n---\n"
+            "apiVersion: api.kagent.dev/v1alpha3\nkind: RemoteMCPServer\n"
+            "metadata: {namespace: agent-team, name: files}\n"
+            f"spec: {{description: Files, url: '{server.url}'}}\n"
+        )
+        done = _run("--secrets", str(secrets), "-m", "hello")
+    assert (done.returncode, done.stdout, len(server.calls)) == (0, "Done.\n", 1), done.stderr
+    assert done.stderr.count("warning[EgressUnsupported]") == 2
+    assert model.requests[0].headers["authorization"] == "Bearer local-key"
 
 
 def test_manifest_errors_have_a_position(project: Path) -> None:

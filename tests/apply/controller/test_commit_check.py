@@ -96,7 +96,7 @@ def test_lists_templates_agents_and_spec_digests(incident: Path) -> None:
 
 def test_harness_reports_only_proven_capabilities(incident: Path) -> None:
     (harness,) = _read(incident).harnesses
-    assert harness.worker_pool == "shared-pool"
+    assert harness.pool_labels == {"kagent.dev/worker-pool": "shared-pool"}
     assert harness.error is None
     assert set(harness.capabilities) == {"version", *STATUS_CAPABILITIES}
     assert (harness.capabilities["streaming"], harness.capabilities["checkpoint"]) == (True, True)

@@ -83,7 +83,8 @@ class ScriptedApi:
 
 
 def _pool(name: str, version: str = "5") -> dict[str, Any]:
-    return {"metadata": {"namespace": "n", "name": name, "uid": f"u-{name}", "resourceVersion": version}}
+    identity = {"namespace": "n", "name": name, "uid": f"u-{name}", "resourceVersion": version}
+    return {"metadata": {**identity, "labels": {"pool": name}}}
 
 
 def _list(*items: Any, version: Any = "5", **metadata: Any) -> ApiResponse:
@@ -104,7 +105,7 @@ class RunningInformer:
         self.informer = Informer(api, Scope(WORKER_POOLS, "n"), self.cache, self.events.append, QUICK)
 
     def has(self, name: str) -> bool:
-        return self.cache.has_worker_pool("n", name) is True
+        return self.cache.has_worker_pool("n", {"pool": name}) is True
 
     def __enter__(self) -> RunningInformer:
         self.informer.start()
@@ -169,7 +170,7 @@ def test_ignores_deletion_with_other_uid() -> None:
 def test_ignores_older_resource_version() -> None:
     def labelled(version: str, name: str) -> dict[str, Any]:
         value = _pool("a", version)
-        value["metadata"]["labels"] = {"kagent.dev/worker-pool": name}
+        value["metadata"]["labels"] = {"pool": name}
         return value
 
     lines = [_line("MODIFIED", labelled("9", "new")), _line("MODIFIED", labelled("8", "old"))]
@@ -229,7 +230,7 @@ def test_malformed_list_is_empty(items: Any) -> None:
     reply = ApiResponse(200, {"items": items, "metadata": {"resourceVersion": "5"}})
     with RunningInformer(ScriptedApi([reply], [[]])) as watched:
         eventually(lambda: watched.cache.is_complete(WORKER_POOLS))
-        assert watched.cache.has_worker_pool("n", "a") is False
+        assert watched.cache.has_worker_pool("n", {"pool": "a"}) is False
 
 
 def test_watches_first_served_version() -> None:

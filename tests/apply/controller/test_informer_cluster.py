@@ -168,7 +168,7 @@ def test_reports_missing_crd_and_syncs_once_installed(watch: Watch) -> None:
 def test_worker_pool_is_unknown_without_crd(watch: Watch) -> None:
     cache, _, _ = watch(WORKER_POOLS)
     eventually(lambda: cache.state(WORKER_POOLS, "n").sync is SyncState.ABSENT)
-    assert cache.has_worker_pool("n", "pool") is None
+    assert cache.has_worker_pool("n", {"pool": "a"}) is None
 
 
 def test_resumes_interrupted_watch_without_relisting(

@@ -281,7 +281,7 @@ def test_reads_worker_pool_selector_label() -> None:
     )
     live = parse_resource(WORKER_POOLS, value)
     assert isinstance(live, LivePool)
-    assert live.selected_by == "c"
+    assert live.labels == {"kagent.dev/worker-pool": "c"}
 
 
 def _entry(manager: Any, status: Any, operation: str = "Apply") -> dict[str, Any]:

@@ -238,7 +238,11 @@ def test_leader_writes_status_and_collects_garbage(cluster: RestartableApiServer
             if value["kind"] == "AgentTemplate":
                 eventually(lambda value=value: _conditions(cluster, value) == GOOD)  # type: ignore[misc]
         eventually(lambda: _conditions(cluster, harness) == {"Ready": ("False", "WorkerPoolNotFound")})
-        pool = {"namespace": NAMESPACE, "name": "shared-pool"}
+        pool = {
+            "namespace": NAMESPACE,
+            "name": "workers",
+            "labels": {"kagent.dev/worker-pool": "shared-pool"},
+        }
         cluster.post(
             "workerpools", {"apiVersion": "ate.dev/v1alpha1", "kind": "WorkerPool", "metadata": pool}
         )
@@ -266,11 +270,17 @@ def test_leader_writes_status_and_collects_garbage(cluster: RestartableApiServer
     assert not leaders[0].event_names(EventKind.FAILED)
 
 
-def test_finds_a_substrate_1_0_worker_pool_by_its_label(incident: Path) -> None:
+def test_finds_a_substrate_1_0_worker_pool_by_both_labels(tmp_path: Path) -> None:
     """Substrate 1.0 serves WorkerPools as `ate.dev/v1` and has no ActorTemplate CRD."""
+    incident = copy_example(tmp_path / "incident")
+    config = yaml.safe_load((incident / "kagent-render.yaml").read_text())
+    config["spec"]["target"] = "ateapi/v1"
+    config["spec"].setdefault("substrate", {})["workerPoolNamespace"] = "pools"
+    (incident / "kagent-render.yaml").write_text(yaml.safe_dump(config))
+    commit(incident)
     pools = copy.deepcopy(_WORKER_POOL_CRD)
     pools["spec"]["versions"][0]["name"] = "v1"
-    labels = {"kagent.dev/worker-pool-name": "shared-pool", "kagent.dev/worker-pool-namespace": NAMESPACE}
+    labels = {"kagent.dev/worker-pool-name": "shared-pool", "kagent.dev/worker-pool-namespace": "pools"}
     metadata = {"namespace": NAMESPACE, "name": "workers", "labels": labels}
     pool = {"apiVersion": "ate.dev/v1", "kind": "WorkerPool", "metadata": metadata}
     (harness,) = (value for value in _manifests(incident) if value["kind"] == "Harness")
@@ -279,6 +289,8 @@ def test_finds_a_substrate_1_0_worker_pool_by_its_label(incident: Path) -> None:
             server.define(definition)
         server.post("harnesses", harness)
         server.post("workerpools", pool)
+        other = {"name": "shared-pool", "labels": {**labels, "kagent.dev/worker-pool-namespace": NAMESPACE}}
+        server.post("workerpools", {**pool, "metadata": {**metadata, **other}})
         with _running(Replica(server, incident, "pools")):
             eventually(lambda: _conditions(server, harness) == {"Ready": ("True", "Ready")})
             server.delete("workerpools", pool)

@@ -26,7 +26,7 @@ STALE = (*GOOD[:3], StatusCondition("Prepared", "False", "LockStale", "the lock 
 
 
 def _harness(error: tuple[str, str] | None = None) -> CommittedHarness:
-    return CommittedHarness("agent-team", "runtime", {"version": "1"}, "pool", error)
+    return CommittedHarness("agent-team", "runtime", {"version": "1"}, "agent-team", {"pool": "a"}, error)
 
 
 def _pair(conditions: tuple[StatusCondition, ...] = GOOD, revision: str = REVISION) -> CommittedPair:
@@ -41,11 +41,11 @@ def _status(serving: str = REVISION, problem: str = "") -> PairStatus:
     ("error", "has_pool", "expected"),
     [
         (None, True, ("True", "Ready", "")),
-        (None, False, ("False", "WorkerPoolNotFound", "WorkerPool `agent-team/pool` not found")),
+        (None, False, ("False", "WorkerPoolNotFound", "cannot find a WorkerPool labeled `pool=a`")),
         (
             None,
             None,
-            ("Unknown", "WorkerPoolUnknown", "cannot determine whether WorkerPool `agent-team/pool` exists"),
+            ("Unknown", "WorkerPoolUnknown", "cannot determine whether a WorkerPool labeled `pool=a` exists"),
         ),
         (("ConfigInvalid", "no image"), True, ("False", "ConfigInvalid", "no image")),
         (("ConfigInvalid", "no image"), False, ("False", "ConfigInvalid", "no image")),

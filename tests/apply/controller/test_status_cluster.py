@@ -124,7 +124,7 @@ class Scenario:
         return CommitStatus(
             "c" * 40,
             tuple(CommittedPair(agent, REVISION, self.conditions) for agent in self._agents()),
-            (CommittedHarness(self.namespace, "runtime", CAPABILITIES, "pool"),),
+            (CommittedHarness(self.namespace, "runtime", CAPABILITIES, self.namespace, {"pool": "a"}),),
             {key: digest for key, digest in self.digests.items() if key[0] not in self.uncommitted},
             problem=self.problem,
         )
@@ -152,7 +152,7 @@ def test_writes_status_accepted_by_crds(scenario: Scenario) -> None:
                 "type": "Ready",
                 "status": "Unknown",
                 "reason": "WorkerPoolUnknown",
-                "message": f"cannot determine whether WorkerPool `{scenario.namespace}/pool` exists",
+                "message": "cannot determine whether a WorkerPool labeled `pool=a` exists",
                 "observedGeneration": 1,
                 "lastTransitionTime": TIMES[0],
             }

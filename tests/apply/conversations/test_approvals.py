@@ -42,6 +42,16 @@ async def test_waiting_task_survives_restarts_and_suspension(h: Harness) -> None
 
 
 @with_harness
+async def test_subscriber_of_a_waiting_task_sees_it_continue(h: Harness) -> None:
+    task = await h.ask("ask delete")
+    events = (await h.replica()).follow(h.instance, task.id)
+    assert outcome((await anext(events)).task) == "INPUT_REQUIRED"
+    await asyncio.gather(anext(events), h.gateway.send(h.instance, approval(task)))
+    states = [event.status_update.status.state async for event in events]
+    assert states[-1] == a2a_pb2.TASK_STATE_COMPLETED
+
+
+@with_harness
 async def test_one_of_several_answers_wins_and_can_be_repeated(h: Harness) -> None:
     task = await h.ask("ask ask delete")
     replicas = [h.gateway, await h.replica()] * 3

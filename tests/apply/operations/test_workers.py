@@ -17,15 +17,16 @@ from kagent_apply.model.errors import PoolFullError, StatusCode
 from kagent_apply.model.instance import Instance, State
 from kagent_apply.model.requests import CreateRequest
 from kagent_apply.operations.errors import OperationError
-from kagent_apply.operations.lease import OperationLimits
+from kagent_apply.operations.lease import OperationLimits, system_clock
 from kagent_apply.operations.service import Operations
 from kagent_apply.operations.steps import instance_name
+from kagent_apply.operations.workers import start_together
 from kagent_apply.server.components import open_driver
-from kagent_apply.substrate.driver import Route
+from kagent_apply.substrate.driver import Actor, ActorName, ActorState, Route
 from kagent_apply.substrate.transport import GrpcTransport
 from tests.apply.cli.real_server import wait_for
 from tests.apply.operations.scenario import AGENT, CREATOR, MemoryRevisions, Scenario
-from tests.apply.substrate.fake_control import FakeControl
+from tests.apply.substrate.fake_control import FakeControl, Fault
 from tests.apply.substrate.fake_v1 import V1Control
 from tests.apply.substrate.fake_v1alpha1 import V1Alpha1Control
 from tests.apply.substrate.harness import DOCUMENT, TEMPLATE, make_harness, member, revision
@@ -39,10 +40,12 @@ def _target(control: FakeControl) -> str:
     return "ateapi/v1" if isinstance(control, V1Control) else "ate.dev/v1alpha1"
 
 
-def _scenario(control: FakeControl, driver: Any, **limits: Any) -> Scenario:
-    """Set up an agent with one Dedicated sub-agent, whose ActorTemplate is ready."""
+def _scenario(
+    control: FakeControl, driver: Any, children: tuple[str, ...] = ("child",), **limits: Any
+) -> Scenario:
+    """Set up an agent with Dedicated sub-agents, whose ActorTemplate is ready."""
     document = {**DOCUMENT, "metadata": {"atespace": AGENT.namespace, "name": TEMPLATE}}
-    members = member(document), member(document, path="child")
+    members = member(document), *(member(document, path=path) for path in children)
     served = replace(revision(*members, target=_target(control)), agent=AGENT)
     driver.prepare(served, TIMEOUT)
     scenario = Scenario(limits=OperationLimits(**limits))
@@ -146,6 +149,44 @@ def test_two_of_four_instances_get_the_four_workers(server: type[FakeControl], o
         scenario.settle()  # The other two continue without another request.
         assert [instance.status.state for instance in scenario.store.all()].count(State.READY) == 2
         assert control.busy_workers() == 4
+
+
+@EACH_API
+@pytest.mark.parametrize("code", ["UNAVAILABLE", "FAILED_PRECONDITION"])
+def test_failed_release_of_a_worker_is_retried(
+    server: type[FakeControl], code: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    control = server()
+    scenario = _scenario(control, make_harness(control).driver, ("first", "second"))
+    operations = scenario.process()
+    control.workers = 2
+    control.fail("SuspendActor", Fault(code), forever=True)
+    with pytest.raises(OperationError, match="worker"):
+        _create(operations)
+    assert "cannot suspend" in caplog.text
+
+    control.fail("SuspendActor", Fault("FAILED_PRECONDITION"))
+    for held in (1, 0):
+        with pytest.raises(OperationError):
+            _create(operations)
+        assert control.busy_workers() == held
+
+
+@pytest.mark.parametrize("state", [ActorState.RESUMING, ActorState.SUSPENDING])
+def test_actor_whose_transition_was_interrupted_is_released(state: ActorState) -> None:
+    def start(_path: str) -> Actor:
+        raise PoolFullError("no free workers", "")
+
+    root = Actor(
+        name=ActorName("team", state), uid="1", template_namespace="team", actor_template="t", state=state
+    )
+    suspended: list[str] = []
+    clock = replace(system_clock(), jitter=lambda: 0.0)
+    with pytest.raises(PoolFullError):
+        start_together(
+            {"child": replace(root, state=ActorState.SUSPENDED), "": root}, start, suspended.append, clock
+        )
+    assert suspended == [""]
 
 
 def test_waiting_instances_do_not_split_the_free_workers() -> None:

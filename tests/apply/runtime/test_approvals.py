@@ -10,10 +10,11 @@ from typing import Any
 
 import grpc
 import pytest
+from google.protobuf import json_format
 from syrupy.assertion import SnapshotAssertion
 
 from kagent_apply.conformance.mcp_server import McpServer, serving_mcp
-from kagent_apply.conformance.model import Call, ModelRequest, Reply, ScriptedModel, scripted_model
+from kagent_apply.conformance.model import Call, ModelRequest, Raw, Reply, ScriptedModel, scripted_model
 from kagent_apply.runtime.approvals import Decision, answer_message, pending_calls
 from kagent_apply.runtime.output import serialize_output
 from tests.apply.runtime.actors import Caller, Outcome, running
@@ -192,3 +193,33 @@ def test_mistral_gets_only_what_it_accepts(model: ScriptedModel, server: McpServ
     body = model.requests[-1].body
     assert body.keys() == {"model", "messages", "max_tokens", "stream", "tools", "tool_choice"}
     assert [message["role"] for message in body["messages"]][-3:] == ["tool", "assistant", "user"]
+
+
+@pytest.mark.parametrize("number", [float("inf"), 10**400], ids=["infinite", "huge"])
+def test_call_with_a_number_that_protobuf_lacks_can_be_answered(
+    model: ScriptedModel, server: McpServer, tmp_path: Path, number: float
+) -> None:
+    arguments = {"task": "old", "days": number}
+    model.script = lambda request: request.results or Call("delete", arguments)
+    with running(environment(model, server), tmp_path) as caller:
+        waiting = caller.ask()
+        assert [call.arguments for call in pending_calls(waiting.task.status)] == [arguments]
+        assert json.dumps(number) in json_format.MessageToJson(waiting.task)
+        assert answer(caller, waiting, "old").text
+    # JSON has no infinity, and the tool must not run with a value that the user did not approve.
+    assert tasks_run(server) == (["old"] if isinstance(number, int) else [])
+
+
+def test_model_that_does_not_stream(model: ScriptedModel, server: McpServer, tmp_path: Path) -> None:
+    def script(request: ModelRequest) -> Raw:
+        call = {"id": "1", "type": "function", "function": {"name": "delete", "arguments": '{"task": "a"}'}}
+        message = {"content": "Done."} if request.results else {"content": "Deleting.", "tool_calls": [call]}
+        choice = {"index": 0, "finish_reason": "stop", "message": {"role": "assistant", **message}}
+        header = {"id": "1", "object": "chat.completion", "created": 1, "model": "test"}
+        return Raw(200, json.dumps({**header, "choices": [choice]}))
+
+    model.script = script
+    with running(environment(model, server, stream=False), tmp_path) as caller:
+        assert answer(caller, caller.ask(), "a").text == "Deleting.\n\nDone."
+    assert [bool(request.body.get("stream")) for request in model.requests] == [False, False]
+    assert tasks_run(server) == ["a"]

@@ -8,7 +8,7 @@ import struct
 import threading
 import zlib
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -128,9 +128,9 @@ CASES = {
     "anthropic": Case(
         "Anthropic",
         _CLAUDE,
-        _SAMPLING | {"maxTokens": 99, "topK": 5},
+        _SAMPLING | {"maxTokens": 99, "topK": 5, "promptCaching": True, "cacheTTL": "1h"},
         "api.anthropic.com/v1/messages",
-        _SAMPLED | {"max_tokens": 99, "top_k": 5, "anthropic-version": "2023-06-01"},
+        _SAMPLED | {"max_tokens": 99, "top_k": 5, "ttl": "1h", "anthropic-version": "2023-06-01"},
         ANTHROPIC,
     ),
     "mistral": Case(
@@ -222,7 +222,7 @@ def network(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Scripted
         model.shutdown()
 
 
-def environment(case: Case, root: Path, *, verify: bool) -> dict[str, str]:
+def environment(case: Case, root: Path, *, verify: bool, stream: bool = True) -> dict[str, str]:
     spec = {
         "provider": case.provider,
         "model": case.model,
@@ -232,8 +232,10 @@ def environment(case: Case, root: Path, *, verify: bool) -> dict[str, str]:
     }
     if case.key_header:
         spec |= {"apiKeySecret": "llm", "apiKeySecretKey": "token"}
+    if not stream:
+        spec["stream"] = False
     model = manifest("ModelConfig", "gpt-lead", json.dumps(spec))
-    if case.provider == "Mistral":  # Only the API of kagent 1.0 has this provider.
+    if case.provider in ("Anthropic", "Mistral") or not stream:  # These cases use fields of kagent 1.0.
         model = model.replace("kagent.dev/v1alpha2", "api.kagent.dev/v1alpha3")
     render(root, model, template("lead", agent("aide", "helper")), template("helper"))
     return actor_environments(root, {})["lead-runtime"]
@@ -261,6 +263,39 @@ def test_provider_receives_key_and_options(
     assert "I am lead" in sent
     for name, value in (case.sent | {"x-team": "sre", "name": "aide"}).items():
         assert json.dumps({name: value})[1:-1] in sent
+
+
+_MESSAGE = {"id": "m", "type": "message", "role": "assistant", "model": "m"}
+WHOLE_REPLIES = {
+    "responses": {
+        **_RESPONSE,
+        "status": "completed",
+        "output": [{**_MESSAGE, "content": [{"type": "output_text", "text": "Hi"}]}],
+    },
+    "anthropic": {**_MESSAGE, "content": [{"type": "text", "text": "Hi"}], "usage": _USAGE},
+    "gemini": {"candidates": [{"content": {"parts": [{"text": "Hi"}]}, "finishReason": "STOP"}]},
+    "bedrock": {
+        "output": {"message": {"role": "assistant", "content": [{"text": "Hi"}]}},
+        "stopReason": "end_turn",
+        "usage": {"inputTokens": 1, "outputTokens": 1, "totalTokens": 2},
+    },
+}
+
+
+@pytest.mark.parametrize("name", WHOLE_REPLIES)
+def test_streaming_can_be_disabled(
+    name: str, network: tuple[ScriptedModel, dict[str, str]], tmp_path: Path
+) -> None:
+    model, routing = network
+    model.script = lambda _: Raw(200, json.dumps(WHOLE_REPLIES[name]))
+    # Without `maxTokens`, Anthropic's client expects a long reply and prefers to stream it.
+    case = replace(CASES[name], block={}) if name == "anthropic" else CASES[name]
+    env = environment(case, tmp_path, verify=name == "bedrock", stream=False)
+    with running(env | routing, tmp_path / "data") as actor:
+        assert actor.reply() == "Hi"
+    request = model.requests[-1]
+    assert not request.body.get("stream")
+    assert "stream" not in request.path
 
 
 def test_certificates_are_verified_by_default(

@@ -240,3 +240,13 @@ def test_unsupported_setting_stops_the_process(snapshot: SnapshotAssertion) -> N
     done = subprocess.run(COMMAND, env=env, cwd=REPOSITORY, capture_output=True, text=True)
     assert (done.returncode, KEY in done.stderr) == (2, False)
     assert done.stderr == snapshot
+
+
+def test_surrogate_pair_split_across_chunks(tmp_path: Path) -> None:
+    with scripted_model(lambda _: ["whole \ud83d", "\ude00, half \ud83d", "."]) as model:
+        config = {"name": "main", "model": {"type": "openai", "model": "test", "base_url": model.url}}
+        with running({"KAGENT_CONFIG_JSON": json.dumps(config)}, tmp_path) as actor:
+            replies = [actor.reply(), actor.reply()]
+    expected = "whole \N{GRINNING FACE}, half \N{REPLACEMENT CHARACTER}."
+    assert replies == [expected, expected]
+    assert model.requests[-1].texts("assistant") == [expected]

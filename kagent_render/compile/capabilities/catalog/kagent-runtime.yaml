@@ -94,6 +94,8 @@ spec:
       - Anthropic.topP
       - Anthropic.topK
       - Anthropic.maxTokens
+      - Anthropic.promptCaching
+      - Anthropic.cacheTTL
       - Anthropic.defaultHeaders
       - Anthropic.tls.disableVerify
       - AzureOpenAI.temperature
