@@ -35,9 +35,12 @@ def import_provider(config: ModelConfig) -> None:
 
 def create_model(config: ModelConfig, *, stream: bool) -> Model:
     """Create a client for the configured model. Raise TurnError if a required API key is not set."""
-    if not stream and _PROVIDERS[config.type][0] == "anthropic" and not config.max_tokens:
-        config = config.model_copy(update={"max_tokens": _UNSTREAMED_MAX_TOKENS})
-    return _PROVIDERS[config.type][1](config)
+    create = _PROVIDERS[config.type][1]
+    model = create(config)
+    if not stream and not config.max_tokens and (maximum := model.profile.get("anthropic_max_output_tokens")):
+        limit = min(cast(int, maximum), _UNSTREAMED_MAX_TOKENS)
+        return create(config.model_copy(update={"max_tokens": limit}))
+    return model
 
 
 def _http_client(config: ModelConfig) -> httpx2.AsyncClient:

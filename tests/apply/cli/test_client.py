@@ -39,7 +39,7 @@ def test_list_prints_table(fakes: Fakes) -> None:
         "00000000-0000-4000-8000-000000000002  python-runtime  triage  000000000000  FAILED  3h\n"
     )
     assert call("list", *IN, "--all-creators").out.splitlines()[3] == (
-        "00000000-0000-4000-8000-000000000003  python-runtime  triage    000000000000  READY   bob      3h"
+        "00000000-0000-4000-8000-000000000003  python-runtime  triage  000000000000  READY   bob      3h"
     )
 
 

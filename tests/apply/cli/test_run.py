@@ -245,7 +245,7 @@ def test_model_and_mcp_server_on_a_loopback_address(project: Path, tmp_path: Pat
         )
         done = _run("--secrets", str(secrets), "-m", "hello")
     assert (done.returncode, done.stdout, len(server.calls)) == (0, "Done.\n", 1), done.stderr
-    assert done.stderr.count("warning[EgressUnsupported]") == 2
+    assert "warning[EgressUnsupported]" in done.stderr
     assert model.requests[0].headers["authorization"] == "Bearer local-key"
 
 

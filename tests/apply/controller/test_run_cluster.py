@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import copy
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, ClassVar, cast
@@ -139,7 +139,9 @@ class RecordingClient:
 class Replica:
     """A controller, its dependencies and the events that it emitted."""
 
-    def __init__(self, server: RestartableApiServer, directory: Path, name: str) -> None:
+    def __init__(
+        self, server: RestartableApiServer, directory: Path, name: str, also_watch: Iterable[str] = ()
+    ) -> None:
         self.cache = ClusterCache()
         self.events: list[ControllerEvent] = []
         self.store = MemoryStore()
@@ -153,7 +155,12 @@ class Replica:
             cast("Store", self.store),
             CommitCheck(directory, "main"),
             self.events.append,
-            ControllerOptions(gc=GcOptions(grace=0.3), interval=0.1, pause=0.02, watch_intervals=FAST),
+            ControllerOptions(
+                gc=GcOptions(grace=0.3, exclusive_namespaces=frozenset(also_watch)),
+                interval=0.1,
+                pause=0.02,
+                watch_intervals=FAST,
+            ),
             elector=LeaseElector(self.api, lease, self.events.append),
         )
 
@@ -291,7 +298,7 @@ def test_finds_a_substrate_1_0_worker_pool_by_both_labels(tmp_path: Path) -> Non
         server.post("workerpools", pool)
         other = {"name": "shared-pool", "labels": {**labels, "kagent.dev/worker-pool-namespace": NAMESPACE}}
         server.post("workerpools", {**pool, "metadata": {**metadata, **other}})
-        with _running(Replica(server, incident, "pools")):
+        with _running(Replica(server, incident, "pools", also_watch=["pools"])):
             eventually(lambda: _conditions(server, harness) == {"Ready": ("True", "Ready")})
             server.delete("workerpools", pool)
             eventually(lambda: _conditions(server, harness) == {"Ready": ("False", "WorkerPoolNotFound")})

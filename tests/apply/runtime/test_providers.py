@@ -270,7 +270,8 @@ WHOLE_REPLIES = {
     "responses": {
         **_RESPONSE,
         "status": "completed",
-        "output": [{**_MESSAGE, "content": [{"type": "output_text", "text": "Hi"}]}],
+        "object": "response",
+        "output": [{**_MESSAGE, "content": [{"type": "output_text", "text": "Hi", "annotations": []}]}],
     },
     "anthropic": {**_MESSAGE, "content": [{"type": "text", "text": "Hi"}], "usage": _USAGE},
     "gemini": {"candidates": [{"content": {"parts": [{"text": "Hi"}]}, "finishReason": "STOP"}]},

@@ -93,7 +93,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:c906e92f269c121e0bddbd1335ec3400323813580b17cee2c645e41a23be463d
+    digest: sha256:99911d9395f82e80dfc744ca3a901167a5812b9208d47a17dbe73a1e1705acf2
   boundaries:
   - path: ""
     adapter:
