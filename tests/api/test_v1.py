@@ -81,12 +81,23 @@ def _authenticated(fields: str, origin: str = "https://a.example") -> str:
             "kagent: {compaction: {compactionInterval: 1, summarizer: {promptTemplate: a}}}",
             "promptTemplate",
         ),
+        ("AgentTemplate", "outputSchemaStrict: true", "outputSchemaStrict"),
         ("ModelConfig", f"apiKeySecret: s, apiKeySecretKey: k, {_JWT}", "actorJwt"),
+        ("ModelConfig", "apiKeySecret: s, apiKeySecretKey: k, tokenPassthrough: false", "tokenPassthrough"),
+        ("ModelConfig", f"provider: SAPAICore, {_JWT}", "actorJwt"),
+        ("ModelConfig", "openAI: {reasoningEffort: max}", "reasoningEffort"),
+        ("ModelConfig", "openAI: {timeout: 0}", "timeout"),
+        ("ModelConfig", "provider: Gemini, gemini: {baseUrl: 'https://a.example?b'}", "baseUrl"),
+        ("ModelConfig", "provider: Bedrock, bedrock: {region: r, additionalModelRequestFields: []}", "additionalModelRequestFields"),
         ("ModelConfig", f"provider: Ollama, {_JWT}", "actorJwt"),
         ("ModelConfig", "actorJwt: {audiences: [kagent-runtime]}", "audiences[0]"),
         ("ModelConfig", "mistral: {}", "mistral"),
         ("ModelConfig", "provider: AzureOpenAI, azureOpenAI: {azureEndpoint: 'https://a'}", "apiVersion"),
         ("RemoteMCPServer", f"tokenPassthrough: true, {_JWT}", "actorJwt"),
+        ("RemoteMCPServer", "timeout: 0s", "timeout"),
+        ("RemoteMCPServer", "tokenPassthrough: true, headersFrom: [{name: AUTHORIZATION, value: ''}]", "headersFrom"),
+        ("RemoteMCPServer", f"{_JWT}, headersFrom: [a]", "headersFrom[0]"),
+        ("RemoteMCPServer", "headersFrom: [{name: Cookie, valueFrom: {type: Secret, name: s, key: k}}]", "name"),
         ("EgressPolicy", _authenticated(f"header: a, {_JWT}", "https://*.a.example"), "authentication"),
         ("EgressPolicy", _authenticated(f"header: Cookie, {_JWT}"), "header"),
         ("EgressPolicy", _authenticated(f'header: a, prefix: "a\\n", {_JWT}'), "prefix"),
@@ -127,3 +138,22 @@ def test_invalid_origin(host: str) -> None:
 def test_credential_in_arguments_is_reported_without_showing_it(arguments: str) -> None:
     (warning,) = _validate("Harness", f"kagent: {{}}, workload: {{args: [{arguments}]}}")
     assert (warning.reason, warning.sensitive) == ("CredentialLiteral", True)
+
+
+@pytest.mark.parametrize(
+    ("kind", "spec"),
+    [
+        ("Agent", f"template: {{inline: {{modelConfig: {{name: m, namespace: team}}}}}}, {_HARNESS}"),
+        ("AgentTemplate", "tools: [{mcp: {server: {kind: RemoteMCPServer, name: s, namespace: team}}}]"),
+        ("Harness", "kagent: {memory: {modelConfigRef: {name: m, namespace: team}}}"),
+    ],
+)
+def test_model_and_server_references_may_name_only_their_own_namespace(kind: str, spec: str) -> None:
+    assert _validate(kind, spec) == []
+    (error,) = _validate(kind, spec.replace("team", "other"))
+    assert error.reason == "CrossNamespaceReference"
+
+
+def test_other_references_have_no_namespace() -> None:
+    (error,) = _validate("Agent", f"template: {{ref: {{name: t, namespace: team}}}}, {_HARNESS}")
+    assert (error.reason, error.field) == ("CrossNamespaceReference", "spec.template.ref.namespace")
