@@ -184,6 +184,10 @@ def _list_placeholders(survey: Survey, target: str) -> dict[str, dict[str, str]]
         substrate = {"workerPool": "default", "snapshotLocation": "s3://agent-snapshots/kagent"}
     if target == "ate.dev/v1alpha1":
         substrate["pauseImage"] = f"registry.k8s.io/pause@sha256:{_ZEROS}"
+    # kagent's Helm chart installs one Harness per variant, named `VARIANT-default`, without an image.
+    missing = {str(get_field(it.value, "spec", "harnessRef", "name")) for it in survey.agents}
+    missing -= {it.ref.name for it in survey.objects if it.ref.kind == "Harness"}
+    harnesses += [{variant: {}} for variant in _VARIANTS if f"{variant}-default" in missing]
     images = {
         variant: f"registry.example.com/agent-runtime@sha256:{_ZEROS}"
         for variant in _VARIANTS

@@ -222,6 +222,18 @@ def requires(field: str, other: str) -> CrossFieldRule:
     )
 
 
+def must_be_object(name: str, hint: str) -> CrossFieldRule:
+    """Build a rule that allows only an object in a field whose content is not validated."""
+    return CrossFieldRule(
+        f"`{name}` must be an object",
+        is_valid=lambda block: isinstance(block.get(name, {}), dict),
+        reads=(),
+        field=(name,),
+        hint=hint,
+        schema={"properties": {name: {"type": "object"}}},
+    )
+
+
 def _image_has_no_userinfo(reference: str) -> bool:
     return not has_userinfo(_DIGEST.sub("", reference))
 

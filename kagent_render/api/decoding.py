@@ -228,6 +228,7 @@ def _foreign_agent_warning(document: Document) -> Diagnostic:
     fix = {
         ("kagent.dev/v1alpha2", "Agent"): "convert it with `kagent-render migrate`",
         ("kagent.dev/v1alpha1", "Agent"): "rewrite it as `kagent.dev/v1alpha2`, which `migrate` converts",
+        (KAGENT_V1, "SandboxTemplate"): "review its image and EgressPolicies yourself",
     }.get((ref.api_version, ref.kind), "rewrite it as an `api.kagent.dev/v1alpha3` Agent")
     return document.diagnostic(
         Reason.AGENT_NOT_COMPILED,

@@ -20,6 +20,7 @@ from kagent_render.api.base import (
     StringCheck,
     at_most_one,
     exactly_one,
+    must_be_object,
     requires,
 )
 from kagent_render.api.harness import Runtime, Substrate, Workload
@@ -210,13 +211,22 @@ class AgentTemplateSpec(v1alpha3.TemplateContent):
     rules = (
         *v1alpha3.TemplateContent.rules,
         at_most_one("outputSchema", "outputSchemaFrom"),
+        must_be_object("outputSchema", "write the schema as YAML, starting with `type: object`"),
         CrossFieldRule(
-            "`outputSchema` must be an object",
-            is_valid=lambda block: isinstance(block.get("outputSchema", {}), dict),
-            reads=(),
-            field=("outputSchema",),
-            hint="write the schema as YAML, starting with `type: object`",
-            schema={"properties": {"outputSchema": {"type": "object"}}},
+            "`outputSchemaStrict` requires `outputSchema` or `outputSchemaFrom`",
+            is_valid=lambda block: (
+                not block["outputSchemaStrict"] or "outputSchema" in block or "outputSchemaFrom" in block
+            ),
+            reads=("outputSchemaStrict",),
+            field=("outputSchemaStrict",),
+            hint="add a schema, or remove `outputSchemaStrict`",
+            schema={
+                "anyOf": [
+                    {"properties": {"outputSchemaStrict": {"const": False}}},
+                    {"required": ["outputSchema"]},
+                    {"required": ["outputSchemaFrom"]},
+                ]
+            },
         ),
     )
     moved_fields: ClassVar = {

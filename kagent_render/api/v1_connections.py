@@ -21,8 +21,11 @@ from kagent_render.api.base import (
     StrictModel,
     StringCheck,
     Url,
+    at_most_one,
     exactly_one,
+    must_be_object,
 )
+from kagent_render.api.syntax import is_duration, parse_duration
 from kagent_render.diagnostics.wording import format_choices
 from kagent_render.formats.document import Document
 
@@ -30,6 +33,7 @@ _LABEL_END: Final = "([-a-z0-9]{0,61}[a-z0-9])?"
 _SUBDOMAIN: Final = rf"[a-z0-9]{_LABEL_END}\."
 _ORIGIN: Final = rf"^https?://(\*\.{_SUBDOMAIN})?({_SUBDOMAIN})*[a-z]{_LABEL_END}(:[1-9][0-9]{{0,4}})?$"
 _MAX_PORT: Final = 65535
+_MAX_SECONDS: Final = (2**63 - 1) // 10**9  # the longest duration in Go
 _FORBIDDEN_HEADERS: Final = [
     *("connection", "content-length", "cookie", "host", "keep-alive", "proxy-authenticate"),
     *("proxy-authorization", "te", "trailer", "transfer-encoding", "upgrade"),
@@ -70,6 +74,23 @@ HeaderPrefix = Annotated[
     Field(max_length=256, pattern=r"^[^\x00-\x08\x0a-\x1f\x7f]*$"),
     CustomMessage("the prefix must not contain control characters", hint='use one line, such as `"Bearer "`'),
     Sensitive(),
+]
+Timeout = Annotated[
+    str,
+    StringCheck(
+        "the value must be a positive duration",
+        is_valid=lambda text: is_duration(text) and 0 < parse_duration(text) <= _MAX_SECONDS,
+        hint="use a number and a unit, such as `30s` or `1m30s`",
+    ),
+]
+ApiPrefix = Annotated[
+    str,
+    Field(pattern=r"^https?://[^/?#@ ]+(/[^?# ]*)?$"),
+    NoUserinfo,
+    CustomMessage(
+        "the value must be an `http://` or `https://` URL without a query or fragment",
+        hint="use a URL such as `https://models.example.com/v1`",
+    ),
 ]
 Audience = Annotated[
     str,
@@ -114,14 +135,8 @@ def _is_enabled(name: str) -> dict[str, Any]:
 
 
 def _one_credential(first: str, second: str) -> CrossFieldRule:
-    return CrossFieldRule(
-        f"`{first}` and `{second}` are mutually exclusive",
-        is_valid=lambda block: not (block.get(first) and block.get(second)),
-        reads=(first, second),
-        field=(second,),
-        hint=f"remove `{first}` or `{second}`",
-        schema={"not": {"allOf": [_is_enabled(first), _is_enabled(second)]}},
-    )
+    """Build a rule that forbids two fields together, even if one of them is `false`."""
+    return dataclasses.replace(at_most_one(first, second), field=(second,))
 
 
 def _not_for_providers(name: str, *providers: str) -> CrossFieldRule:
@@ -139,7 +154,11 @@ def _not_for_providers(name: str, *providers: str) -> CrossFieldRule:
 class OpenAI(modelconfig.OpenAISettings):
     """Settings for OpenAI and compatible APIs."""
 
-    reasoning_effort: Literal["none", "minimal", "low", "medium", "high", "xhigh", "max"] | None = None
+    n: Positive | None = None
+    """Number of responses to generate."""
+    timeout: Annotated[int, Field(ge=1, le=_MAX_SECONDS)] | None = None
+    """Request timeout in seconds."""
+    reasoning_effort: Literal["none", "minimal", "low", "medium", "high", "xhigh"] | None = None
     """Reasoning effort, for models that support it."""
 
     moved_fields: ClassVar = {"tokenExchange": "use `apiKeySecret` or `actorJwt` instead"}
@@ -157,6 +176,8 @@ class Anthropic(modelconfig.Anthropic):
 class AzureOpenAI(modelconfig.AzureSettings):
     """Settings for Azure OpenAI."""
 
+    max_tokens: Positive | None = None
+    """Maximum number of output tokens."""
     api_version: str | None = None
     """The API's version. Required unless `apiFormat` is `responses`."""
     api_format: Literal["chatCompletions", "responses"] = "chatCompletions"
@@ -176,6 +197,19 @@ class AzureOpenAI(modelconfig.AzureSettings):
         ),
     )
     moved_fields: ClassVar = {"azureAdToken": "use `apiKeySecret` and `apiKeySecretKey` instead"}
+
+
+class Gemini(modelconfig.Gemini):
+    """Settings for the Gemini API."""
+
+    base_url: ApiPrefix | None = None
+    """Base URL of the API, including its version. Defaults to Google's public endpoint."""
+
+
+class Bedrock(modelconfig.Bedrock):
+    """Settings for Bedrock."""
+
+    rules = (must_be_object("additionalModelRequestFields", "use `key: value` entries"),)
 
 
 class Foundry(modelconfig.Foundry):
@@ -221,6 +255,10 @@ class ModelConfigSpec(modelconfig.CommonModelSettings):
     """Settings for the provider `Anthropic`."""
     azure_open_ai: Annotated[AzureOpenAI | None, Field(alias="azureOpenAI")] = None
     """Settings for the provider `AzureOpenAI`."""
+    gemini: Gemini | None = None
+    """Settings for the provider `Gemini`."""
+    bedrock: Bedrock | None = None
+    """Settings for the provider `Bedrock`."""
     foundry: Foundry | None = None
     """Settings for the provider `Foundry`."""
     mistral: Mistral | None = None
@@ -232,7 +270,9 @@ class ModelConfigSpec(modelconfig.CommonModelSettings):
         _one_credential("apiKeySecret", "tokenPassthrough"),
         _one_credential("apiKeySecret", "actorJwt"),
         _one_credential("tokenPassthrough", "actorJwt"),
-        _not_for_providers("actorJwt", "Ollama", "Bedrock", "GeminiVertexAI"),
+        _not_for_providers(
+            "actorJwt", "Ollama", "Bedrock", "GeminiVertexAI", "AnthropicVertexAI", "SAPAICore"
+        ),
         _not_for_providers("tokenPassthrough", *modelconfig.WITHOUT_PASSTHROUGH),
     )
     moved_fields: ClassVar = {"apiKeyPassthrough": "rename it to `tokenPassthrough`"}
@@ -248,6 +288,12 @@ def convert_model(document: Document, spec: Mapping[str, Any], model: ModelConfi
 class RemoteMCPServerSpec(mcpserver.RemoteServerSettings):
     """An MCP server that is reachable at a URL."""
 
+    headers_from: Annotated[list[mcpserver.HeaderSource], Field(max_length=64), Sensitive()] | None = None
+    """HTTP headers to send with every request."""
+    timeout: Timeout = "30s"
+    """Request timeout, such as `30s`."""
+    sse_read_timeout: Timeout | None = None
+    """Maximum time to wait for the next server-sent event."""
     tls: Tls | None = None
     """Settings for verifying the server certificate."""
     token_passthrough: bool | None = None
@@ -255,7 +301,33 @@ class RemoteMCPServerSpec(mcpserver.RemoteServerSettings):
     actor_jwt: ActorJwt | None = None
     """Authenticates with a bearer token that identifies the actor."""
 
-    rules = (*mcpserver.RemoteServerSettings.rules, _one_credential("tokenPassthrough", "actorJwt"))
+    rules = (
+        *mcpserver.RemoteServerSettings.rules,
+        _one_credential("tokenPassthrough", "actorJwt"),
+        CrossFieldRule(
+            "`headersFrom` cannot set `Authorization` together with `tokenPassthrough` or `actorJwt`",
+            is_valid=lambda block: (
+                not (block.get("tokenPassthrough") or block.get("actorJwt"))
+                or all(header["name"].lower() != "authorization" for header in block.get("headersFrom", ()))
+            ),
+            reads=("headersFrom",),
+            field=("headersFrom",),
+            hint="remove the `Authorization` header",
+        ),
+        CrossFieldRule(
+            "the egress gateway cannot send a Secret in `Cookie`, `Host` or a connection header",
+            is_valid=lambda block: (
+                not any(
+                    header["name"].lower() in _FORBIDDEN_HEADERS
+                    and header.get("valueFrom", {}).get("type") == "Secret"
+                    for header in block.get("headersFrom", ())
+                )
+            ),
+            reads=("headersFrom",),
+            field=("headersFrom",),
+            hint="use a header such as `Authorization` or `X-API-Key`",
+        ),
+    )
 
 
 def convert_remote_server(

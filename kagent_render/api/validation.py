@@ -18,6 +18,7 @@ from pydantic_core import ErrorDetails
 
 from kagent_render.api.base import CrossFieldRule, CustomMessage, ListMap, Reference, StrictModel
 from kagent_render.api.credentials import check_credential_literals, contains_credential
+from kagent_render.api.hub import KAGENT_V1
 from kagent_render.api.shape import FieldShape, apply_defaults, find_field_shape, get_shape
 from kagent_render.diagnostics.model import Diagnostic, FieldPath
 from kagent_render.diagnostics.reasons import Reason
@@ -83,12 +84,26 @@ def validate_document(
         return {}, None, [_missing_spec_error(document, raw_spec)]
     spec, tolerated = _drop_empty_strings(model, apply_defaults(model, raw_spec))
     validated, problems = validate_spec(model, spec)
+    if redundant := [it.field for it in problems if _names_own_namespace(document, it)]:
+        for field in redundant:
+            del _value_at(spec, field[len(SPEC) : -1])["namespace"]
+        validated, problems = validate_spec(model, spec)
     diagnostics = [_to_diagnostic(document, model, spec, problem) for problem in [*tolerated, *problems]]
     diagnostics.extend(itertools.islice(check_credential_literals(document, spec), MAX_PROBLEMS))
     return (
         spec,
         validated,
         _mark_sensitive_lines(document, model, spec, diagnostics) if diagnostics else diagnostics,
+    )
+
+
+def _names_own_namespace(document: Document, problem: FieldProblem) -> bool:
+    """Return whether a reference that takes a namespace in kagent 1.0 only states the default one."""
+    return (
+        problem.reason is Reason.CROSS_NAMESPACE_REFERENCE
+        and document.ref.api_version == KAGENT_V1
+        and problem.field[-2] in ("modelConfig", "modelConfigRef", "server")
+        and _value_at(document.value, problem.field) in (document.ref.namespace, "", None)
     )
 
 

@@ -430,7 +430,7 @@ def secret_headers(bundle: Bundle, adapter: Adapter, env: Environment) -> Iterat
             continue
         for use in model_uses(provider, adapter):
             origin = Provenance(provider.model.document, ("spec", "apiKeySecret"))
-            for sent in adapter.KEY_HEADERS.get(variable.name, ()):
+            for sent in _key_headers(provider, adapter, variable):
                 yield _secret_header(use.destination, sent, variable, origin)
     for server in _bundle_servers(bundle):
         for name, variable in _server_secrets(server, adapter):
@@ -466,6 +466,12 @@ def _api_key_variable(provider: Provider, env: Environment) -> EnvVar | None:
     return env.get(key_variable(provider.model.provider) or "")
 
 
+def _key_headers(provider: Provider, adapter: Adapter, variable: EnvVar) -> Iterable[tuple[str, str]]:
+    """Return the name and value prefix of each header in which the runtime sends a model's API key."""
+    is_anthropic_on_foundry = provider.block.get("apiFormat") == "Anthropic"
+    return adapter.KEY_HEADERS.get("ANTHROPIC_API_KEY" if is_anthropic_on_foundry else variable.name, ())
+
+
 def _is_original_reference(variable: EnvVar, provider_env: tuple[EnvVar, ...]) -> bool:
     return isinstance(variable.value, SecretKeyRef) and variable in provider_env
 
@@ -487,7 +493,7 @@ def _model_literals(
         yield name.lower(), Provenance(document, ("spec", "defaultHeaders", name))
     variable = _api_key_variable(provider, env)
     if variable is not None:
-        headers = (header for header, _ in adapter.KEY_HEADERS.get(variable.name, ()))
+        headers = (header for header, _ in _key_headers(provider, adapter, variable))
         yield from ((header, origin) for header in headers for origin in _harness_override(variable))
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
@@ -27,7 +28,10 @@ _API_KEYS: Mapping[str, str] = {
     "Gemini": "GOOGLE_API_KEY",
     "Foundry": "FOUNDRY_API_KEY",
     "Mistral": "MISTRAL_API_KEY",
+    "Ollama": "OLLAMA_API_KEY",
 }
+_OLLAMA_CLOUD = "https://api.ollama.com"
+_OLLAMA_CLOUD_HOST = re.compile(r"(https?://)?(api\.)?ollama\.com([:/?#]|$)", re.IGNORECASE)
 _BEARER = "AWS_BEARER_TOKEN_BEDROCK"
 _SIGV4 = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY")
 
@@ -51,7 +55,7 @@ _CONNECTION_FIELDS: Mapping[str, frozenset[str]] = {
     "Anthropic": frozenset({"baseUrl"}),
     "AzureOpenAI": frozenset({"azureEndpoint", "apiVersion", "azureDeployment", "azureAdToken"}),
     "Ollama": frozenset({"host"}),
-    "Gemini": frozenset(),
+    "Gemini": frozenset({"baseUrl"}),
     "GeminiVertexAI": frozenset({"projectID", "location"}),
     "AnthropicVertexAI": frozenset({"projectID", "location"}),
     "Bedrock": frozenset({"region"}),
@@ -95,7 +99,11 @@ class Provider:
 
     @property
     def public_origin(self) -> str | None:
-        """The provider's own `scheme://host:port`, or None if the provider has no fixed address."""
+        """The provider's own `scheme://host:port`, if kagent's controller allows it beside the endpoint."""
+        if uses_ollama_cloud(self.model):
+            return url_origin(_OLLAMA_CLOUD)
+        if self.model.provider == "Gemini":
+            return None
         return url_origin(_DEFAULT_ENDPOINTS.get(self.model.provider, ""))
 
     @property
@@ -110,6 +118,20 @@ def provider_block(model: ModelConfig) -> Mapping[str, Any]:
     """Return the provider-specific settings, such as `spec.openAI`, or an empty mapping."""
     block = model.spec.get(PROVIDER_BLOCKS[model.provider])
     return block if isinstance(block, dict) else {}
+
+
+def uses_ollama_cloud(model: ModelConfig) -> bool:
+    """Return whether kagent 1.0 may send a model's requests and key to Ollama's cloud service.
+
+    kagent also checks the model's name against a catalog that changes between releases. Here, any name
+    counts, so that a lock never omits the host.
+    """
+    if model.provider != "Ollama" or not model.is_v1:
+        return False
+    has_credential = model.spec.get("apiKeySecret") or model.passthrough_field
+    return bool(
+        has_credential and _OLLAMA_CLOUD_HOST.match(provider_block(model).get("host") or _OLLAMA_CLOUD)
+    )
 
 
 def resolve_provider(
@@ -145,7 +167,7 @@ def endpoint_field(provider: Provider) -> FieldPath:
     """Return the path of the field that determines a model's endpoint, even if it is unset."""
     if provider.endpoint_key is not None:
         return ("spec", "foundry", "endpointFrom")
-    if provider.model.provider == "Gemini":  # Gemini has no endpoint field
+    if provider.model.provider == "Gemini" and "baseUrl" not in provider.block:
         return ("spec", "provider")
     block = PROVIDER_BLOCKS[provider.model.provider]
     return ("spec", block, _ENDPOINT_FIELDS.get(provider.model.provider, "baseUrl"))
@@ -232,7 +254,9 @@ def _check_credentials(model: ModelConfig) -> list[Diagnostic]:
                 sensitive=True,
             )
         )
-    if model.provider == "Gemini" and not (spec.get("apiKeySecret") or model.actor_jwt):
+    if model.provider == "Gemini" and not (
+        spec.get("apiKeySecret") or model.actor_jwt or "baseUrl" in provider_block(model)
+    ):
         diagnostics.append(
             document.diagnostic(
                 Reason.CREDENTIAL_UNSUPPORTED,
@@ -261,6 +285,9 @@ def _endpoint_url(model: ModelConfig) -> str | None:
             return block.get("baseUrl") or _DEFAULT_ENDPOINTS[model.provider]
         case "AzureOpenAI":
             return str(block["azureEndpoint"])
+        case "Ollama" if uses_ollama_cloud(model):
+            host = block.get("host") or _OLLAMA_CLOUD
+            return host if "://" in host else f"https://{host}"
         case "Ollama":
             host = block.get("host") or "localhost:11434"
             return host if "://" in host else f"http://{host}"
@@ -340,7 +367,7 @@ def _credential_variables(
         keys, warnings = _bedrock_keys(model, secret(name))
         known = (name, keys) if not warnings else None
         return [region, *(reference(key, key) for key in keys)], known, warnings
-    if not name or model.passthrough_field:
+    if not name or model.passthrough_field or (model.provider == "Ollama" and not uses_ollama_cloud(model)):
         return [], None, []
     if model.provider == "SAPAICore":
         return (

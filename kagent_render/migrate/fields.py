@@ -110,7 +110,10 @@ class Converter:
 
     def convert(self, old: Mapping[str, Any]) -> list[dict[str, Any]]:
         """Return the 1.0 objects that replace a complete 0.x object."""
-        return [self.convert_patch(old)]
+        new = self.convert_patch(old)
+        if get_field(new, "spec", "tokenPassthrough") is False:  # 1.0 rejects it beside `apiKeySecret`
+            del new["spec"]["tokenPassthrough"]
+        return [new]
 
 
 @dataclass

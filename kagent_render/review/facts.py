@@ -418,14 +418,6 @@ def _model_facts(path: str, provider: Provider) -> Iterator[Fact]:
     yield _url_fact(topics.ENDPOINT, path, "", provider.endpoint or "")
     if (model.spec.get("tls") or {}).get("disableVerify"):
         yield Fact(topics.TLS, path, "model")
-    if model.provider == "Ollama" and model.is_v1 and (secret := model.spec.get("apiKeySecret")):
-        # kagent's controller may send this key to Ollama's cloud service.
-        yield Fact(
-            topics.CREDENTIAL,
-            path,
-            "Ollama API key",
-            f"Secret {secret}, key {model.spec.get('apiKeySecretKey')}",
-        )
     for field, value in flatten(model.spec):
         last = field.rpartition(".")[2]
         if field in _MODEL_FIELDS_WITH_TOPIC:

@@ -139,8 +139,11 @@ def suggest_kind(group: str, kind: str) -> str | None:
 
 
 def is_foreign_agent(group: str, kind: str) -> bool:
-    """Return whether this is a kagent agent kind that the renderer does not compile, such as a 0.x Agent."""
-    defines_agent = kind.endswith(("Agent", "AgentTemplate", "AgentHarness"))
+    """Return whether this is a kagent agent kind that the renderer does not compile, such as a 0.x Agent.
+
+    SandboxTemplates count too, because agents can run code in sandboxes that have their own egress.
+    """
+    defines_agent = kind.endswith(("Agent", "AgentTemplate", "AgentHarness", "SandboxTemplate"))
     return defines_agent and f".{group}".endswith(".kagent.dev") and (group, kind) not in PRIMARY_KINDS
 
 

@@ -12,6 +12,7 @@ from tests.cli.team import edit, lock_spec
 from tests.migrate.samples import MODEL, agent, migrate, project, write
 from tests.running import run, tree
 from tests.source.git_repositories import git
+from tests.target.shop import write_shop
 
 _LOCK = "rendered/shop/kagent/clerk/revision.lock.yaml"
 
@@ -39,6 +40,13 @@ def test_init_writes_only_a_fitting_configuration(
     assert set(tree(tmp_path)) == {"rendered/agents.yaml", "kagent-render.yaml"}
     migrate(tmp_path)
     assert (tmp_path / _LOCK.replace("rendered", "rendered-agents")).exists()
+
+
+def test_init_proposes_an_image_for_the_helm_charts_harness(tmp_path: Path) -> None:
+    write_shop(tmp_path, {"clerk": {"harnessRef": {"name": "claude-default"}}})
+    (tmp_path / "kagent-render.yaml").unlink()
+    assert run("init", "--target", "ateapi/v1", cwd=tmp_path).status == 0
+    assert list(yaml.safe_load((tmp_path / "kagent-render.yaml").read_text())["spec"]["images"]) == ["claude"]
 
 
 def test_init_suggests_projects_for_duplicate_agents(tmp_path: Path) -> None:

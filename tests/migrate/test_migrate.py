@@ -86,6 +86,13 @@ def test_keeps_comments_and_other_documents(
     assert tree(tmp_path) == before
 
 
+def test_disabled_passthrough_is_left_out(tmp_path: Path) -> None:
+    spec = specs(MODEL)["ModelConfig/model"]
+    model = manifest("ModelConfig", "model", spec | {"apiKeyPassthrough": False})
+    migrate(write(project(tmp_path, agent()), {"shared.yaml": model}))
+    assert specs((tmp_path / "shared.yaml").read_text())["ModelConfig/model"] == spec
+
+
 def test_comment_at_the_very_end_does_not_change_the_prompt(tmp_path: Path) -> None:
     migrate(project(tmp_path, agent().replace("Look up orders.\n", "|\n      Help.\n# end")))
     assert "systemPrompt: |\n        Help.\n# end\n" in (tmp_path / "agents.yaml").read_text()

@@ -107,6 +107,43 @@ def test_models_on_different_hosts_keep_their_own_keys(tmp_path: Path) -> None:
     assert run("explain", PAIR, cwd=tmp_path).status == 0
 
 
+_FOUNDRY = {"endpoint": "https://a.example", "deployment": "d", "apiFormat": "Anthropic"}
+
+
+@pytest.mark.parametrize(
+    ("provider", "block", "host", "header"),
+    [
+        ("Ollama", {}, "api.ollama.com", "authorization"),
+        ("Ollama", {"host": "api.ollama.com"}, "api.ollama.com", "authorization"),
+        ("Gemini", {"baseUrl": "https://a.example/v1"}, "a.example", "x-goog-api-key"),
+        ("Foundry", _FOUNDRY, "a.example", "x-api-key"),
+    ],
+)
+def test_endpoints_that_only_stock_runtimes_call(
+    tmp_path: Path, provider: str, block: dict[str, str], host: str, header: str
+) -> None:
+    model: Overrides = {"model": {"provider": provider, "model": "m:cloud", provider.lower(): block}}
+    lock = render(write_shop(tmp_path, model))
+    assert lock["egress"][0]["origins"][1:] == [f"https://{host}:443", "https://parcels.example.com:443"]
+    assert [(it["hostname"], it["header"]) for it in lock["credentials"][0]["bindings"]] == [(host, header)]
+    (error,) = run("render", "-o", "json", cwd=write_shop(tmp_path, model, target="ateapi/v1")).errors
+    assert error["reason"] == "CapabilityUnsupported"
+
+
+def test_self_hosted_ollama_gets_no_key(tmp_path: Path) -> None:
+    model = {"provider": "Ollama", "model": "m:cloud", "ollama": {"host": "gpu.example.com:11434"}}
+    lock = render(write_shop(tmp_path, {"model": model}))
+    assert not lock["credentials"]
+    assert "ollama.com" not in str(lock)
+
+
+def test_sandbox_template_is_reported_as_not_compiled(tmp_path: Path) -> None:
+    harness = (write_shop(tmp_path) / "runtime.yaml").read_text()
+    (tmp_path / "sandbox.yaml").write_text(harness.replace("Harness", "SandboxTemplate"))
+    (warning,) = run("render", "-o", "json", cwd=tmp_path).json["diagnostics"]
+    assert (warning["severity"], warning["reason"]) == ("warning", "AgentNotCompiled")
+
+
 @pytest.mark.parametrize("layer", [CLAUDE, CODEX], ids=["claude", "codex"])
 def test_variable_in_mcp_connection_is_rejected(tmp_path: Path, layer: Overrides) -> None:
     server = {"url": "https://mcp.example.com/${KEY}", "headersFrom": [{"name": "X-A", "value": "${KEY}"}]}
@@ -123,6 +160,10 @@ ACCEPTED: dict[str, list[Overrides]] = {
     "variable that only kagent-runtime reserves": [env("PORT")],
     "stock image": [
         {"runtime": {"workload": {"image": IMAGE.replace("runtime", "kagent-dev/kagent/golang-adk")}}}
+    ],
+    "Gemini proxy without a key": [
+        {"model": {"provider": "Gemini", "gemini": {"baseUrl": "https://a.example/v1"}}},
+        {"model": {"apiKeySecret": None, "apiKeySecretKey": None}},
     ],
     "options that kagent-runtime lacks": [{"model": {"stream": False}}],
     "Claude sub-agent with another model": [

@@ -67,6 +67,7 @@ KEY_HEADERS: KeyHeaders = {
     "AZURE_OPENAI_API_KEY": (("api-key", ""),),
     "FOUNDRY_API_KEY": (("api-key", ""),),
     "MISTRAL_API_KEY": (("authorization", "Bearer "),),
+    "OLLAMA_API_KEY": (("authorization", "Bearer "),),
     "GOOGLE_API_KEY": (("x-goog-api-key", ""),),
     "AWS_BEARER_TOKEN_BEDROCK": (("authorization", "Bearer "),),
 }
@@ -121,7 +122,7 @@ _MODEL_FIELDS: Mapping[str, tuple[tuple[str, str, str], ...]] = {
         ("top_p", "topP", "number"),
     ),
     "Ollama": (("options", "options", "value"),),
-    "Gemini": (("max_output_tokens", "maxOutputTokens", "value"),),
+    "Gemini": (("base_url", "baseUrl", "value"), ("max_output_tokens", "maxOutputTokens", "value")),
     "GeminiVertexAI": (("max_output_tokens", "maxOutputTokens", "value"),),
     "AnthropicVertexAI": (("max_tokens", "maxTokens", "value"),),
     "Bedrock": (

@@ -12,7 +12,7 @@ from typing import Final
 from kagent_render.compile.adapters.base import INVOKE_PREFIX
 from kagent_render.compile.bundle import AgentConfiguration, McpTool, OutputSchema
 from kagent_render.compile.output_schema import walk_schemas
-from kagent_render.compile.providers import Provider
+from kagent_render.compile.providers import Provider, uses_ollama_cloud
 from kagent_render.diagnostics.model import Diagnostic, FieldPath
 from kagent_render.diagnostics.reasons import Reason
 
@@ -100,6 +100,15 @@ def _model_problems(provider: Provider, engine: str) -> Iterator[_Problem]:
             )
         case "OpenAI":
             yield from _openai_problems(provider.block)
+        case "Gemini" if "baseUrl" in provider.block:
+            yield (
+                ("gemini", "baseUrl"),
+                "`baseUrl` for Gemini",
+                "remove it, or use an OpenAI-compatible proxy",
+            )
+        case "Ollama" if uses_ollama_cloud(provider.model):
+            hint = "set `host` to your own server, or use `provider: OpenAI` with `baseUrl: https://ollama.com/v1`"
+            yield ("ollama", "host"), "Ollama Cloud", hint
         case "Ollama":
             yield from _ollama_problems(provider.block.get("options") or {})
 
