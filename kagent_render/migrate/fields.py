@@ -106,14 +106,13 @@ class Converter:
             new["metadata"] = {key: it for key, it in old["metadata"].items() if key not in _CLUSTER_METADATA}
         if "spec" in old:
             new["spec"] = self.convert_value(("spec",), old["spec"])
+        if get_field(new, "spec", "tokenPassthrough") is False:  # 1.0 rejects it beside `apiKeySecret`
+            del new["spec"]["tokenPassthrough"]
         return new
 
     def convert(self, old: Mapping[str, Any]) -> list[dict[str, Any]]:
         """Return the 1.0 objects that replace a complete 0.x object."""
-        new = self.convert_patch(old)
-        if get_field(new, "spec", "tokenPassthrough") is False:  # 1.0 rejects it beside `apiKeySecret`
-            del new["spec"]["tokenPassthrough"]
-        return [new]
+        return [self.convert_patch(old)]
 
 
 @dataclass

@@ -106,11 +106,8 @@ def _model_problems(provider: Provider, engine: str) -> Iterator[_Problem]:
                 "`baseUrl` for Gemini",
                 "remove it, or use an OpenAI-compatible proxy",
             )
-        case "Ollama" if uses_ollama_cloud(provider.model):
-            hint = "set `host` to your own server, or use `provider: OpenAI` with `baseUrl: https://ollama.com/v1`"
-            yield ("ollama", "host"), "Ollama Cloud", hint
         case "Ollama":
-            yield from _ollama_problems(provider.block.get("options") or {})
+            yield from _ollama_problems(provider)
 
 
 def _openai_problems(block: Mapping[str, object]) -> Iterator[_Problem]:
@@ -125,8 +122,13 @@ def _openai_problems(block: Mapping[str, object]) -> Iterator[_Problem]:
             )
 
 
-def _ollama_problems(options: Mapping[str, str]) -> Iterator[_Problem]:
-    for name, value in options.items():
+def _ollama_problems(provider: Provider) -> Iterator[_Problem]:
+    if uses_ollama_cloud(provider.model):
+        hint = (
+            "set `host` to your own server, or use `provider: OpenAI` with `baseUrl: https://ollama.com/v1`"
+        )
+        yield ("ollama", "host"), "Ollama Cloud", hint
+    for name, value in (provider.block.get("options") or {}).items():
         field = ("ollama", "options", name)
         if name not in _OLLAMA_OPTIONS:
             yield field, f"the Ollama option `{name}`", "set it as a PARAMETER in the model's Modelfile"
