@@ -230,8 +230,7 @@ def must_be_object(name: str, hint: str) -> CrossFieldRule:
         reads=(),
         field=(name,),
         hint=hint,
-        cel=f"!has(self.{name}) || type(self.{name}) == map",
-        schema={"properties": {name: {"type": "object"}}},
+        schema={"dependencies": {name: {"properties": {name: {"type": "object"}}}}},
     )
 
 
