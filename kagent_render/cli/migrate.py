@@ -119,7 +119,10 @@ def _print_summary(migration: Migration, *, dry_run: bool) -> None:
         lines.append(
             f"left {plural(len(migration.remaining), 'agent')} on kagent 0.x, for the reasons above:"
         )
-        lines += [f"  {it.ref} in {os.path.relpath(it.file)}" for it in migration.remaining]
+        errors = {it.source: it.diagnostic for it in reversed(migration.findings) if it.diagnostic.is_error}
+        for agent in migration.remaining:
+            reason = errors[agent].reason if agent in errors else Reason.AGENT_NOT_COMPILED
+            lines.append(f"  {agent.ref} in {os.path.relpath(agent.file)} ({reason.value})")
     if any(is_external(it.written) for it in migration.converted):
         lines.append("note: after you install kagent 1.0, record the objects in .kagent/external/ again")
     click.echo("\n".join(map(printable, lines)), err=True)

@@ -93,8 +93,8 @@ class ComposedDocument:
 class Composer:
     """Builds Python values from the YAML parser's events for `text`.
 
-    In strict mode, duplicate keys are an error, including keys set by a `<<` merge. Otherwise the last value
-    wins.
+    In strict mode, duplicate keys are an error. Otherwise the last value wins. A key may always override one
+    from an earlier `<<` merge. In the opposite order it is a duplicate, because parsers then disagree.
     """
 
     def __init__(self, get_event: Callable[[], Any], text: str, *, strict: bool) -> None:
@@ -106,6 +106,8 @@ class Composer:
         self._aliased_nodes = 0
         self._anchors: dict[str, Any] = {}
         self._extents: dict[int, tuple[Any, int, int]] = {}
+        # The keys that a mapping got from `<<`, by its id() and the key. Each value keeps its mapping alive.
+        self._inherited: dict[tuple[int, str], object] = {}
 
     def documents(self) -> Iterator[ComposedDocument]:
         """Yield each document. Invalid input raises `CompositionError` or a PyYAML error."""
@@ -254,7 +256,7 @@ class Composer:
             raise CompositionError("a key must not be a list or mapping", event_offset(event))
         if is_merge_key(event):
             return _MERGE
-        if self._strict and value in container:
+        if self._strict and value in container and not self._inherited.pop((id(container), value), None):
             raise CompositionError(f"duplicate key `{value[:80]}`", event_offset(event), _DUPLICATE_HINT)
         return value
 
@@ -268,8 +270,10 @@ class Composer:
             duplicate = next((key for key in source if key in container), None) if self._strict else None
             if duplicate is not None:
                 message = f"`<<` sets the key `{duplicate[:80]}` a second time"
-                raise CompositionError(message, event_offset(event), _DUPLICATE_HINT)
+                hint = "put `<<` before the keys that override it, and merge each key only once"
+                raise CompositionError(message, event_offset(event), hint)
             container.update(source)
+            self._inherited.update({(id(container), key): container for key in source})
 
 
 def text_with_lone_tags(text: str) -> str:

@@ -102,7 +102,7 @@ class Conversion:
         self.findings: defaultdict[SourceObject, list[tuple[Build, Diagnostic]]] = defaultdict(list)
         self._catalog = catalog
         self._pinners = pinners
-        self._shared: defaultdict[str, list[tuple[str, dict[object, Any]]]] = defaultdict(list)
+        self._shared: defaultdict[str, dict[str, dict[object, Any]]] = defaultdict(dict)
         self._owners: dict[tuple[str, str | None, str], SourceObject] = {}
         candidates = [it for it in catalog.objects if it not in skipped]
         agents = [it for it in candidates if it.is_old("Agent")]
@@ -117,14 +117,27 @@ class Conversion:
         for source in candidates:
             if source.is_old(*_DEPENDENCIES) and source not in needed:
                 self._convert_dependency(source)
-        # Agents in a base come first, so that an Agent in an overlay can use the base's Harness.
-        for source in sorted(agents, key=lambda it: (is_external(it.written), -len(it.builds))):
+        for source in sorted(agents, key=self._rank):
             self.findings[source] += [(build, it) for build in source.builds for it in self._check(build)]
             try:
                 if not any(it.is_error for _, it in self.findings[source]):
                     self.converted[source] = self._convert_agent(source)
             except BlockedError as error:
                 self.findings[source] += [(source.builds[0], it) for it in error.diagnostics]
+
+    def _rank(self, agent: SourceObject) -> tuple[bool, int, str]:
+        """Return the sort key that decides which Agents get generated objects, and which reuse them.
+
+        Agents in a base come first, so that an Agent in an overlay can use the base's Harness. Copies of one
+        Agent come one after another, so that they have the same objects to choose from.
+        """
+        places = len(self._list_places(agent))
+        return is_external(agent.written), -places, str(agent.ref.name) if places > len(agent.builds) else ""
+
+    def _list_places(self, agent: SourceObject) -> set[object]:
+        """Return each `Build.place` of an Agent and of its copies in other files, such as one per cluster."""
+        found = (self._catalog.find(it, "Agent", it.document.ref.name or "") for it in agent.builds)
+        return {build.place for copies in found for copy, _ in copies for build in copy.builds}
 
     def _find_used(self, source: SourceObject) -> Iterator[SourceObject]:
         for build in source.builds:
@@ -298,15 +311,17 @@ class Conversion:
 
         `specs` has the spec that the object needs in each build of the Agent. The object gets the first free
         name in `names`, or else a numbered one. If an object that was generated earlier is already deployed
-        with the right spec in all of these builds, its name is returned instead.
+        with the right spec in all of these builds, and with every copy of the Agent, its name is returned
+        instead.
         """
         wanted: dict[object, Any] = {build.place: spec for build, spec in specs.items()}
-        for name, provided in self._shared[kind]:
-            if all(provided.get(place) == spec for place, spec in wanted.items()):
+        copies = self._list_places(source) - {it.place for it in source.builds}
+        for name, provided in self._shared[kind].items():
+            if copies <= provided.keys() and all(provided.get(it) == spec for it, spec in wanted.items()):
                 return name
         numbered = (f"{names[-1]}-{number}" for number in itertools.count(2))
         name = next(it for it in itertools.chain(names, numbered) if self._claim(source, kind, it))
-        self._shared[kind].append((name, wanted))
+        self._shared[kind].setdefault(name, {}).update(wanted)
 
         def manifest(name: str, namespace: str | None, spec: Any) -> dict[str, Any]:
             metadata = {"name": name, **({"namespace": namespace} if namespace else {})}
@@ -353,6 +368,6 @@ def _list_references(agent: Document) -> Iterator[_Reference]:
         elif path[-2:] == ("mcpServer", "name"):
             yield _Reference(path, str(parent.get("kind") or "MCPServer"), name, namespace)
         elif path[-2:] == ("agent", "name") and namespace in (None, agent.ref.namespace):
-            yield _Reference(path, "Agent", name)
+            yield _Reference(path, str(parent.get("kind") or "Agent"), name)
         elif path[-1] == "name" and ("systemMessageFrom" in path or "dataSources" in path):
             yield _Reference(path, "ConfigMap", name)

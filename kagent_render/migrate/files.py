@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import json
 import os
 import re
 from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -16,6 +18,7 @@ import yaml
 
 from kagent_render.diagnostics.model import FieldPath
 from kagent_render.errors import RenderError
+from kagent_render.formats.yaml_reader import read_yaml
 from kagent_render.migrate.conversion import Converted
 from kagent_render.migrate.objects import SourceObject
 from kagent_render.migrate.rewrite import Replacement, add_styles, format_document, rewrite_documents
@@ -50,15 +53,22 @@ class Workspace:
         return self._before[path].decode(errors="surrogateescape")
 
     def write(self, path: Path, text: str | None) -> None:
-        """Replace the text of a file, or delete the file if `text` is None."""
-        self.original(path)
+        """Replace a file's content with YAML `text`, or delete the file if it is None. JSON stays JSON."""
+        original = self.original(path)
+        if text and text != original and path.suffix == ".json":
+            text = _format_json(text, original)
         self._after[path] = None if text is None else text.encode(errors="surrogateescape")
 
     def rewrite(self, path: Path, convert: Callable[[Any], Replacement | None]) -> None:
-        """Replace documents in a YAML file. Raise RenderError if the file cannot be parsed."""
+        """Replace documents in a YAML or JSON file. Raise RenderError if the file cannot be parsed."""
         edited = self._after.get(path)
+        text = edited.decode() if edited else self.original(path)
+        if path.suffix == ".json":
+            with suppress(ValueError):  # The YAML libraries reject some JSON, such as indentation with tabs.
+                text = format_document(json.loads(text))
         try:
-            self.write(path, rewrite_documents(edited.decode() if edited else self.original(path), convert))
+            if (new := rewrite_documents(text, convert)) != text:
+                self.write(path, new)
         except (yaml.YAMLError, ruamel.yaml.error.YAMLError):
             raise RenderError(
                 f"cannot edit `{os.path.relpath(path)}` or a patch that it lists",
@@ -74,6 +84,17 @@ class Workspace:
 
     def _name(self, path: Path) -> str:
         return path.relative_to(self._base).as_posix()
+
+
+def _format_json(text: str, original: str) -> str:
+    """Convert YAML to JSON with the indentation and line ending of `original`. Documents become a List."""
+    values = [it.value for it in read_yaml(text.encode(), strict=False) if it.value is not None]
+    if len(values) > 1:
+        items = [item for it in values for item in get_field(it, "items") or [it]]
+        values = [{"apiVersion": "v1", "kind": "List", "items": items}]
+    layout = re.search(r"(\r?\n)([ \t]+)", original)
+    newline, indent = layout.groups() if layout else ("\n", "  ")
+    return f"{json.dumps(values[0], indent=indent, ensure_ascii=False)}\n".replace("\n", newline)
 
 
 def convert_manifests(workspace: Workspace, converted: Mapping[SourceObject, Converted]) -> None:

@@ -95,15 +95,14 @@ class Pinner:
 
     def _look_up(self, agent: Document, field: FieldPath, ask: Callable[[PinResolver], str]) -> str:
         key = repr(get_field(agent.value, *field))
-        hint = (
-            "kagent 1.0 needs a fixed version; make the source reachable, or write its digest or commit here"
-        )
         if self._offline:
+            hint = "kagent 1.0 needs a fixed version; remove `--offline`, or write the digest or commit here"
             raise BlockedError(blocked(agent, field, "the current version cannot be looked up offline", hint))
         try:
             if key not in self._versions:
                 self._versions[key] = ask(self._resolver())
         except ArtifactError as error:
+            hint = error.hint or "kagent 1.0 needs a fixed version, so make the source reachable"
             raise BlockedError(blocked(agent, field, error.message, hint)) from None
         return self._versions[key]
 

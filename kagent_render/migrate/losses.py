@@ -111,15 +111,12 @@ def check_child(agent: Document) -> Iterator[Diagnostic]:
 
 
 def _check_runtime(agent: Document, target: str | None) -> Iterator[Diagnostic]:
-    if get_field(agent.value, "spec", "type") == "BYO":
-        return
-    if runtime := get_field(agent.value, *DECLARATIVE, "runtime"):
-        message = f"`runtime: {runtime}` is dropped, and the Agent runs on the default `kagent` image"
-        hint = "to choose another image, set `spec.workload.image` in the new Harness"
-        yield lossy(agent, (*DECLARATIVE, "runtime"), message, hint)
-    if target == "kagent/v1":
+    if target == "kagent/v1" and get_field(agent.value, "spec", "type") != "BYO":
         message = "widens access: kagent 1.0's stock runtime gives every agent shell and file tools"
-        hint = "with a shell, an agent can call its MCP servers directly, bypassing tool lists and approvals"
+        hint = (
+            "with a shell, an agent can call its MCP servers directly, bypassing tool lists and approvals; "
+            "the target `ateapi/v1` adds no shell"
+        )
         yield lossy(agent, DECLARATIVE, message, hint)
 
 
@@ -162,10 +159,16 @@ def _check_type(agent: Document) -> Iterator[Diagnostic]:
                 "kagent 0.x ignores `declarative` in a BYO Agent, but 1.0 would grant its model and tools"
             )
             yield blocked(agent, DECLARATIVE, message, "remove `spec.declarative`")
-        for key in ("image", "cmd"):
-            if not get_field(spec, "byo", "deployment", key):
-                message = "a `byo` Harness needs an image and an explicit command"
-                yield blocked(agent, ("spec", "byo"), message, f"set `spec.byo.deployment.{key}`")
+        field = deployment_field(agent)
+        if not get_field(agent.value, *field, "image"):
+            yield blocked(agent, field, "it has no `spec.byo.deployment.image`", _FIX)
+        elif not get_field(agent.value, *field, "cmd"):
+            message = "kagent 1.0 requires a command for a BYO agent, even if its image has an entrypoint"
+            hint = (
+                "in `spec.byo.deployment`, set `cmd` to the program and `args` to its arguments; "
+                "`docker inspect IMAGE` shows them as `Entrypoint` and `Cmd`"
+            )
+            yield blocked(agent, field, message, hint)
     elif spec.get("type") not in (None, "Declarative") or spec.get("byo"):
         yield blocked(agent, ("spec", "type"), "`type` must be `Declarative`, or `BYO` if `byo` is set", _FIX)
     elif get_field(spec, "declarative", "systemMessageFrom", "type") == "Secret":
@@ -186,6 +189,10 @@ def _check_tools(agent: Document) -> Iterator[Diagnostic]:
             if server.get("requireApproval") and not server.get("toolNames"):
                 message = "every tool of this server will need approval, because `toolNames` is empty"
                 yield lossy(agent, field, message, "list the tools in `toolNames` before you migrate")
+        elif (kind := tool["agent"].get("kind")) not in (None, "", "Agent"):
+            message = f"it calls {kind} `{child}`, but only an Agent can become a sub-agent"
+            hint = f"make `{child}` an Agent and set `kind: Agent` here, or remove the tool"
+            yield blocked(agent, (*field, "agent", "kind"), message, hint)
         elif tool["agent"].get("namespace") not in (None, "", agent.ref.namespace):
             yield lossy(
                 agent,

@@ -164,7 +164,7 @@ class Catalog:
         paths = {*root.reader.files().paths, *root.reader.files(EXTERNAL_DIRECTORY).paths}
         paths.update(*(it.entry.inputs for it in self.units if it.root is root and it.entry))
         for path in sorted(map(checkout.to_repository, paths)):
-            if path.endswith((".yaml", ".yml")) and b"Service" in checkout.peek(path):
+            if path.endswith((".yaml", ".yml", ".json")) and b"Service" in checkout.peek(path):
                 yield from (it for it in checkout.documents(path) if it.ref.kind == "Service")
 
 

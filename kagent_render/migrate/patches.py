@@ -10,7 +10,6 @@ import os
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
@@ -33,6 +32,7 @@ from kagent_render.migrate.objects import Catalog, SourceObject, Unit
 from kagent_render.migrate.rewrite import Replacement, add_styles, rewrite_documents
 from kagent_render.source.checkout import KUSTOMIZATION_NAMES
 from kagent_render.source.objects import as_mapping, get_field
+from kagent_render.source.selectors import may_select
 
 _NEW_SELECTOR: Final = {"group": NEW_GROUP, "version": "v1alpha3", "apiVersion": NEW_VERSION}
 _DEPLOYER_GROUPS: Final = ("kustomize.toolkit.fluxcd.io/", "argoproj.io/")
@@ -223,29 +223,10 @@ class _Overlay:
         if not is_specific and not is_for_agents:
             return {}
         return {
-            source: converter for source, converter in self._objects.items() if _matches(selector, source)
+            source: converter
+            for source, converter in self._objects.items()
+            if may_select(selector, source.written, [it.document for it in source.builds])
         }
-
-
-def _matches(selector: Mapping[str, Any], source: SourceObject) -> bool:
-    documents = [source.written, *(it.document for it in source.builds)]
-    values = {
-        "group": [source.ref.group],
-        "version": [source.ref.api_version.rpartition("/")[2]],
-        "apiVersion": [source.ref.api_version],
-        "kind": [source.ref.kind],
-        "name": [it.ref.name or "" for it in documents],
-        "namespace": [it.ref.namespace or "default" for it in documents],
-    }
-    for key, texts in values.items():
-        with suppress(re.error):
-            if selector.get(key) and not any(re.fullmatch(str(selector[key]), it) for it in texts):
-                return False
-    labels = re.findall(r"(?:^|,) *([\w./-]+) *==? *([\w.-]*)", str(selector.get("labelSelector", "")))
-    return any(
-        all(get_field(it.value, "metadata", "labels", key) == text for key, text in labels)
-        for it in documents
-    )
 
 
 def _convert_selector(selector: Mapping[str, Any], kind: str) -> dict[str, Any]:

@@ -22,7 +22,9 @@ from ruamel.yaml.scalarstring import DoubleQuotedScalarString, LiteralScalarStri
 from kagent_render.diagnostics.model import FieldPath
 from kagent_render.source.objects import get_field, walk_fields
 
-_DOCUMENT_START: Final = re.compile(r"(^(?:---|\.\.\.)[ \t]*(?:#.*)?(?:\n|\Z))", re.MULTILINE)
+_DOCUMENT_START: Final = re.compile(
+    r"(^(?:%YAML .*\n)?(?:---|\.\.\.)[ \t]*(?:#.*)?(?:\r?\n|\Z))", re.MULTILINE
+)
 _INDENTED_LIST: Final = re.compile(r"^( *)\w+:\n\1 +- ", re.MULTILINE)
 _SAFE_UNQUOTED: Final = re.compile(r"(?!(?i:y|n|yes|no|on|off)$)[A-Za-z/].*")
 """Matches text that is read the same without quotes in YAML 1.1 (Kubernetes) and YAML 1.2 (ruamel.yaml)."""
@@ -52,23 +54,26 @@ class _Comment:
 def rewrite_documents(text: str, replace: Callable[[Any], Replacement | None]) -> str:
     """Call `replace` with the value of each document in `text`, and return the new text.
 
-    A document stays exactly as it is if `replace` returns None.
+    A document stays exactly as it is if `replace` returns None. A replaced document gets the line ending that
+    most of its lines had.
 
     Raises:
         yaml.YAMLError, ruamel.yaml.YAMLError: The text is not valid YAML.
     """
-    parts = _DOCUMENT_START.split(text.removeprefix("\ufeff").replace("\r\n", "\n"))
+    parts = _DOCUMENT_START.split(text.removeprefix("\ufeff"))
     changed = False
     for index in range(0, len(parts), 2):
-        bare, comments = _remove_comments(parts[index])
+        bare, comments = _remove_comments(parts[index].replace("\r\n", "\n"))
         editor = _create_editor(indent_lists=bool(_INDENTED_LIST.search(bare)))
         value = editor.load(bare)
         if value is not None and (replacement := replace(value)) is not None:
             first, *rest = [_dump(editor, document) for document in replacement.documents] or [""]
             move = partial(_follow_field, value, replacement)
-            parts[index] = "---\n".join([_insert_comments(first, comments, move), *rest])
+            new = "---\n".join([_insert_comments(first, comments, move), *rest])
+            is_crlf = 2 * parts[index].count("\r\n") > parts[index].count("\n")
+            parts[index] = new.replace("\n", "\r\n") if is_crlf else new
             changed = True
-    return "".join(parts).replace("\n", "\r\n" if "\r\n" in text else "\n") if changed else text
+    return "".join(parts) if changed else text
 
 
 def format_document(value: Any) -> str:

@@ -74,14 +74,14 @@ class Builder:
             children = (
                 self._finder.children(current)
                 if documents is None
-                else self._finder.deployers_among(documents)
+                else [it for it in self._finder.deployers_among(documents) if not self._finder.is_foreign(it)]
             )
             chain = (*parents, current.identity)
             for child in children:
                 key = child.identity, repr(child.deployer and child.deployer.document.value)
                 is_new = child.identity not in chain and key not in seen
                 matters = MARKER_PREFIX in child.plan.path or self.leads_to_input(child)
-                if is_new and matters and not self._finder.is_foreign(child):
+                if is_new and matters:
                     seen.add(key)
                     pending.append((child, (current, *children, *context), chain))
 

@@ -16,6 +16,7 @@ from kagent_render.formats.document import BuildOrigin, Document
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.source.checkout import Checkout, resolve_path
 from kagent_render.source.objects import get_field, unwrap_lists, walk_fields
+from kagent_render.source.selectors import may_select
 
 _SEPARATOR: Final = re.compile(r"^---[ \t]*\r?\n", re.MULTILINE)
 
@@ -149,13 +150,9 @@ class SourceTrace(BuildOrigin):
         ] or [None]
 
     def _may_apply(self, patch: Document, target: object) -> bool:
-        """Return False if a patch or its target names another object. Patterns and labels always match."""
-        name = str(get_field(target or get_field(patch.value, "metadata"), "name") or "")
-        if self.source is None or not re.fullmatch(r"[\w-]+", name):
-            return True
-        # A patch can use the name that the object has between two overlays that add a prefix or suffix.
-        written = self.source.ref.name or ""
-        return name in (written, self.built.ref.name) or written in name in (self.built.ref.name or "")
+        """Return whether a patch may apply to this object. A patch without a `target` names its object."""
+        selector = target or get_field(patch.value, "metadata")
+        return self.source is None or may_select(selector, self.source, [self.built])
 
     def _find_in_patch(self, patch: Any, field: FieldPath, value: object) -> FieldPath | None:
         """Return where a merge patch or a JSON patch sets `field` to `value`, if it does."""

@@ -241,6 +241,8 @@ def _report_untracked(pin: Pin) -> Diagnostic:
     else:
         message = "the commit was skipped because it has no branch or tag to follow"
         hint = "name one in a comment after the commit, such as `# main`"
+        if any(it.path.endswith(".json") for it in pin.occurrences):
+            hint = "JSON cannot name one in a comment; write the branch or tag in place of the commit"
     return pin.document.diagnostic(
         Reason.PIN_NOT_UPGRADABLE, pin.field, message, hint=hint, severity=Severity.WARNING, sensitive=True
     )

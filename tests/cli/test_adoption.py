@@ -9,7 +9,7 @@ import yaml
 from syrupy.assertion import SnapshotAssertion
 
 from tests.cli.team import edit, lock_spec
-from tests.migrate.samples import MODEL, agent, migrate, project, write
+from tests.migrate.samples import MODEL, agent, manifest, migrate, project, write
 from tests.running import run, tree
 from tests.source.git_repositories import git
 
@@ -44,6 +44,26 @@ def test_init_writes_only_a_fitting_configuration(
 def test_init_suggests_projects_for_duplicate_agents(tmp_path: Path) -> None:
     write(tmp_path, {"a/agent.yaml": agent(), "b/agent.yaml": agent(), "c/agent.yaml": agent("other")})
     assert "projects:\n  kagent-render init a\n  kagent-render init b\nnext" in run("init", cwd=tmp_path).err
+
+
+def test_flux_kustomization_of_an_oci_artifact_is_not_searched_for_variables(root: Path) -> None:
+    def flux(name: str, **spec: object) -> str:
+        return manifest("Kustomization", name, spec, "kustomize.toolkit.fluxcd.io/v1")
+
+    variables = {"substituteFrom": [{"kind": "ConfigMap", "name": "settings"}]}
+    settings = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: settings}\ndata: {A: b}\n"
+    files = {
+        "cluster/flux.yaml": flux("cluster", path="cluster")
+        + flux("apps", path="apps", targetNamespace="shop", postBuild=variables)
+        + flux(
+            "flux", path="./", targetNamespace="flux", sourceRef={"kind": "OCIRepository", "name": "flux"}
+        ),
+        "cluster/settings.yaml": settings,
+        "notes/settings.yaml": settings,  # kustomize would fail on this duplicate if it built `./`.
+        "apps/agents.yaml": (root / "agents.yaml").read_text(),
+        "agents.yaml": "",
+    }
+    assert _findings(write(root, files)) == []
 
 
 def test_templates_of_a_chart_with_generated_metadata_are_skipped(root: Path) -> None:

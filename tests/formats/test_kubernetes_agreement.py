@@ -75,8 +75,12 @@ def test_generated_yaml_matches_kubernetes(seed: int, lenient: bool) -> None:
     maker = TextMaker(seed)
     texts = [maker.text() for _ in range(TEXTS)]
     read = 0
-    for text, response in zip(texts, parse_with_go(texts, lenient=lenient), strict=True):
+    # Go's strict mode rejects a key that overrides a `<<` merge. kubectl and the reader accept it.
+    merges = [it for it in texts if "<<" in it]
+    merged = dict(zip(merges, parse_with_go(merges, lenient=True), strict=True))
+    for text, answer in zip(texts, parse_with_go(texts, lenient=lenient), strict=True):
         value, error = try_parse(text, strict=not lenient)
+        response = answer if error else merged.get(text, answer)
         if error is None:
             assert "error" not in response, (text, value, response)
             expected = normalize_numbers(response.get("json"))

@@ -99,6 +99,7 @@ def parse_error(text: str | bytes) -> YAMLInvalidError:
             "a: &x {p: 1}\nb: {<<: *x, q: 2}\n", [{"a": {"p": 1}, "b": {"p": 1, "q": 2}}], id="merge"
         ),
         pytest.param("b: {<<: [{p: 1}, {q: 2}]}\n", [{"b": {"p": 1, "q": 2}}], id="merge list"),
+        pytest.param("b: {<<: {p: 1}, p: 2}\n", [{"b": {"p": 2}}], id="key over a merge"),
         pytest.param("a: {'<<': 1}\n", [{"a": {"<<": 1}}], id="quoted merge key is a key"),
         pytest.param("a: {! '<<': {p: 1}}\n", [{"a": {"p": 1}}], id="lone tag on a quoted merge key"),
         pytest.param('a: "\\\\/"\n', [{"a": "\\/"}], id="a backslash before a slash"),
@@ -114,7 +115,7 @@ def test_parses_stream_like_kubernetes(text: str, expected: list[Any]) -> None:
         pytest.param("a: 1\nb:\n  c: 1\n  c: 2\n", 4, 3, id="duplicate"),
         pytest.param("1: a\n'1': b\n", 2, 1, id="duplicate as text"),
         pytest.param("x: &x {p: 1}\na:\n  p: 2\n  <<: *x\n", 4, 7, id="merge over a key"),
-        pytest.param("x: &x {p: 1}\na:\n  <<: *x\n  p: 2\n", 4, 3, id="key over a merge"),
+        pytest.param("x: &x {p: 1}\na:\n  <<: *x\n  p: 2\n  p: 3\n", 5, 3, id="key twice over a merge"),
         pytest.param("a: {<<: 1}\n", 1, 9, id="merge of a scalar"),
         pytest.param("x: &x [{p: 1}]\na: {<<: *x}\n", 2, 9, id="merge of an aliased list"),
         pytest.param("a: {<<: [1]}\n", 1, 11, id="merge of a list of scalars"),

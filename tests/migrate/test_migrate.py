@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+import json
 import os
 import subprocess
 import sys
@@ -14,8 +15,6 @@ import yaml
 from syrupy.assertion import SnapshotAssertion
 
 from kagent_apply.conformance.model import scripted_model
-from kagent_render.artifacts.resolve import PinResolver
-from tests.cli import skills
 from tests.migrate.samples import (
     CONFIG,
     MODEL,
@@ -86,6 +85,55 @@ def test_keeps_comments_and_other_documents(
     assert tree(tmp_path) == before
 
 
+def test_keeps_directive_and_line_endings_of_each_document(tmp_path: Path) -> None:
+    others = "%YAML 1.1\n---\napiVersion: v1\r\nkind: Namespace\nmetadata: {name: shop}\n"
+    migrate(project(tmp_path, others + agent() + agent("second").replace("\n", "\r\n")))
+    text = (tmp_path / "agents.yaml").read_bytes().decode()
+    assert text.startswith(others)
+    assert "name: clerk\n" in text
+    assert "name: second\r\n" in text
+
+
+def test_key_overrides_a_yaml_merge(tmp_path: Path) -> None:
+    tools = """\
+    tools:
+    - mcpServer: &orders {kind: RemoteMCPServer, name: orders, toolNames: [find]}
+    - mcpServer:
+        <<: *orders # the same server
+        toolNames: [refund]
+"""
+    migrate(project(tmp_path, agent() + tools))
+    bindings = specs((tmp_path / "agents.yaml").read_text())["Agent/clerk"]["template"]["inline"]["tools"]
+    assert [it["mcp"]["tools"] for it in bindings] == [["find"], ["refund"]]
+
+
+@pytest.mark.parametrize("is_list", [False, True])
+def test_json_manifest_stays_json(tmp_path: Path, is_list: bool) -> None:
+    prompt = "# Rôle\nLook up orders."
+    item = yaml.safe_load(agent(systemMessage=prompt))
+    text = json.dumps({"apiVersion": "v1", "kind": "List", "items": [item]} if is_list else item, indent="\t")
+    migrate(write(project(tmp_path, ""), {"a.json": text, "kustomization.yaml": "resources: [a.json]\n"}))
+    converted, harness = json.loads((tmp_path / "a.json").read_text())["items"]
+    assert (converted["spec"]["template"]["inline"]["systemPrompt"], harness["kind"]) == (prompt, "Harness")
+
+
+def test_copies_of_an_agent_in_several_entry_points_stay_identical(tmp_path: Path) -> None:
+    project(tmp_path, "")
+    for cluster, names in {"east": "abc", "west": "dcb", "north": "ed"}.items():
+        files = {
+            "agents.yaml": "".join(map(agent, names)),
+            "kustomization.yaml": "resources: [agents.yaml]\n",
+        }
+        write(tmp_path / cluster, files)
+    migrate(tmp_path)
+    assert sorted(it.parent.name for it in tmp_path.rglob("revision.lock.yaml")) == list("abcde")
+
+
+def test_byo_agent_needs_a_command(tmp_path: Path, snapshot: SnapshotAssertion) -> None:
+    byo = {"type": "BYO", "byo": {"deployment": {"image": _PINNED_POD["image"]}}}
+    assert refuse(project(tmp_path, manifest("Agent", "own", byo)), "--allow-lossy") == snapshot
+
+
 def test_comment_at_the_very_end_does_not_change_the_prompt(tmp_path: Path) -> None:
     migrate(project(tmp_path, agent().replace("Look up orders.\n", "|\n      Help.\n# end")))
     assert "systemPrompt: |\n        Help.\n# end\n" in (tmp_path / "agents.yaml").read_text()
@@ -137,8 +185,6 @@ def test_shell_of_the_stock_runtime_needs_consent(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("agents", "field"),
     [
-        (agent(runtime="python"), "runtime"),
-        (agent(runtime="go"), "runtime"),
         (agent(deployment={"env": [{"name": "URL", "value": "$(HOST)/v1"}]}), "deployment.env[0]"),
         (
             agent(tools=[{"agent": {"name": "helper"}}])
@@ -146,13 +192,14 @@ def test_shell_of_the_stock_runtime_needs_consent(tmp_path: Path) -> None:
             "deployment.env",
         ),
     ],
-    ids=["python", "go", "variable-reference", "setting-of-a-child"],
+    ids=["variable-reference", "setting-of-a-child"],
 )
 def test_other_targets_need_consent_only_for_losses(tmp_path: Path, agents: str, field: str) -> None:
     config = CONFIG.replace("kagent/v1", f"ateapi/v1\n  images:\n    kagent: {_PINNED_POD['image']}")
     write(project(tmp_path, agents), {"kagent-render.yaml": config})
     assert f"spec.declarative.{field}" in refuse(tmp_path).partition("warning[MigrationLossy]")[2]
-    assert run("migrate", cwd=write(tmp_path, {"agents.yaml": agent()})).status == 0
+    plain = agent() + agent("second", runtime="python") + agent("third", runtime="go")
+    assert run("migrate", cwd=write(tmp_path, {"agents.yaml": plain})).status == 0
 
 
 def test_comments_follow_tools_into_separate_bindings(tmp_path: Path) -> None:
@@ -186,28 +233,6 @@ def test_every_kind_of_server_becomes_a_remote_server(tmp_path: Path) -> None:
     assert found["Agent/second"]["template"]["inline"]["tools"][2]["mcp"]["server"]["name"] == "orders-clerk"
 
 
-def test_pins_skills_and_images(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, snapshot: SnapshotAssertion
-) -> None:
-    monkeypatch.setattr(PinResolver, "image_digest", lambda *_: f"sha256:{'a' * 64}")
-    monkeypatch.setattr(PinResolver, "git_commit", lambda *_: "1" * 40)
-    monkeypatch.setattr(PinResolver, "s3_version", lambda *_: "7")
-    monkeypatch.setattr(
-        "kagent_render.pipeline.fetch.fetch_packages",
-        lambda _root, _config, _options, sources, _progress: dict(
-            zip(sources, map(skills.skill, "abc"), strict=True)
-        ),
-    )
-    sources = {
-        "refs": ["registry.example.com/a:1"],
-        "gitRefs": [{"url": "https://example.com/b.git"}],
-        "s3Refs": [{"uri": "s3://skills/c.zip"}],
-    }
-    byo = {"type": "BYO", "byo": {"deployment": {"image": "registry.example.com/own:2", "cmd": "/serve"}}}
-    migrate(project(tmp_path, agent(spec={"skills": sources}) + manifest("Agent", "own", byo)))
-    assert (tmp_path / "agents.yaml").read_text() == snapshot
-
-
 @pytest.mark.parametrize(
     ("fields", "reason"),
     [
@@ -217,6 +242,7 @@ def test_pins_skills_and_images(
         ({"tools": [None]}, "MigrationBlocked"),
         ({"tools": [{"type": "Agent"}]}, "MigrationBlocked"),
         ({"tools": [{"agent": {"name": "bad"}}]}, "CycleDetected"),
+        ({"tools": [{"agent": {"name": "clerk", "kind": "SandboxAgent"}}]}, "MigrationBlocked"),
         ({"systemMessageFrom": {"type": "Secret"}}, "MigrationBlocked"),
         ({"systemMessage": "{{ .SkillNames }}", "promptTemplate": {}}, "PromptRenderFailed"),
         ({"spec": {"skills": {"refs": ["registry.example.com/a:1"]}}}, "MigrationBlocked"),
@@ -240,7 +266,8 @@ def test_keep_going_leaves_the_model_of_an_unconverted_agent(tmp_path: Path) -> 
         "bad", systemMessage="{{ .SkillNames }}", promptTemplate={}, tools=[{"agent": {"name": "clerk"}}]
     )
     write(project(tmp_path, agent()), {"bad.yaml": bad})
-    assert run("migrate", "--allow-lossy", "--keep-going", cwd=tmp_path).status == 1
+    result = run("migrate", "--allow-lossy", "--keep-going", cwd=tmp_path)
+    assert (result.status, "bad.yaml (PromptRenderFailed)" in result.err) == (1, True)
     assert (tmp_path / "bad.yaml").read_text() == bad
     assert MODEL in (tmp_path / "shared.yaml").read_text()
     assert [it["template"] for it in run("render", "-o", "json", cwd=tmp_path).json["pairs"]] == ["clerk"]

@@ -1,4 +1,4 @@
-"""Test `upgrade` against a real registry, Git server and S3 server."""
+"""Test `upgrade`, and the pins that `migrate` writes, against a real registry, Git server and S3 server."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 import requests
+import yaml
 
 from tests.artifacts.archive.archives import ordinary_tar
 from tests.artifacts.conftest import S3Server
@@ -21,6 +22,7 @@ from tests.artifacts.test_example_from_s3 import KEY, fetched_example, plugin
 from tests.cli import platform
 from tests.cli.team import edit
 from tests.docs.markdown import code_blocks, read_page
+from tests.migrate import samples
 from tests.running import run, tree
 from tests.servers import serving
 from tests.source.git_repositories import git
@@ -189,20 +191,79 @@ def test_moves_only_named_plugin_tag_in_lock(root: Path, push: Push) -> None:
     assert "@" not in (root / "alpha.yaml").read_text()
 
 
-@pytest.mark.parametrize("target", ["python-runtime", "another"])
-def test_edits_base_only_if_no_patch_sets_pin(root: Path, push: Push, target: str) -> None:
+@pytest.mark.parametrize(
+    ("target", "applies"),
+    [
+        ("name: python-runtime", True),
+        ("name: another", False),
+        ("name: go-.*", False),
+        ("labelSelector: a=b", False),
+    ],
+)
+def test_edits_base_only_if_no_patch_sets_pin(root: Path, push: Push, target: str, applies: bool) -> None:
     old = push("runtime", "one")
     edit(root / HARNESS, PLACEHOLDER, old)
     (root / "agents/kustomization.yaml").write_text("resources: [python-runtime.yaml, assistant.yaml]\n")
     (root / "kustomization.yaml").write_text(
-        f"resources: [agents]\npatches:\n- target: {{kind: Harness, name: {target}}}\n  patch: |\n"
+        f"resources: [agents]\npatches:\n- target: {{kind: Harness, {target}}}\n  patch: |\n"
         f"    - op: replace\n      path: /spec/workload/image\n      value: {old}\n"
     )
     new = push("runtime", "two")
     upgrade(root)
-    assert (new in (root / HARNESS).read_text()) == (target == "another")
-    assert (old in (root / "kustomization.yaml").read_text()) == (target == "another")
+    assert (new in (root / HARNESS).read_text()) != applies
+    assert (old in (root / "kustomization.yaml").read_text()) != applies
     assert new in next(root.glob("rendered/**/revision.lock.yaml")).read_text()
+
+
+def test_edits_json_manifests(root: Path, push: Push, remote: tuple[str, Repository]) -> None:
+    url, repository = remote
+    image = push("runtime", "one")
+    edit(root / HARNESS, PLACEHOLDER, tag_of(image))
+    add_skill(root, f"{{git: {{url: '{url}', commit: main}}}}")
+    items = [it for name in (HARNESS, AGENT) for it in yaml.safe_load_all((root / name).read_text())]
+    shutil.rmtree(root / "agents")
+    text = json.dumps({"apiVersion": "v1", "kind": "List", "items": items}, separators=(",", ":"))
+    samples.write(root, {"a.json": text, "kustomization.yaml": "resources: [a.json]\n"})
+    upgrade(root)
+    expected = text.replace(tag_of(image), image).replace('"main"', f'"{repository.commits[2]}"')
+    assert (root / "a.json").read_text() == expected
+    assert "JSON cannot" in run("upgrade", cwd=root).err
+
+
+def test_migrate_writes_pins_that_upgrade_moves(
+    tmp_path: Path,
+    push: Push,
+    remote: tuple[str, Repository],
+    s3_server: S3Server,
+    credentials: pytest.MonkeyPatch,
+) -> None:
+    repository = remote[1]
+    url, endpoint = (it.replace("127.0.0.1", "localhost") for it in (remote[0], s3_server.endpoint))
+    credentials.setenv("KAGENT_TRUSTED_ORIGINS", endpoint)
+    credentials.setenv("NO_PROXY", "127.0.0.1,localhost")
+
+    def publish(number: int) -> list[str]:
+        commit = repository.commits[number]
+        git(repository.directory, "tag", "--force", "stable", commit)
+        version = s3_server.put("triage.tgz", ordinary_tar(skill(commit), "w:gz"))
+        return [push("own", commit), push("triage", commit), commit, version]
+
+    pins = publish(0)
+    byo = {"type": "BYO", "byo": {"deployment": {"image": tag_of(pins[0]), "cmd": "/serve"}}}
+    root = samples.project(
+        tmp_path / "project",
+        samples.manifest("Agent", "own", byo)
+        + samples.agent("oci", {"skills": {"refs": [tag_of(pins[1])]}})
+        + samples.agent("git", {"skills": {"gitRefs": [{"url": url, "ref": "stable", "name": "triage"}]}})
+        + samples.agent("s3", {"skills": {"s3Refs": [{"uri": f"s3://{s3_server.bucket}/triage.tgz"}]}}),
+    )
+    artifacts = {"oci": {"insecure": [pins[0].partition("/")[0]]}, "s3": {"endpoint": endpoint}}
+    append(root / "kagent-render.yaml", f"  artifacts: {json.dumps(artifacts)}\n")
+    samples.migrate(root)
+    assert [it for it in pins if it not in (root / "agents.yaml").read_text()] == []
+    pins = publish(1)
+    upgrade(root)
+    assert [it for it in pins if it not in (root / "agents.yaml").read_text()] == []
 
 
 def test_edits_helm_values(root: Path, push: Push) -> None:
