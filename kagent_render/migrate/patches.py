@@ -195,20 +195,43 @@ class _Overlay:
         """Update, in place, the field paths in `replacements` or in a `configurations` file."""
         before = repr(value)
         if isinstance(value, list):
-            for item in value:
+            for item in list(value):
                 self._convert_field_paths(item)
+                if get_field(item, "targets") == []:  # kustomize rejects a replacement without targets.
+                    value.remove(item)
+        elif targets := get_list(value, "targets"):
+            self._convert_field_paths(value.get("source"))
+            if (new := [it for target in targets for it in self._convert_target(target)]) != targets:
+                value["targets"] = new
         elif isinstance(value, dict):
-            selector = value.get("select", value)
-            converter = next(filter(None, self._select(selector).values()), None)
+            converter = next(filter(None, self._select(value).values()), None)
             if converter is not None:
                 for key, separator in (("path", "/"), ("fieldPath", ".")):
                     if key in value:
                         value[key] = _convert_path(converter, value[key], separator)
-                if paths := get_list(value, "fieldPaths"):
-                    value["fieldPaths"] = [_convert_path(converter, it, ".") for it in paths]
-                selector.update(_convert_selector(selector, converter.kind))
-            self._convert_field_paths([item for key, item in value.items() if key != "select"])
+                value.update(_convert_selector(value, converter.kind))
+            self._convert_field_paths(list(value.values()))
         return Replacement([value]) if repr(value) != before else None
+
+    def _convert_target(self, target: Any) -> Iterator[Any]:
+        """Convert one target of a replacement, leaving out the fields that its object no longer has."""
+        selector = get_field(target, "select")
+        converters = list(filter(None, self._select(selector).values()))
+        if not converters:
+            yield target
+            return
+        first, old = converters[0], get_list(target, "fieldPaths") or ["metadata.name"]
+        selector = {**selector, "group": OLD_GROUP}  # The converted target must not match 0.x objects again.
+        new = {**target, "select": _convert_selector(selector, first.kind)}
+        if paths := [_convert_path(first, it, ".") for it in old if first.move(tuple(it.split(".")))]:
+            yield {**new, "fieldPaths": paths}
+        if "metadata.namespace" in old and isinstance(first, AgentConverter):
+            # An Agent's Harness and other generated objects must move to its namespace too.
+            names = (it.names for it in converters if isinstance(it, AgentConverter))
+            generated = sorted({(kind, name) for it in names for (kind, _), name in it.items()})
+            others = [{"group": NEW_GROUP, "kind": kind, "name": name} for kind, name in generated]
+            others += [_convert_selector(selector, "Agent")] if first.kind != "Agent" else []
+            yield from ({**target, "select": it, "fieldPaths": ["metadata.namespace"]} for it in others)
 
     def _select(self, selector: Any, *, is_for_agents: bool = False) -> dict[SourceObject, Converter | None]:
         """Return the objects that a kustomize selector matches.

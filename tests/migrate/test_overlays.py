@@ -111,6 +111,31 @@ def test_replacements_are_updated_and_empty_patches_removed(repo: Path) -> None:
     assert not (repo / "prod/pods.yaml").exists()
 
 
+@pytest.mark.parametrize("dropped_only", [False, True])
+def test_replacements_of_namespaces_and_dropped_fields(tmp_path: Path, dropped_only: bool) -> None:
+    paths = [
+        "spec.declarative.deployment.serviceAccountName",
+        *([] if dropped_only else ["metadata.namespace"]),
+    ]
+    kustomization = {
+        "resources": ["agents.yaml"],
+        "replacements": [
+            {
+                "source": {"kind": "ModelConfig", "fieldPath": "metadata.namespace"},
+                "targets": [{"select": {"kind": "Agent"}, "fieldPaths": paths}],
+            }
+        ],
+    }
+    clerk = agent(deployment={"serviceAccountName": "unset"})
+    text = MODEL + (clerk if dropped_only else clerk.replace("shop", "unset"))
+    find_program("kustomize")
+    write(tmp_path, {"agents.yaml": text, "kustomization.yaml": yaml.safe_dump(kustomization)})
+    assert run("init", cwd=tmp_path).status == 0
+    migrate(tmp_path)
+    assert set(_build(tmp_path)) == {"ModelConfig/model", "Agent/clerk", "Harness/kagent"}
+    assert (tmp_path / "rendered/shop/kagent/clerk/revision.lock.yaml").exists()
+
+
 @pytest.mark.parametrize("deployer", ["flux", "argocd"])
 def test_patches_of_a_deployer(repo: Path, deployer: str) -> None:
     patches = {"patches": [{"target": {**_TARGET, "name": "debug"}, "patch": _NEW_PROMPT}]}
