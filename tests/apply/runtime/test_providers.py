@@ -223,7 +223,7 @@ def network(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Scripted
 
 
 def environment(case: Case, root: Path, *, verify: bool, stream: bool = True) -> dict[str, str]:
-    spec = {
+    spec: dict[str, Any] = {
         "provider": case.provider,
         "model": case.model,
         PROVIDER_BLOCKS[case.provider]: case.block,
