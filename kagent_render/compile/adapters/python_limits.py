@@ -9,9 +9,10 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Final
 
+from kagent_render.compile.adapters.base import INVOKE_PREFIX
 from kagent_render.compile.bundle import AgentConfiguration, McpTool, OutputSchema
 from kagent_render.compile.output_schema import walk_schemas
-from kagent_render.compile.providers import Provider
+from kagent_render.compile.providers import Provider, uses_ollama_cloud
 from kagent_render.diagnostics.model import Diagnostic, FieldPath
 from kagent_render.diagnostics.reasons import Reason
 
@@ -34,13 +35,21 @@ _SYSTEM_CAS: Final[_Problem] = (
     "`disableSystemCAs`",
     "remove the field, and set SSL_CERT_FILE in the image to use other CAs",
 )
+_RESERVED_URL: Final[_Problem] = (
+    ("url",),
+    f"MCP servers under `{INVOKE_PREFIX}`, which is reserved for Dedicated agents",
+    "write `localhost` instead of `127.0.0.1`, or use another port",
+)
 
 
-def check_runtime_limits(agent: AgentConfiguration) -> Iterator[Diagnostic]:
+def check_runtime_limits(agent: AgentConfiguration, engine: str) -> Iterator[Diagnostic]:
     """Report the unsupported settings of one agent's model and MCP servers."""
-    problems = [(agent.provider.model.document, problem) for problem in _model_problems(agent.provider)]
+    problems = [
+        (agent.provider.model.document, problem) for problem in _model_problems(agent.provider, engine)
+    ]
     servers = [tool.server.server for tool in agent.tools if isinstance(tool, McpTool)]
     problems += [(each.document, _SYSTEM_CAS) for each in servers if each.tls and each.tls.disable_system_cas]
+    problems += [(each.document, _RESERVED_URL) for each in servers if each.url.startswith(INVOKE_PREFIX)]
     if output := agent.output_schema:
         problems += [(output.provenance.document, problem) for problem in _pattern_problems(output)]
     for document, (field, feature, hint) in problems:
@@ -67,26 +76,20 @@ def _is_python_pattern(pattern: str) -> bool:
         return False
 
 
-def _model_problems(provider: Provider) -> Iterator[_Problem]:
+def _model_problems(provider: Provider, engine: str) -> Iterator[_Problem]:
     spec = provider.model.spec
     tls = spec.get("tls") or {}
     if spec.get("apiKeyPassthrough"):
         yield ("apiKeyPassthrough",), "forwarding the caller's credentials", "use `apiKeySecret` instead"
     if tls.get("disableSystemCAs"):
         yield _SYSTEM_CAS
-    if spec.get("stream") is False:
-        yield ("stream",), "`stream: false`", "remove the field"
+    if spec.get("stream") is False and engine != "python":
+        yield ("stream",), f"`stream: false` on the `{engine}` variant", "remove the field"
     match provider.model.provider:
         case "SAPAICore":
             yield ("provider",), "SAP AI Core", "use another provider, or an OpenAI-compatible proxy"
         case "Bedrock" if tls.get("disableVerify"):
             yield ("tls", "disableVerify"), "`disableVerify` for Bedrock", "remove it"
-        case "Anthropic" if provider.block.get("promptCaching") or provider.block.get("cacheTTL") == "1h":
-            yield (
-                ("anthropic", "promptCaching"),
-                "prompt caching for Anthropic",
-                "remove `promptCaching` and `cacheTTL`",
-            )
         case "AzureOpenAI" if provider.block.get("apiFormat") == "responses":
             yield ("azureOpenAI", "apiFormat"), "Azure's Responses API", "set `apiFormat: chatCompletions`"
         case "Foundry" if provider.block.get("apiFormat") == "Anthropic":
@@ -97,8 +100,14 @@ def _model_problems(provider: Provider) -> Iterator[_Problem]:
             )
         case "OpenAI":
             yield from _openai_problems(provider.block)
+        case "Gemini" if "baseUrl" in provider.block:
+            yield (
+                ("gemini", "baseUrl"),
+                "`baseUrl` for Gemini",
+                "remove it, or use an OpenAI-compatible proxy",
+            )
         case "Ollama":
-            yield from _ollama_problems(provider.block.get("options") or {})
+            yield from _ollama_problems(provider)
 
 
 def _openai_problems(block: Mapping[str, object]) -> Iterator[_Problem]:
@@ -113,8 +122,13 @@ def _openai_problems(block: Mapping[str, object]) -> Iterator[_Problem]:
             )
 
 
-def _ollama_problems(options: Mapping[str, str]) -> Iterator[_Problem]:
-    for name, value in options.items():
+def _ollama_problems(provider: Provider) -> Iterator[_Problem]:
+    if uses_ollama_cloud(provider.model):
+        hint = (
+            "set `host` to your own server, or use `provider: OpenAI` with `baseUrl: https://ollama.com/v1`"
+        )
+        yield ("ollama", "host"), "Ollama Cloud", hint
+    for name, value in (provider.block.get("options") or {}).items():
         field = ("ollama", "options", name)
         if name not in _OLLAMA_OPTIONS:
             yield field, f"the Ollama option `{name}`", "set it as a PARAMETER in the model's Modelfile"
