@@ -179,7 +179,7 @@ class _TreeBuilder:
             template = self._resolve_binding(node.template, tool, binding, lineage)
             if template is not None:
                 children.append(self.expand(_build_child(node, tool, binding, template), lineage))
-        return replace(node, children=tuple(children))
+        return replace(node, children=tuple(children)) if children else node
 
     def _resolve_binding(
         self, parent: AgentTemplate, tool: int, binding: AgentBinding, lineage: tuple[str, ...]

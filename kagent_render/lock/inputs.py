@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import hashlib
+import json
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
@@ -16,12 +17,14 @@ from kagent_render.diagnostics.model import Diagnostic, ObjectRef, PairRef
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.json import CanonicalFormError, canonical_json, json_digest
 from kagent_render.graph.tree import AgentNode
+from kagent_render.source.external import is_external
 from kagent_render.target.base import Manifest
 from kagent_render.target.boundary import CompiledBoundary
 
 Boundaries = tuple[tuple[CompiledBoundary, Manifest | None], ...]
 
 _FIELD_DIGEST_LENGTH: Final = 12
+_FINGERPRINT_ENCODER: Final = json.JSONEncoder(sort_keys=True, check_circular=False)
 
 
 @dataclass(frozen=True)
@@ -29,6 +32,7 @@ class CompiledPair:
     """A compiled pair, with one ActorTemplate per boundary unless the target is `kagent/v1`.
 
     `resolved` maps each template's `key` to its resolved model, prompt, tools and skills.
+    `digests` has the spec digest of every object in the project.
     `compile` runs the adapters. It is called on first use, which the render cache often avoids.
     """
 
@@ -38,7 +42,43 @@ class CompiledPair:
     nodes: tuple[AgentNode, ...]
     resolved: Mapping[str, ResolvedTemplate]
     record: CapabilityRecord
+    digests: Mapping[ObjectRef, str]
     compile: Callable[[], tuple[Boundaries, list[Diagnostic]]]
+
+    @cached_property
+    def fingerprint(self) -> str:
+        """A hash of the pair's inputs, which is its key in the render cache.
+
+        It must cover everything that affects the pair's files, except the RenderConfig and earlier revisions.
+        """
+        harness, record = self.harness, self.record
+        inputs = [
+            str(self.pair),
+            [harness.ref.api_version, self.digests[harness.ref], is_external(harness.document)],
+            [record.name, record.version, record.digest],
+            [self._node_inputs(node) for node in self.nodes],
+        ]
+        return hashlib.sha256(_FINGERPRINT_ENCODER.encode(inputs).encode()).hexdigest()
+
+    def _node_inputs(self, node: AgentNode) -> list[object]:
+        template, digests = node.template, self.digests
+        resolved = self.resolved[template.key]
+        return [
+            node.path,
+            node.isolation,
+            node.boundary,
+            node.description,
+            [digests[node.agent.ref], sorted(node.agent.labels.items())] if node.agent else None,
+            [is_external(template.document), is_external(node.owner.document)],
+            [template.ref.api_version, template.name, digests[template.ref], sorted(template.labels.items())],
+            [resolved.prompt.templated, resolved.prompt.text],
+            [
+                [used.ref.api_version, used.ref.kind, used.ref.name, used.key, used.digest, used.external]
+                for used in resolved.inputs
+            ],
+            [[dict(pin.identity), pin.tree_digest, pin.manifest] for pin in resolved.artifacts],
+            [[skill.name, skill.digest] for skill in resolved.skills],
+        ]
 
     @cached_property
     def _result(self) -> tuple[Boundaries, list[Diagnostic]]:

@@ -118,7 +118,7 @@ def decode_histories(content: bytes) -> dict[str, LockHistory]:
 
 
 class CurrentRevision(Protocol):
-    """The current revision, as either a Lock or a RetainedRevision."""
+    """The current revision, such as a Lock or a RetainedRevision."""
 
     @property
     def revision(self) -> str:

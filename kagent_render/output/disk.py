@@ -49,7 +49,8 @@ class DiskOutput:
         self._max_depth = max_depth
         with self._translate_errors(output):
             self._root = os.open(root, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
-        # Open descriptors for the directories of the last path, outermost first. The next path reuses them.
+        # The open directories of the last path, outermost first, such as `("rendered/team/", descriptor)`.
+        # The next path reuses those that it shares.
         self._chain: list[tuple[str, int]] = []
 
     def __enter__(self) -> Self:
@@ -82,8 +83,10 @@ class DiskOutput:
     def read(self, path: str, limit: int) -> bytes:
         """Read up to `limit` bytes from a file."""
         directory, name = _split(path)
-        with self._translate_errors(path):
+        try:  # `check` reads every file, and `_translate_errors` would take as long as the read
             return _read_and_close(os.open(name, _READ_FLAGS, dir_fd=self._directory_fd(directory)), limit)
+        except OSError as error:
+            raise self._output_error(path, error) from None
 
     def exists(self, path: str) -> bool:
         """Return whether a path exists, without following symlinks."""
@@ -164,18 +167,18 @@ class DiskOutput:
 
     def _directory_fd(self, path: str, *, create: bool = False) -> int:
         """Return a cached file descriptor for a subdirectory. The next call to this method may close it."""
-        segments = [*_segments(self.output), *_segments(path)]
-        shared = 0
-        while shared < min(len(segments), len(self._chain)) and self._chain[shared][0] == segments[shared]:
-            shared += 1
-        self._close_cached(shared)
-        for segment in segments[shared:]:
-            parent = self._chain[-1][1] if self._chain else self._root
-            self._chain.append((segment, _open_directory(segment, parent, create=create)))
-        return self._chain[-1][1] if self._chain else self._root
+        wanted = "".join([f"{part}/" for part in (self.output, path) if part])
+        chain = self._chain
+        while chain and not wanted.startswith(chain[-1][0]):
+            os.close(chain.pop()[1])
+        opened, descriptor = chain[-1] if chain else ("", self._root)
+        for segment in _segments(wanted[len(opened) : -1]):
+            opened, descriptor = f"{opened}{segment}/", _open_directory(segment, descriptor, create=create)
+            chain.append((opened, descriptor))
+        return descriptor
 
-    def _close_cached(self, kept: int = 0) -> None:
-        while len(self._chain) > kept:
+    def _close_cached(self) -> None:
+        while self._chain:
             os.close(self._chain.pop()[1])
 
     @contextmanager
@@ -184,11 +187,14 @@ class DiskOutput:
         try:
             yield
         except OSError as error:
-            shown = "/".join(filter(None, (self.output, path if path != self.output else "")))
-            if error.errno in _SYMLINK_ERRORS:
-                problem, hint = "is a symbolic link or not a directory", "replace it with a real directory"
-                raise OutputBlockedError(shown, problem, hint) from None
-            raise OutputError(shown, *_describe_os_error(error)) from None
+            raise self._output_error(path, error) from None
+
+    def _output_error(self, path: str, error: OSError) -> OutputError:
+        shown = "/".join(filter(None, (self.output, path if path != self.output else "")))
+        if error.errno in _SYMLINK_ERRORS:
+            problem, hint = "is a symbolic link or not a directory", "replace it with a real directory"
+            return OutputBlockedError(shown, problem, hint)
+        return OutputError(shown, *_describe_os_error(error))
 
 
 def _join(prefix: str, name: str) -> str:

@@ -114,7 +114,7 @@ class OutputPlan:
 
     Attributes:
         kept: Pairs and PlatformAgents whose existing files must be left unchanged.
-        applied: The objects that `kubectl kustomize` would print, sorted by pair and name.
+        pairs: The same files grouped by pair, in sorted order.
         retained: The paths in `manifests` that were copied from earlier output instead of being compiled.
     """
 
@@ -123,8 +123,13 @@ class OutputPlan:
     kustomizations: Mapping[str, bytes]
     attributes: Mapping[str, bytes]
     kept: frozenset[Owner] = frozenset()
-    applied: tuple[AppliedObject, ...] = ()
+    pairs: tuple[PairOutput, ...] = ()
     retained: frozenset[str] = frozenset()
+
+    @property
+    def applied(self) -> tuple[AppliedObject, ...]:
+        """The objects that `kubectl kustomize` would print, sorted by pair and name."""
+        return tuple(applied for output in self.pairs for applied in _applied_objects(output))
 
     @property
     def files(self) -> dict[str, bytes]:
@@ -183,7 +188,7 @@ def plan_output(
             else {}
         ),
         kept=kept_owners,
-        applied=tuple(applied for output in outputs for applied in _applied_objects(output)),
+        pairs=tuple(outputs),
         retained=frozenset(
             layout.manifest_path(output.pair, name)
             for output in outputs

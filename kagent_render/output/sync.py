@@ -155,7 +155,7 @@ def _classify_unplanned(plan: OutputPlan, output: OutputReader, paths: list[str]
     `orphaned` files were generated but are no longer needed, `leftovers` are temporary files from an
     interrupted run, and `unmanaged` files were not written by kagent-render.
     """
-    managed = _managed_owners(plan, paths)
+    managed = _managed_owners(plan, paths) if paths else set()
     unplanned = _Unplanned([], [], [])
     for path in paths:
         info = classify_path(path)
@@ -188,11 +188,12 @@ def _has_content(output: OutputReader, path: str, content: bytes, *, prefix_only
 
 def _find_blocking(plan: OutputPlan, planned: dict[str, bytes], entries: list[OutputEntry]) -> Iterator[str]:
     """Yield existing paths that prevent writing the output, such as a file in place of a directory."""
+    unexpected = [it for it in entries if it.kind is not OutputEntryKind.FILE or it.path not in planned]
+    if not unexpected:
+        return
     files = (*planned, *(f"{owner_directory(owner)}/*" for owner in plan.kept))
     directories = {directory for path in files for directory in parent_directories(path)}
-    for entry in entries:
-        if entry.kind is OutputEntryKind.FILE and entry.path in planned:
-            continue
+    for entry in unexpected:
         replaces_file = entry.path in planned
         replaces_directory = entry.path in directories and entry.kind is not OutputEntryKind.EMPTY_DIRECTORY
         if (

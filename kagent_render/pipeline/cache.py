@@ -10,6 +10,7 @@ from __future__ import annotations
 import dataclasses
 import functools
 import hashlib
+import io
 import json
 import os
 import re
@@ -29,16 +30,14 @@ from kagent_render import __version__
 from kagent_render.api.decoding import DecodedDocument, decode_document, restore_decoded
 from kagent_render.api.serialization import deserialize_resource, serialize_resource
 from kagent_render.compile.policy import Policy
-from kagent_render.diagnostics.model import Diagnostic, ObjectRef
+from kagent_render.diagnostics.model import Diagnostic
 from kagent_render.formats.document import Document
 from kagent_render.fs import Reader
-from kagent_render.graph.tree import AgentNode
 from kagent_render.lock.inputs import CompiledPair, DigestedInventory
-from kagent_render.lock.retention import LockHistory
+from kagent_render.lock.retention import RetainedRevision
 from kagent_render.pipeline.roots import Root
 from kagent_render.source.config import RenderConfig
 from kagent_render.source.discovery import Sources, discover_sources
-from kagent_render.source.external import is_external
 from kagent_render.source.objects import CachedFile, CachedLocator
 
 ARTIFACT_CACHE_DIRECTORY = "artifacts"
@@ -51,8 +50,6 @@ _MAX_DATABASE_BYTES = 512 * 1024 * 1024
 _BUSY_TIMEOUT_SECONDS = 2.0
 _CHECKSUM_BYTES = 32
 _SCHEMA = "CREATE TABLE IF NOT EXISTS memo (key TEXT PRIMARY KEY, content BLOB NOT NULL)"
-_SELECT = "SELECT key, content FROM memo WHERE key IN (SELECT value FROM json_each(?))"
-_SELECT_ONE = "SELECT key, content FROM memo WHERE key = ?"
 
 _SECRET_KINDS: Final = ("Secret", "ExternalSecret", "SealedSecret")
 _URL_CREDENTIALS: Final = re.compile(rb'://[^\s"]*[@?]')
@@ -96,8 +93,8 @@ def is_private_directory(directory: Path) -> bool:
 class RenderCache(Protocol):
     """A key-value cache. Entries may be evicted at any time."""
 
-    def get_many(self, keys: Iterable[str]) -> dict[str, bytes]:
-        """Return the entries that exist for the given keys."""
+    def get(self, key: str) -> bytes | None:
+        """Return an entry, or None if it does not exist."""
         ...
 
     def put(self, key: str, content: bytes) -> None:
@@ -135,9 +132,9 @@ class InMemoryRenderCache:
     def __init__(self) -> None:
         self.contents: dict[str, bytes] = {}
 
-    def get_many(self, keys: Iterable[str]) -> dict[str, bytes]:
-        """Return the entries that exist for the given keys."""
-        return {key: self.contents[key] for key in keys if key in self.contents}
+    def get(self, key: str) -> bytes | None:
+        """Return an entry, or None if it does not exist."""
+        return self.contents.get(key)
 
     def put(self, key: str, content: bytes) -> None:
         """Store an entry."""
@@ -151,17 +148,16 @@ class SqliteRenderCache:
         self._connection = connection
         self._new: list[tuple[str, bytes]] = []
 
-    def get_many(self, keys: Iterable[str]) -> dict[str, bytes]:
-        """Return the entries that exist for the given keys and have a valid checksum."""
-        entries: dict[str, bytes] = {}
-        with suppress(sqlite3.Error):
-            wanted = list(keys)
-            query, argument = (_SELECT_ONE, wanted[0]) if len(wanted) == 1 else (_SELECT, json.dumps(wanted))
-            rows = self._connection.execute(query, (argument,))
-            entries.update(
-                (key, content[_CHECKSUM_BYTES:]) for key, content in rows if _checksum_matches(key, content)
-            )
-        return entries
+    def get(self, key: str) -> bytes | None:
+        """Return an entry, or None if it does not exist or has a wrong checksum."""
+        try:
+            row = self._connection.execute("SELECT content FROM memo WHERE key = ?", (key,)).fetchone()
+        except sqlite3.Error:
+            return None
+        if row is None or not isinstance(row[0], bytes):
+            return None
+        checksum, content = row[0][:_CHECKSUM_BYTES], row[0][_CHECKSUM_BYTES:]
+        return content if checksum == _checksum(key, content) else None
 
     def put(self, key: str, content: bytes) -> None:
         """Queue an entry to be written when the cache is closed."""
@@ -170,22 +166,17 @@ class SqliteRenderCache:
     def close(self) -> None:
         """Write the queued entries in one transaction and close the database."""
         with suppress(sqlite3.Error):
+            self._connection.rollback()  # The read transaction cannot write if another process has written.
             if self._new:
                 with self._connection:
                     self._connection.executemany("INSERT OR REPLACE INTO memo VALUES (?, ?)", self._new)
             self._connection.close()
 
 
-def _checksum(key: str, content: bytes | memoryview) -> bytes:
+def _checksum(key: str, content: bytes) -> bytes:
     digest = hashlib.sha256(key.encode())
     digest.update(content)
     return digest.digest()
-
-
-def _checksum_matches(key: str, content: object) -> bool:
-    return isinstance(content, bytes) and content[:_CHECKSUM_BYTES] == _checksum(
-        key, memoryview(content)[_CHECKSUM_BYTES:]
-    )
 
 
 def _connect(directory: Path) -> sqlite3.Connection:
@@ -196,6 +187,8 @@ def _connect(directory: Path) -> sqlite3.Connection:
     connection.execute("PRAGMA journal_mode = WAL")
     connection.execute("PRAGMA synchronous = OFF")
     connection.execute(_SCHEMA)
+    # One read transaction avoids locking the file for every lookup. In WAL mode, it does not block writers.
+    connection.execute("BEGIN")
     return connection
 
 
@@ -229,11 +222,10 @@ def program_fingerprint() -> str:
     """Return a hash that changes when Python, an installed package or a renderer source file changes."""
     installed = sorted(path.name for path in Path(click.__file__).parents[1].glob("*-info"))
     digest = hashlib.sha256("\n".join([__version__, sys.version, *installed]).encode())
-    package = Path(__file__).parent.parent
-    for path in sorted(package.rglob("*")):
-        if path.suffix in (".py", ".yaml"):
-            info = path.stat()
-            digest.update(f"{path.relative_to(package)} {info.st_size} {info.st_mtime_ns}\n".encode())
+    for directory, _, names in sorted(os.walk(Path(__file__).parent.parent)):
+        for path in sorted(f"{directory}/{name}" for name in names if name.endswith((".py", ".yaml"))):
+            info = os.stat(path)  # noqa: PTH116 - pathlib is three times slower here
+            digest.update(os.fsencode(f"{path} {info.st_size} {info.st_mtime_ns}\n"))
     return digest.hexdigest()
 
 
@@ -241,33 +233,41 @@ def program_fingerprint() -> str:
 class CachedPair:
     """A pair's rendered files, as stored in the render cache.
 
-    `manifests` maps the names of the current ActorTemplates to their YAML. `retained` names the
-    ActorTemplates kept from earlier revisions. `kustomization` is valid only if there are none.
+    `manifests` maps the names of the current ActorTemplates to their YAML. `retained` has the earlier
+    revisions that `lock` lists. `kustomization` is valid only if there are none.
     """
 
     revision: str
     lock: bytes
     manifests: Mapping[str, bytes]
-    retained: tuple[str, ...]
+    retained: tuple[RetainedRevision, ...]
     kustomization: str = ""
+
+    @property
+    def actor_templates(self) -> tuple[str, ...]:
+        """The names of the current ActorTemplates."""
+        return tuple(self.manifests)
 
 
 def encode_pair(pair: CachedPair) -> bytes:
     """Serialize a pair as a JSON header line with the file sizes, followed by the file contents."""
     sizes = {name: len(text) for name, text in pair.manifests.items()}
-    head = json.dumps([pair.revision, len(pair.lock), sizes, pair.retained, pair.kustomization])
+    retained = [[earlier.revision, earlier.actor_templates] for earlier in pair.retained]
+    head = json.dumps([pair.revision, len(pair.lock), sizes, retained, pair.kustomization])
     return b"\n".join([head.encode(), pair.lock + b"".join(pair.manifests.values())])
 
 
 def decode_pair(content: bytes) -> CachedPair:
     """Parse the output of `encode_pair`."""
-    head, _, texts = content.partition(b"\n")
-    revision, lock_size, sizes, retained, kustomization = json.loads(head.decode())
-    manifests, start = {}, lock_size
-    for name, size in sizes.items():
-        manifests[name] = texts[start : start + size]
-        start += size
-    return CachedPair(revision, texts[:lock_size], manifests, tuple(retained), kustomization)
+    stream = io.BytesIO(content)
+    revision, lock_size, sizes, retained, kustomization = json.loads(stream.readline().decode())
+    return CachedPair(
+        revision,
+        stream.read(lock_size),
+        {name: stream.read(size) for name, size in sizes.items()},
+        tuple(RetainedRevision(earlier, tuple(names)) for earlier, names in retained),
+        kustomization,
+    )
 
 
 def root_cache_key(policy: Policy, config: RenderConfig) -> str:
@@ -282,53 +282,6 @@ def root_cache_key(policy: Policy, config: RenderConfig) -> str:
             config.preview,
         ]
     )
-
-
-def pair_cache_key(
-    root_key: str,
-    compiled: CompiledPair,
-    digests: Mapping[ObjectRef, str],
-    history: LockHistory | None,
-    in_use: Collection[str],
-) -> str:
-    """Hash every input that affects the rendered files of a pair."""
-    harness, record = compiled.harness, compiled.record
-    return cache_key(
-        [
-            root_key,
-            str(compiled.pair),
-            [harness.ref.api_version, digests[harness.ref], is_external(harness.document)],
-            [record.name, record.version, record.digest],
-            [_node_key(node, compiled, digests) for node in compiled.nodes],
-            _history_key(history) if history is not None else None,
-            sorted(in_use),
-        ]
-    )
-
-
-def _node_key(node: AgentNode, compiled: CompiledPair, digests: Mapping[ObjectRef, str]) -> list[object]:
-    template = node.template
-    resolved = compiled.resolved[template.key]
-    return [
-        node.path,
-        node.isolation,
-        node.boundary,
-        node.description,
-        [digests[node.agent.ref], sorted(node.agent.labels.items())] if node.agent else None,
-        [is_external(template.document), is_external(node.owner.document)],
-        [template.ref.api_version, template.name, digests[template.ref], sorted(template.labels.items())],
-        [resolved.prompt.templated, resolved.prompt.text],
-        [
-            [used.ref.api_version, used.ref.kind, used.ref.name, used.key, used.digest, used.external]
-            for used in resolved.inputs
-        ],
-        [[dict(pin.identity), pin.tree_digest, pin.manifest] for pin in resolved.artifacts],
-        [[skill.name, skill.digest] for skill in resolved.skills],
-    ]
-
-
-def _history_key(history: LockHistory) -> list[object]:
-    return [[entry.revision, *entry.actor_templates] for entry in (history.current, *history.retained)]
 
 
 class CompileCache:
@@ -349,8 +302,8 @@ class CompileCache:
             inventory = digested.inventory
             secrets = sorted((name, sorted(secret.keys)) for name, secret in inventory.secrets.items())
             self._prefix = cache_key(["compiled", self._root_key, secrets, sorted(inventory.deferred_errors)])
-        key = pair_cache_key(self._prefix, compiled, digested.digests.by_ref, None, ())
-        if self._cache.get_many([key]):
+        key = self._prefix + compiled.fingerprint
+        if self._cache.get(key) is not None:
             return []
         if not compiled.diagnostics:
             self._cache.put(key, b"")
@@ -389,16 +342,15 @@ class ParseCache:
 
     def lookup(self, contents: Mapping[str, bytes]) -> dict[str, list[Document]]:
         """Given file contents by path, return the parsed YAML documents of the files that are cached."""
-        digests = {path: hashlib.sha256(data).hexdigest() for path, data in contents.items()}
-        keys = {path: self._prefix + digest for path, digest in digests.items()}
-        entries = self._cache.get_many(keys.values())
         documents = {}
-        for path, key in keys.items():
-            if key not in entries:
-                self._misses[path] = key
+        for path, data in contents.items():
+            digest = hashlib.sha256(data).hexdigest()
+            entry = self._cache.get(self._prefix + digest)
+            if entry is None:
+                self._misses[path] = self._prefix + digest
                 continue
-            file = CachedFile(self._reader, path, digests[path])
-            decoded = {item.document: item for item in _decode_file_entry(entries[key], file, path)}
+            file = CachedFile(self._reader, path, digest)
+            decoded = {item.document: item for item in _decode_file_entry(entry, file, path)}
             self._hits.update(decoded)
             documents[path] = list(decoded)
         return documents
@@ -440,7 +392,7 @@ def _encode_file_entry(decoded: Iterable[DecodedDocument]) -> bytes | None:
 
 
 def _decode_file_entry(content: bytes, file: CachedFile, path: str) -> Iterator[DecodedDocument]:
-    for number, (prefix, value, resource) in enumerate(json.loads(content)):
+    for number, (prefix, value, resource) in enumerate(json.loads(content.decode())):
         document = Document(path, value, CachedLocator(file, number), tuple(prefix))
         yield restore_decoded(
             document, deserialize_resource(resource, document) if resource is not None else None

@@ -169,7 +169,7 @@ class DriftReport:
             yield self._files.diagnostic(path, Reason.LOCK_MISSING, f"`{pair}` has no lock", pair)
         elif path in self._files.changed:
             yield from self._explain_stale_lock(path, pair, locked)
-        else:
+        elif pair in self._files.paths_by_owner:
             yield from self._check_manifests(pair, locked)
 
     def _explain_stale_lock(self, path: str, pair: PairRef, locked: LockedPair) -> Iterator[Diagnostic]:
@@ -196,9 +196,10 @@ class DriftReport:
     def _check_artifact_digests(self, lock: Lock, locked: LockedPair) -> Iterator[Diagnostic]:
         """Report artifacts whose digest differs from the lock's, although their source is unchanged."""
         from kagent_render.lock.staleness import changed_artifacts
-        from kagent_render.pipeline.fetch import digest_mismatch_error
 
         for change in changed_artifacts(lock, locked.lock):
+            from kagent_render.pipeline.fetch import digest_mismatch_error  # slow to import and rarely needed
+
             field, source, template, origin = _find_artifact_use(change.artifact, locked)
             failure = digest_mismatch_error(source, change.expected, change.actual, origin, change.skill)
             diagnostic = template.document.diagnostic(

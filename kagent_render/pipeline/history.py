@@ -116,7 +116,7 @@ class CommittedHistory:
         commit = head_commit(self._root.repository)
         scope = [self._root.repo_path, self._output, program_fingerprint()]
         key = cache_key(["histories", commit, *self._merge_heads, *scope])
-        cached = self._cache.get_many([key]).get(key) if commit is not None else None
+        cached = self._cache.get(key) if commit is not None else None
         if cached is not None:
             return decode_histories(cached)
         by_path = {path: self._committed.lock(path) for path in self._committed.pair_locks()}

@@ -7,7 +7,6 @@ import hashlib
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from kagent_render.api.syntax import is_dns_subdomain
@@ -29,7 +28,6 @@ from kagent_render.pipeline.cache import (
     cache_key,
     decode_pair,
     encode_pair,
-    pair_cache_key,
     root_cache_key,
 )
 from kagent_render.pipeline.history import History, effective_history
@@ -101,20 +99,6 @@ def plan_pairs(
     return PlannedOutput(locked, plan, tuple(planner.diagnostics))
 
 
-@dataclass(frozen=True, slots=True)
-class _PendingPair:
-    """A compiled pair whose output files have not been built yet.
-
-    `key` finds the files in the render cache. On a cache miss, `build_lock` is called to produce the
-    lock and its YAML text.
-    """
-
-    outcome: PairOutcome
-    compiled: CompiledPair
-    key: str
-    build_lock: Callable[[], tuple[Lock, bytes]]
-
-
 class _PairPlanner:
     """Builds the files of each pair and collects errors in `diagnostics`."""
 
@@ -137,44 +121,43 @@ class _PairPlanner:
 
     def lock(self, outcomes: Iterable[PairOutcome]) -> Iterator[LockedPair]:
         """Yield the files of each compiled pair, from the cache if possible."""
-        pending = [
-            self._prepare(outcome, outcome.compiled) for outcome in outcomes if outcome.compiled is not None
-        ]
-        cached = self._cache.get_many(pair.key for pair in pending)
-        for pair in pending:
-            yield self._lock(pair, cached.get(pair.key))
+        return (self._lock(outcome, outcome.compiled) for outcome in outcomes if outcome.compiled is not None)
 
-    def _prepare(self, outcome: PairOutcome, compiled: CompiledPair) -> _PendingPair:
-        in_use = self._in_use.get(outcome.pair.namespace, frozenset())
-        revisions = self._config.retention.revisions
-        retains = revisions > 1 or in_use
-        path = lock_path(outcome.pair)
-        history = effective_history(self._history, path, revisions, in_use) if retains else None
-        key = pair_cache_key(self._root_key, compiled, self._digests.by_ref, history, in_use)
-        return _PendingPair(outcome, compiled, key, partial(self._build_lock, compiled, history, in_use))
-
-    def _lock(self, pending: _PendingPair, cached: bytes | None) -> LockedPair:
-        files = decode_pair(cached) if cached is not None else self._render_files(pending)
-        pair = pending.outcome.pair
+    def _lock(self, outcome: PairOutcome, compiled: CompiledPair) -> LockedPair:
+        pair, revisions = outcome.pair, self._config.retention.revisions
         in_use = self._in_use.get(pair.namespace, frozenset())
-        listed = {*files.manifests, *files.retained}
-        retained = [*files.retained, *self._find_unlisted_in_use(pair, in_use, listed)]
+        retains = revisions > 1 or in_use
+        history = effective_history(self._history, lock_path(pair), revisions, in_use) if retains else None
+        files = self._render_files(compiled, history, in_use)
+        retained = [name for earlier in files.retained for name in earlier.actor_templates]
+        retained += self._find_unlisted_in_use(pair, in_use, {*files.manifests, *retained})
         output = self._build_output(
             pair, files.lock, files.manifests, retained, "" if retained else files.kustomization
         )
-        self.diagnostics += _check_config_map_size(output, pending.compiled.nodes[0].template.document)
-        return LockedPair(pending.outcome, files.revision, output, lambda: pending.build_lock()[0])
-
-    def _render_files(self, pending: _PendingPair) -> CachedPair:
-        lock, text = pending.build_lock()
-        manifests = {manifest.name: manifest.built.content for manifest in pending.compiled.manifests}
-        names = tuple(name for earlier in lock.retained for name in earlier.actor_templates)
-        current = self._build_output(pending.outcome.pair, text, manifests, ())
-        written = CachedPair(
-            lock.revision, text, manifests, names, "" if names else pair_kustomization(current)
+        self.diagnostics += _check_config_map_size(output, compiled.nodes[0].template.document)
+        return LockedPair(
+            outcome, files.revision, output, lambda: self._build_lock(compiled, history, in_use)[0]
         )
-        self._cache.put(pending.key, encode_pair(written))
-        return written
+
+    def _render_files(
+        self, compiled: CompiledPair, history: LockHistory | None, in_use: frozenset[str]
+    ) -> CachedPair:
+        """Build a pair's files, unless they are cached with the same inputs and retained revisions.
+
+        `history` is not part of the key, because committing a lock changes the history but not the files.
+        """
+        key = self._root_key + compiled.fingerprint
+        if (cached := self._cache.get(key)) is not None:
+            files = decode_pair(cached)
+            if files.retained == select_retained(files, history, self._config.retention.revisions, in_use):
+                return files
+        lock, text = self._build_lock(compiled, history, in_use)
+        manifests = {manifest.name: manifest.built.content for manifest in compiled.manifests}
+        current = self._build_output(compiled.pair, text, manifests, ())
+        kustomization = "" if lock.retained else pair_kustomization(current)
+        files = CachedPair(lock.revision, text, manifests, lock.retained, kustomization)
+        self._cache.put(key, encode_pair(files))
+        return files
 
     def _build_lock(
         self, compiled: CompiledPair, history: LockHistory | None, in_use: frozenset[str]
@@ -232,7 +215,7 @@ class _PairPlanner:
     def _is_intact(self, pair: PairRef, name: str, content: bytes) -> bool:
         """Return True if a retained manifest belongs to the pair and has not been edited."""
         key = cache_key(["intact", self._root_key, str(pair), name, hashlib.sha256(content).hexdigest()])
-        if self._cache.get_many([key]):
+        if self._cache.get(key) is not None:
             return True
         try:
             documents = read_yaml(content)

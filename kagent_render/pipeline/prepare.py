@@ -382,7 +382,8 @@ def _build_pair(
     )
     assert record is not None, "every adapter must have a default capability record"
     run = partial(_compile_boundaries, graph, harness, resolved, record, context)
-    return CompiledPair(pair, policy.target, harness, graph.tree.nodes, resolved, record, run)
+    digests = context.digested.digests.by_ref
+    return CompiledPair(pair, policy.target, harness, graph.tree.nodes, resolved, record, digests, run)
 
 
 def _compile_boundaries(

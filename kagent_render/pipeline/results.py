@@ -28,6 +28,9 @@ class StatusCondition:
     message: str = ""
 
 
+_ALL_TRUE = tuple(StatusCondition(condition, True, SUCCESS_REASONS[condition]) for condition in Condition)
+
+
 @dataclass(frozen=True, slots=True)
 class PairReport:
     """The status of a pair. `revision` is None if it failed to compile. `root` is its top-level agent."""
@@ -90,6 +93,8 @@ def derive_conditions(diagnostics: Iterable[Diagnostic], *, blocked: bool) -> tu
     depends on an invalid manifest, every condition is False with the reason `Blocked`.
     """
     errors = [diagnostic for diagnostic in diagnostics if diagnostic.is_error]
+    if not errors and not blocked:
+        return _ALL_TRUE
     if blocked or any(error.condition is None for error in errors):
         return tuple(
             _blocked_condition(condition, "a required document is invalid") for condition in Condition
