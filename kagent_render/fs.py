@@ -11,6 +11,7 @@ from enum import Enum
 from typing import Final, Protocol
 
 from kagent_render.errors import RenderError
+from kagent_render.values import value_class
 
 MAX_READ_BYTES: Final = 32 * 1024 * 1024
 """Default size limit for reading a file."""
@@ -45,7 +46,7 @@ class SkipReason(Enum):
     NAME = "has a name that is not UTF-8"
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class SkippedEntry:
     """A path that a listing skipped, such as a submodule or symlink. `target` is where a symlink points."""
 
@@ -56,7 +57,7 @@ class SkippedEntry:
     """The commit that a submodule is pinned to."""
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Listing:
     """The result of `Reader.files`: sorted file paths, unreadable directories, and skipped paths."""
 
@@ -103,7 +104,7 @@ def split_path(path: str) -> tuple[str, ...]:
         ReadError: The path is not normalized or could escape the root.
     """
     parts = tuple(path.split("/")) if path else ()
-    if any(part in ("", ".", "..") or "\0" in part for part in parts):
+    if "\0" in path or not {"", ".", ".."}.isdisjoint(parts):
         raise ReadError(path, "is not a valid path inside the root")
     return parts
 
@@ -129,7 +130,7 @@ def check_size(path: str, data: bytes, limit: int) -> bytes:
     return data
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class MemoryFiles:
     """An in-memory `Reader`, for tests and generated input."""
 
@@ -165,7 +166,7 @@ class MemoryFiles:
         return 0o755 if path in self.executable else 0o644
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Subdirectory:
     """A `Reader` rooted at a subdirectory of another reader."""
 
@@ -205,7 +206,7 @@ class Subdirectory:
         return path.removeprefix(f"{self.directory}/") if self.directory else path
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class MovedDirectory:
     """A `Reader` that makes the files in the `old` directories of `base` appear under `new`.
 
@@ -256,7 +257,7 @@ class MovedDirectory:
         return old + path[len(self.new) :] if self._is_moved(path) else path
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class ExplicitFiles:
     """A `Reader` that adds the in-memory files in `contents` to another reader, `base`.
 

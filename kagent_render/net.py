@@ -15,6 +15,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final, TypeVar
 from urllib.parse import urlsplit
 
+from kagent_render.values import value_class
+
 if TYPE_CHECKING:
     import ssl
 
@@ -28,7 +30,7 @@ REDIRECT_STATUSES: Final = frozenset({301, 302, 303, 307, 308})
 _MAX_TEXT_LENGTH: Final = 120
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Timeouts:
     """Download timeouts, in seconds. The defaults detect an unresponsive server within 15 seconds.
 
@@ -49,7 +51,7 @@ class Timeouts:
     retry_delay: float = 0.25
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class SizeLimits:
     """Size limits for one artifact.
 
@@ -72,7 +74,7 @@ def _ignore_progress(size: int) -> None:
     pass
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class FetchContext:
     """The size limits and timeouts for artifact downloads.
 
@@ -84,7 +86,7 @@ class FetchContext:
     on_received: Callable[[int], None] = _ignore_progress
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Deadline:
     """A point in time on a monotonic clock."""
 

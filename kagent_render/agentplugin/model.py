@@ -8,12 +8,13 @@ changes the lock format.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Any, Final
 
 from kagent_render.api.hub import AgentPlugin, Inventory, PlatformAgent, PluginEnvVar
 from kagent_render.artifacts.errors import ArtifactError
 from kagent_render.diagnostics.model import Diagnostic, PlatformAgentRef
+from kagent_render.values import value_class
 
 DEFAULT_PROFILE: Final = "default"
 """The profile (named agent configuration) that loads the plugins that have no `targetProfile`."""
@@ -44,7 +45,7 @@ def is_cluster_profile(profile: str) -> bool:
     return profile.startswith("cluster-")
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class PluginConfig:
     """A plugin's parsed `spec.config`.
 
@@ -63,7 +64,7 @@ class PluginConfig:
     hint: str | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class HermesManifest:
     """The fields that kagent-render checks in a plugin image's `plugin.yaml`.
 
@@ -77,7 +78,7 @@ class HermesManifest:
     requires_env: tuple[str, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class PluginImage:
     """A plugin image, pinned by digest.
 
@@ -91,7 +92,7 @@ class PluginImage:
     note: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class PullFailure:
     """An image that cannot be pulled, for example because it does not exist or access is denied."""
 
@@ -100,7 +101,7 @@ class PullFailure:
     hint: str | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class ImageVolumes:
     """Whether the cluster can mount plugin images as Kubernetes image volumes, and how that was decided.
 
@@ -113,7 +114,7 @@ class ImageVolumes:
     decided_by: str
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class PluginVolume:
     """A plugin's image volume and its mount in the `platform-agent` container.
 
@@ -127,7 +128,7 @@ class PluginVolume:
     mount_path: str
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class PluginVariable:
     """An environment variable from a plugin. `index` is its position in the plugin's `spec.env`."""
 
@@ -141,7 +142,7 @@ class PluginVariable:
         return self.variable.name
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class PluginStatus:
     """The status that the operator would give a plugin, without timestamps.
 
@@ -162,7 +163,7 @@ class PluginStatus:
         return self.phase == "Ready"
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class CompiledAgent:
     """A PlatformAgent compiled with its plugins.
 
@@ -197,7 +198,7 @@ class CompiledAgent:
 ImageOutcome = PluginImage | PullFailure | ArtifactError
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class ResolvedImages:
     """The results of resolving plugin images, keyed by reference.
 
@@ -216,7 +217,7 @@ class ResolvedImages:
     lock_errors: Mapping[PlatformAgentRef, Diagnostic] = field(default_factory=dict)
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class AgentOutcome:
     """The result of compiling one PlatformAgent.
 
@@ -230,7 +231,7 @@ class AgentOutcome:
     blocked: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class PlatformAgents:
     """The results of compiling all PlatformAgents in a project.
 

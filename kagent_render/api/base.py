@@ -9,7 +9,6 @@ from __future__ import annotations
 import dataclasses
 import re
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
 from dataclasses import field as field_of
 from typing import Annotated, Any, ClassVar, Final
 
@@ -21,6 +20,7 @@ from kagent_render.api.syntax import USERINFO_PATTERN, has_userinfo
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import format_choices
 from kagent_render.formats.json import MAX_SAFE_INTEGER
+from kagent_render.values import value_class
 
 Name = Annotated[str, Field(min_length=1)]
 
@@ -33,7 +33,7 @@ MAX_URL_LENGTH: Final = 2048
 """URL length limit. The API server needs one to estimate the cost of CEL rules."""
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class CrossFieldRule:
     """A validation rule that involves several fields of an object.
 
@@ -57,7 +57,7 @@ class CrossFieldRule:
     schema: Mapping[str, Any] = field_of(default_factory=dict, hash=False)
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class StringCheck:
     """A validation rule for a single string.
 
@@ -74,7 +74,7 @@ class StringCheck:
     schema: Mapping[str, Any] = field_of(default_factory=dict, hash=False)
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class CustomMessage:
     """Replaces the generic message for a field that violates its pattern or range."""
 
@@ -83,48 +83,48 @@ class CustomMessage:
     reason: Reason = Reason.INVALID_SPEC
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class ListMap:
     """Marks a list whose items have a unique `key` field (`x-kubernetes-list-type: map`)."""
 
     key: str
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class ListSet:
     """Marks a list of unique values (`x-kubernetes-list-type: set`)."""
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class ListAtomic:
     """Marks a list that server-side apply replaces as a whole (`x-kubernetes-list-type: atomic`)."""
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class IntOrString:
     """Marks a value that is an integer or a string matching `pattern` (`x-kubernetes-int-or-string`)."""
 
     pattern: str
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Format:
     """Sets the OpenAPI `format` of a field."""
 
     name: str
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Sensitive:
     """Marks a field that may contain credentials, so that diagnostics do not quote it."""
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Multiline:
     """Marks a multi-line string, so that a type error suggests adding the missing `|`."""
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class EmptyAsAbsent:
     """Marks a field for which `""` is an error. The remaining checks then run as if the field were unset."""
 
@@ -132,7 +132,7 @@ class EmptyAsAbsent:
     hint: str
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class ObjectName:
     """Marks a string that names another object, so that cross-namespace references can be detected."""
 

@@ -36,6 +36,7 @@ from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import unknown_field_hint
 from kagent_render.formats.document import BuildOrigin, Document
 from kagent_render.source.objects import is_foreign_agent, suggest_kind, walk_strings
+from kagent_render.values import value_class
 
 ObjectKey = tuple[str, str, str]
 
@@ -51,7 +52,7 @@ METADATA_FIELDS: Final = (
 """The fields of an object's metadata (meta.k8s.io/v1 ObjectMeta)."""
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class KindVersion:
     """How to decode one version of a kind.
 
@@ -125,7 +126,7 @@ def list_api_versions(group: str, kind: str) -> list[str]:
     return [version for version, name in KIND_VERSIONS if name == kind and version.startswith(f"{group}/")]
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class DecodedDocument:
     """The result of decoding one manifest.
 

@@ -13,6 +13,7 @@ from typing import Any, Final
 
 from kagent_render.diagnostics.model import Diagnostic, FieldPath, ObjectRef
 from kagent_render.formats.document import Document, mark_sensitive, translate_fields
+from kagent_render.values import value_class
 
 KAGENT_V1: Final = "api.kagent.dev/v1alpha3"
 """The API version of kagent 1.0."""
@@ -42,7 +43,7 @@ PROVIDER_BLOCKS: Final = {
 """The ModelConfig field that contains each provider's settings."""
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class ManifestObject:
     """Base class for decoded objects.
 
@@ -93,7 +94,7 @@ class Isolation(StrEnum):
     DEDICATED = "Dedicated"
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class LabelRequirement:
     """One `matchExpressions` entry; `operator` is In, NotIn, Exists or DoesNotExist."""
 
@@ -111,7 +112,7 @@ class LabelRequirement:
         return chosen if self.operator == "In" else not chosen
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class LabelSelector:
     """A Kubernetes label selector. An empty selector matches everything."""
 
@@ -122,7 +123,7 @@ class LabelSelector:
         return all(requirement.matches(labels) for requirement in self.requirements)
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class SecretKeyRef:
     """A reference to a Secret key in the same namespace. The renderer never reads the value."""
 
@@ -131,7 +132,7 @@ class SecretKeyRef:
     optional: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class EnvEntry:
     """A Harness environment variable, with either a literal value or a Secret reference."""
 
@@ -140,7 +141,7 @@ class EnvEntry:
     credential: SecretKeyRef | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class ActorJwt:
     """A token that identifies the actor. Substrate's egress gateway issues it and adds it to requests."""
 
@@ -148,7 +149,7 @@ class ActorJwt:
     expiration_seconds: int
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Memory:
     """Long-term memory settings. `model_config` names the embedding model."""
 
@@ -156,7 +157,7 @@ class Memory:
     ttl_days: int | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Compaction:
     """Settings for summarizing long conversations. Without `model_config`, the agent's model does it."""
 
@@ -168,7 +169,7 @@ class Compaction:
     prompt_template: str | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Harness(ManifestObject):
     """A runtime for agents, with its infrastructure settings.
 
@@ -218,7 +219,7 @@ class S3Source:
 Origin = OciSource | GitSource | S3Source
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class ArtifactSource:
     """A directory within an immutable artifact. An empty `path` means the artifact's root."""
 
@@ -226,7 +227,7 @@ class ArtifactSource:
     path: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class McpBinding:
     """The tools that an agent may use from one MCP server. Empty `tools` means all of them."""
 
@@ -236,7 +237,7 @@ class McpBinding:
     require_approval: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class AgentBinding:
     """A sub-agent that its parent can call as a tool."""
 
@@ -249,7 +250,7 @@ class AgentBinding:
 ToolBinding = McpBinding | AgentBinding
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class ConfigMapKeyRef:
     """A reference to a ConfigMap key in the same namespace."""
 
@@ -257,7 +258,7 @@ class ConfigMapKeyRef:
     key: str
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class PromptSource:
     """A ConfigMap whose keys a prompt template can include."""
 
@@ -270,7 +271,7 @@ class PromptSource:
         return self.alias or self.config_map
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Skill:
     """A standalone Agent Skill."""
 
@@ -278,7 +279,7 @@ class Skill:
     source: ArtifactSource
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class PluginBundle:
     """Agent Skills selected from one Agent Plugins package."""
 
@@ -286,7 +287,7 @@ class PluginBundle:
     skills: tuple[str, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class AgentTemplate(ManifestObject):
     """An agent's model, prompt, tools and skills.
 
@@ -339,7 +340,7 @@ def _inline_template_field(path: FieldPath) -> FieldPath:
     return ("spec", "template", "inline", *_v1_template_field(path)[1:]) if path[:1] == ("spec",) else path
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Agent(ManifestObject):
     """A kagent 1.0 Agent, which runs one template on one Harness.
 
@@ -352,7 +353,7 @@ class Agent(ManifestObject):
     egress_policies: tuple[str, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class EgressDestination:
     """A server that an EgressPolicy allows.
 
@@ -366,14 +367,14 @@ class EgressDestination:
     prefix: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class EgressPolicy(ManifestObject):
     """Servers that an Agent may reach in addition to its models, MCP servers and skills."""
 
     destinations: tuple[EgressDestination, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class ModelConfig(ManifestObject):
     """A model and its provider. Provider-specific settings are in `spec`."""
 
@@ -394,7 +395,7 @@ class McpProtocol(StrEnum):
     STREAMABLE_HTTP = "STREAMABLE_HTTP"
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Header:
     """One request header: a literal, a ConfigMap key or a Secret key."""
 
@@ -402,7 +403,7 @@ class Header:
     value: str | ConfigMapKeyRef | SecretKeyRef
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Tls:
     """The TLS settings of a model endpoint or an MCP server."""
 
@@ -411,7 +412,7 @@ class Tls:
     ca_cert: SecretKeyRef | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class McpServer(ManifestObject):
     """Connection settings from a RemoteMCPServer or MCPServer.
 
@@ -429,7 +430,7 @@ class McpServer(ManifestObject):
     token_passthrough: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class ConfigMap(ManifestObject):
     """A ConfigMap. `binary` lists the keys of `binaryData`."""
 
@@ -437,14 +438,14 @@ class ConfigMap(ManifestObject):
     binary: frozenset[str]
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Secret(ManifestObject):
     """The key names of a Secret, SealedSecret or ExternalSecret. Values are never stored."""
 
     keys: frozenset[str]
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class PluginEnvVar:
     """An environment variable of an AgentPlugin. `source` is its raw `valueFrom`."""
 
@@ -453,7 +454,7 @@ class PluginEnvVar:
     source: Mapping[str, Any] | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class AgentPlugin(ManifestObject):
     """A plugin for a PlatformAgent, packaged as an OCI image.
 
@@ -483,7 +484,7 @@ class AgentPlugin(ManifestObject):
         object.__setattr__(self, "document", mark_sensitive(self.document, [*env, *config]))
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class ProfileLimits:
     """Retry and turn limits for one profile (named configuration) of a PlatformAgent."""
 
@@ -491,7 +492,7 @@ class ProfileLimits:
     max_turns: int | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class GoogleChat:
     """The Google Chat settings of a PlatformAgent."""
 
@@ -502,7 +503,7 @@ class GoogleChat:
     mode: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Slack:
     """The Slack settings of a PlatformAgent."""
 
@@ -510,7 +511,7 @@ class Slack:
     allowed_users: tuple[str, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class PlatformAgent(ManifestObject):
     """The fields of a kube-agents PlatformAgent that affect its plugins.
 
@@ -558,7 +559,7 @@ Resource = (
 )
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Inventory:
     """All validated objects of a project, for resolving references between them.
 

@@ -34,6 +34,7 @@ def has_valid_path(pair: PairRef) -> bool:
     """
     return (
         NAMESPACE_PATTERN.fullmatch(pair.namespace) is not None
-        and all(NAME_PATTERN.fullmatch(name) for name in (pair.harness, pair.template))
+        and NAME_PATTERN.fullmatch(pair.harness) is not None
+        and NAME_PATTERN.fullmatch(pair.template) is not None
         and pair.harness != KUSTOMIZATION
     )

@@ -11,7 +11,6 @@ import dataclasses
 import functools
 import types
 from collections.abc import Mapping
-from dataclasses import dataclass
 from typing import Annotated, Any, Final, Literal, Union, get_args, get_origin
 
 from kagent_render.api.base import (
@@ -27,9 +26,10 @@ from kagent_render.api.base import (
     StringCheck,
 )
 from kagent_render.diagnostics.model import FieldPath
+from kagent_render.values import value_class
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class FieldShape:
     """The structure of a model's field, and the rules attached to it with `Annotated`.
 
@@ -59,7 +59,7 @@ class FieldShape:
     pydantic_only: bool = True
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class ModelShape:
     """The fields and defaults of a model, keyed by their names in a manifest.
 

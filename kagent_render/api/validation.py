@@ -10,7 +10,6 @@ from __future__ import annotations
 import dataclasses
 import itertools
 from collections.abc import Collection, Iterator, Mapping, Set
-from dataclasses import dataclass
 from typing import Any, Final
 
 from pydantic import ValidationError
@@ -24,6 +23,7 @@ from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import format_choices, suggest_field, unknown_field_hint
 from kagent_render.formats.document import Document
 from kagent_render.formats.json import MAX_SAFE_INTEGER
+from kagent_render.values import value_class
 
 SPEC: Final = ("spec",)
 
@@ -56,7 +56,7 @@ _CUSTOMIZABLE_ERRORS: Final = frozenset(
 )
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class FieldProblem:
     """A validation error that does not have a source position yet.
 
@@ -175,7 +175,7 @@ def _drop_empty_strings(
     return ({key: value for key, value in spec.items() if key not in dropped} if dropped else spec), problems
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class _RuleViolation:
     """A cross-field rule that the object at `path` violates.
 

@@ -6,13 +6,14 @@ import hashlib
 import unicodedata
 from bisect import bisect_left
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from types import MappingProxyType
 
 from kagent_render.artifacts.errors import ArtifactError
+from kagent_render.values import value_class
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class PackageFile:
     """A regular file's content and executable bit."""
 
@@ -25,7 +26,7 @@ class PackageFile:
         return 0o755 if self.executable else 0o644
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Package:
     """An immutable tree of files, with links replaced by copies of their targets.
 
@@ -126,7 +127,7 @@ def tree_digest(package: Package) -> str:
     return f"sha256:{digest.hexdigest()}"
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class PinnedSelection:
     """The digests of the skills that a template selects from one artifact.
 
@@ -143,7 +144,7 @@ class PinnedSelection:
     location: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class LockedContent:
     """A stand-in for an artifact that is unavailable offline: its digests, taken from committed locks."""
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 import unicodedata
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from typing import Final
 
 from kagent_render.api.hub import ArtifactSource
@@ -23,6 +23,7 @@ from kagent_render.formats.yaml_reader import YAMLDocument, YAMLInvalidError, re
 from kagent_render.formats.yaml_writer import dump_yaml
 from kagent_render.fs import Reader, ReadError
 from kagent_render.net import SizeLimits
+from kagent_render.values import value_class
 
 STORE_DIRECTORY: Final = ".kagent/artifacts"
 INDEX_PATH: Final = f"{STORE_DIRECTORY}/index.yaml"
@@ -38,7 +39,7 @@ _MODE_GUESSES: Final[tuple[Callable[[PackageFile], bool], ...]] = (
 )
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class VendoredStore:
     """The vendored artifacts of one project.
 
@@ -167,7 +168,7 @@ def _mismatch_error(source: ArtifactSource, expected: str, found: str) -> Artifa
     )
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class IndexEntry:
     """An artifact's source and the digest of its files, as listed at `line` of the vendored `index.yaml`."""
 

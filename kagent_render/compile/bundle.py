@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from kagent_render.api.hub import McpProtocol, OciSource, Variant
 from kagent_render.compile.env import Provenance
+from kagent_render.values import value_class
 
 if TYPE_CHECKING:
     from kagent_render.api.hub import AgentTemplate, ArtifactSource, EgressPolicy, Harness
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from kagent_render.compile.providers import Provider
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Requirement:
     """A feature that the runtime must support because a manifest field uses it.
 
@@ -38,7 +38,7 @@ class Requirement:
         return self.capability if self.minimum is None else f"{self.capability}>={self.minimum}"
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class ResolvedSkill:
     """A skill with its source and a SHA-256 digest of the files in its directory."""
 
@@ -48,7 +48,7 @@ class ResolvedSkill:
     provenance: Provenance
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class McpTool:
     """The tools that one binding selects from an MCP server. Empty `tools` means all of them."""
 
@@ -58,7 +58,7 @@ class McpTool:
     require_approval: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class OutputSchema:
     """The JSON Schema that an agent's final answer must match."""
 
@@ -67,7 +67,7 @@ class OutputSchema:
     provenance: Provenance
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class HarnessModel:
     """A model that a Harness uses itself. `purpose` is `memory` or `compaction`."""
 
@@ -76,7 +76,7 @@ class HarnessModel:
     provenance: Provenance
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class DedicatedTool:
     """An agent in a separate boundary, exposed to its parent as the MCP tool `invoke(task)`."""
 
@@ -93,7 +93,7 @@ def tool_protocol(tool: McpTool | DedicatedTool) -> McpProtocol:
     return tool.server.server.protocol
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class AgentConfiguration:
     """The resolved configuration of one agent, with its Shared agents as `children`.
 
@@ -129,7 +129,7 @@ class AgentConfiguration:
         return (self, *(member for child in self.children for member in child.members()))
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Bundle:
     """The resolved configuration of one boundary.
 

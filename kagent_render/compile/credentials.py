@@ -10,7 +10,6 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import dataclass
 from typing import Any, Final
 
 from kagent_render.api.hub import ActorJwt, McpServer, ModelConfig, SecretKeyRef
@@ -32,6 +31,7 @@ from kagent_render.compile.policy import Policy
 from kagent_render.compile.providers import Provider, key_variable
 from kagent_render.diagnostics.model import Diagnostic, Severity, deduplicate
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.values import value_class
 
 Environment = Mapping[str, EnvVar]
 BoundHeaders = Mapping[tuple[str, str], "SecretHeader"]
@@ -77,7 +77,7 @@ _METADATA_PROVIDERS = {
 """Providers that get credentials from a metadata server, as (cloud, field, hint)."""
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class SecretHeader:
     """A request header whose value comes from a Secret or is a token that identifies the actor.
 
@@ -93,7 +93,7 @@ class SecretHeader:
     origin: Provenance
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class LiteralHeader:
     """A request header whose value does not come from a Secret.
 
@@ -106,7 +106,7 @@ class LiteralHeader:
     origin: Provenance
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class CredentialBinding:
     """An instruction for the egress gateway to set a request header to `prefix` plus a Secret's value.
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
 from typing import Final
 
 from kagent_render.api.hub import GitSource, McpServer, OciSource
@@ -23,6 +22,7 @@ from kagent_render.compile.policy import Policy
 from kagent_render.compile.providers import Provider, endpoint_field
 from kagent_render.diagnostics.model import Diagnostic, FieldPath, Severity, deduplicate
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.values import value_class
 
 MAX_RULES: Final = 256
 """The maximum number of rules in a Substrate egress policy."""
@@ -30,7 +30,7 @@ MAX_RULES: Final = 256
 _TOP_LEVEL_DOMAIN: Final = re.compile(r"\.(com|net|org|io|example|test|internal|local|localhost|lan)$")
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class EgressUse:
     """A host that a boundary connects to, and the manifest fields that cause the connection.
 

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Iterable
-from dataclasses import dataclass
 
 from kagent_render.api.hub import SecretKeyRef
 from kagent_render.diagnostics.model import FieldPath, SourcePosition
 from kagent_render.formats.document import Document
+from kagent_render.values import value_class
 
 EnvValue = str | SecretKeyRef
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Provenance:
     """The field of a source document that a value comes from."""
 
@@ -26,7 +26,7 @@ class Provenance:
         return self.document.position(self.field)
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class EnvVar:
     """An environment variable with a literal value or a Secret reference.
 

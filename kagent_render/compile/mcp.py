@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Callable
-from dataclasses import dataclass
 
 from kagent_render.api.credentials import looks_like_credential
 from kagent_render.api.hub import ConfigMapKeyRef, McpServer, SecretKeyRef
@@ -12,9 +11,10 @@ from kagent_render.compile.env import EnvVar, Provenance
 from kagent_render.compile.origins import url_origin
 from kagent_render.diagnostics.model import Diagnostic, Severity
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.values import value_class
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class ResolvedServer:
     """An MCP server with resolved headers. `used` lists the ConfigMap keys that were read."""
 

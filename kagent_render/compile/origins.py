@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import functools
 import re
-from dataclasses import dataclass
 from urllib.parse import urlsplit
 
 from kagent_render.api.hub import GitSource, OciSource, Origin, S3Source
 from kagent_render.api.syntax import is_dns_label, is_dns_subdomain
 from kagent_render.artifacts.oci.reference import registry_host
+from kagent_render.values import value_class
 
 _HOST = re.compile(r"[a-z0-9_](?:[a-z0-9_.-]*[a-z0-9_])?\.?|[0-9a-f:.]*:[0-9a-f:.]*(?:%[a-z0-9.]+)?")
 _CONTROL_CHARACTER = re.compile(r"[\0-\x1f\x7f]")
@@ -66,7 +66,7 @@ def artifact_origin(
     return url_origin(f"{'http' if host in insecure else 'https'}://{host}")
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Destination:
     """A parsed `scheme://host:port`. The host is lowercase and has no trailing dot."""
 

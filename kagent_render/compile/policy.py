@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
+
+from kagent_render.values import value_class
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Policy:
     """Settings that apply to every pair in a project. None means unset."""
 

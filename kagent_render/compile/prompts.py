@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from typing import Final
 
 from kagent_render.api.hub import AgentTemplate, ConfigMap, ConfigMapKeyRef, McpBinding, PromptSource
@@ -12,6 +11,7 @@ from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import suggest_sorted_name
 from kagent_render.gotemplate.errors import TemplateError, TemplateExecutionError, TemplateSyntaxError
 from kagent_render.source.external import report_missing
+from kagent_render.values import value_class
 
 ConfigMapLookup = Callable[[str], ConfigMap | None]
 """Finds a ConfigMap in the template's namespace by name."""
@@ -24,7 +24,7 @@ _VALUES_HINT: Final = (
 )
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Prompt:
     """A finished system prompt. `used` lists the (ConfigMap, key) pairs that were read, in sorted order."""
 
@@ -58,7 +58,7 @@ def tool_names(template: AgentTemplate) -> tuple[str, ...]:
     return tuple(name for binding in bindings for name in binding.tools)
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class _SourceKey:
     config_map: str
     key: str

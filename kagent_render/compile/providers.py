@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass
 from typing import Any
 
 from kagent_render.api.hub import PROVIDER_BLOCKS, ConfigMapKeyRef, ModelConfig, Secret, SecretKeyRef
@@ -12,6 +11,7 @@ from kagent_render.compile.env import EnvVar, Provenance
 from kagent_render.compile.origins import url_origin
 from kagent_render.diagnostics.model import Diagnostic, FieldPath, Severity
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.values import value_class
 
 _OPTIONAL_BLOCKS = frozenset({"OpenAI", "Anthropic", "Gemini", "Mistral"})
 _DEFAULT_ENDPOINTS: Mapping[str, str] = {
@@ -72,7 +72,7 @@ OPTION_DEFAULTS: Mapping[tuple[str, str], str] = {
 _UNSET: tuple[object, ...] = (None, "", 0, False, {}, [])
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Provider:
     """A resolved ModelConfig.
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Any
 
 from kagent_render.api.hub import (
@@ -32,9 +32,10 @@ from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import suggest_sorted_name
 from kagent_render.formats.json import json_digest, text_digest
 from kagent_render.source.external import is_external, report_missing
+from kagent_render.values import value_class
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class UsedInput:
     """An object, or one key of it, that was read while resolving a template."""
 
@@ -44,7 +45,7 @@ class UsedInput:
     external: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class ResolvedTemplate:
     """A template with all references resolved. `servers` is keyed by index in `spec.tools`.
 
@@ -63,7 +64,7 @@ class ResolvedTemplate:
     egress_policies: tuple[EgressPolicy, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Resolution:
     """The result of looking up the objects that an AgentTemplate references.
 
@@ -80,12 +81,14 @@ def resolve_template(
     inventory: Inventory,
     digests: Mapping[ObjectRef, str],
     packages: Packages,
+    providers: dict[ObjectRef, Provider] | None = None,
 ) -> Resolution:
     """Resolve a template's model, prompt, MCP servers, skills and plugins, collecting all errors.
 
     `digests` contains the spec digest of each model and server. `packages` contains the fetched artifacts.
+    Pass the same `providers` dictionary for all templates of an inventory to resolve each model only once.
     """
-    resolver = _Resolver(template, inventory, digests)
+    resolver = _Resolver(template, inventory, digests, {} if providers is None else providers)
     model_field = Provenance(template.document, ("spec", "modelConfig", "name"))
     provider = resolver.provider(template.model_config, model_field) if template.model_config else None
     output_schema = resolver.output_schema()
@@ -117,7 +120,7 @@ def resolve_root(
     digests: Mapping[ObjectRef, str],
 ) -> Resolution:
     """Add an Agent's EgressPolicies and its Harness's models to the resolution of its root template."""
-    resolver = _Resolver(template, inventory, digests)
+    resolver = _Resolver(template, inventory, digests, {})
     harness = inventory.harnesses.get((agent.namespace, agent.harness))
     models = tuple(resolver.harness_models(harness)) if harness else ()
     policies = tuple(resolver.egress_policies(agent))
@@ -135,7 +138,11 @@ class _Resolver:
     """Follows the references of one template and records the inputs that it reads."""
 
     def __init__(
-        self, template: AgentTemplate, inventory: Inventory, digests: Mapping[ObjectRef, str]
+        self,
+        template: AgentTemplate,
+        inventory: Inventory,
+        digests: Mapping[ObjectRef, str],
+        providers: dict[ObjectRef, Provider],
     ) -> None:
         self.diagnostics: list[Diagnostic] = []
         self.inputs: dict[tuple[str, str, str | None], UsedInput] = {}
@@ -143,6 +150,7 @@ class _Resolver:
         self._template = template
         self._inventory = inventory
         self._digests = digests
+        self._providers = providers
 
     def harness_models(self, harness: Harness) -> Iterator[HarnessModel]:
         for settings, path in (
@@ -192,15 +200,22 @@ class _Resolver:
             self._report_missing(Reason.MODEL_CONFIG_NOT_FOUND, "ModelConfig", name, field, models)
             return None
         self._record_object(model)
-        provider, diagnostics = resolve_provider(model, self._endpoint, self._inventory_secret)
-        self.diagnostics.extend(
-            diagnostic for diagnostic in diagnostics if not self._caused_by_invalid_secret(diagnostic, model)
-        )
+        provider = self._providers.get(model.ref) or self._resolve_provider(model)
         if provider is not None and provider.secret_keys is not None:
             secret, keys = provider.secret_keys
             self._record(
                 self._inventory.secrets[self._template.namespace, secret], None, json_digest(list(keys))
             )
+        return provider
+
+    def _resolve_provider(self, model: ModelConfig) -> Provider | None:
+        provider, diagnostics = resolve_provider(model, self._endpoint, self._inventory_secret)
+        self.diagnostics.extend(
+            diagnostic for diagnostic in diagnostics if not self._caused_by_invalid_secret(diagnostic, model)
+        )
+        # Diagnostics and a ConfigMap that holds the endpoint must be recorded again for each template.
+        if provider is not None and not diagnostics and provider.endpoint_key is None:
+            self._providers[model.ref] = provider
         return provider
 
     def prompt(self) -> Prompt | None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import unicodedata
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from kagent_render.api.hub import AgentTemplate, ArtifactSource
@@ -15,6 +14,7 @@ from kagent_render.compile.bundle import ResolvedSkill
 from kagent_render.compile.env import Provenance
 from kagent_render.diagnostics.model import Diagnostic, FieldPath, Severity
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.values import value_class
 
 if TYPE_CHECKING:
     from kagent_render.artifacts.skills.skill import ContentFinding
@@ -24,7 +24,7 @@ Packages = Mapping[ArtifactSource, Package | LockedContent | ArtifactError]
 _SEVERITY_ORDER: Final = (Severity.ERROR, Severity.WARNING, Severity.INFO)
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class PinnedSkill:
     """A skill's name and the digest of the files in its directory."""
 
@@ -32,7 +32,7 @@ class PinnedSkill:
     digest: str
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class PinnedArtifact:
     """An artifact and the digests of its content.
 
@@ -49,7 +49,7 @@ class PinnedArtifact:
     location: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class PinnedContent:
     """A template's skills in declaration order, and the artifacts that contain them."""
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 import re
 import unicodedata
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass
 from typing import Final
 
 from kagent_render.diagnostics.model import Diagnostic, Severity
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import plural
+from kagent_render.values import value_class
 
 _COLOURS = {Severity.ERROR: "1;31", Severity.WARNING: "1;33", Severity.INFO: "1;36"}
 
@@ -28,7 +28,7 @@ _INVISIBLE: Final = re.compile(
 """Invisible characters that `str.isprintable` accepts. A variation selector after an emoji is allowed."""
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Style:
     """ANSI text styles. If `colour` is False, all methods return the text unchanged."""
 

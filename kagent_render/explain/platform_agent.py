@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final
 
@@ -36,6 +35,7 @@ from kagent_render.compile.env import Provenance
 from kagent_render.diagnostics.model import FieldPath, SourcePosition
 from kagent_render.explain.pair import Explanation
 from kagent_render.source.config import RenderConfig
+from kagent_render.values import value_class
 
 Order = Callable[[Iterable[str]], Iterable[str]]
 
@@ -169,7 +169,7 @@ def _format_value(path: tuple[str, ...], value: Any) -> str:
     return value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class ConfigProvenance(Provenance):
     """The origin of a rendered value that comes from a key inside a plugin's `spec.config` YAML."""
 

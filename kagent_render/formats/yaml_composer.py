@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
 from typing import Any, Final
 
 from yaml.events import (
@@ -34,6 +33,7 @@ from kagent_render.formats.yaml_scalars import (
     to_json_key,
     to_json_value,
 )
+from kagent_render.values import value_class
 
 MAX_NESTING: Final = 100
 """Maximum nesting depth after expanding aliases."""
@@ -81,7 +81,7 @@ def open_events(data: bytes) -> Callable[[], Any]:
     return CParser(data).get_event
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class ComposedDocument:
     """A document's value and its range of character offsets in the stream."""
 

@@ -32,6 +32,7 @@ from kagent_render.formats.yaml_composer import (
     text_with_lone_tags,
 )
 from kagent_render.formats.yaml_scalars import KEYWORDS, NUMBER_STARTS, Scalar, to_json_key
+from kagent_render.values import value_class
 
 MAX_BYTES: Final = 32 * 1024 * 1024
 """Maximum size of a YAML file."""
@@ -254,7 +255,7 @@ def _is_reported_late(problem: str | None) -> bool:
     return problem is not None and any(words in problem for words in _REPORTED_LATE)
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class LiteralBlock:
     """The character offset and indentation of the content of a `|` block."""
 

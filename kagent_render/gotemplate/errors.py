@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Final
 
 from kagent_render.errors import RenderError
 from kagent_render.gotemplate.runes import is_printable
+from kagent_render.values import value_class
 
 _BYTES_PER_STEP: Final = 8
 
@@ -46,7 +46,7 @@ def quote_snippet(text: str | bytes, max_length: int = 80) -> str:
     return f"`{''.join(plain)}`"
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class TemplateLimits:
     """The resource limits for rendering one prompt template.
 

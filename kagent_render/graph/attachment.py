@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
 from itertools import chain, islice
 from typing import Final
 
@@ -27,6 +26,7 @@ from kagent_render.diagnostics.wording import suggest_sorted_name
 from kagent_render.graph.boundaries import Boundary, check_binding_names, check_shared_depth, split_boundaries
 from kagent_render.graph.tree import AgentNode, AgentTree, Namespace, build_tree, split_namespaces
 from kagent_render.source.external import report_missing
+from kagent_render.values import value_class
 
 MAX_PAIR_DIAGNOSTICS: Final = 1_000
 """Limit on diagnostics per pair. A few templates that all bind each other can produce thousands."""
@@ -35,7 +35,7 @@ _MAX_LISTED_VALUES = 3
 """Maximum number of allowed label values to list in a message."""
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Candidate:
     """A pair that the manifests declare, before it is validated.
 
@@ -55,7 +55,7 @@ class Candidate:
     agent: Agent | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class BrokenTemplate:
     """The fields of an invalid AgentTemplate or Agent that are needed to find its pairs.
 
@@ -69,7 +69,7 @@ class BrokenTemplate:
     labels: Mapping[str, str]
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class BrokenHarness:
     """The name and label selector of an invalid Harness, kept to find the pairs that it affects.
 
@@ -81,7 +81,7 @@ class BrokenHarness:
     admission: LabelSelector | None
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class PairGraph:
     """A candidate pair with its agent tree, runtime boundaries and diagnostics.
 

@@ -8,20 +8,20 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from dataclasses import dataclass
 from typing import Final
 
 from kagent_render.api.hub import AgentBinding, AgentTemplate, Isolation
 from kagent_render.diagnostics.model import Diagnostic
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.graph.tree import AgentNode, AgentTree, agent_bindings
+from kagent_render.values import value_class
 
 _MAX_NAME_LENGTH: Final = 64
 _RESERVED_NAME: Final = "user"
 """A name that bindings cannot have, because runtimes use it for the caller in a conversation."""
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Boundary:
     """The agents that share one runtime.
 

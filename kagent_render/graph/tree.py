@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from typing import Final, TypeVar
 
 from kagent_render.api.hub import Agent, AgentBinding, AgentTemplate, Harness, Inventory, Isolation
 from kagent_render.diagnostics.model import Diagnostic
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import suggest_sorted_name
+from kagent_render.values import value_class
 
 _T = TypeVar("_T")
 
@@ -18,7 +19,7 @@ MAX_NODES: Final = 64
 """Maximum number of agents in a tree, including the root."""
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Namespace:
     """The Harnesses and AgentTemplates of one namespace, by name.
 
@@ -67,7 +68,7 @@ def _broken_by_namespace(inventory: Inventory, kind: str) -> dict[str, set[str]]
     return split
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class AgentNode:
     """An agent in the tree. A template that is bound twice has two nodes.
 
@@ -114,7 +115,7 @@ class AgentNode:
         return self.binding.description if self.binding else self.template.description
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class AgentTree:
     """The root agent, and a list of all nodes in depth-first order."""
 
@@ -122,7 +123,7 @@ class AgentTree:
     nodes: tuple[AgentNode, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class TreeExpansion:
     """An agent tree, which may be incomplete, and the errors found while building it.
 

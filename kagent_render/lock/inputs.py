@@ -20,6 +20,7 @@ from kagent_render.graph.tree import AgentNode
 from kagent_render.source.external import is_external
 from kagent_render.target.base import Manifest
 from kagent_render.target.boundary import CompiledBoundary
+from kagent_render.values import value_class
 
 Boundaries = tuple[tuple[CompiledBoundary, Manifest | None], ...]
 
@@ -115,7 +116,7 @@ class SpecDigests:
         return cached
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class DigestedInventory:
     """A project's parsed objects and the digests of their specs.
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 import dataclasses
 import re
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
 from enum import StrEnum
 from typing import Annotated, Any, Final, Generic, Protocol, Self, TypeVar
 
@@ -49,6 +48,7 @@ from kagent_render.lock.model import (
 from kagent_render.lock.retention import RetainedRevision
 from kagent_render.source.config import CONTROLLER_TARGET
 from kagent_render.target.base import manifest_path
+from kagent_render.values import value_class
 
 API_VERSION: Final = "render.kagent.dev/v1alpha1"
 KIND: Final = "PreparedRevision"
@@ -155,7 +155,7 @@ class SealedLock(Protocol):
 AnyLock = TypeVar("AnyLock", bound=SealedLock)
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class LockCodec(Generic[AnyLock]):
     """The functions that read and write one kind of lock.
 
@@ -186,7 +186,7 @@ class LockProblemKind(StrEnum):
     NOT_CANONICAL = "not canonical"
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class LockProblem(Generic[AnyLock]):
     """Why a lock file was rejected. `lock` is the parsed but unverified content, if parsing succeeded."""
 

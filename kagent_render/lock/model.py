@@ -10,7 +10,7 @@ A `path` is a binding path such as `planner/critic`, and is empty for the root a
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Annotated, Any, Final
 
 from pydantic import PlainSerializer, SerializerFunctionWrapHandler, StrictBool, WrapSerializer
@@ -18,6 +18,7 @@ from pydantic import PlainSerializer, SerializerFunctionWrapHandler, StrictBool,
 from kagent_render.diagnostics.model import PairRef
 from kagent_render.lock.retention import RetainedRevision
 from kagent_render.target.base import manifest_path
+from kagent_render.values import value_class
 
 SCHEMA_VERSION: Final = 1
 """Increased for incompatible format changes. Readers reject newer versions."""
@@ -26,7 +27,8 @@ SCHEMA_REVISION: Final = 1
 """Increased when fields are added that older readers can ignore."""
 
 SortedMap = Annotated[Mapping[str, str], PlainSerializer(lambda entries: dict(sorted(entries.items())))]
-SortedStrings = Annotated[tuple[str, ...], PlainSerializer(sorted)]
+# Without the lambda, pydantic would parse the signature of the built-in function, which is slow.
+SortedStrings = Annotated[tuple[str, ...], PlainSerializer(lambda items: sorted(items))]  # noqa: PLW0108
 JsonObject = Annotated[Mapping[str, Any], PlainSerializer(lambda entries: {**entries})]
 
 
@@ -39,7 +41,7 @@ def sorted_by(*keys: str) -> WrapSerializer:
     return WrapSerializer(serialize)
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class LockSchema:
     """The version of the lock file format."""
 
@@ -47,7 +49,7 @@ class LockSchema:
     revision: int = SCHEMA_REVISION
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class LockedHarness:
     """The pair's Harness, as recorded in its lock.
 
@@ -63,7 +65,7 @@ class LockedHarness:
     fields: SortedMap
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class LockedAgent:
     """The kagent 1.0 Agent that a pair is named after. `labels` do not affect the revision digest.
 
@@ -78,7 +80,7 @@ class LockedAgent:
     labels: SortedMap = field(default_factory=dict)
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class LockedTemplate:
     """The AgentTemplate at one binding path. `labels` and `description` do not affect the revision digest.
 
@@ -101,7 +103,7 @@ class LockedTemplate:
         return "Agent" if self.inline else "AgentTemplate"
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class LockedBinding:
     """A sub-agent binding, as recorded in a lock.
 
@@ -115,7 +117,7 @@ class LockedBinding:
     description: str
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class LockedPrompt:
     """An agent's final system prompt. `template` is true if it was expanded from a Go template."""
 
@@ -125,7 +127,7 @@ class LockedPrompt:
     text: str
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class LockedInput:
     """An object, or one key of an object such as a ConfigMap, that the pair depends on.
 
@@ -141,7 +143,7 @@ class LockedInput:
     used_by: SortedStrings
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class LockedSkill:
     """A skill from an artifact, with the binding path of the agent that selected it."""
 
@@ -150,7 +152,7 @@ class LockedSkill:
     digest: str
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class LockedPluginManifest:
     """The name and version from the `plugin.json` of an artifact that is a collection of skills."""
 
@@ -158,7 +160,7 @@ class LockedPluginManifest:
     version: str | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class LockedArtifact:
     """An artifact's location and digests. `source` is its OCI, Git or S3 reference."""
 
@@ -168,7 +170,7 @@ class LockedArtifact:
     skills: Annotated[tuple[LockedSkill, ...], sorted_by("path", "name")]
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class LockedHeader:
     """An HTTP header that the egress gateway adds to requests to one host.
 
@@ -181,7 +183,7 @@ class LockedHeader:
     prefix: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class LockedCredential:
     """An environment variable that comes from a Secret key. The Secret's value is never recorded.
 
@@ -198,7 +200,7 @@ class LockedCredential:
     bindings: Annotated[tuple[LockedHeader, ...], sorted_by("hostname", "header")] = ()
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class LockedEgress:
     """The servers that a boundary may connect to, each as `scheme://host:port`.
 
@@ -211,7 +213,7 @@ class LockedEgress:
     rules: tuple[JsonObject, ...] | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class LockedCapabilities:
     """The capability record that the pair was checked against."""
 
@@ -220,7 +222,7 @@ class LockedCapabilities:
     digest: str
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class LockedAdapter:
     """The adapter that generated a boundary's runtime configuration, and its format version."""
 
@@ -228,7 +230,7 @@ class LockedAdapter:
     format: str
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class LockedBoundary:
     """A boundary, with the name and spec digest of its ActorTemplate.
 
@@ -248,7 +250,7 @@ class LockedBoundary:
         return manifest_path(self.actor_template)
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Lock:
     """A pair's prepared revision.
 

@@ -8,12 +8,13 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Final, Protocol
 
 from kagent_render.formats.json import CanonicalFormError
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.formats.yaml_writer import dump_yaml
+from kagent_render.values import value_class
 
 _REVISION_LINE: Final = re.compile(rb"^  revision: (sha256:[0-9a-f]{64})$", re.MULTILINE)
 _ACTOR_TEMPLATE_LINE: Final = re.compile(rb"^    actorTemplate: ([a-z0-9][-a-z0-9.]*)$", re.MULTILINE)
@@ -24,7 +25,7 @@ _RETAINED_ENTRY: Final = re.compile(
 )
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class RetainedRevision:
     """A revision and the names of its ActorTemplates."""
 
@@ -32,7 +33,7 @@ class RetainedRevision:
     actor_templates: tuple[str, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class LockHistory:
     """A lock's current revision and its retained revisions, newest first."""
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from dataclasses import dataclass
 from itertools import islice
 from typing import Final
 
@@ -17,11 +16,12 @@ from kagent_render.lock.model import (
     LockedTemplate,
     external_flags,
 )
+from kagent_render.values import value_class
 
 _SECRET_KINDS: Final = ("Secret", "SealedSecret", "ExternalSecret")
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class StaleCause:
     """One reason that a lock is stale.
 
@@ -203,7 +203,7 @@ def _secret_causes(lock: Lock, other: Lock, change: str) -> Iterator[StaleCause]
             yield StaleCause(message, entry.kind, entry.name)
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class ContentMismatch:
     """An artifact whose contents changed although its pinned source did not.
 

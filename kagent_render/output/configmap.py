@@ -9,7 +9,6 @@ from __future__ import annotations
 import functools
 import hashlib
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from dataclasses import dataclass
 from typing import Any, Final
 
 from kagent_render.api.paths import LOCK
@@ -17,6 +16,7 @@ from kagent_render.diagnostics.model import PairRef
 from kagent_render.formats.json import canonical_json
 from kagent_render.formats.yaml_writer import dump_yaml
 from kagent_render.target.base import NO_SUBSTITUTION, flux_annotations, manifest_path
+from kagent_render.values import value_class
 
 MAX_CONFIG_MAP_BYTES: Final = 1_048_576
 """The Kubernetes limit on the total size of a ConfigMap's values. Keys do not count."""
@@ -34,7 +34,7 @@ _MAX_LABEL_LENGTH: Final = 63
 _MAX_KEY_LENGTH: Final = 253
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class PairConfigMap:
     """The ConfigMap that delivers a pair's lock and ActorTemplates to the cluster.
 

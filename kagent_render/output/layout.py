@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import functools
 import re
-from dataclasses import dataclass
 from enum import Enum
 from typing import Final
 
@@ -21,6 +20,7 @@ from kagent_render.api.paths import (
 )
 from kagent_render.diagnostics.model import PairRef, PlatformAgentRef
 from kagent_render.target import base as target
+from kagent_render.values import value_class
 
 ATTRIBUTES: Final = ".gitattributes"
 
@@ -47,7 +47,7 @@ class FileRole(Enum):
     ATTRIBUTES = "attributes"
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class PathInfo:
     """The kind of file at an output path, and the pair or PlatformAgent that it belongs to.
 

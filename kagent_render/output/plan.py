@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from types import MappingProxyType
 from typing import Any, Final
 
@@ -15,6 +15,7 @@ from kagent_render.output import layout
 from kagent_render.output.configmap import PairConfigMap, package_pair
 from kagent_render.output.layout import ATTRIBUTES, COMPONENT_FILES, Owner, agent_directory, pair_directory
 from kagent_render.target.base import manifest_path
+from kagent_render.values import value_class
 
 CONFIG_MAP: Final = "ConfigMap"
 ACTOR_TEMPLATE: Final = "ActorTemplate"
@@ -45,7 +46,7 @@ ATTRIBUTES_TEXT: Final = f"""{HEADER}.gitattributes text eol=lf
 """
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class AppliedObject:
     """An object that a GitOps tool applies. `path` is the output file that defines it."""
 
@@ -65,7 +66,7 @@ class AppliedObject:
         return self.content.text if isinstance(self.content, PairConfigMap) else self.content
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class PairOutput:
     """The rendered files of one pair.
 
@@ -100,7 +101,7 @@ class PairOutput:
         return config_map if config_map.files else None
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class AgentOutput:
     """The rendered files of one PlatformAgent, keyed by file name."""
 
@@ -108,7 +109,7 @@ class AgentOutput:
     files: Mapping[str, bytes]
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class OutputPlan:
     """The desired contents of the output directory, keyed by path and grouped in write order.
 
@@ -163,7 +164,7 @@ def plan_output(
     components = sorted(agents, key=lambda output: output.agent)
     kept_owners = frozenset(kept)
     kept_pairs = (owner for owner in kept_owners if isinstance(owner, PairRef))
-    pairs = sorted({*kept_pairs, *(output.pair for output in outputs)})
+    pairs = sorted(dict.fromkeys([*(output.pair for output in outputs), *kept_pairs]))
     if locks_only and pairs:
         kustomizations = {KUSTOMIZATION: kustomization_text(()).encode()}
     else:

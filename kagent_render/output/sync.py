@@ -8,7 +8,7 @@ finishes the work.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Final, Protocol, runtime_checkable
 
 from kagent_render.api.paths import KUSTOMIZATION
@@ -25,6 +25,7 @@ from kagent_render.output.layout import (
     temporary_target,
 )
 from kagent_render.output.plan import HEADER, OutputPlan, kustomization_text
+from kagent_render.values import value_class
 
 BLOCKING: Final = "blocks a path that kagent-render needs to write"
 
@@ -32,7 +33,7 @@ BLOCKING: Final = "blocks a path that kagent-render needs to write"
 _REMOVAL_ORDER: Final = (FileRole.LOCK, FileRole.KUSTOMIZATION, FileRole.MANIFEST, FileRole.ATTRIBUTES)
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Comparison:
     """The differences between an output directory and its plan, as sorted relative paths.
 
@@ -142,7 +143,7 @@ def _report_drift(path: str, problem: str, hint: str, severity: Severity = Sever
     )
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class _Unplanned:
     orphaned: list[str]
     leftovers: list[str]
@@ -204,7 +205,7 @@ def _find_blocking(plan: OutputPlan, planned: dict[str, bytes], entries: list[Ou
             yield entry.path
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class WriteResult:
     """The sorted paths that a write created, changed and removed."""
 

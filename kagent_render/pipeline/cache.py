@@ -20,7 +20,6 @@ import sys
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final, Protocol
 
@@ -39,6 +38,7 @@ from kagent_render.pipeline.roots import Root
 from kagent_render.source.config import RenderConfig
 from kagent_render.source.discovery import Sources, discover_sources
 from kagent_render.source.objects import CachedFile, CachedLocator
+from kagent_render.values import value_class
 
 ARTIFACT_CACHE_DIRECTORY = "artifacts"
 """The subdirectory of the cache directory that contains downloaded artifacts."""
@@ -229,7 +229,7 @@ def program_fingerprint() -> str:
     return digest.hexdigest()
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class CachedPair:
     """A pair's rendered files, as stored in the render cache.
 

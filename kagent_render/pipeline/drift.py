@@ -260,7 +260,7 @@ class DriftReport:
         compiled = locked.outcome.compiled
         assert compiled is not None
         target = get_substrate_target(compiled.target)
-        for manifest in compiled.manifests if self._files.paths_by_owner[pair] else ():
+        for manifest in compiled.manifests:
             path = manifest_path(pair, manifest.name)
             if path in self._files.changed:
                 toggled = target.toggle_protection(manifest.built.value)

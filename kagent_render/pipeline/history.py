@@ -119,12 +119,41 @@ class CommittedHistory:
         cached = self._cache.get(key) if commit is not None else None
         if cached is not None:
             return decode_histories(cached)
-        by_path = {path: self._committed.lock(path) for path in self._committed.pair_locks()}
-        histories = {path: history for path, history in by_path.items() if history is not None}
-        # If the output moved, the result also depends on the current files, which the key does not cover.
-        if commit is not None and self._output_unmoved:
-            self._cache.put(key, encode_histories(histories))
+        committed = self._committed
+        if commit is None or not self._output_unmoved:
+            # If the output moved, the result depends on the current files, which the key does not cover.
+            return {path: history for path in committed.pair_locks() if (history := committed.lock(path))}
+        histories: dict[str, LockHistory] = {}
+        try:
+            for path, trees in self._pair_trees().items():
+                histories |= self._pair_history(path, trees)
+        except ReadError as error:
+            raise _unreadable_history_error(error) from None
+        self._cache.put(key, encode_histories(histories))
         return histories
+
+    def _pair_trees(self) -> dict[str, list[str | None]]:
+        """Map the lock path of each committed pair to the Git tree IDs of its directory in `_commits`."""
+        top = output_path(self._root.repo_path, self._output)
+        directories = {
+            f"{namespace}/{harness}/{template}"
+            for files in self._commits
+            for namespace in files.subdirectories(top)
+            for harness in files.subdirectories(f"{top}/{namespace}")
+            if harness != AGENT_PLUGINS
+            for template in files.subdirectories(f"{top}/{namespace}/{harness}")
+        }
+        return {f"{it}/{LOCK}": [files.tree(f"{top}/{it}") for files in self._commits] for it in directories}
+
+    def _pair_history(self, path: str, trees: list[str | None]) -> dict[str, LockHistory]:
+        """Return one pair's entry of `_histories`. A new commit reuses it unless it changes the pair."""
+        key = cache_key(["history", path, trees, program_fingerprint()])
+        if (cached := self._cache.get(key)) is not None:
+            return decode_histories(cached)
+        history = self._committed.lock(path)
+        entry = {path: history} if history is not None else {}
+        self._cache.put(key, encode_histories(entry))
+        return entry
 
     @cached_property
     def _committed(self) -> MergedHistory:

@@ -114,17 +114,16 @@ class _AuditHook:
 
     active_guards = 0
 
-    def audit(self, event: str, _: object) -> None:
-        if self.active_guards and event in _FORBIDDEN_EVENTS and not STARTING_OFFLINE_PROGRAM.get():
+    @staticmethod  # Python calls the hook for every event, and a bound method is several times slower.
+    def audit(event: str, _: object) -> None:
+        if _AuditHook.active_guards and event in _FORBIDDEN_EVENTS and not STARTING_OFFLINE_PROGRAM.get():
             raise NetworkForbiddenError(event)
 
 
 @functools.cache
-def _install_audit_hook() -> _AuditHook:
+def _install_audit_hook() -> None:
     """Install the network-blocking audit hook only once, because Python cannot remove audit hooks."""
-    hook = _AuditHook()
-    sys.addaudithook(hook.audit)
-    return hook
+    sys.addaudithook(_AuditHook.audit)
 
 
 @contextmanager
@@ -140,9 +139,9 @@ def network_guard(*, enabled: bool) -> Iterator[None]:
     if not enabled:
         yield
         return
-    hook = _install_audit_hook()
-    hook.active_guards += 1
+    _install_audit_hook()
+    _AuditHook.active_guards += 1
     try:
         yield
     finally:
-        hook.active_guards -= 1
+        _AuditHook.active_guards -= 1

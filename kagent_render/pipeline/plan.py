@@ -6,7 +6,6 @@ import dataclasses
 import hashlib
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from kagent_render.api.syntax import is_dns_subdomain
@@ -35,6 +34,7 @@ from kagent_render.pipeline.prepare import PairOutcome, Preparation
 from kagent_render.source.config import RenderConfig
 from kagent_render.target import ateapi_v1
 from kagent_render.target.registry import detect_target, get_target, target_for_manifest
+from kagent_render.values import value_class
 
 if TYPE_CHECKING:
     from kagent_render.lock.model import Lock
@@ -43,7 +43,7 @@ if TYPE_CHECKING:
 _TOO_LARGE_HINT: Final = "shorten the prompts, or move some of the sub-agents to a separate pair"
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class LockedPair:
     """A compiled pair with its revision digest and rendered files."""
 
@@ -58,7 +58,7 @@ class LockedPair:
         return self.build_lock()
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class PlannedOutput:
     """The files that `render` would write for a project, and the errors found while building them."""
 
@@ -130,10 +130,9 @@ class _PairPlanner:
         history = effective_history(self._history, lock_path(pair), revisions, in_use) if retains else None
         files = self._render_files(compiled, history, in_use)
         retained = [name for earlier in files.retained for name in earlier.actor_templates]
-        retained += self._find_unlisted_in_use(pair, in_use, {*files.manifests, *retained})
-        output = self._build_output(
-            pair, files.lock, files.manifests, retained, "" if retained else files.kustomization
-        )
+        if in_use:
+            retained += self._find_unlisted_in_use(pair, in_use, {*files.manifests, *retained})
+        output = self._build_output(pair, files.lock, files.manifests, retained, files.kustomization)
         self.diagnostics += _check_config_map_size(output, compiled.nodes[0].template.document)
         return LockedPair(
             outcome, files.revision, output, lambda: self._build_lock(compiled, history, in_use)[0]
@@ -171,7 +170,7 @@ class _PairPlanner:
         set_retained(document, retained)
         return dataclasses.replace(lock, retained=retained), dump_yaml(document).encode()
 
-    def plan_orphan(self, pair: PairRef, names: Iterable[str]) -> PairOutput:
+    def plan_orphan(self, pair: PairRef, names: Sequence[str]) -> PairOutput:
         """Return the output to keep for a deleted pair: only the ActorTemplates that instances use."""
         return self._build_output(pair, None, {}, names)
 
@@ -180,12 +179,15 @@ class _PairPlanner:
         pair: PairRef,
         lock: bytes | None,
         manifests: Mapping[str, bytes],
-        names: Iterable[str],
+        names: Sequence[str],
         kustomization: str = "",
     ) -> PairOutput:
-        retained, packaged = self._read_retained(pair, names), uses_config_maps(self._config.target)
+        packaged = uses_config_maps(self._config.target)
+        if not names:
+            return PairOutput(pair, lock, manifests, packaged=packaged, cached_kustomization=kustomization)
+        retained = self._read_retained(pair, names)
         other_target = find_other_target_manifests(retained, self._config.target)
-        return PairOutput(pair, lock, manifests, retained, packaged, other_target, kustomization)
+        return PairOutput(pair, lock, manifests, retained, packaged, other_target)
 
     def _read_retained(self, pair: PairRef, names: Iterable[str]) -> dict[str, bytes]:
         """Read the manifests of earlier revisions, and report any that are missing or edited."""

@@ -11,7 +11,6 @@ import dataclasses
 import re
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -25,6 +24,7 @@ from kagent_render.compile.capabilities import CapabilityRecord, choose_record
 from kagent_render.compile.credentials import policy_headers
 from kagent_render.compile.env import Provenance
 from kagent_render.compile.policy import Policy
+from kagent_render.compile.providers import Provider
 from kagent_render.compile.resolve import Resolution, ResolvedTemplate, resolve_root, resolve_template
 from kagent_render.compile.skills import artifact_fields
 from kagent_render.diagnostics.model import (
@@ -62,6 +62,7 @@ from kagent_render.source.config import RenderConfig
 from kagent_render.target.base import ActorTemplate, Manifest
 from kagent_render.target.boundary import CompiledBoundary, compile_boundary, container_command
 from kagent_render.target.registry import get_substrate_target, get_target
+from kagent_render.values import value_class
 
 if TYPE_CHECKING:
     from kagent_render.compile.skills import Packages
@@ -76,7 +77,7 @@ Resolve = Callable[[Sequence[str]], ResolvedImages]
 Diagnose = Callable[[CompiledPair, DigestedInventory], list[Diagnostic]]
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class PairOutcome:
     """The result of compiling one pair.
 
@@ -99,7 +100,7 @@ class PairOutcome:
         return self.compiled is not None
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Preparation:
     """The compiled pairs and PlatformAgents of a root.
 
@@ -233,9 +234,10 @@ def _resolve_templates(
 ) -> defaultdict[str, dict[str, Resolution]]:
     """Look up the model, prompt, tools and skills of each AgentTemplate, by namespace, then name."""
     resolutions: defaultdict[str, dict[str, Resolution]] = defaultdict(dict)
+    providers: dict[ObjectRef, Provider] = {}
     for (namespace, name), template in templates.items():
         resolutions[namespace][name] = resolve_template(
-            template, digested.inventory, digested.digests.by_ref, packages
+            template, digested.inventory, digested.digests.by_ref, packages, providers
         )
     return resolutions
 
@@ -289,7 +291,7 @@ def _dependencies(
         yield from (used.ref for used in (resolved.inputs if resolved is not None else ()))
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class CompileContext:
     """The inputs that all pairs of a root share."""
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Any
 
 from kagent_render.api.hub import Harness
@@ -24,9 +24,10 @@ from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.fs import Listing, Reader, ReadError
 from kagent_render.pipeline.policy import effective_image
 from kagent_render.source.config import RenderConfig, compile_filter, is_in_nested_root, literal_prefix
+from kagent_render.values import value_class
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class RecordSet:
     """The capability records that apply to a root.
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import dataclasses
 import os
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
 
 from kagent_render.diagnostics.model import Diagnostic, PairRef, Severity, deduplicate, escalate_warnings
 from kagent_render.output.disk import DiskOutput, TrackedOutput, lock_output
@@ -33,9 +32,10 @@ from kagent_render.pipeline.results import RootReport
 from kagent_render.pipeline.roots import Root, open_output, require_work_tree, translate_output_errors
 from kagent_render.pipeline.usage import in_use_documents_valid
 from kagent_render.source.config import RenderConfig
+from kagent_render.values import value_class
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class PlannedRoot:
     """A root that has been planned but not written.
 
@@ -112,7 +112,7 @@ def write_root(planned: PlannedRoot, progress: Progress) -> RootReport:
     return dataclasses.replace(planned.report, changed=changed, removed=len(written.removed))
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class _Comparisons:
     """How the files that `render` would write differ from the existing output.
 

@@ -12,7 +12,7 @@ import posixpath
 import re
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Final
@@ -42,6 +42,7 @@ from kagent_render.pipeline.options import RunOptions
 from kagent_render.source.checkout import Checkout
 from kagent_render.source.config import RenderConfig, config_path, find_roots, output_path, roots_among
 from kagent_render.source.readers import INDEX_UNREADABLE, GitIndex, GitRevision, WorkTree
+from kagent_render.values import value_class
 
 _SPLIT_INDEX_HINT: Final = (
     "split and sparse indexes are not supported; run `git update-index --no-split-index` or"
@@ -54,7 +55,7 @@ _MERGE_HEAD_VARIABLE: Final = re.compile(r"GITHEAD_([0-9a-f]{40}|[0-9a-f]{64})")
 _SEQUENCER_HEADS: Final = ("CHERRY_PICK_HEAD", "REVERT_HEAD", "REBASE_HEAD")
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Root:
     """An opened root.
 
@@ -254,7 +255,7 @@ def _open_merge_sides(repository: Path | None, repo_path: str) -> tuple[Reader, 
     return tuple(Subdirectory(files, repo_path) for files in opened if files is not None)
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class GitOutputReader:
     """Reads an output directory from the Git index or a commit."""
 

@@ -7,7 +7,6 @@ InUse documents, written by `kagent-apply in-use`, list the ActorTemplates that 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass
 from typing import Final
 
 from kagent_render.api.decoding import DecodedDocument, decode_document, decode_documents
@@ -28,6 +27,7 @@ from kagent_render.lock.inputs import digest_specs
 from kagent_render.output.layout import Owner
 from kagent_render.source.objects import PRIMARY_KINDS
 from kagent_render.source.parsing import holds_in_use
+from kagent_render.values import value_class
 
 IN_USE_KIND: Final = "InUse"
 _IN_USE_GROUP: Final = "render.kagent.dev"
@@ -109,7 +109,7 @@ def _read_in_use_names(document: Document) -> list[str] | None:
     return names
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class DeclaredOwners:
     """The pairs and PlatformAgents that a project's manifests define.
 
@@ -145,7 +145,7 @@ def find_declared_owners(
     return DeclaredOwners(frozenset(owners), tuple(errors))
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class ArtifactUse:
     """A reference to an artifact from a field of an AgentTemplate."""
 
@@ -160,7 +160,7 @@ class ArtifactUse:
         )
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class ArtifactUses:
     """The places where a project's AgentTemplates reference artifacts.
 

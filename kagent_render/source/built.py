@@ -16,11 +16,12 @@ from kagent_render.formats.document import BuildOrigin, Document
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.source.checkout import Checkout, resolve_path
 from kagent_render.source.objects import get_field, unwrap_lists, walk_fields
+from kagent_render.values import value_class
 
 _SEPARATOR: Final = re.compile(r"^---[ \t]*\r?\n", re.MULTILINE)
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class EntryPoint:
     """The result of building a kustomization, deployer or chart. Paths are relative to the project.
 

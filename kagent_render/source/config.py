@@ -9,12 +9,13 @@ from __future__ import annotations
 import fnmatch
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from itertools import takewhile
 from typing import Final
 
 from kagent_render.formats.document import Document
 from kagent_render.fs import CONFIG_FILE, Reader
+from kagent_render.values import value_class
 
 DEFAULT_SOURCES = ("**/*.yaml", "**/*.yml")
 """Default value of `spec.sources`."""
@@ -35,7 +36,7 @@ SNAPSHOT_LOCATION_GATE: Final = "PerTemplateSnapshotLocation"
 """The preview gate without which Substrate 1.0 rejects a snapshot location in an ActorTemplate."""
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Glob:
     """A compiled pattern with one regular expression per path segment. None represents `**`."""
 
@@ -51,7 +52,7 @@ class Glob:
         return any(_match(self.steps, parts[:length]) for length in range(len(parts), 0, -1))
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class PathFilter:
     """A set of include and exclude patterns. Exclusions win regardless of order."""
 
@@ -136,7 +137,7 @@ def _match(steps: Sequence[re.Pattern[str] | None], parts: Sequence[str]) -> boo
     return all(pattern is None for pattern in steps[step:])
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class ControllerConfig:
     """The Service of the kagent controller that runtimes call."""
 
@@ -144,7 +145,7 @@ class ControllerConfig:
     namespace: str = "kagent"
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class SubstrateConfig:
     """Project-wide Substrate settings. A Harness can override the worker pool and snapshot location."""
 
@@ -157,7 +158,7 @@ class SubstrateConfig:
     preview_gates: tuple[str, ...] = (SNAPSHOT_LOCATION_GATE,)
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class S3Config:
     """Defaults for S3 sources that omit the endpoint or region."""
 
@@ -165,7 +166,7 @@ class S3Config:
     region: str | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class OciConfig:
     """The image platform to select, registry mirrors, and registries to access without TLS."""
 
@@ -174,7 +175,7 @@ class OciConfig:
     insecure: tuple[str, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class RetentionConfig:
     """How many revisions of each pair to retain, including the current one.
 
@@ -185,7 +186,7 @@ class RetentionConfig:
     protect: bool = True
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class EntryPointConfig:
     """One item of `spec.entrypoints`. `kind` is its key, and the fields after `path` apply only to `helm`."""
 
@@ -196,7 +197,7 @@ class EntryPointConfig:
     release: str | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class RenderConfig:
     """A project's validated settings, with defaults applied. See `docs/reference/configuration.md`."""
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import posixpath
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from typing import Final
 
 from kagent_render.diagnostics.model import Diagnostic, Severity, SourcePosition
@@ -38,6 +37,7 @@ from kagent_render.source.parsing import (
     parse_file,
 )
 from kagent_render.source.readers import WorkTree
+from kagent_render.values import value_class
 
 CacheLookup = Callable[[Mapping[str, bytes]], Mapping[str, Sequence[Document]]]
 """Takes file contents by path, and returns the documents of those files that are cached."""
@@ -60,7 +60,7 @@ _SKIP_HINTS: Final = {
 }
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class SourceFiles:
     """A project's source files and kustomizations.
 
@@ -72,7 +72,7 @@ class SourceFiles:
     kustomizations: Kustomizations
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Sources:
     """The objects that a project deploys, and diagnostics for files that could not be read or built.
 

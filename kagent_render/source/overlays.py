@@ -10,7 +10,6 @@ from __future__ import annotations
 import posixpath
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from typing import Any, Final
 
 from kagent_render.diagnostics.model import Diagnostic
@@ -20,6 +19,7 @@ from kagent_render.formats.yaml_reader import YAMLDocument, YAMLInvalidError, re
 from kagent_render.fs import Reader, ReadError
 from kagent_render.source.checkout import is_kustomization, is_within
 from kagent_render.source.objects import as_list, get_field, walk_strings
+from kagent_render.values import value_class
 
 _INCLUDE_FIELDS: Final = ("resources", "bases", "components")
 _INERT_FIELDS: Final = frozenset(("apiVersion", "kind", "metadata", *_INCLUDE_FIELDS))
@@ -29,7 +29,7 @@ _LABEL_EQUALS: Final = re.compile(r"\s*([\w./-]+)\s*==?\s*([\w.-]*)\s*")
 _SIMPLE_PATTERN: Final = re.compile(r"\^?(?:\.\*)?[\w.-]*(?:\.\*)?\$?")
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Overlay:
     """A kustomization field, such as `patches`, that modifies a rendered object.
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import Final
 
 from kagent_render.diagnostics.model import Diagnostic, Severity, SourcePosition
@@ -12,6 +11,7 @@ from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.document import Document
 from kagent_render.formats.yaml_reader import YAMLInvalidError
 from kagent_render.source.objects import read_objects
+from kagent_render.values import value_class
 
 IN_USE_DIRECTORY: Final = ".kagent/in-use"
 """Directory in which `kagent-apply` lists the ActorTemplates that instances still need."""
@@ -22,7 +22,7 @@ _ESCAPE: Final = re.compile(rb"\\(?:(?:x|u00|U000000)([0-9a-fA-F]{2})|[\r\n]\s*|
 _ENCRYPTED_KIND: Final = re.compile(rb"""^\s{0,4}["']?(?:kind|apiVersion)["']?: ["']?ENC\[""", re.MULTILINE)
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class ParsedFile:
     """The objects in a file that the renderer uses, and whether it may also configure Flux or Argo CD."""
 

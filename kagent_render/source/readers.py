@@ -160,16 +160,18 @@ class WorkTree:
 
     def _read(self, path: str, limit: int) -> bytes:
         descriptor = os.open(self._on_disk(path), _OPEN_FLAGS)
-        with os.fdopen(descriptor, "rb", buffering=0) as file:
+        try:
             status = os.fstat(descriptor)
             if not stat.S_ISREG(status.st_mode):
                 raise ReadError(path, "is not a regular file")
             if status.st_size > limit:
                 raise ReadError(path, f"is larger than {limit:,} bytes")
-            data = file.read(status.st_size + 1)
+            data = os.read(descriptor, status.st_size + 1)
             if len(data) != status.st_size:
                 raise ReadError(path, "changed while it was being read")
             return data
+        finally:
+            os.close(descriptor)
 
 
 def _is_utf8(name: str) -> bool:
@@ -395,6 +397,10 @@ class GitRevision:
         if entry is None or not stat.S_ISDIR(entry[0]):
             return None
         return str(entry[1].decode("ascii"))
+
+    def subdirectories(self, directory: str) -> list[str]:
+        """Return the names of the directories directly in `directory`, without reading their contents."""
+        return [name for name, entry in self._tree(directory).items() if stat.S_ISDIR(entry[0])]
 
     def _entry(self, path: str) -> _Entry | None:
         split_path(path)

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
 from typing import Final
 
 from kagent_render.api.syntax import is_dns_label, is_dns_subdomain
 from kagent_render.diagnostics.model import FieldPath
 from kagent_render.target.base import SchemaViolation
+from kagent_render.values import value_class
 
 _PINNED: Final = re.compile(r"[A-Za-z0-9._:/\[\]-]+@sha256:[0-9a-f]{64}")
 _LOCATION: Final = re.compile(
@@ -23,7 +23,7 @@ _PATH: Final = re.compile(r"/[A-Za-z0-9._~!$&'()*+,;=:@%/-]*")
 _UNCLEAN: Final = re.compile(r"(^|/)\.{0,2}(/|$)|[\0-\x1f\x7f-\x9f]")
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class StringFormat:
     """A predicate for strings, with a description for error messages."""
 
@@ -31,7 +31,7 @@ class StringFormat:
     description: str
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class FieldRule:
     """The constraints on one field of a Substrate API message.
 

@@ -6,7 +6,6 @@ import dataclasses
 import hashlib
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import dataclass
 from enum import StrEnum
 from functools import cached_property
 from typing import Any, Final, NamedTuple, Protocol
@@ -19,6 +18,7 @@ from kagent_render.diagnostics.model import Diagnostic, FieldPath, format_field
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.json import canonical_json
 from kagent_render.formats.yaml_writer import dump_yaml
+from kagent_render.values import value_class
 
 _NAME_LENGTH = 50
 _HASH_LENGTH = 12
@@ -133,7 +133,7 @@ def manifest_path(actor_template: str) -> str:
     return f"actortemplates/{actor_template}.yaml"
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class ActorTemplate:
     """The target-independent content of a boundary's ActorTemplate."""
 
@@ -153,7 +153,7 @@ class ActorTemplate:
     memory_bytes: int
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class BuiltManifest:
     """A target-specific manifest. `heading` is an optional comment at the top of the file."""
 
@@ -214,7 +214,7 @@ def identity_hash(namespace: str, harness: str, template: str, path: str, spec: 
     return hashlib.sha256(identity).hexdigest()[:_HASH_LENGTH]
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class EnvLimits:
     """A target's limits on environment variables.
 
@@ -317,7 +317,7 @@ def flux_annotations(texts: Iterable[str]) -> dict[str, str]:
     return {NO_SUBSTITUTION: "disabled"} if any("${" in text for text in texts) else {}
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class SchemaViolation:
     """A validation error in a rendered resource.
 

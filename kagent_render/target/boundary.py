@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
 
 from kagent_render.api.hub import AgentTemplate, Variant
 from kagent_render.compile.adapters import get_adapter
@@ -30,12 +29,13 @@ from kagent_render.target import ate_v1alpha1, kagent_v1
 from kagent_render.target.ateapi_v1 import STOCK_IMAGE
 from kagent_render.target.base import base_name
 from kagent_render.target.registry import get_target
+from kagent_render.values import value_class
 
 RUNTIME_PROGRAM = "/opt/kagent-runtime/bin/kagent-runtime"
 """The path of kagent-runtime in this project's images. It is absolute, because an actor may have no PATH."""
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class CompiledBoundary:
     """A boundary that is ready to be written as an ActorTemplate.
 

@@ -19,6 +19,7 @@ from hypothesis import strategies as st
 
 from tests.cli.team import FILES, edit, write_team
 from tests.running import copy_example, run, tree
+from tests.source.git_repositories import git
 
 _DATABASE = "kagent-render/memo.sqlite"
 
@@ -160,6 +161,36 @@ def test_unchanged_files_are_neither_parsed_nor_validated(
     monkeypatch.setattr("kagent_render.source.discovery.read_objects", fail)
     monkeypatch.setattr("kagent_render.api.decoding._decode_primary", fail)
     assert check(incident) == before
+
+
+def test_check_after_commit_reads_only_changed_locks_and_builds_none(
+    committed: Path, cache: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    edit(committed / "lead.yaml", "You lead.", "You follow.")
+    run("render", "--offline", cwd=committed)
+    git(committed, "add", "--all")
+    git(committed, "commit", "--message", "Change a prompt")
+    expected = check(committed, "--no-cache")
+    assert expected[0] == 0
+
+    monkeypatch.delattr("kagent_render.lock.pin.pin_pair")
+    assert check(committed) == expected
+
+    git(committed, "commit", "--allow-empty", "--message", "Change no lock")
+    monkeypatch.delattr("kagent_render.pipeline.history.read_history")
+    monkeypatch.setattr("kagent_render.pipeline.history.CommittedHistory.working_copy", lambda *_: None)
+    assert check(committed) == expected
+
+
+def test_cached_lock_is_rebuilt_if_it_must_retain_other_revisions(committed: Path, cache: Path) -> None:
+    check(committed)
+    for old, new in (("You lead.", "You follow."), ("You follow.", "You lead.")):
+        edit(committed / "lead.yaml", old, new)
+        run("render", "--offline", cwd=committed)
+        assert check(committed, "--no-cache")[0] == 0
+        git(committed, "add", "--all")
+        git(committed, "commit", "--message", new)
+        assert_cache_is_transparent(committed)
 
 
 def _damage(change: Callable[[bytes], bytes]) -> Callable[[Path], object]:

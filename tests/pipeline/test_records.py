@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from dataclasses import dataclass, field
+from dataclasses import field
 
 from kagent_render.api.renderconfig import read_config
 from kagent_render.fs import Listing, MemoryFiles, ReadError
 from kagent_render.pipeline.records import find_record_files
+from kagent_render.values import value_class
 from tests.manifests import reasons_and_fields
 
 _CONFIG = b"""\
@@ -17,7 +18,7 @@ spec: {target: ate.dev/v1alpha1, capabilities: ["records/**/*.yaml"]}
 """
 
 
-@dataclass(frozen=True)
+@value_class
 class Unreadable(MemoryFiles):
     """In-memory files plus one unreadable directory."""
 

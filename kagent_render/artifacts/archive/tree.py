@@ -9,13 +9,13 @@ from __future__ import annotations
 import re
 import unicodedata
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
 from itertools import islice
 from typing import Final
 
 from kagent_render.artifacts.errors import ArchiveError, Violation
 from kagent_render.artifacts.package import Package, PackageFile
 from kagent_render.net import SizeLimits
+from kagent_render.values import value_class
 
 _MAX_SEGMENT_BYTES: Final = 255
 _MAX_PATH_BYTES: Final = 1_024
@@ -151,14 +151,14 @@ def is_git_directory(segment: str) -> bool:
     return plain == ".git" or _GIT_ON_NTFS.fullmatch(segment) is not None
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Directory:
     """A directory in an archive. `listed` is false if it is only implied by a path, as `a` is by `a/b`."""
 
     listed: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class SymbolicLink:
     """A symbolic link whose target is resolved once every entry is known."""
 

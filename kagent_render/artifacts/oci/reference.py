@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass
 from typing import Final
 from urllib.parse import urlsplit
 
 from kagent_render.artifacts.oci.errors import OciError, fetch_error
 from kagent_render.net import sanitize_text
+from kagent_render.values import value_class
 
 DOCKER_HUB: Final = "registry-1.docker.io"
 """The API host of Docker Hub, the default registry."""
@@ -26,7 +26,7 @@ HUB_NAMES: Final = frozenset({"docker.io", "index.docker.io", DOCKER_HUB})
 """Aliases for Docker Hub in references and configuration files."""
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class DigestReference:
     """An immutable reference to an image, by digest."""
 
@@ -35,7 +35,7 @@ class DigestReference:
     digest: str
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class TaggedReference:
     """A mutable reference to an image, by tag."""
 
@@ -124,7 +124,7 @@ def _malformed_error(problem: str) -> OciError:
     return fetch_error(f"the reference is malformed: {problem}", _HINT, rejected=True)
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Endpoint:
     """A repository on a registry or mirror.
 

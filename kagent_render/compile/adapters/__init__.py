@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 from typing import TYPE_CHECKING
 
 from kagent_render.api.hub import Variant
@@ -10,6 +11,7 @@ if TYPE_CHECKING:
     from kagent_render.compile.adapters.base import Adapter
 
 
+@functools.cache
 def get_adapter(variant: Variant, *, stock: bool = False) -> Adapter:
     """Return the adapter for a Harness variant, importing it on first use.
 

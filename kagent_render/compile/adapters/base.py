@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
 from typing import Any, Protocol
 
 from kagent_render.api.hub import ArtifactSource, ConfigMapKeyRef, GitSource, ModelConfig, OciSource
@@ -22,6 +21,7 @@ from kagent_render.compile.policy import Policy
 from kagent_render.compile.providers import Provider
 from kagent_render.diagnostics.model import Diagnostic
 from kagent_render.formats.json import compact_json
+from kagent_render.values import value_class
 
 KeyHeaders = Mapping[str, tuple[tuple[str, str], ...]]
 """Maps an API key variable to the (header, value prefix) pairs that a client may send it in."""
@@ -42,7 +42,7 @@ _SAFE_DOCUMENT_LENGTH = 32_000
 """A length, in characters, at which a JSON document fits in an environment variable on every target."""
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class ModelVariable:
     """An environment variable that a model needs, and the field that selected the model."""
 
@@ -50,7 +50,7 @@ class ModelVariable:
     chosen_by: Provenance
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class AdapterOutput:
     """The configuration of a runtime, as environment variables.
 
@@ -75,7 +75,7 @@ class AdapterOutput:
         return (*(model.variable for model in self.models), *self.servers)
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class ConfigPaths:
     """Where one agent's settings appear in the ActorTemplate, as field paths for `kagent-render explain`.
 

@@ -7,10 +7,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from kagent_render.api.hub import PROVIDER_BLOCKS
+from kagent_render.values import value_class
 
 if TYPE_CHECKING:
     from kagent_render.compile.bundle import Requirement
@@ -113,7 +113,7 @@ def describe_members(capability: str) -> str:
     return "`PROVIDER.option`, such as `OpenAI.seed`" if capability == "modelOptions" else "`text`"
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Capability:
     """One entry of a capability record: how far a runtime supports a feature, and the evidence for that.
 
@@ -137,7 +137,7 @@ def format_capability(capability: Capability) -> str:
 _DENIED = Capability(False, "not listed in the record")
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class CapabilityRecord:
     """The capabilities of one runtime version.
 

@@ -1,0 +1,45 @@
+"""A decorator for read-only dataclasses that keeps startup fast.
+
+`@dataclass(frozen=True)` compiles six methods for each class on every start, and Python does not cache
+their bytecode. `check` loads over 200 such classes, which took a sixth of its time.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field, fields
+from operator import attrgetter
+from typing import Any, TypeVar, dataclass_transform
+
+T = TypeVar("T")
+
+
+@dataclass_transform(frozen_default=True, field_specifiers=(field,))
+def value_class(cls: type[T]) -> type[T]:
+    """Turn a class into a slotted dataclass that is compared and hashed by its fields.
+
+    This is like `@dataclass(frozen=True, slots=True)`, but about four times faster to define and to
+    instantiate. The difference is that only mypy rejects an assignment to a field, so use a frozen
+    dataclass for the types of the public API.
+    """
+    result = dataclass(slots=True, eq=False, repr=False)(cls)
+    for name, method in _value_methods(result).items():
+        if name not in vars(cls):
+            setattr(result, name, method)
+    return result
+
+
+def _value_methods(cls: Any) -> dict[str, object]:
+    """Build the methods that `dataclass` would compile, honoring the options of each `field()`."""
+    declared = fields(cls)
+    # `attrgetter` needs at least one name, and a class may have no fields.
+    compared = attrgetter("__module__", *(it.name for it in declared if it.compare))
+    hashed = attrgetter("__module__", *(it.name for it in declared if it.compare and it.hash is not False))
+
+    def equals(self: object, other: object) -> Any:
+        return compared(self) == compared(other) if type(other) is type(self) else NotImplemented
+
+    def describe(self: object) -> str:
+        shown = ", ".join(f"{it.name}={getattr(self, it.name)!r}" for it in declared if it.repr)
+        return f"{type(self).__qualname__}({shown})"
+
+    return {"__eq__": equals, "__hash__": lambda self: hash(hashed(self)), "__repr__": describe}
