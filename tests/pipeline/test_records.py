@@ -25,7 +25,7 @@ class Unreadable(MemoryFiles):
     directory: str = field(default="")
 
     def files(self, directory: str = "", *, hidden: bool = False, without: Collection[str] = ()) -> Listing:
-        listing = super().files(directory, hidden=hidden, without=without)
+        listing = MemoryFiles.files(self, directory, hidden=hidden, without=without)
         return Listing(listing.paths, (ReadError(self.directory, "cannot be read: permission denied"),))
 
 
