@@ -106,6 +106,8 @@ class Converter:
             new["metadata"] = {key: it for key, it in old["metadata"].items() if key not in _CLUSTER_METADATA}
         if "spec" in old:
             new["spec"] = self.convert_value(("spec",), old["spec"])
+        if get_field(new, "spec", "tokenPassthrough") is False:  # 1.0 rejects it beside `apiKeySecret`
+            del new["spec"]["tokenPassthrough"]
         return new
 
     def convert(self, old: Mapping[str, Any]) -> list[dict[str, Any]]:
