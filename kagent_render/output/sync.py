@@ -8,7 +8,7 @@ finishes the work.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Final, Protocol, runtime_checkable
 
 from kagent_render.api.paths import KUSTOMIZATION
@@ -25,6 +25,7 @@ from kagent_render.output.layout import (
     temporary_target,
 )
 from kagent_render.output.plan import HEADER, OutputPlan, kustomization_text
+from kagent_render.values import value_class
 
 BLOCKING: Final = "blocks a path that kagent-render needs to write"
 
@@ -32,7 +33,7 @@ BLOCKING: Final = "blocks a path that kagent-render needs to write"
 _REMOVAL_ORDER: Final = (FileRole.LOCK, FileRole.KUSTOMIZATION, FileRole.MANIFEST, FileRole.ATTRIBUTES)
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Comparison:
     """The differences between an output directory and its plan, as sorted relative paths.
 
@@ -142,7 +143,7 @@ def _report_drift(path: str, problem: str, hint: str, severity: Severity = Sever
     )
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class _Unplanned:
     orphaned: list[str]
     leftovers: list[str]
@@ -155,7 +156,7 @@ def _classify_unplanned(plan: OutputPlan, output: OutputReader, paths: list[str]
     `orphaned` files were generated but are no longer needed, `leftovers` are temporary files from an
     interrupted run, and `unmanaged` files were not written by kagent-render.
     """
-    managed = _managed_owners(plan, paths)
+    managed = _managed_owners(plan, paths) if paths else set()
     unplanned = _Unplanned([], [], [])
     for path in paths:
         info = classify_path(path)
@@ -188,11 +189,12 @@ def _has_content(output: OutputReader, path: str, content: bytes, *, prefix_only
 
 def _find_blocking(plan: OutputPlan, planned: dict[str, bytes], entries: list[OutputEntry]) -> Iterator[str]:
     """Yield existing paths that prevent writing the output, such as a file in place of a directory."""
+    unexpected = [it for it in entries if it.kind is not OutputEntryKind.FILE or it.path not in planned]
+    if not unexpected:
+        return
     files = (*planned, *(f"{owner_directory(owner)}/*" for owner in plan.kept))
     directories = {directory for path in files for directory in parent_directories(path)}
-    for entry in entries:
-        if entry.kind is OutputEntryKind.FILE and entry.path in planned:
-            continue
+    for entry in unexpected:
         replaces_file = entry.path in planned
         replaces_directory = entry.path in directories and entry.kind is not OutputEntryKind.EMPTY_DIRECTORY
         if (
@@ -203,7 +205,7 @@ def _find_blocking(plan: OutputPlan, planned: dict[str, bytes], entries: list[Ou
             yield entry.path
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class WriteResult:
     """The sorted paths that a write created, changed and removed."""
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Final
 
 from kagent_render.diagnostics.model import Diagnostic, Severity, SourcePosition
@@ -14,6 +14,7 @@ from kagent_render.formats.document import Document
 from kagent_render.formats.yaml_reader import YAMLInvalidError
 from kagent_render.fs import ReadError, TooLargeError
 from kagent_render.source.objects import read_objects
+from kagent_render.values import value_class
 
 MANIFEST_SUFFIXES: Final = (".yaml", ".yml", ".json")
 
@@ -28,7 +29,7 @@ _AGENT_KIND: Final = re.compile(rb"""^\s{0,8}"?kind"?: ["']?(\w*Agent\w*|Harness
 _ENCRYPTED_KIND: Final = re.compile(rb"""^\s{0,4}["']?(?:kind|apiVersion)["']?: ["']?ENC\[""", re.MULTILINE)
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class ParsedFile:
     """The objects in a file that the renderer uses, and whether it may also configure Flux or Argo CD."""
 

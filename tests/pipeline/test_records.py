@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from dataclasses import dataclass, field
+from dataclasses import field
 
 from kagent_render.api.renderconfig import read_config
 from kagent_render.fs import Listing, MemoryFiles, ReadError
 from kagent_render.pipeline.records import find_record_files
+from kagent_render.values import value_class
 from tests.manifests import reasons_and_fields
 
 _CONFIG = b"""\
@@ -17,14 +18,14 @@ spec: {target: ate.dev/v1alpha1, capabilities: ["records/**/*.yaml"]}
 """
 
 
-@dataclass(frozen=True)
+@value_class
 class Unreadable(MemoryFiles):
     """In-memory files plus one unreadable directory."""
 
     directory: str = field(default="")
 
     def files(self, directory: str = "", *, hidden: bool = False, without: Collection[str] = ()) -> Listing:
-        listing = super().files(directory, hidden=hidden, without=without)
+        listing = MemoryFiles.files(self, directory, hidden=hidden, without=without)
         return Listing(listing.paths, (ReadError(self.directory, "cannot be read: permission denied"),))
 
 
