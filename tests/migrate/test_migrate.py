@@ -119,7 +119,7 @@ def test_json_manifest_stays_json(tmp_path: Path, is_list: bool) -> None:
     prompt = "# Rôle\nLook up orders."
     item = yaml.safe_load(agent(systemMessage=prompt))
     text = json.dumps({"apiVersion": "v1", "kind": "List", "items": [item]} if is_list else item, indent="\t")
-    migrate(write(project(tmp_path, ""), {"a.json": text, "kustomization.yaml": "resources: [a.json]\n"}))
+    migrate(write(project(tmp_path, ""), {"a.json": text}))
     converted, harness = json.loads((tmp_path / "a.json").read_text())["items"]
     assert (converted["spec"]["template"]["inline"]["systemPrompt"], harness["kind"]) == (prompt, "Harness")
 

@@ -223,7 +223,7 @@ def test_edits_json_manifests(root: Path, push: Push, remote: tuple[str, Reposit
     items = [it for name in (HARNESS, AGENT) for it in yaml.safe_load_all((root / name).read_text())]
     shutil.rmtree(root / "agents")
     text = json.dumps({"apiVersion": "v1", "kind": "List", "items": items}, separators=(",", ":"))
-    samples.write(root, {"a.json": text, "kustomization.yaml": "resources: [a.json]\n"})
+    (root / "a.json").write_text(text)
     upgrade(root)
     expected = text.replace(tag_of(image), image).replace('"main"', f'"{repository.commits[2]}"')
     assert (root / "a.json").read_text() == expected
