@@ -345,9 +345,11 @@ class ParseCache:
         documents = {}
         for path, data in contents.items():
             digest = hashlib.sha256(data).hexdigest()
-            entry = self._cache.get(self._prefix + digest)
+            # The same bytes can give different objects and errors in a JSON file and in a YAML file.
+            key = self._prefix + digest + (".json" if path.endswith(".json") else "")
+            entry = self._cache.get(key)
             if entry is None:
-                self._misses[path] = self._prefix + digest
+                self._misses[path] = key
                 continue
             file = CachedFile(self._reader, path, digest)
             decoded = {item.document: item for item in _decode_file_entry(entry, file, path)}

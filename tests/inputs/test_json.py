@@ -62,3 +62,14 @@ def test_invalid_manifest_is_an_error_only_if_an_agent_is_missing(repo: Reposito
 def test_manifest_that_only_kubectl_can_read_widens(repo: Repository, padding: int) -> None:
     base = {"kagent-render.yaml": config(target="kagent/v1")}
     assert repo.review(base, {"new.json": AS_JSON + " " * padding + AS_JSON}) == ["new.json"]
+
+
+def test_cache_distinguishes_json_from_yaml_with_the_same_content(
+    repo: Repository, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("XDG_CACHE_HOME", str(repo.path.parent / "cache"))
+    text = '{"a": 1, "a": {"apiVersion": "api.kagent.dev/v1alpha3"}}'
+    repo.write({"report.json": text})
+    repo.render()
+    repo.write({"report.json": None, "report.yaml": text})
+    assert repo.findings() == [("YAMLInvalid", "report.yaml")]
