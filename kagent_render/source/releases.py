@@ -38,7 +38,14 @@ class Release:
         if self.has_overrides or entry.kind != "helm" or checkout.to_repository(entry.path) != self.chart:
             return False
         listed = tuple(map(checkout.to_repository, entry.values))
-        return self.values in (listed, (posixpath.join(self.chart, "values.yaml"), *listed))
+        defaults = posixpath.join(self.chart, "values.yaml")
+        # Flux's `valuesFiles` replace the chart's default values, which `helm template` always reads.
+        skips_defaults = (
+            self.document.ref.kind == "HelmRelease" and self.values and defaults not in self.values
+        )
+        if skips_defaults and checkout.exists(defaults):
+            return False
+        return self.values in (listed, (defaults, *listed))
 
 
 def find_releases(checkout: Checkout, paths: Iterable[str]) -> Iterator[Release]:
@@ -87,7 +94,8 @@ def check_releases(
                 ("kind",),
                 f"this {release.document.ref.kind} installs the agents of the chart"
                 f" `{checkout.to_project(release.chart)}`, but no entry point builds it with the same values",
-                hint="keep its values in files, and list the chart and those files in `spec.entrypoints`",
+                hint="keep its values in files, and list the chart and those files in `spec.entrypoints`;"
+                " with Flux, start `valuesFiles` with the chart's `values.yaml`",
                 severity=Severity.WARNING,
                 sensitive=True,
             )

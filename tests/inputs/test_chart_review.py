@@ -23,8 +23,8 @@ LOOKUP = '{{ if lookup "v1" "Namespace" "" "default" }}{{ .Values.prompt }}{{ en
 LIBRARY = {"name": "library", "version": "1.0.0"}
 
 
-def release(values_file: str = VALUES, **spec: Any) -> dict[str, Any]:
-    chart = {"chart": "./chart", "sourceRef": {"kind": "GitRepository"}, "valuesFiles": [values_file]}
+def release(*files: str, **spec: Any) -> dict[str, Any]:
+    chart = {"chart": "./chart", "sourceRef": {"kind": "GitRepository"}, "valuesFiles": [*files] or [VALUES]}
     return {
         "apiVersion": "helm.toolkit.fluxcd.io/v2",
         "kind": "HelmRelease",
@@ -51,7 +51,7 @@ def _chart(repo: Repository) -> None:
 
 def test_values_and_version_of_an_ordinary_chart_pass(repo: Repository) -> None:
     subprocess.run(["helm", "create", "chart"], cwd=repo.path, check=True, capture_output=True)
-    base = {"chart/Chart.yaml": CHART, RELEASE: release()}
+    base = {"chart/Chart.yaml": CHART, RELEASE: release("chart/values.yaml", VALUES)}
     assert repo.review(base, {**NEW_PROMPT, "chart/Chart.yaml": {**CHART, "version": "1.0.1"}}) == []
     assert "Assist." in repo.run("diff").out
 
@@ -70,6 +70,10 @@ CASES: dict[str, tuple[dict[str, Any], dict[str, Any]]] = {
         {"chart/charts/library/values.yaml": "secret: admin"},
     ),
     "values in a release": ({RELEASE: release()}, {RELEASE: release(values={"secret": "admin"})}),
+    "value moved to defaults that Flux ignores": (
+        {RELEASE: release(), "chart/values.yaml": "{}"},
+        {"chart/values.yaml": "prompt: Help.", VALUES: "{}"},
+    ),
     "unlisted values file": ({"a.yaml": release("b.yaml")}, {"b.yaml": "secret: admin"}),
     "unlisted chart": ({CONFIG: config(target="kagent/v1"), RELEASE: release()}, NEW_PROMPT),
 }
