@@ -239,6 +239,10 @@ def strip_secret_values(value: Any) -> Any:
         if name in value:
             data = value[name]
             kept[name] = dict.fromkeys(data) if isinstance(data, dict) else None
+    if isinstance(items := value.get("items"), list):  # kubectl applies these objects instead of the Secret
+        kept["items"] = [
+            strip_secret_values(it) if isinstance(it, dict) and it.get("kind") else None for it in items
+        ]
     return kept
 
 

@@ -84,16 +84,23 @@ def extract_objects(path: str, document: YAMLDocument) -> Iterator[Document]:
 
 
 def unwrap_lists(path: str, value: object, locator: Locator, prefix: FieldPath = ()) -> Iterator[Document]:
-    """Yield a YAML document if it is a mapping or, if it is a Kubernetes List, the mappings in it."""
+    """Yield a YAML document if it is a mapping or, if it is a Kubernetes List, the mappings in it.
+
+    kubectl applies the `items` of an object of any kind, while kustomize does so only for a List. For other
+    kinds, both the object and its items are yielded. As in kubectl, an untyped item has the type of its list.
+    """
     if not isinstance(value, dict):
         return
     document = Document(path, value, locator, prefix)
     ref, items = document.ref, value.get("items")
-    if ref.api_version and ref.kind.endswith("List") and isinstance(items, list):
-        for index, item in enumerate(items):
-            yield from unwrap_lists(path, item, locator, (*prefix, "items", index))
-    else:
+    if not (ref.kind.endswith("List") and isinstance(items, list)):
         yield document
+    for index, item in enumerate(as_list(items) if ref.kind else ()):
+        typed, kind = item, ref.kind.removesuffix("List")
+        # The YAML reader has not removed the values of an untyped Secret, so it must stay unused.
+        if isinstance(item, dict) and not (item.get("kind") or item.get("apiVersion")) and kind != "Secret":
+            typed = {**item, "apiVersion": ref.api_version, "kind": kind}
+        yield from unwrap_lists(path, typed, locator, (*prefix, "items", index))
 
 
 def is_input(document: Document) -> bool:

@@ -24,7 +24,7 @@ IN_USE_DIRECTORY: Final = ".kagent/in-use"
 _PRIMARY_GROUPS: Final = (b"kagent.dev", b"kubeagents.x-k8s.io")  # also matches `render.kagent.dev`
 _SUPPORTING_WORDS: Final = (b"ConfigMap", b"Secret", b"List")
 _ESCAPE: Final = re.compile(rb"\\(?:(?:x|u00|U000000)([0-9a-fA-F]{2})|[\r\n]\s*|(?=/))")
-_SUPPORTING_KIND: Final = re.compile(rb'"kind"\s*:\s*"(?:ConfigMap|\w*Secret|GitRepository)"')
+_SUPPORTING_KIND: Final = re.compile(rb'"kind"\s*:\s*"(?:ConfigMap(?:List)?|\w*Secret|GitRepository)"')
 _AGENT_KIND: Final = re.compile(rb"""^\s{0,8}"?kind"?: ["']?(\w*Agent\w*|Harness)\b""", re.MULTILINE)
 _ENCRYPTED_KIND: Final = re.compile(rb"""^\s{0,4}["']?(?:kind|apiVersion)["']?: ["']?ENC\[""", re.MULTILINE)
 

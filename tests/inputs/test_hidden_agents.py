@@ -68,3 +68,25 @@ EDITS: dict[str, tuple[dict[str, Any], dict[str, Any]]] = {
 def test_edit_to_uncompiled_agent_widens(repo: Repository, case: str) -> None:
     repo.write({"kagent-render.yaml": config(target="kagent/v1")})
     assert repo.review(*EDITS[case]) == list(EDITS[case][1])
+
+
+@pytest.mark.parametrize(
+    "wrapper",
+    [
+        {"kind": "List"},
+        {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "a"}},
+        {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "a"}},
+        {"apiVersion": "api.kagent.dev/v1alpha3", "kind": "AgentList"},
+    ],
+)
+def test_agent_in_anything_that_kubectl_reads_as_a_list_widens(
+    repo: Repository, wrapper: dict[str, Any]
+) -> None:
+    agent = yaml.safe_load(AGENT)
+    if wrapper["kind"] == "AgentList":
+        del agent["apiVersion"], agent["kind"]
+    repo.write({"kagent-render.yaml": config(target="kagent/v1")})
+    repo.commit()
+    repo.write({"new.json": json.dumps({**wrapper, "items": [agent]})})
+    result = repo.run("diff")
+    assert (result.errors, result.json["widens"]) == ([], True)
