@@ -22,6 +22,7 @@ IN_USE_DIRECTORY: Final = ".kagent/in-use"
 """Directory in which `kagent-apply` lists the ActorTemplates that instances still need."""
 
 _PRIMARY_GROUPS: Final = (b"kagent.dev", b"kubeagents.x-k8s.io")  # also matches `render.kagent.dev`
+_COMPILED_GROUP: Final = re.compile(rb"(?<!\w\.|//)(?:(?:api\.|render\.)?kagent\.dev|kubeagents\.x-k8s\.io)")
 _SUPPORTING_WORDS: Final = (b"ConfigMap", b"Secret", b"List")
 _ESCAPE: Final = re.compile(rb"\\(?:(?:x|u00|U000000)([0-9a-fA-F]{2})|[\r\n]\s*|(?=/))")
 _SUPPORTING_KIND: Final = re.compile(rb'"kind"\s*:\s*"(?:ConfigMap(?:List)?|\w*Secret|GitRepository)"')
@@ -49,7 +50,7 @@ def parse_file(path: str, data: bytes, cached: Sequence[Document] | None = None)
     try:
         documents = read_objects(path, data) if cached is None and may_contain_input(data) else cached
     except YAMLInvalidError as error:
-        primary = mentions_primary_group(data)
+        primary = mentions_compiled_group(data)
         if is_json and primary:
             diagnostic = describe_unreadable(path, f"cannot be parsed: {error.message}", "correct the file")
             return ParsedFile(
@@ -104,6 +105,14 @@ def _mentions(data: bytes, words: Sequence[bytes]) -> bool:
 def mentions_primary_group(data: bytes) -> bool:
     """Return whether a file contains the name of a kagent or kube-agents API group."""
     return _mentions(data, _PRIMARY_GROUPS)
+
+
+def mentions_compiled_group(data: bytes) -> bool:
+    """Return whether a file names an API group that the renderer compiles, and so must be valid YAML.
+
+    Unlike `mentions_primary_group`, this ignores URLs and other projects' groups, like `triage.kagent.dev`.
+    """
+    return mentions_primary_group(data) and bool(_COMPILED_GROUP.search(_visible_text(data)))
 
 
 def mentions_agent(data: bytes) -> bool:

@@ -1,0 +1,28 @@
+"""Test which files block a render if they are not valid YAML."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.inputs.repository import Repository
+
+pytestmark = pytest.mark.oracle
+
+
+@pytest.mark.parametrize("line", ["apiVersion: triage.kagent.dev/v1", "# See https://kagent.dev/docs"])
+@pytest.mark.parametrize("resources", ["agents.yaml", "agents.yaml, other.yaml"])
+def test_unrelated_file_does_not_block(repo: Repository, line: str, resources: str) -> None:
+    repo.write(
+        {
+            "base/kustomization.yaml": f"namespace: shop\nresources: [{resources}]\n",
+            "base/other.yaml": f"{line}\nkind: Rule\nspec: a: b\n",
+        }
+    )
+    assert "clerk" in repo.render()
+    assert repo.findings("warning") == [("SourceSkipped", "base/other.yaml")]
+
+
+@pytest.mark.parametrize("group", ["kagent.dev", "api.kagent.dev", "render.kagent.dev"])
+def test_file_that_also_names_a_kagent_group_blocks(repo: Repository, group: str) -> None:
+    repo.write({"other.yaml": f"apiVersion: triage.kagent.dev/v1\n---\napiVersion: {group}/v1\nspec: a: b\n"})
+    assert ("YAMLInvalid", "other.yaml") in repo.findings()
