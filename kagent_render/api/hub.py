@@ -18,6 +18,9 @@ from kagent_render.values import value_class
 KAGENT_V1: Final = "api.kagent.dev/v1alpha3"
 """The API version of kagent 1.0."""
 
+NAMESPACED_REFERENCES: Final = ("modelConfig", "modelConfigRef", "server")
+"""The reference fields that may have a `namespace` in kagent 1.0."""
+
 KUBEAGENTS_GROUP: Final = "kubeagents.x-k8s.io"
 """The API group of AgentPlugin and PlatformAgent."""
 

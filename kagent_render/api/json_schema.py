@@ -14,6 +14,7 @@ from typing import Any, Final
 from kagent_render.api.base import CrossFieldRule, StrictModel, StringCheck
 from kagent_render.api.crd import MAX_PLUGIN_NAME_LENGTH, PLUGIN_NAME
 from kagent_render.api.decoding import KIND_VERSIONS, METADATA_FIELDS
+from kagent_render.api.hub import KAGENT_V1, NAMESPACED_REFERENCES
 from kagent_render.api.model_schema import PRESERVE_UNKNOWN_FIELDS, Schema, build_model_schema, map_subschemas
 from kagent_render.api.paths import CONFIG_API_VERSION, CONFIG_KIND
 from kagent_render.api.renderconfig import InUseSpec, RenderConfigSpec
@@ -127,9 +128,22 @@ def _title(kind: str | None) -> str:
 
 def _build_resource_schemas() -> Iterator[KindSchema]:
     for (version, kind), kind_version in KIND_VERSIONS.items():
-        spec = build_editor_schema(kind_version.model)
+        spec = build_model_schema(kind_version.model)
+        if version == KAGENT_V1:
+            spec = _allow_reference_namespaces(spec)
+        spec = _convert_for_editors(spec)
         metadata = METADATA if kind_version.validates_name else _PLUGIN_METADATA
         yield KindSchema(version, kind, _build_manifest_schema(version, kind, spec, metadata))
+
+
+def _allow_reference_namespaces(schema: Schema) -> Schema:
+    """Add `namespace` to kagent 1.0's references. The models omit it, because validation removes it."""
+    schema = map_subschemas(schema, _allow_reference_namespaces)
+    namespace = {"description": "If set, it must be this object's own namespace.", "type": "string"}
+    for name, field in schema.get("properties", {}).items():
+        if name in NAMESPACED_REFERENCES:
+            field["properties"]["namespace"] = namespace
+    return schema
 
 
 def _build_renderer_schemas() -> Iterator[KindSchema]:

@@ -17,7 +17,7 @@ from pydantic_core import ErrorDetails
 
 from kagent_render.api.base import CrossFieldRule, CustomMessage, ListMap, Reference, StrictModel
 from kagent_render.api.credentials import check_credential_literals, contains_credential
-from kagent_render.api.hub import KAGENT_V1
+from kagent_render.api.hub import KAGENT_V1, NAMESPACED_REFERENCES
 from kagent_render.api.shape import FieldShape, apply_defaults, find_field_shape, get_shape
 from kagent_render.diagnostics.model import Diagnostic, FieldPath
 from kagent_render.diagnostics.reasons import Reason
@@ -102,7 +102,7 @@ def _names_own_namespace(document: Document, problem: FieldProblem) -> bool:
     return (
         problem.reason is Reason.CROSS_NAMESPACE_REFERENCE
         and document.ref.api_version == KAGENT_V1
-        and problem.field[-2] in ("modelConfig", "modelConfigRef", "server")
+        and problem.field[-2] in NAMESPACED_REFERENCES
         and _value_at(document.value, problem.field) in (document.ref.namespace, "", None)
     )
 

@@ -249,3 +249,33 @@ def test_every_field_has_a_description(entry: KindSchema) -> None:
 
 def test_files_include_combined_schema() -> None:
     assert build_schema_files()[COMBINED_SCHEMA_FILE] == build_schema()
+
+
+_REFERENCE: Final = {"name": "a", "namespace": "shop"}
+
+
+@pytest.mark.parametrize(
+    ("group", "kind", "spec", "is_valid"),
+    [
+        ("api.kagent.dev", "AgentTemplate", {"modelConfig": _REFERENCE}, True),
+        (
+            "api.kagent.dev",
+            "AgentTemplate",
+            {"tools": [{"mcp": {"server": {"kind": "RemoteMCPServer", **_REFERENCE}}}]},
+            True,
+        ),
+        (
+            "api.kagent.dev",
+            "Agent",
+            {"harnessRef": {"name": "a"}, "template": {"inline": {"modelConfig": _REFERENCE}}},
+            True,
+        ),
+        ("api.kagent.dev", "Agent", {"harnessRef": _REFERENCE, "template": {"ref": {"name": "a"}}}, False),
+        ("kagent.dev", "AgentTemplate", {"modelConfig": _REFERENCE}, False),
+    ],
+)
+def test_namespace_is_allowed_only_in_model_and_server_references_of_kagent_1(
+    group: str, kind: str, spec: dict[str, Any], is_valid: bool
+) -> None:
+    value = {"apiVersion": f"{group}/v1alpha3", "kind": kind, "metadata": _REFERENCE, "spec": spec}
+    assert _VALIDATOR.is_valid(value) is is_valid
