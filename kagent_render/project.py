@@ -129,8 +129,8 @@ class Project:
         """Return a plan whose revisions can run locally, as `kagent-apply run` needs.
 
         On the target `kagent/v1`, the agents are compiled for kagent-runtime, and those that it cannot run
-        are left out. There and on `ateapi/v1`, `localhost` replaces loopback addresses in the URLs of models
-        and MCP servers, and the plan cannot be written.
+        are left out. On both `kagent/v1` and `ateapi/v1`, `localhost` replaces loopback addresses in the
+        URLs of models and MCP servers, and the plan cannot be written.
         """
         config = self._root.config
         if config is None:

@@ -18,7 +18,7 @@ def value_class(cls: type[T]) -> type[T]:
     """Turn a class into a slotted dataclass that is compared and hashed by its fields.
 
     This is like `@dataclass(frozen=True, slots=True)`, but about four times faster to define and to
-    instantiate. The difference is that only mypy rejects an assignment to a field, so use a frozen
+    instantiate. Assigning to a field is a mypy error but succeeds at run time, so use a frozen
     dataclass for the types of the public API.
     """
     result = dataclass(slots=True, eq=False, repr=False)(cls)

@@ -136,8 +136,8 @@ class Conversations:
     ) -> AsyncGenerator[StreamResponse, None]:
         """Yield a task's events, starting with number `after + 1`, until it ends or pauses for input.
 
-        If `after` is None, start with the Task in its current state. If it is already paused, wait for it to
-        continue. Do not modify the events, because other subscribers receive the same objects.
+        If `after` is None, start with the Task in its current state. If that Task is already paused, wait
+        for it to continue. Do not modify the events, because other subscribers receive the same objects.
         """
         stored = await asyncio.to_thread(self._find, instance, path, task_id)
         if after is None:

@@ -20,7 +20,7 @@ from kagent_apply.substrate.driver import Actor, ActorName, ActorState
 _LOGGER: Final = logging.getLogger(__name__)
 
 _STATES_WITH_WORKER: Final = {ActorState.RESUMING, ActorState.RUNNING, ActorState.SUSPENDING}
-"""An actor also keeps its worker if a call to resume or suspend it was interrupted."""
+"""The states in which an actor occupies a worker. An interrupted call can leave it resuming or suspending."""
 
 _RETRY_LOCK: Final = Lock()
 """Makes the agent instances that found the worker pool full retry one at a time, within this replica."""
@@ -56,7 +56,7 @@ def start_together(
 
     Raises:
         PoolFullError: There are too few workers. The caller should retry after a delay. If an actor could
-            not be suspended, the failure is logged, and the retry suspends it again.
+            not be suspended, the failure is logged, and the next attempt tries to suspend it if needed.
     """
     group = _Group(actors, start, suspend)
     if len(actors) <= 1:

@@ -142,7 +142,7 @@ class _Session:
 
     async def call(self, name: str, arguments: dict[str, Any], meta: Any = None) -> str:
         try:
-            json.dumps(arguments, allow_nan=False)  # The MCP SDK would send null instead of such a number.
+            json.dumps(arguments, allow_nan=False)  # The MCP SDK would send NaN and infinity as null.
         except ValueError:
             raise ToolError("Numbers in the arguments must be finite.") from None
         try:

@@ -98,7 +98,10 @@ def validate_document(
 
 
 def _names_own_namespace(document: Document, problem: FieldProblem) -> bool:
-    """Return whether a reference that takes a namespace in kagent 1.0 only states the default one."""
+    """Return whether `problem` is about a `namespace` that is empty or is the document's own namespace.
+
+    kagent 1.0 allows that field in references to models and MCP servers, so it is not an error there.
+    """
     return (
         problem.reason is Reason.CROSS_NAMESPACE_REFERENCE
         and document.ref.api_version == KAGENT_V1

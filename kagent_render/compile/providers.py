@@ -99,7 +99,11 @@ class Provider:
 
     @property
     def public_origin(self) -> str | None:
-        """The provider's own `scheme://host:port`, if kagent's controller allows it beside the endpoint."""
+        """The `scheme://host:port` of the provider's public API.
+
+        kagent's controller allows egress to this address in addition to the model's configured endpoint.
+        The value is None for providers that get no such additional address.
+        """
         if uses_ollama_cloud(self.model):
             return url_origin(_OLLAMA_CLOUD)
         if self.model.provider == "Gemini":
@@ -123,8 +127,8 @@ def provider_block(model: ModelConfig) -> Mapping[str, Any]:
 def uses_ollama_cloud(model: ModelConfig) -> bool:
     """Return whether kagent 1.0 may send a model's requests and key to Ollama's cloud service.
 
-    kagent also checks the model's name against a catalog that changes between releases. Here, any name
-    counts, so that a lock never omits the host.
+    kagent also checks the model's name against a catalog that changes between releases. This function
+    ignores the name, so that a lock never omits the host.
     """
     if model.provider != "Ollama" or not model.is_v1:
         return False

@@ -213,7 +213,8 @@ class _Resolver:
         self.diagnostics.extend(
             diagnostic for diagnostic in diagnostics if not self._caused_by_invalid_secret(diagnostic, model)
         )
-        # Diagnostics and a ConfigMap that holds the endpoint must be recorded again for each template.
+        # Do not cache a model that has diagnostics or reads its endpoint from a ConfigMap. Each template
+        # must record those diagnostics and that ConfigMap itself.
         if provider is not None and not diagnostics and provider.endpoint_key is None:
             self._providers[model.ref] = provider
         return provider

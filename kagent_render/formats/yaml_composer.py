@@ -93,8 +93,9 @@ class ComposedDocument:
 class Composer:
     """Builds Python values from the YAML parser's events for `text`.
 
-    In strict mode, duplicate keys are an error. Otherwise the last value wins. A key may always override one
-    from an earlier `<<` merge. In the opposite order it is a duplicate, because parsers then disagree.
+    In strict mode, duplicate keys are an error. Otherwise the last value wins. A key written after a `<<`
+    merge may override a merged key. The same key written before the `<<` counts as a duplicate, because
+    YAML parsers disagree about which value wins.
     """
 
     def __init__(self, get_event: Callable[[], Any], text: str, *, strict: bool) -> None:
@@ -106,7 +107,8 @@ class Composer:
         self._aliased_nodes = 0
         self._anchors: dict[str, Any] = {}
         self._extents: dict[int, tuple[Any, int, int]] = {}
-        # The keys that a mapping got from `<<`, by its id() and the key. Each value keeps its mapping alive.
+        # Has an entry `(id(mapping), key)` for each key that came from a `<<` merge. The value is the
+        # mapping itself, so that Python cannot free it and reuse its ID.
         self._inherited: dict[tuple[int, str], object] = {}
 
     def documents(self) -> Iterator[ComposedDocument]:

@@ -126,7 +126,7 @@ class Conversion:
                 self.findings[source] += [(source.builds[0], it) for it in error.diagnostics]
 
     def _rank(self, agent: SourceObject) -> tuple[bool, int, str]:
-        """Return the sort key that decides which Agents get generated objects, and which reuse them.
+        """Return the sort key for converting Agents. Later Agents reuse objects generated for earlier ones.
 
         Agents in a base come first, so that an Agent in an overlay can use the base's Harness. Copies of one
         Agent come one after another, so that they have the same objects to choose from.
@@ -135,7 +135,10 @@ class Conversion:
         return is_external(agent.written), -places, str(agent.ref.name) if places > len(agent.builds) else ""
 
     def _list_places(self, agent: SourceObject) -> set[object]:
-        """Return each `Build.place` of an Agent and of its copies in other files, such as one per cluster."""
+        """Return where an Agent and its copies are deployed, as `Build.place` keys.
+
+        A copy is an Agent with the same name in another file, as in a repository with one file per cluster.
+        """
         found = (self._catalog.find(it, "Agent", it.document.ref.name or "") for it in agent.builds)
         return {build.place for copies in found for copy, _ in copies for build in copy.builds}
 
@@ -310,9 +313,8 @@ class Conversion:
         """Generate an object for the Agent `source`, add it to `result`, and return the object's name.
 
         `specs` has the spec that the object needs in each build of the Agent. The object gets the first free
-        name in `names`, or else a numbered one. If an object that was generated earlier is already deployed
-        with the right spec in all of these builds, and with every copy of the Agent, its name is returned
-        instead.
+        name in `names`, or else a numbered one. An object that was generated earlier is reused instead if it
+        has the right spec in all of these builds and is deployed wherever a copy of the Agent is.
         """
         wanted: dict[object, Any] = {build.place: spec for build, spec in specs.items()}
         copies = self._list_places(source) - {it.place for it in source.builds}

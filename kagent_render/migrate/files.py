@@ -53,7 +53,10 @@ class Workspace:
         return self._before[path].decode(errors="surrogateescape")
 
     def write(self, path: Path, text: str | None) -> None:
-        """Replace a file's content with YAML `text`, or delete the file if it is None. JSON stays JSON."""
+        """Replace a file's content with `text`, or delete the file if `text` is None.
+
+        `text` is YAML. For a `.json` file, it is converted to JSON.
+        """
         original = self.original(path)
         if text and text != original and path.suffix == ".json":
             text = _format_json(text, original)
@@ -87,7 +90,10 @@ class Workspace:
 
 
 def _format_json(text: str, original: str) -> str:
-    """Convert YAML to JSON with the indentation and line ending of `original`. Documents become a List."""
+    """Convert YAML to JSON with the indentation and line ending of `original`.
+
+    Several YAML documents are combined into one Kubernetes `List`.
+    """
     values = [it.value for it in read_yaml(text.encode(), strict=False) if it.value is not None]
     if len(values) > 1:
         items = [item for it in values for item in get_field(it, "items") or [it]]

@@ -49,8 +49,8 @@ class DiskOutput:
         self._max_depth = max_depth
         with self._translate_errors(output):
             self._root = os.open(root, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
-        # The open directories of the last path, outermost first, such as `("rendered/team/", descriptor)`.
-        # The next path reuses those that it shares.
+        # The directories on the last used path, outermost first, as `("rendered/team/", descriptor)`.
+        # They stay open, because the next path usually starts with the same directories.
         self._chain: list[tuple[str, int]] = []
 
     def __enter__(self) -> Self:
@@ -83,7 +83,7 @@ class DiskOutput:
     def read(self, path: str, limit: int) -> bytes:
         """Read up to `limit` bytes from a file."""
         directory, name = _split(path)
-        try:  # `check` reads every file, and `_translate_errors` would take as long as the read
+        try:  # Using `_translate_errors` would double the cost of a read, and `check` reads every file.
             return _read_and_close(os.open(name, _READ_FLAGS, dir_fd=self._directory_fd(directory)), limit)
         except OSError as error:
             raise self._output_error(path, error) from None

@@ -115,7 +115,7 @@ class OutputPlan:
 
     Attributes:
         kept: Pairs and PlatformAgents whose existing files must be left unchanged.
-        pairs: The same files grouped by pair, in sorted order.
+        pairs: The files of each pair, sorted by pair.
         retained: The paths in `manifests` that were copied from earlier output instead of being compiled.
     """
 

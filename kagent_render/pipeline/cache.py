@@ -166,7 +166,8 @@ class SqliteRenderCache:
     def close(self) -> None:
         """Write the queued entries in one transaction and close the database."""
         with suppress(sqlite3.Error):
-            self._connection.rollback()  # The read transaction cannot write if another process has written.
+            # End the read transaction. SQLite rejects writes in it once another process has written.
+            self._connection.rollback()
             if self._new:
                 with self._connection:
                     self._connection.executemany("INSERT OR REPLACE INTO memo VALUES (?, ?)", self._new)
@@ -234,7 +235,7 @@ class CachedPair:
     """A pair's rendered files, as stored in the render cache.
 
     `manifests` maps the names of the current ActorTemplates to their YAML. `retained` has the earlier
-    revisions that `lock` lists. `kustomization` is valid only if there are none.
+    revisions that `lock` lists. `kustomization` is valid only if `retained` is empty.
     """
 
     revision: str

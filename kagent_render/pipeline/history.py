@@ -146,7 +146,10 @@ class CommittedHistory:
         return {f"{it}/{LOCK}": [files.tree(f"{top}/{it}") for files in self._commits] for it in directories}
 
     def _pair_history(self, path: str, trees: list[str | None]) -> dict[str, LockHistory]:
-        """Return one pair's entry of `_histories`. A new commit reuses it unless it changes the pair."""
+        """Return `{path: history}` for one pair's lock, or an empty dictionary if it has no history.
+
+        The result is cached by Git tree IDs, so it stays valid until a commit changes the pair's directory.
+        """
         key = cache_key(["history", path, trees, program_fingerprint()])
         if (cached := self._cache.get(key)) is not None:
             return decode_histories(cached)

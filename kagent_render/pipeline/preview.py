@@ -17,7 +17,7 @@ _IMAGE: Final = f"kagent-runtime@sha256:{'1' * 64}"
 """A placeholder. The local backend starts kagent-runtime instead of pulling an image."""
 
 _LOOPBACK: Final = re.compile(r"^(http://|)(?:127\.0\.0\.1|\[::1\])(?=(?::\d+)?(?:/|$))")
-"""Matches a URL up to its loopback address. With HTTPS, another name could fail the certificate check."""
+"""Matches the scheme and host of a loopback URL, except HTTPS: a certificate may not cover `localhost`."""
 _URL_FIELDS: Final = ("baseUrl", "host", "endpoint", "azureEndpoint")
 
 

@@ -43,6 +43,7 @@ def find_changed_entrypoints(before: RootRun, after: RootRun) -> Iterator[Change
 
     Without this check, a pull request could hide a change by compiling a new overlay that reverts the change
     but is never deployed. Files that the renderer can no longer follow completely are reported too.
+    On `kagent/v1`, so are edits to kagent 0.x Agents and to the objects that they reference.
     So are new agents that are not compiled.
     """
     old, new = _entrypoints_by_object(before), _entrypoints_by_object(after)
@@ -70,7 +71,7 @@ def find_changed_entrypoints(before: RootRun, after: RootRun) -> Iterator[Change
 
 
 def _find_unmigrated_changes(before: Sequence[Document], after: Sequence[Document]) -> set[str]:
-    """Return the files in which a kagent 0.x Agent, or an object that one names, is new or has changed."""
+    """Return the files that add or change a kagent 0.x Agent or an object that such an Agent references."""
     agents = [it for it in after if is_foreign_agent(it.ref.group, it.ref.kind)]
     if not agents:
         return set()
@@ -158,6 +159,7 @@ class UncompiledOverlays:
         """Report the uncompiled overlays and deployers whose edits change the agents of `run`'s project.
 
         Changes that they only inherit from compiled files are left out, because the review shows those.
+        On `kagent/v1`, also report uncompiled Agents and edits whose effect the renderer cannot compute.
         """
         if run.config.target == CONTROLLER_TARGET:
             changes = (*self._find_hidden_agents(run), *self._find_unverified_edits(run))
@@ -282,7 +284,7 @@ class UncompiledOverlays:
 
 
 def _list_agents(checkout: Checkout, path: str) -> list[Document]:
-    """Return a file's 0.x Agents, and the Agents that have all required fields, unlike a typical patch."""
+    """Return the Agents in a file. A 1.0 Agent that lacks a required field is skipped as a likely patch."""
     return [
         it
         for it in checkout.documents(path)

@@ -67,17 +67,19 @@ def is_cluster_independent(files: Iterable[bytes]) -> bool:
 
 
 class _ContextChecker:
-    """Follows the context through templates. `holders` has the variables, and `.`, that may refer to it."""
+    """Checks every use of the context in a chart's templates.
+
+    In each method, `holders` is the set of names that may refer to the context, such as `.`, `$` or `$root`.
+    """
 
     def __init__(self, files: Iterable[bytes]) -> None:
         self._unchecked: defaultdict[object, list[tuple[Node, ...]]] = defaultdict(list)
         for content in files:
-            # The parser rejects all other functions.
+            # The parser rejects any function that is not in `_FUNCTIONS`.
             for name, body in parse_definitions(content.decode(), _TOP_LEVEL, _FUNCTIONS).items():
                 self._unchecked[name].append(body)
-                if (
-                    b"/templates/" in name
-                ):  # A definition can replace the top level of the file that it names.
+                # A `define` named after a template file can replace that file, and so receive the context.
+                if b"/templates/" in name:
                     raise _NotAllowedError
 
     def check_template(self, name: object) -> None:

@@ -31,7 +31,7 @@ _SETTINGS: Final = re.compile(r"(Chart|requirements)\.(yaml|lock)|\.helmignore|\
 _DESCRIPTIVE_FIELDS: Final = ("version", "appVersion", "description")
 
 _IMPORT: Final = re.compile(rb"""\bimport(?:str|bin)?\s*(?="([^"\\]*)"|'([^'\\]*)'|["'@|/#])""")
-"""Matches every possible Jsonnet import. A group has the path, unless it is not written as a plain string."""
+"""Matches every possible Jsonnet import. The path is captured only if it is a plain quoted string."""
 
 _CODE_NOTE: Final = "chart code can give another result in the cluster; check what it does to agents"
 _DATA_NOTE: Final = "the effect on agents is unknown, because {}"
@@ -63,7 +63,7 @@ class _Version:
 
 
 class UnverifiedEdits:
-    """Compares the files whose effect is unknown.
+    """Finds edited files whose effect on agents the renderer cannot compute.
 
     Args:
         base: The files of the whole repository in the base.
@@ -81,7 +81,7 @@ class UnverifiedEdits:
         self._is_compiled = is_compiled
 
     def find(self, run: RootRun, directories: Iterable[str]) -> dict[str, str]:
-        """Return a note for the reviewer about each such file that was added, edited or deleted, by path.
+        """Map each added, edited or deleted file whose effect is unknown to a note for the reviewer.
 
         `directories` are those in which Argo CD may evaluate Jsonnet files for `run`'s project.
         """
@@ -102,7 +102,7 @@ class UnverifiedEdits:
         return self._base.entries(directory) | self._head.entries(directory)
 
     def _find_skipped(self, run: RootRun) -> Iterator[tuple[str, str]]:
-        """Yield the paths and charts that may define agents, and that the project reports as skipped."""
+        """Yield `(path, note)` for the files of unreadable sources and of charts that are not built."""
         head, charts = self._head.checkout, set[str]()
         for diagnostic in run.diagnostics:
             if not diagnostic.source:
@@ -126,7 +126,10 @@ class UnverifiedEdits:
             yield from self._find_chart_inputs(chart, set())
 
     def _find_chart_inputs(self, chart: str, built: set[str]) -> Iterator[tuple[str, str]]:
-        """Yield a chart's code. Also yield its values and data, unless the renderer's build is conclusive.
+        """Yield `(path, note)` for each file of a chart that needs manual review if it changes.
+
+        Templates, chart settings and release manifests always do. Values and data files do only if the
+        deployer's build could differ from the renderer's.
 
         `built` has the files that the renderer passed to Helm, including those of local dependencies.
         """

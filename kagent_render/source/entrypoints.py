@@ -218,6 +218,9 @@ class Finder:
 
 
 def _identify_repository(url: str) -> str:
-    """Return `owner/name`, without the host and Azure's `_git`, which differ between SSH and HTTPS URLs."""
+    """Return the `owner/name` part of a Git URL.
+
+    The host and Azure DevOps's `_git` segment are ignored, because they differ between SSH and HTTPS URLs.
+    """
     parts = [it for it in re.split("[/:]", url.lower()) if it not in ("", "_git")]
     return "/".join(parts[-2:]).removesuffix(".git")

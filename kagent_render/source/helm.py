@@ -54,7 +54,7 @@ class ChartBuild:
     """Builds one `helm` entry of `spec.entrypoints`, which is at `position` in the configuration.
 
     `inputs` collects the repository paths of the files that are read, even if the build then fails.
-    `values` collects those of the listed values files.
+    `values` collects the repository paths of the entry point's values files.
     """
 
     checkout: Checkout
@@ -159,7 +159,8 @@ class ChartBuild:
     def _explain(self, errors: str) -> tuple[str, SourcePosition]:
         message = errors.split("Error: ", 1)[-1].partition("Use --debug")[0].strip()
         if detail := _ERROR_DETAIL.search(message):
-            # Any value may be a secret, so keep only a template's own text, such as that of `required`.
+            # The detail may quote a secret value. Keep it only if it is a string literal in a template,
+            # such as the message passed to `required`.
             templates = (content for name, content in self._files.items() if "/templates/" in name)
             if not any(f'"{detail[1]}"'.encode() in content for content in templates):
                 message = message[: detail.start(1)].rstrip().removesuffix(":")

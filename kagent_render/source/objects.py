@@ -57,7 +57,7 @@ _JSON_ESCAPE: Final = re.compile(rb"\\\\|\\/|\\u(?i:d[89ab][0-9a-f]{2})\\u(?i:d[
 
 
 def as_yaml(path: str, data: bytes) -> bytes:
-    """Decode the escapes in a `.json` file that YAML lacks: escaped slashes and surrogate pairs."""
+    """Prepare a `.json` file for the YAML parser by decoding escaped slashes and surrogate pairs."""
     if not path.endswith(".json"):
         return data
     return _JSON_ESCAPE.sub(

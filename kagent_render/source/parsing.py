@@ -63,7 +63,7 @@ def parse_file(path: str, data: bytes, cached: Sequence[Document] | None = None)
 
 
 def is_unrelated_json(data: bytes) -> bool:
-    """Return whether a `.json` file is of no interest, without running the much slower YAML parser."""
+    """Return whether a `.json` file can be ignored, without running the much slower YAML parser."""
     if not _mentions(data, (b"apiVersion", b"!!binary")):
         return True
     if not (
@@ -80,7 +80,10 @@ def is_unrelated_json(data: bytes) -> bool:
 
 
 def describe_read_error(error: ReadError, path: str) -> Diagnostic:
-    """Report a source file that cannot be read. Most JSON files are not manifests, so they are not errors."""
+    """Report a source file that cannot be read.
+
+    Most JSON files are not manifests, so a JSON file gets only a warning, or a note if it is too large.
+    """
     is_json = path.endswith(".json")
     diagnostic = describe_unreadable(path, error.problem, fatal=not is_json)
     return _as_note(diagnostic) if is_json and isinstance(error, TooLargeError) else diagnostic

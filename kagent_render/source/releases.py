@@ -1,7 +1,7 @@
 """Find the Flux HelmReleases and Argo CD Applications that install a chart from this repository.
 
-The renderer builds charts only as `spec.entrypoints` lists them, so it reports a release that differs.
-All paths are relative to the repository.
+The renderer builds a chart only with the values files in `spec.entrypoints`, so it warns about a release
+that uses other values. All paths are relative to the repository.
 """
 
 from __future__ import annotations
@@ -66,7 +66,7 @@ def find_releases(checkout: Checkout, paths: Iterable[str]) -> Iterator[Release]
 
 
 def _resolve(directory: str, name: object) -> str | None:
-    """Resolve a path. One that starts with `/`, or with Argo CD's `$source/`, is relative to the top."""
+    """Resolve `name` against `directory`, or against the repository if it starts with `/` or `$source/`."""
     path = str(name)
     if path.startswith(("/", "$")):
         return resolve_path("", path.partition("/")[2])

@@ -52,7 +52,8 @@ def _list_names(written: str, built: str) -> set[str]:
 
 
 def _may_match(pattern: str, texts: Collection[str]) -> bool:
-    # Python has no POSIX character classes, and unlike Go it can take exponential time on a pattern.
+    # Assume a match if Python cannot safely evaluate the pattern. Unlike Go, it has no POSIX character
+    # classes and can take exponential time on complex patterns.
     alternatives = [pattern] if "(" in pattern else pattern.split("|")
     is_complex = any(len(re.findall(r"[*+?{(]", it)) > _MAX_OPERATORS for it in alternatives)
     if is_complex or re.search(r"\)[*+{]|\[[\[:]", pattern) or pattern in texts:
