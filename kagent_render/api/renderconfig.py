@@ -322,7 +322,7 @@ class RenderConfigSpec(StrictModel):
     target: Target | None = None
     """What runs the agents, which determines the output. Required if the project has a Harness."""
     sources: Annotated[list[Glob], Field(max_length=_MAX_ENTRIES)] | None = None
-    """Glob patterns that select manifests. Prefix with `!` to exclude. Defaults to all YAML files."""
+    """Glob patterns that select manifests. Prefix with `!` to exclude. Defaults to YAML and JSON files."""
     namespace: DnsLabel | None = None
     """Namespace for objects that have none after they are built."""
     entrypoints: Annotated[list[EntryPointSpec], Field(max_length=_MAX_ENTRIES)] | None = None
