@@ -75,10 +75,15 @@ def _find_unmigrated_changes(before: Sequence[Document], after: Sequence[Documen
     agents = [it for it in after if is_foreign_agent(it.ref.group, it.ref.kind)]
     if not agents:
         return set()
-    names = {text.rpartition("/")[2] for it in agents for text in walk_strings(it.value)}
-    names.add("default-model-config")  # used by an Agent that names no model
+    names = {"default-model-config", *_possible_names(agents)}  # the model of an Agent that names none
+    names |= _possible_names(it for it in after if it.ref.name in names)  # such as an MCP server's ConfigMap
     old = _values_by_ref(before)
     return {it.path for it in _used_objects(after) if it.ref.name in names and it.value not in old[it.ref]}
+
+
+def _possible_names(documents: Iterable[Document]) -> set[str]:
+    """Return every string in the documents, without any `namespace/` prefix."""
+    return {text.rpartition("/")[2] for it in documents for text in walk_strings(it.value)}
 
 
 def _find_gaps(diagnostics: Iterable[Diagnostic]) -> set[str]:
