@@ -193,6 +193,11 @@ class Composer:
             self._anchors[event.anchor] = container
 
     def _scalar(self, event: Any, *, as_key: bool) -> Scalar:
+        if as_key and self._strict and (event.tag or "").endswith("merge") and not is_merge_key(event):
+            # kustomize merges such a key and kubectl does not, so it could hide fields from the review.
+            raise CompositionError(
+                "a key has a merge tag", event_offset(event), "replace the key with a plain `<<`"
+            )
         try:
             value = scalar_value(event, self._tagged_text)
             if event.anchor is not None:

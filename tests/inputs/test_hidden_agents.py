@@ -50,6 +50,12 @@ def test_patch_that_only_the_renderer_would_apply_is_rejected(repo: Repository) 
     assert repo.findings() == [("BuildUnsupported", OVERLAY)]
 
 
+@pytest.mark.parametrize("key", ["!!merge other", "!<!!merge> other", "!<!!merge> <<"])
+def test_merge_that_only_kustomize_would_apply_is_rejected(repo: Repository, key: str) -> None:
+    repo.write({"new.yaml": f"{key}: {json.dumps(yaml.safe_load(AGENT))}"})
+    assert repo.findings() == [("YAMLInvalid", "new.yaml")]
+
+
 OLD_MODEL = AGENTS.split("---\n")[1].replace("api.kagent.dev/v1alpha3", "kagent.dev/v1alpha2")
 OLD_MODEL = OLD_MODEL.replace("name: model", "name: old-model")
 OLD_WITH_SERVER = f"""\
