@@ -11,8 +11,8 @@ from tests.runtimes.adk.environment import run_script
 
 pytestmark = pytest.mark.server
 
-UNTESTED = ("FOUNDRY_API_KEY", "MISTRAL_API_KEY")
-"""kagent-adk does not support Foundry or Mistral."""
+UNTESTED = ("FOUNDRY_API_KEY", "MISTRAL_API_KEY", "OLLAMA_API_KEY")
+"""kagent-adk does not support Foundry or Mistral. Ollama Cloud's header is from kagent's source."""
 
 
 @pytest.fixture(scope="module")
