@@ -22,7 +22,10 @@ IN_USE_DIRECTORY: Final = ".kagent/in-use"
 """Directory in which `kagent-apply` lists the ActorTemplates that instances still need."""
 
 _PRIMARY_GROUPS: Final = (b"kagent.dev", b"kubeagents.x-k8s.io")  # also matches `render.kagent.dev`
-_COMPILED_GROUP: Final = re.compile(rb"(?<!\w\.|//)(?:(?:api\.|render\.)?kagent\.dev|kubeagents\.x-k8s\.io)")
+_COMPILED_GROUP: Final = re.compile(
+    rb"(?<!\w\.|//)(?:(?:api\.|render\.)?kagent\.dev|kubeagents\.x-k8s\.io)"
+    rb"(?:/v\d|/?v?[${])"  # a version, or a variable that may expand to one
+)
 _SUPPORTING_WORDS: Final = (b"ConfigMap", b"Secret", b"List")
 _ESCAPE: Final = re.compile(rb"\\(?:(?:x|u00|U000000)([0-9a-fA-F]{2})|[\r\n]\s*|(?=/))")
 _SUPPORTING_KIND: Final = re.compile(rb'"kind"\s*:\s*"(?:ConfigMap(?:List)?|\w*Secret|GitRepository)"')
@@ -111,9 +114,10 @@ def mentions_primary_group(data: bytes) -> bool:
 
 
 def mentions_compiled_group(data: bytes) -> bool:
-    """Return whether a file names an API group that the renderer compiles, and so must be valid YAML.
+    """Return whether a file has an API version that the renderer compiles, and so must be valid YAML.
 
-    Unlike `mentions_primary_group`, this ignores URLs and other projects' groups, like `triage.kagent.dev`.
+    Unlike `mentions_primary_group`, this ignores URLs, label keys, RBAC rules and other projects' groups,
+    such as `triage.kagent.dev`.
     """
     return mentions_primary_group(data) and bool(_COMPILED_GROUP.search(_visible_text(data)))
 

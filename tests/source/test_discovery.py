@@ -171,8 +171,12 @@ def test_strips_secret_values() -> None:
 @pytest.mark.parametrize(
     ("text", "reason", "severity"),
     [
-        ("kagent.dev: {{ .Values.x }}\n", Reason.YAML_INVALID, Severity.ERROR),
-        ("x-k8s.io: {{ kubeagents.x-k8s.io }}\n", Reason.YAML_INVALID, Severity.ERROR),
+        ("apiVersion: kagent.dev/v1alpha3\nspec: {{ .Values.x }}\n", Reason.YAML_INVALID, Severity.ERROR),
+        (
+            "apiVersion: kubeagents.x-k8s.io/v1alpha1\nspec: {{ .Values.x }}\n",
+            Reason.YAML_INVALID,
+            Severity.ERROR,
+        ),
         ("kind: ConfigMap\ndata: {{ .Values.x }}\n", Reason.SOURCE_SKIPPED, Severity.WARNING),
         ("kind: Secret\nkind: Secret\n", Reason.SOURCE_SKIPPED, Severity.WARNING),
         ("kind: Deployment\nspec: {{ .Values.x }}\n", None, None),
