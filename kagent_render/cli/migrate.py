@@ -15,6 +15,7 @@ from kagent_render.api.credentials import looks_like_credential, redact_credenti
 from kagent_render.cli.options import CliOptions
 from kagent_render.cli.report import print_diagnostics
 from kagent_render.console import ExitCode, print_error
+from kagent_render.diagnostics.model import Severity
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.text import printable
 from kagent_render.diagnostics.wording import plural
@@ -49,7 +50,7 @@ def command(
             f"restore them with the commands in `{os.path.relpath(recovery_file)}`, "
             "which also delete that file; then migrate again",
         )
-    options = CliOptions(path, offline=offline)
+    options = CliOptions(path, offline=offline, verbose=True)
     migration = plan_migration(options, keep_going=keep_going, expand_charts=expand_charts)
     if dry_run:
         click.echo(
@@ -67,7 +68,8 @@ def command(
             raise SystemExit(ExitCode.FINDINGS)
         click.echo("nothing to migrate: found no `kagent.dev/v1alpha2` Agents", err=True)
         return
-    if not allow_lossy and any(it.diagnostic.reason is Reason.MIGRATION_LOSSY for it in migration.findings):
+    warnings = [it.diagnostic for it in migration.findings if it.diagnostic.severity is Severity.WARNING]
+    if not allow_lossy and any(it.reason is Reason.MIGRATION_LOSSY for it in warnings):
         message = "nothing was migrated, because the conversion drops settings or widens access"
         print_error(message, "review the warnings above, then pass `--allow-lossy`")
         raise SystemExit(ExitCode.FINDINGS)

@@ -111,6 +111,14 @@ def check_child(agent: Document) -> Iterator[Diagnostic]:
 
 
 def _check_runtime(agent: Document, target: str | None) -> Iterator[Diagnostic]:
+    if runtime := get_field(agent.value, *DECLARATIVE, "runtime"):
+        yield agent.diagnostic(
+            Reason.MIGRATION_LOSSY,
+            (*DECLARATIVE, "runtime"),
+            f"`runtime: {runtime}` becomes a `kagent` Harness with the default image",
+            hint="to use another image, set the Harness's `spec.workload.image` after migrating",
+            severity=Severity.INFO,
+        )
     if target == "kagent/v1" and get_field(agent.value, "spec", "type") != "BYO":
         message = "widens access: kagent 1.0's stock runtime gives every agent shell and file tools"
         hint = (

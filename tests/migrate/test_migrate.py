@@ -206,7 +206,9 @@ def test_other_targets_need_consent_only_for_losses(tmp_path: Path, agents: str,
     write(project(tmp_path, agents), {"kagent-render.yaml": config})
     assert f"spec.declarative.{field}" in refuse(tmp_path).partition("warning[MigrationLossy]")[2]
     plain = agent() + agent("second", runtime="python") + agent("third", runtime="go")
-    assert run("migrate", cwd=write(tmp_path, {"agents.yaml": plain})).status == 0
+    result = run("migrate", cwd=write(tmp_path, {"agents.yaml": plain}))
+    assert result.status == 0
+    assert "spec.declarative.runtime" in result.err
 
 
 def test_comments_follow_tools_into_separate_bindings(tmp_path: Path) -> None:
