@@ -6,6 +6,7 @@ import os
 import re
 import time
 from collections.abc import Callable, Generator, Iterable, Sequence
+from contextlib import closing
 from dataclasses import dataclass
 from enum import Enum
 from pathlib import Path
@@ -49,10 +50,16 @@ class FileWatcher:
         self._open()
 
     def watch(self, directories: Sequence[Path]) -> None:
-        """Replace the set of watched directories."""
-        if list(directories) != self._directories:
-            self._directories = list(directories)
-            self._open()
+        """Replace the set of watched directories, keeping the changes that `wait` has not returned yet."""
+        if list(directories) == self._directories:
+            return
+        self._directories = list(directories)
+        # Keep the old watcher running until the new one has started, so that no change is missed.
+        previous, self._changes = self._changes, None
+        self._open()
+        if previous is not None:
+            with closing(previous):
+                self._pending |= _poll(previous)
 
     def wait(self, seconds: float | None) -> frozenset[str]:
         """Wait up to `seconds` for changes and return the changed paths. None waits forever.
@@ -95,7 +102,7 @@ class FileWatcher:
                 yield_on_timeout=True,
                 ignore_permission_denied=True,
             )
-            self._pending = self._poll()
+            self._pending |= _poll(self._changes)
 
     def _next_changes(self) -> frozenset[str]:
         """Check once for changed paths. A watched directory that was recreated counts as changed."""
@@ -103,7 +110,7 @@ class FileWatcher:
         if self._changes is None:
             time.sleep(_POLL_MS / 1000)
         elif not pending:
-            pending = self._poll()
+            pending = _poll(self._changes)
         now = [_inode(directory) for directory in self._directories]
         if now == self._watched:
             return pending
@@ -112,15 +119,15 @@ class FileWatcher:
         self._open()
         return pending | replaced
 
-    def _poll(self) -> frozenset[str]:
-        assert self._changes is not None
-        try:
-            return frozenset(path for _, path in next(self._changes))
-        except StopIteration:
-            return frozenset()
-        except (OSError, RuntimeError) as error:
-            hint = "set `WATCHFILES_FORCE_POLLING=1`, or raise `fs.inotify.max_user_watches`"
-            raise RenderError(f"cannot watch files: {error}", hint) from None
+
+def _poll(changes: Changes) -> frozenset[str]:
+    try:
+        return frozenset(path for _, path in next(changes))
+    except StopIteration:
+        return frozenset()
+    except (OSError, RuntimeError) as error:
+        hint = "set `WATCHFILES_FORCE_POLLING=1`, or raise `fs.inotify.max_user_watches`"
+        raise RenderError(f"cannot watch files: {error}", hint) from None
 
 
 def _inode(directory: Path) -> tuple[int, int] | None:

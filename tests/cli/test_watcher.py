@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from contextlib import closing
+from pathlib import Path
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -9,6 +12,7 @@ from hypothesis import strategies as st
 from kagent_render.cli.watcher import (
     DEBOUNCE_SECONDS,
     MAX_DEBOUNCE_SECONDS,
+    FileWatcher,
     PathKind,
     RootFilter,
     is_relevant,
@@ -142,3 +146,13 @@ def test_each_change_is_reported_exactly_once(changes: list[tuple[float, str]]) 
     while len(reported) < len(numbered):
         reported += burst(timeline)
     assert sorted(reported) == sorted(path for _, path in numbered)
+
+
+def test_unread_change_survives_adding_a_directory(tmp_path: Path) -> None:
+    project, base = tmp_path / "project", tmp_path / "base"
+    project.mkdir()
+    base.mkdir()
+    with closing(FileWatcher([project])) as files:
+        (project / "lead.yaml").touch()
+        files.watch([project, base])
+        assert str(project / "lead.yaml") in files.wait(10)
