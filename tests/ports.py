@@ -1,18 +1,22 @@
-"""Choose ports for test servers that must restart on the same address."""
+"""Choose ports for test servers that cannot listen on port 0, or must restart on the same address."""
 
 from __future__ import annotations
 
+import itertools
+import os
 import random
 import socket
 
-_PORTS = range(20_000, 32_000)
-"""Below Linux's ephemeral range, so an outgoing connection cannot take the port during a restart."""
+_WORKER = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
+_PORTS = range(20_000 + _WORKER, 32_000, int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1")))
+"""This pytest worker's share of the ports below Linux's ephemeral range, which outgoing connections use."""
+_CANDIDATES = itertools.cycle(random.sample(_PORTS, len(_PORTS)))
 
 
 def free_port() -> int:
-    """Return a free loopback port outside the ephemeral range."""
+    """Return a free loopback port that no other test will take before the caller listens on it."""
     while True:
-        port = random.choice(_PORTS)
+        port = next(_CANDIDATES)
         with socket.socket() as probe:
             probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             try:

@@ -49,6 +49,7 @@ class ScriptedServer(ThreadingHTTPServer):
     """A server on a free loopback port that records each request and passes it to `answer`."""
 
     daemon_threads = True
+    request_queue_size = 128  # the default of 5 drops connections during parallel downloads
 
     def __init__(self, answer: Answer, context: ssl.SSLContext | None = None) -> None:
         self.answer = answer

@@ -16,6 +16,7 @@ import requests
 
 from kagent_render.api.hub import OciSource
 from tests.artifacts.oci.documents import Json, Library
+from tests.ports import free_port
 from tests.support import skip_or_fail
 
 # User `user` with password `secret-word`, hashed with the lowest bcrypt cost.
@@ -64,9 +65,7 @@ def serving_registry(directory: Path, storage: Path, settings: str = "") -> Iter
     program = shutil.which("docker-registry")
     if program is None:
         skip_or_fail("no `docker-registry` on PATH")
-    with socket.socket() as holder:
-        holder.bind(("127.0.0.1", 0))
-        host = f"127.0.0.1:{holder.getsockname()[1]}"
+    host = f"127.0.0.1:{free_port()}"
     config = directory / "registry.yaml"
     config.write_text(
         f"version: 0.1\nlog: {{level: error}}\nstorage: {{filesystem: {{rootdirectory: {storage}}}}}\n"

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import json
-import socket
 import subprocess
 import time
 import urllib.request
@@ -14,6 +13,7 @@ from typing import Any
 
 import pytest
 
+from tests.ports import free_port
 from tests.runtimes.adk.environment import adk_python, bare_environment
 from tests.servers import Request, serving
 
@@ -38,12 +38,10 @@ def serving_kagent_adk(directory: Path, actor: Mapping[str, str]) -> Iterator[st
     (directory / "agent-card.json").write_text(json.dumps(CARD))
     config = json.loads(actor["KAGENT_CONFIG_JSON"])
     config["session_db_url"] = f"sqlite+aiosqlite:///{directory}/sessions.db"
-    with serving(_fake_controller) as controller, socket.socket() as held:
-        held.bind(("127.0.0.1", 0))
-        port = str(held.getsockname()[1])
+    with serving(_fake_controller) as controller:
+        port = str(free_port())
         env = {**actor, "KAGENT_CONFIG_JSON": json.dumps(config), "KAGENT_URL": controller.url}
         del env["KAGENT_AGENT_CARD_JSON"]
-        held.close()
         with _run_server(directory, port, env) as process:
             url = f"http://127.0.0.1:{port}"
             _wait(process, url, directory)
