@@ -326,12 +326,14 @@ def test_no_tasks() -> None:
 
 def test_limits_concurrency() -> None:
     lock, at_work, most = threading.Lock(), 0, 0
+    together = threading.Barrier(3, timeout=30)
 
     def task() -> None:
         nonlocal at_work, most
         with lock:
             at_work += 1
             most = max(most, at_work)
+        together.wait()
         threading.Event().wait(0.005)
         with lock:
             at_work -= 1

@@ -202,12 +202,12 @@ def test_stops_retrying_after_retry_window(server: ScriptedServer) -> None:
 
 
 SLOW: dict[str, tuple[Answer, Timeouts]] = {
-    "says-nothing": (stall(2), Timeouts(read=0.3, retry_window=0)),
-    "says-nothing-for-longer-than-all-attempts": (stall(2), Timeouts(headers=0.5)),
-    "drips-its-head": (drip(HEAD[:40], b"x", 0.1, 20), Timeouts(headers=0.5)),
-    "drips-its-body": (drip(HEAD + b"Content-Length: 99\r\n\r\n", b"x", 0.1, 20), Timeouts(body=0.5)),
+    "says-nothing": (stall(30), Timeouts(read=0.3, headers=60, retry_window=0)),
+    "says-nothing-for-longer-than-all-attempts": (stall(30), Timeouts(read=60, headers=0.5)),
+    "drips-its-head": (drip(HEAD[:40], b"x", 0.1, 90), Timeouts(headers=0.5)),
+    "drips-its-body": (drip(HEAD + b"Content-Length: 99\r\n\r\n", b"x", 0.1, 90), Timeouts(body=0.5)),
     "stops-in-its-body": (
-        drip(HEAD + b"Content-Length: 99\r\n\r\nx", b"", 1, 2), Timeouts(read=0.2, body=0.5, retry_window=0)
+        drip(HEAD + b"Content-Length: 99\r\n\r\nx", b"", 30, 1), Timeouts(read=0.2, body=0.5, retry_window=0)
     ),
 }  # fmt: skip
 
@@ -307,7 +307,7 @@ def test_credential_lookup_times_out(
 ) -> None:
     credentials.delenv("AWS_ACCESS_KEY_ID")
     credentials.delenv("AWS_SECRET_ACCESS_KEY")
-    (tmp_path / "config").write_text("[default]\ncredential_process = sleep 2\n")
+    (tmp_path / "config").write_text("[default]\ncredential_process = sleep 10\n")
     with pytest.raises(ArtifactError) as failure:
         S3Fetcher().fetch(origin_at(server), [""], FetchContext(timeouts=Timeouts(headers=0.5)))
     assert describe(failure.value) == snapshot

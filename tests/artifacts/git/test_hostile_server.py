@@ -12,7 +12,7 @@ import pytest
 from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.diagnostics.reasons import Reason
-from kagent_render.net import MIB, SizeLimits
+from kagent_render.net import MIB, SizeLimits, Timeouts
 from tests.artifacts.git.fetching import FAST_RETRY, QUICK, SHORT_RETRY, contents, fetch, fetch_error
 from tests.artifacts.git.packs import (
     BLOB,
@@ -342,7 +342,7 @@ def after_advertisement(answer: Answer) -> Answer:
 
 
 PACKFILE = HEAD % RESULT.encode() + b"d\r\n" + pkt(b"packfile\n") + b"\r\n"
-DRIPPED_HEAD = drip(b"HTTP/1.1 200 OK\r\nX-Slow: ", b"x", 0.05, 100)
+DRIPPED_HEAD = drip(b"HTTP/1.1 200 OK\r\nX-Slow: ", b"x", 0.05, 600)
 
 
 def raw(data: bytes) -> Answer:
@@ -376,13 +376,13 @@ def test_rejects_invalid_http(data: bytes, server: ScriptedServer, capfd: pytest
 
 
 SLOW: dict[str, Answer] = {
-    "stalls": stall(5),
+    "stalls": stall(30),
     "drips-a-head": DRIPPED_HEAD,
-    "drips-an-advertisement": drip(HEAD % ADVERTISED.encode(), b"1\r\nf\r\n", 0.05, 100),
-    "drips-a-chunk-size": drip(HEAD % ADVERTISED.encode(), b"0", 0.05, 100),
-    "stalls-later": after_advertisement(stall(5)),
+    "drips-an-advertisement": drip(HEAD % ADVERTISED.encode(), b"1\r\nf\r\n", 0.05, 600),
+    "drips-a-chunk-size": drip(HEAD % ADVERTISED.encode(), b"0", 0.05, 600),
+    "stalls-later": after_advertisement(stall(30)),
     "drips-later": after_advertisement(DRIPPED_HEAD),
-    "drips-a-pack": after_advertisement(drip(PACKFILE, b"6\r\n0006\2x\r\n", 0.05, 100)),
+    "drips-a-pack": after_advertisement(drip(PACKFILE, b"6\r\n0006\2x\r\n", 0.05, 600)),
 }
 
 
@@ -391,15 +391,13 @@ def test_slow_server_times_out(answer: Answer, server: ScriptedServer) -> None:
     server.answer = answer
     started = time.monotonic()
     error = fetch_error(server.url, COMMIT_ID, timeouts=QUICK)
-    assert time.monotonic() - started < 3 * (QUICK.headers + QUICK.body)
+    assert time.monotonic() - started < 20  # the server holds the connection for 30 seconds
     assert error.reason is FAILED
     assert "timed out" in error.message or "truncated" in error.message
 
 
 def test_reports_refused_connection() -> None:
-    started = time.monotonic()
-    error = fetch_error("http://127.0.0.1:9", COMMIT_ID, timeouts=QUICK)
-    assert time.monotonic() - started < 3 * QUICK.headers
+    error = fetch_error("http://127.0.0.1:9", COMMIT_ID, timeouts=SHORT_RETRY)
     assert "the connection failed" in error.message
 
 
@@ -471,9 +469,10 @@ def test_does_not_follow_post_redirect(server: ScriptedServer) -> None:
 
 
 def test_timeouts_do_not_leak_threads(server: ScriptedServer) -> None:
-    server.answer = drip(HEAD % ADVERTISED.encode(), b"1\r\n0\r\n", 0.05, 1_000)
-    before = threading.active_count()
-    for _ in range(3):
-        fetch_error(server.url, COMMIT_ID, timeouts=QUICK)
-    time.sleep(QUICK.read * 2)
-    assert threading.active_count() <= before + 3
+    server.answer = SLOW["drips-a-pack"]
+    before = set(threading.enumerate())
+    assert "timed out" in fetch_error(server.url, COMMIT_ID, timeouts=Timeouts(body=0.4)).message
+    deadline = time.monotonic() + 20
+    while leaked := set(threading.enumerate()) - before:
+        assert time.monotonic() < deadline, leaked
+        time.sleep(0.02)

@@ -4,9 +4,13 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Any, Protocol
+from unittest.mock import patch
+
+from requests import Response, Session
 
 from kagent_render.api.hub import OciSource
 from kagent_render.artifacts.errors import ArtifactError
@@ -16,7 +20,7 @@ from kagent_render.artifacts.oci.fetcher import OciFetcher, OciSettings
 from kagent_render.artifacts.package import Package
 from kagent_render.net import FetchContext, Timeouts
 from tests.artifacts.archive.archives import ordinary_tar
-from tests.servers import Request
+from tests.servers import Request, ScriptedServer, serving, stall
 
 MANIFEST = "application/vnd.oci.image.manifest.v1+json"
 INDEX = "application/vnd.oci.image.index.v1+json"
@@ -26,7 +30,12 @@ TAR = "application/vnd.oci.image.layer.v1.tar"
 CONFIG = "application/vnd.oci.image.config.v1+json"
 EMPTY = "application/vnd.oci.empty.v1+json"
 REPOSITORY = "skills/triage"
-QUICK = Timeouts(connect=0.5, read=0.5, headers=1, body=2, retry_window=0.3, retry_delay=0.05)
+SHORT_RETRY = Timeouts(headers=60, retry_window=0.3, retry_delay=0.05)
+"""For servers that always succeed or always fail."""
+FAST_RETRY = Timeouts(retry_delay=0.05)
+"""For servers that succeed after a retry."""
+QUICK = Timeouts(read=0.3, headers=0.6, body=0.6, retry_window=0.3, retry_delay=0.05)
+"""Only for fetches that must time out. On a busy machine, a healthy server can exceed these too."""
 
 Json = dict[str, Any]
 
@@ -104,7 +113,7 @@ def fetch(
     """Fetch `origin`, allowing plain HTTP for the servers in `plain`."""
     insecure = tuple(server.host for server in plain)
     fetcher: Fetcher = OciFetcher(OciSettings(insecure=insecure, **settings), keychain or Keychain({}))
-    return fetcher.fetch(origin, [""], context or FetchContext(timeouts=QUICK))
+    return fetcher.fetch(origin, [""], context or FetchContext(timeouts=SHORT_RETRY))
 
 
 def fetch_error(origin: OciSource, *plain: Host, **settings: Any) -> ArtifactError:
@@ -117,6 +126,21 @@ def fetch_error(origin: OciSource, *plain: Host, **settings: Any) -> ArtifactErr
         assert text.isprintable()
         return failure
     raise AssertionError("the fetch did not fail")
+
+
+@contextmanager
+def stalled_server() -> Iterator[ScriptedServer]:
+    """Run a server that never responds, and shorten the read timeout of requests to this server only."""
+    send = Session.request
+
+    def request(session: Session, method: str, url: str, **options: Any) -> Response:
+        if url.startswith(server.url):
+            connect, read = options["timeout"]
+            options["timeout"] = connect, min(read, QUICK.read)
+        return send(session, method, url, **options)
+
+    with serving(stall(30)) as server, patch.object(Session, "request", request):
+        yield server
 
 
 def paths(requests: Sequence[Request]) -> list[str]:

@@ -13,7 +13,18 @@ import pytest
 from kagent_render.artifacts.oci.client import Challenge, select_challenge
 from kagent_render.artifacts.oci.credentials import Keychain
 from kagent_render.diagnostics.reasons import Reason
-from tests.artifacts.oci.documents import Library, fetch, fetch_error, origin_at, paths, simple_image
+from kagent_render.net import FetchContext
+from tests.artifacts.oci.documents import (
+    QUICK,
+    SHORT_RETRY,
+    Library,
+    fetch,
+    fetch_error,
+    origin_at,
+    paths,
+    simple_image,
+    stalled_server,
+)
 from tests.artifacts.oci.logins import (
     BASIC,
     BEARER,
@@ -221,21 +232,18 @@ def test_rejects_bad_token_response(tmp_path: Path, answer: Answer, text: str) -
         serving(require_auth(library, "", lambda: bearer(f"{token_server.url}/token"))) as server,
     ):
         keys = keychain(tmp_path, server.host)
-        failure = fetch_error(origin_at(server, image), server, token_server, keychain=keys)
+        context = FetchContext(timeouts=QUICK if text == "timed out" else SHORT_RETRY)
+        failure = fetch_error(origin_at(server, image), server, token_server, keychain=keys, context=context)
         assert len(paths(token_server.requests)) < 6
     assert failure.reason is Reason.ARTIFACT_FETCH_FAILED
     assert text in failure.message
 
 
-@pytest.mark.parametrize(
-    ("answer", "text"),
-    [(stall(30), "timed out"), (hang_up, "failed")],
-    ids=["stalls", "hangs-up"],
-)
-def test_error_names_unreachable_token_server(answer: Answer, text: str) -> None:
+@pytest.mark.parametrize("text", ["timed out", "failed"], ids=["stalls", "hangs-up"])
+def test_error_names_unreachable_token_server(text: str) -> None:
     library, image = simple_image()
     with (
-        serving(answer) as token_server,
+        stalled_server() if text == "timed out" else serving(hang_up) as token_server,
         serving(require_auth(library, "", lambda: bearer(token_server.url))) as server,
     ):
         failure = fetch_error(origin_at(server, image), server, token_server)

@@ -172,7 +172,9 @@ def test_helper_runs_once_per_registry(tmp_path: Path) -> None:
 def test_helper_error_does_not_leak_output(tmp_path: Path, script: str, text: str) -> None:
     helper(tmp_path, script)
     with pytest.raises(OciError, match=f"`docker-credential-test` {text}") as raised:
-        keychain(tmp_path, {"credsStore": "test"}, seconds=0.5).find_login(HOST)
+        keychain(tmp_path, {"credsStore": "test"}, seconds=0.5 if text == "timed out" else 30).find_login(
+            HOST
+        )
     assert "secret" not in raised.value.message + (raised.value.hint or "")
 
 

@@ -23,7 +23,7 @@ from kagent_render.fs import MemoryFiles
 from kagent_render.net import FetchContext, SizeLimits
 from tests.artifacts.archive.archives import ordinary_tar
 from tests.artifacts.messages import describe
-from tests.artifacts.oci.documents import QUICK, Host, Json, Library, digest_of
+from tests.artifacts.oci.documents import SHORT_RETRY, Host, Json, Library, digest_of
 from tests.artifacts.oci.logins import keychain
 from tests.artifacts.oci.registry import Buildah, RegistryServer
 from tests.artifacts.oci.test_registry_server import mounted, write
@@ -42,7 +42,9 @@ def fetch_options(
     insecure = tuple(server.host for server in plain)
     fetcher = OciFetcher(OciSettings(insecure=insecure, **settings), keys or Keychain({}))
     store = VendoredStore(MemoryFiles({}), {})
-    return FetchOptions(store, {OciSource: fetcher}, context=context or FetchContext(timeouts=QUICK), **more)
+    return FetchOptions(
+        store, {OciSource: fetcher}, context=context or FetchContext(timeouts=SHORT_RETRY), **more
+    )
 
 
 def resolve(reference: str, *plain: Host, **more: Any) -> PluginImage | PullFailure | ArtifactError:
@@ -265,7 +267,7 @@ def test_unreadable_image_is_pinned_with_note(
     image = build(library)
     with serving(tagged(library, v1=image)) as server:
         reference = f"{server.host}/a:v1"
-        found = resolve(reference, server, context=FetchContext(limits, QUICK))
+        found = resolve(reference, server, context=FetchContext(limits, SHORT_RETRY))
         assert found == PluginImage(reference, image["digest"], None, note)
 
 

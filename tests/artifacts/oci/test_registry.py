@@ -18,8 +18,8 @@ from tests.artifacts.oci.documents import (
     EMPTY,
     INDEX,
     MANIFEST,
-    QUICK,
     REPOSITORY,
+    SHORT_RETRY,
     Json,
     Library,
     digest_of,
@@ -28,9 +28,10 @@ from tests.artifacts.oci.documents import (
     origin_at,
     paths,
     simple_image,
+    stalled_server,
 )
 from tests.artifacts.oci.logins import BASIC, authorization_headers, keychain, require_auth
-from tests.servers import Answer, Request, ScriptedServer, serving, stall
+from tests.servers import Answer, Request, ScriptedServer, serving
 
 FAILED, MISMATCH, NOT_FOUND = (
     Reason.ARTIFACT_FETCH_FAILED,
@@ -40,13 +41,12 @@ FAILED, MISMATCH, NOT_FOUND = (
 LAYER = ordinary_tar({"SKILL.md": b"text"}, "w")
 
 
-FALLBACKS: dict[str, tuple[Answer, int]] = {
-    "has-nothing": (Library().answer, 3),
-    "denies": (lambda request: request.reply(b"", 403), 3),
-    "asks-for-a-login": (lambda request: request.reply(b"", 401, WWW_Authenticate="Basic"), 3),
-    "breaks": (lambda request: request.reply(b"", 418), 3),
-    "stalls": (stall(30), 1),
-    "redirects-to-plain-text": (lambda request: request.reply(b"", 302, Location="http://127.0.0.1:9/"), 3),
+FALLBACKS: dict[str, Answer] = {
+    "has-nothing": Library().answer,
+    "denies": lambda request: request.reply(b"", 403),
+    "asks-for-a-login": lambda request: request.reply(b"", 401, WWW_Authenticate="Basic"),
+    "breaks": lambda request: request.reply(b"", 418),
+    "redirects-to-plain-text": lambda request: request.reply(b"", 302, Location="http://127.0.0.1:9/"),
 }
 
 
@@ -58,7 +58,9 @@ def test_requests_each_manifest_and_blob_once() -> None:
     counted: list[int] = []
     with serving(library.answer) as server:
         package = fetch(
-            origin_at(server, image), server, context=FetchContext(timeouts=QUICK, on_received=counted.append)
+            origin_at(server, image),
+            server,
+            context=FetchContext(timeouts=SHORT_RETRY, on_received=counted.append),
         )
         assert set(package.files) == {"SKILL.md", "plugin.json"}
         assert paths(server.requests) == [
@@ -239,7 +241,7 @@ def test_checks_total_layer_size_before_download() -> None:
     image = library.image(*layers)
     with serving(library.answer) as server:
         failure = fetch_error(
-            origin_at(server, image), server, context=FetchContext(SizeLimits(archive=150), QUICK)
+            origin_at(server, image), server, context=FetchContext(SizeLimits(archive=150), SHORT_RETRY)
         )
         assert len(server.requests) == 1
     assert failure.reason is Reason.ARTIFACT_TOO_LARGE
@@ -291,12 +293,20 @@ def test_mirror_hit_skips_registry() -> None:
         assert all(request.path.startswith(f"/v2/hub/{REPOSITORY}/") for request in mirror.requests)
 
 
-@pytest.mark.parametrize(("answer", "request_count"), FALLBACKS.values(), ids=FALLBACKS.keys())
-def test_falls_back_to_registry(answer: Answer, request_count: int) -> None:
+@pytest.mark.parametrize("answer", FALLBACKS.values(), ids=FALLBACKS.keys())
+def test_falls_back_to_registry(answer: Answer) -> None:
     library, image = simple_image()
     with serving(answer) as mirror, serving(library.answer) as server:
         assert fetch(origin_at(server, image), server, mirror, **mirrored(mirror, server)).files
-        assert (len(mirror.requests), len(server.requests)) == (request_count, 3)
+        assert (len(mirror.requests), len(server.requests)) == (3, 3)
+
+
+def test_stalled_mirror_is_not_tried_again() -> None:
+    library, image = simple_image()
+    with stalled_server() as mirror, serving(library.answer) as server:
+        assert fetch(origin_at(server, image), server, mirror, **mirrored(mirror, server)).files
+        assert len(mirror.requests) <= 1  # the client can time out before the mirror records the request
+        assert len(server.requests) == 3
 
 
 def test_wrong_content_from_mirror_is_an_error() -> None:

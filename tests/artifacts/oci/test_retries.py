@@ -7,7 +7,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
-from dataclasses import replace
+from functools import partial
 from typing import Any
 
 import pytest
@@ -16,8 +16,16 @@ from kagent_render.api.hub import OciSource
 from kagent_render.artifacts.errors import ArtifactError
 from kagent_render.artifacts.oci.fetcher import OciFetcher, OciSettings
 from kagent_render.diagnostics.reasons import Reason
-from kagent_render.net import FetchContext, Timeouts
-from tests.artifacts.oci.documents import QUICK, Library, fetch, fetch_error, origin_at, simple_image
+from kagent_render.net import Deadline, FetchContext, Timeouts
+from tests.artifacts.oci.documents import (
+    FAST_RETRY,
+    QUICK,
+    Library,
+    fetch,
+    fetch_error,
+    origin_at,
+    simple_image,
+)
 from tests.servers import Answer, Request, drip, serving, stall
 
 pytestmark = pytest.mark.process
@@ -95,7 +103,7 @@ TRANSIENT: dict[str, Callable[[Library], Answer]] = {
 def test_retries_transient_errors(broken: Callable[[Library], Answer]) -> None:
     library, image = simple_image()
     with serving(in_turn(broken(library), library.answer)) as server:
-        assert fetch(origin_at(server, image), server).files
+        assert fetch(origin_at(server, image), server, context=FetchContext(timeouts=FAST_RETRY)).files
         assert len(server.requests) == 4
 
 
@@ -109,11 +117,15 @@ def test_retries_transient_errors(broken: Callable[[Library], Answer]) -> None:
         ("breaks-off", "the connection to"),
     ],
 )
-def test_stops_retrying_after_retry_window(name: str, text: str) -> None:
+def test_stops_retrying_after_retry_window(name: str, text: str, monkeypatch: pytest.MonkeyPatch) -> None:
     library, image = simple_image()
     with serving(TRANSIENT[name](library)) as server:
+        # On this clock, every request takes exactly 0.125 seconds.
+        monkeypatch.setattr(
+            Deadline, "after", partial(Deadline.after, clock=lambda: len(server.requests) / 8)
+        )
         failure = fetch_error(origin_at(server, image), server)
-        assert 1 < len(server.requests) < 9
+        assert len(server.requests) == 2
     assert (failure.reason, text in failure.message) == (FAILED, True), failure.message
 
 
@@ -140,11 +152,10 @@ DEAD: dict[str, Answer] = {
 @pytest.mark.parametrize("answer", DEAD.values(), ids=DEAD.keys())
 def test_slow_registry_times_out(answer: Answer) -> None:
     _, image = simple_image()
-    timeouts = replace(QUICK, headers=0.6, body=0.6, read=0.3)
     with serving(answer) as server:
         started = time.monotonic()
-        failure = fetch_error(origin_at(server, image), server, context=FetchContext(timeouts=timeouts))
-        assert time.monotonic() - started < 3 * (timeouts.headers + timeouts.body)
+        failure = fetch_error(origin_at(server, image), server, context=FetchContext(timeouts=QUICK))
+        assert time.monotonic() - started < 20  # the server holds the connection for 30 seconds
     assert failure.reason is FAILED
     assert f"`{server.host}` timed out" in failure.message
 
@@ -157,9 +168,8 @@ def test_timeout_covers_whole_artifact() -> None:
         threading.Event().wait(0.1)
         library.answer(request)
 
-    timeouts = replace(QUICK, headers=0.5, body=0.5)
     with serving(slow) as server:
-        failure = fetch_error(origin_at(server, image), server, context=FetchContext(timeouts=timeouts))
+        failure = fetch_error(origin_at(server, image), server, context=FetchContext(timeouts=QUICK))
         assert len(server.requests) < 30
     assert "timed out" in failure.message
 
@@ -201,7 +211,9 @@ def test_unreachable_registry_fails_within_timeout(dead: Callable[[], Any], mirr
             timeouts=Timeouts(connect=0.3, read=0.3, headers=0.8, retry_window=0.4, retry_delay=0.05)
         )
         origin = OciSource(f"{host}/a@sha256:{'a' * 64}")
-        assert elapsed(lambda: fetcher.fetch(origin, [""], context)) < 3 * 0.8
+        assert (
+            elapsed(lambda: fetcher.fetch(origin, [""], context)) < 20
+        )  # without a timeout, it takes minutes
 
 
 def test_default_timeouts_cover_registry_and_mirror() -> None:

@@ -12,20 +12,23 @@ from kagent_render.artifacts.oci.credentials import Keychain
 from kagent_render.artifacts.oci.errors import OciError
 from kagent_render.artifacts.oci.fetcher import OciFetcher, OciSettings
 from kagent_render.diagnostics.reasons import Reason
-from kagent_render.net import FetchContext
+from kagent_render.net import FetchContext, Timeouts
 from tests.artifacts.oci.documents import (
     DOCKER_LIST,
     DOCKER_MANIFEST,
+    FAST_RETRY,
     INDEX,
     MANIFEST,
     QUICK,
     REPOSITORY,
+    SHORT_RETRY,
     Host,
     Json,
     Library,
     digest_of,
     paths,
     simple_image,
+    stalled_server,
 )
 from tests.artifacts.oci.logins import BASIC, authorization_headers, keychain
 from tests.servers import Answer, Request, ScriptedServer, serving, stall
@@ -39,10 +42,16 @@ FAILED, MISMATCH, NOT_FOUND, UNSAFE, TOO_LARGE = (
 )
 
 
-def digest(reference: str, *plain: Host, keys: Keychain | None = None, **settings: Any) -> str:
+def digest(
+    reference: str,
+    *plain: Host,
+    keys: Keychain | None = None,
+    timeouts: Timeouts = SHORT_RETRY,
+    **settings: Any,
+) -> str:
     insecure = tuple(server.host for server in plain)
     fetcher = OciFetcher(OciSettings(insecure=insecure, **settings), keys or Keychain({}))
-    return fetcher.resolve_digest(reference, FetchContext(timeouts=QUICK))
+    return fetcher.resolve_digest(reference, FetchContext(timeouts=timeouts))
 
 
 def resolve_error(reference: str, *plain: Host, **settings: Any) -> OciError:
@@ -171,7 +180,7 @@ OUTAGES: dict[str, tuple[Answer, str]] = {
     "429": (replying(429), "rate limiting"),
     "500": (replying(500), "HTTP 500"),
     "503": (replying(503), "HTTP 503"),
-    "stalls": (stall(5), "timed out"),
+    "stalls": (stall(30), "timed out"),
     "redirects-to-plain-text": (
         replying(302, Location="http://127.0.0.1:9/"),
         "which is not a valid HTTPS URL",
@@ -181,8 +190,9 @@ OUTAGES: dict[str, tuple[Answer, str]] = {
 
 @pytest.mark.parametrize(("answer", "cause"), OUTAGES.values(), ids=OUTAGES.keys())
 def test_registry_outage_does_not_affect_kubelet(answer: Answer, cause: str) -> None:
+    timeouts = QUICK if cause == "timed out" else SHORT_RETRY
     with serving(answer) as server:
-        error = resolve_error(f"{server.host}/a:v1", server)
+        error = resolve_error(f"{server.host}/a:v1", server, timeouts=timeouts)
     assert (error.reason, error.affects_kubelet) == (FAILED, False)
     assert cause in error.message
 
@@ -207,7 +217,7 @@ def test_retries_transient_error() -> None:
     library, image = simple_image()
     answers = [replying(503), tagged(library, v1=image)]
     with serving(lambda request: answers.pop(0)(request)) as server:
-        assert digest(f"{server.host}/{REPOSITORY}:v1", server) == image["digest"]
+        assert digest(f"{server.host}/{REPOSITORY}:v1", server, timeouts=FAST_RETRY) == image["digest"]
 
 
 def test_sends_credentials_after_401(tmp_path: Path) -> None:
@@ -234,10 +244,11 @@ def test_mirror_hit_skips_registry() -> None:
         assert [request.path for request in mirror.requests] == [f"/v2/hub/{REPOSITORY}/manifests/v1"]
 
 
-@pytest.mark.parametrize("answer", [replying(404), replying(403), stall(5)])
-def test_falls_back_to_registry(answer: Answer) -> None:
+@pytest.mark.parametrize("status", [404, 403, pytest.param(None, id="stalls")])
+def test_falls_back_to_registry(status: int | None) -> None:
     library, image = simple_image()
-    with serving(answer) as mirror, serving(tagged(library, v1=image)) as server:
+    failing = serving(replying(status)) if status else stalled_server()
+    with failing as mirror, serving(tagged(library, v1=image)) as server:
         plan = mirrored(mirror, server)
         assert digest(f"{server.host}/{REPOSITORY}:v1", server, mirror, **plan) == image["digest"]
 
