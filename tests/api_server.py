@@ -16,6 +16,7 @@ if TYPE_CHECKING:
 
 
 _TIMEOUT_SECONDS = 60
+_DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 
 
 @dataclass(frozen=True)
@@ -65,8 +66,7 @@ class ApiServer(ControlPlane):
 
         The server starts serving a kind shortly before it updates the definition's status.
         """
-        resources = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
-        created = self.request("POST", resources, definition, fieldValidation="Strict")
+        created = self.request("POST", _DEFINITIONS, definition, fieldValidation="Strict")
         assert created.status == 201, created.message
         spec = definition["spec"]
         for version in spec["versions"]:
@@ -75,7 +75,21 @@ class ApiServer(ControlPlane):
         served = [version["name"] for version in spec["versions"] if version["served"]]
         for version in served:
             self._await(f"/apis/{spec['group']}/{version}/{spec['names']['plural']}")
-        return self._await(f"{resources}/{definition['metadata']['name']}", _is_established).value
+        # kubectl finds kinds through discovery, which the server updates in the background.
+        if served:
+            self.await_output(definition["metadata"]["name"], "api-resources", "--output=name")
+        return self.await_established(definition["metadata"]["name"])
+
+    def await_established(self, name: str) -> Mapping[str, Any]:
+        """Wait until a CustomResourceDefinition is established, and return it."""
+        return self._await(f"{_DEFINITIONS}/{name}", _is_established).value
+
+    def await_output(self, text: str, *args: str) -> None:
+        """Run kubectl until its output contains `text`."""
+        end = time.monotonic() + _TIMEOUT_SECONDS
+        while text not in (result := self.kubectl(*args)).out:
+            assert time.monotonic() < end, result
+            time.sleep(0.05)
 
     def create(self, manifest: Mapping[str, Any], *, keep: bool = False) -> ApiResponse:
         """Create an object with strict validation. This is a dry run unless `keep` is true."""
@@ -101,5 +115,5 @@ class ApiServer(ControlPlane):
 
 
 def _is_established(response: ApiResponse) -> bool:
-    conditions = response.value.get("status", {}).get("conditions", [])
+    conditions = response.value.get("status", {}).get("conditions") or []  # null on a new definition
     return any(found["type"] == "Established" and found["status"] == "True" for found in conditions)

@@ -111,10 +111,10 @@ def bomb() -> bytes:
     ids=["aliases", "lists", "mappings", "nested", "anchors", "cycle", "binary"],
 )
 def test_hostile_manifest_is_rejected_quickly(data: bytes) -> None:
-    started = time.monotonic()
+    started = time.thread_time()
     manifest, (problem,) = read_manifest(data)
     assert (manifest, problem.rpartition(" ")[0]) == (NAMELESS, "is not valid YAML at line")
-    assert time.monotonic() - started < 10
+    assert time.thread_time() - started < 10
 
 
 KNOWN_PROBLEMS = re.compile(

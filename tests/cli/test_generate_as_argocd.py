@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import random
+import select
 import shutil
 import signal
 import sqlite3
@@ -145,15 +146,12 @@ def test_stale_lock_names_input_without_quoting_it(committed: Path, tmp_path: Pa
 
 
 def test_closed_pipe_exits_quietly(committed: Path) -> None:
+    reader, writer = os.pipe()
+    os.close(reader)
     process = subprocess.Popen(
-        PROGRAM,
-        cwd=committed / "apps/team",
-        env=environment(None),
-        stdout=subprocess.PIPE,
-        stderr=subprocess.PIPE,
+        PROGRAM, cwd=committed / "apps/team", env=environment(None), stdout=writer, stderr=subprocess.PIPE
     )
-    assert process.stdout is not None
-    process.stdout.close()
+    os.close(writer)
     assert process.stderr is not None
     err = process.stderr.read()
     assert process.wait(timeout=30) == 141
@@ -197,6 +195,12 @@ def start(directory: Path, home: Path) -> subprocess.Popen[bytes]:
     )
 
 
+def wait_for_output(process: subprocess.Popen[bytes]) -> None:
+    """Wait until the process starts writing to stdout, without reading anything."""
+    assert process.stdout is not None
+    assert select.select([process.stdout], [], [], 120)[0]
+
+
 def test_sigterm_never_leaves_partial_output(large: tuple[Path, bytes], tmp_path: Path) -> None:
     directory, full_output = large
     started = time.monotonic()
@@ -208,6 +212,8 @@ def test_sigterm_never_leaves_partial_output(large: tuple[Path, bytes], tmp_path
     for step in range(12):
         process = start(directory, tmp_path)
         time.sleep((step + rng.random()) / 12 * duration * 1.05)
+        if step == 11:
+            wait_for_output(process)  # at least one signal must arrive after the handler is installed
         os.killpg(process.pid, signal.SIGTERM)
         killed = time.monotonic()
         out, err = process.communicate(timeout=30)
@@ -227,9 +233,7 @@ def test_sigterm_never_leaves_partial_output(large: tuple[Path, bytes], tmp_path
 
 def test_sigterm_interrupts_blocked_write(large: tuple[Path, bytes], tmp_path: Path) -> None:
     process = start(large[0], tmp_path)
-    assert process.stderr is not None
-    process.stderr.readline()
-    time.sleep(1)
+    wait_for_output(process)
     assert process.poll() is None, "the output should have filled the pipe"
     os.killpg(process.pid, signal.SIGTERM)
     started = time.monotonic()
@@ -261,9 +265,11 @@ def test_sigterm_interrupts_parsing_of_huge_file(committed: Path, tmp_path: Path
     # One huge scalar is parsed in a single C call, during which Python cannot handle signals.
     directory = copy_application(committed, tmp_path / "copy", with_git=False)
     (directory / "large.yaml").write_text(f"apiVersion: kagent.dev/v1\nkind: X\nx: {'a b ' * (7 << 20)}\n")
-    started = time.monotonic()
+    # Measure CPU time, because later runs can take much less wall-clock time than this one.
+    before = os.times()
     full_output = start(directory, tmp_path).communicate(timeout=60)[0]
-    duration = time.monotonic() - started
+    after = os.times()
+    duration = after.children_user + after.children_system - before.children_user - before.children_system
     exit_codes = []
     for fraction in (0.2, 0.4, 0.6, 0.8):
         process = start(directory, tmp_path)

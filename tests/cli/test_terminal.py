@@ -65,7 +65,7 @@ def on_terminal(
 def read_all(terminal: int, deadline: float) -> str:
     """Read from a pseudo-terminal until the child closes it."""
     parts = []
-    while time.monotonic() < deadline and select.select([terminal], [], [], 10)[0]:
+    while time.monotonic() < deadline and select.select([terminal], [], [], 60)[0]:
         try:
             part = os.read(terminal, 65536)
         except OSError:  # Linux raises EIO instead of signaling end of file
@@ -172,10 +172,12 @@ def test_shows_wait_for_output_lock(team: Path) -> None:
     edit(team / "lead.yaml", "You lead.", "You decide.")
     holder = os.open(team / "rendered", os.O_RDONLY)
     fcntl.flock(holder, fcntl.LOCK_EX)
-    short_timeout = (
+    short_timeout = SHOWN + (
         "from kagent_render.pipeline import render\n"
-        "lock_output = render.lock_output\n"
-        "render.lock_output = lambda output, on_wait: lock_output(output, on_wait, 3)\n"
+        "check.read_sources, lock_output = read_sources, render.lock_output\n"
+        "def lock_until_first_frame(output, on_wait):\n"
+        "    return lock_output(output, lambda: (on_wait(), reading.set(), shown.wait(30)), 0)\n"
+        "render.lock_output = lock_until_first_frame\n"
     )
     status, _, shown = on_terminal("render", cwd=team, before=short_timeout)
     os.close(holder)

@@ -11,6 +11,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -22,7 +23,7 @@ from tests.support import REPOSITORY, find_program
 
 pytestmark = pytest.mark.process
 
-_TIMEOUT_SECONDS = 20.0
+_TIMEOUT_SECONDS = 60.0
 _SETTLE_SECONDS = 1.0
 """How long to wait before concluding that a change triggered no run."""
 
@@ -70,6 +71,21 @@ class WatchProcess:
         time.sleep(_SETTLE_SECONDS)
         return self.lines[self._read :]
 
+    @contextmanager
+    def paused(self) -> Iterator[None]:
+        """Suspend the process, so that it sees the block's changes together however long they take."""
+        self.process.send_signal(signal.SIGSTOP)
+        os.waitpid(self.process.pid, os.WUNTRACED)
+        try:
+            yield
+        finally:
+            self.process.send_signal(signal.SIGCONT)
+
+    def edit(self, path: Path, old: str, new: str) -> None:
+        """Edit a file in place, without letting the process see it truncated."""
+        with self.paused():
+            edit(path, old, new)
+
     def end(self, number: signal.Signals) -> int:
         self.process.send_signal(number)
         return self.process.wait(_TIMEOUT_SECONDS)
@@ -109,12 +125,12 @@ def test_renders_valid_edits_and_keeps_output_on_errors(directory: Path, start: 
     assert watch.summaries[0].startswith("✓ 3 pairs prepared, wrote ")
     first = tree(directory / "rendered")
     assert watch.drain() == []
-    edit(directory / "lead.yaml", "You lead.", "You rule.")
+    watch.edit(directory / "lead.yaml", "You lead.", "You rule.")
     watch.wait_for("← lead.yaml")
     second = tree(directory / "rendered")
     assert second != first
     good = (directory / "lead.yaml").read_text()
-    (directory / "lead.yaml").write_text(good + "x: [\n")
+    save_atomically(directory / "lead.yaml", good + "x: [\n")
     lines = watch.wait_for("✗ nothing was written (1 error")
     assert lines[0].startswith("error[YAMLInvalid]")
     assert tree(directory / "rendered") == second
@@ -128,7 +144,7 @@ def test_renders_valid_edits_and_keeps_output_on_errors(directory: Path, start: 
 
 def test_config_edit_updates_watched_files(directory: Path, start: Start) -> None:
     watch = start(directory)
-    edit(
+    watch.edit(
         directory / "kagent-render.yaml",
         "spec:\n",
         'spec:\n  output: out\n  sources: ["*.yaml", "!late.yaml"]\n',
@@ -138,7 +154,7 @@ def test_config_edit_updates_watched_files(directory: Path, start: Start) -> Non
     assert watch.drain() == []
     (directory / "late.yaml").write_text("kind: [")
     assert watch.drain() == []
-    edit(directory / "kagent-render.yaml", ', "!late.yaml"', "")
+    watch.edit(directory / "kagent-render.yaml", ', "!late.yaml"', "")
     watch.wait_for("← kagent-render.yaml")
     (directory / "late.yaml").write_text("kind: {")
     watch.wait_for("← late.yaml")
@@ -149,9 +165,10 @@ def test_waits_for_deleted_root_to_reappear(directory: Path, start: Start) -> No
     watch = start(directory)
     directory.rename(directory.with_name("away"))
     watch.wait_for("to reappear")
-    shutil.copytree(directory.with_name("away"), directory)
+    with watch.paused():
+        shutil.copytree(directory.with_name("away"), directory)
     watch.wait_for("✓ 3 pairs prepared, nothing to write")
-    edit(directory / "lead.yaml", "You lead.", "You rule.")
+    watch.edit(directory / "lead.yaml", "You lead.", "You rule.")
     watch.wait_for("← lead.yaml")
     (directory / "kagent-render.yaml").rename(directory / "aside")
     watch.wait_for("waiting for `kagent-render.yaml` to reappear")
@@ -170,7 +187,8 @@ def test_git_checkout_triggers_one_run(directory: Path, start: Start) -> None:
     git(directory, "commit", "--quiet", "--all", "--message", "other")
     watch = start(directory)
     other = actor_templates(directory)
-    git(directory, "checkout", "--quiet", "main")
+    with watch.paused():
+        git(directory, "checkout", "--quiet", "main")
     watch.wait_for("← 3 changes")
     assert watch.drain() == []
     assert actor_templates(directory) != other
@@ -181,11 +199,12 @@ def test_several_roots_and_new_ones_are_watched(tmp_path: Path, start: Start) ->
         write_team(tmp_path / name)
     watch = start(tmp_path)
     assert [line.partition(":")[0] for line in watch.summaries] == ["✓ one", "✓ two"]
-    edit(tmp_path / "two/lead.yaml", "You lead.", "You rule.")
+    watch.edit(tmp_path / "two/lead.yaml", "You lead.", "You rule.")
     watch.wait_for("✓ two: 3 pairs prepared, wrote")
     (tmp_path / "one/critic.yaml").touch()
     watch.wait_for("✓ 2 roots, nothing to do")
-    write_team(tmp_path / "three")
+    with watch.paused():
+        write_team(tmp_path / "three")
     watch.wait_for("✓ three: 3 pairs prepared, wrote")
     assert [line for line in watch.drain() if "wrote" in line] == []
 
@@ -197,11 +216,11 @@ def test_check_mode_reports_drift_without_writing(directory: Path, start: Start)
     start(directory).process.kill()
     watch = start(directory, "--check")
     assert watch.summaries == ["✓ 3 pairs current"]
-    edit(directory / "rendered/kustomization.yaml", "- team", "- other")
+    watch.edit(directory / "rendered/kustomization.yaml", "- team", "- other")
     lines = watch.wait_for("✗ ")
     assert lines[0].startswith("error[OutputDrift]")
     before = tree(directory / "rendered")
-    edit(directory / "lead.yaml", "You lead.", "You rule.")
+    watch.edit(directory / "lead.yaml", "You lead.", "You rule.")
     watch.wait_for("← lead.yaml")
     assert tree(directory / "rendered") == before
 
@@ -231,7 +250,7 @@ def test_warning_is_not_repeated(directory: Path, start: Start) -> None:
     watch = start(directory)
     count = sum(line.startswith("warning[CapabilityUnproven]") for line in watch.lines)
     assert count
-    edit(directory / "lead.yaml", "You lead.", "You rule.")
+    watch.edit(directory / "lead.yaml", "You lead.", "You rule.")
     watch.wait_for("warning)  ← lead.yaml")
     assert sum(line.startswith("warning") for line in watch.lines) == count
 

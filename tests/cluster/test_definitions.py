@@ -59,5 +59,6 @@ def test_kubectl_shows_columns_categories_and_help(server: ApiServer) -> None:
     listed = server.kubectl("get", "kagent", "--namespace", "team").out
     assert listed.split()[:3] == ["NAME", "READY", "AGE"]
     assert "runtime" in listed
-    assert "AgentTemplates that may run" in server.kubectl("explain", "harness.spec").out
+    # The server publishes OpenAPI schemas some time after it starts serving a kind.
+    server.await_output("AgentTemplates that may run", "explain", "harness.spec")
     assert server.kubectl("get", "ap", "--namespace", "team").status == 0

@@ -47,7 +47,8 @@ def helm_server(server: ApiServer, tmp_path: Path) -> ApiServer:
 def test_creates_missing_crds(server: ApiServer) -> None:
     result = server.kubectl("apply", "--server-side", "-k", BASE)
     assert result.status == 0, result.err
-    assert server.kubectl("wait", "--for=condition=Established", "crd", *NAMES).status == 0
+    for name in NAMES:
+        server.await_established(name)
     before = [_definition(server, name) for name in NAMES]
     assert server.kubectl("apply", "--server-side", "-k", BASE).status == 0
     assert [_definition(server, name) for name in NAMES] == before

@@ -21,7 +21,7 @@ _PROGRAM = (sys.executable, "-m", "kagent_apply.cli.main")
 _ID = r"[0-9a-f]{8}-[0-9a-f-]{27}"
 _VARIABLE_OUTPUT = (
     (_ID, "(id)"),
-    (r"\b\d{4}-\d\d-\d\d \d\d:\d\d:\d\d UTC, \d+s ago", "(time)"),
+    (r"\b\d{4}-\d\d-\d\d \d\d:\d\d:\d\d UTC, \d+[sm] ago", "(time)"),
     (r"(?m)^\d\d:\d\d:\d\d  ", "(time)  "),
     (r"127\.0\.0\.1:\d+", "(address)"),
     (r"(?m)(commit=|  )[0-9a-f]{12}( pairs=1|$)", r"\1(commit)\2"),
@@ -48,8 +48,10 @@ def test_getting_started(tmp_path: Path) -> None:
     arguments = (*_PROGRAM, *shlex.split(serve)[1:])
     with run_in_terminal(arguments, repository, {**env, "KAGENT_APPLY_LISTEN": "127.0.0.1:0"}) as server:
         server.until_line("ready on ")
-        assert matches_output(normalize(startup_output), normalize(server.shown)), server.shown
-        client_env = {**env, "KAGENT_APPLY_SERVER": server.shown.split()[-1]}
+        address = server.shown.partition("ready on ")[2].split()[0]
+        # Background threads may already have logged further lines.
+        assert matches_output(normalize(startup_output) + "…\n", normalize(server.shown)), server.shown
+        client_env = {**env, "KAGENT_APPLY_SERVER": address}
         for command, expected in console_commands(_GUIDE, "apply"):
             if not command.startswith("kagent-apply "):
                 assert run_command(command, repository)[0] == 0
