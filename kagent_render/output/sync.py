@@ -8,13 +8,21 @@ finishes the work.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from dataclasses import replace
 from typing import Final, Protocol, runtime_checkable
 
 from kagent_render.api.paths import KUSTOMIZATION
 from kagent_render.diagnostics.model import Diagnostic, Severity, SourcePosition
 from kagent_render.diagnostics.reasons import Reason
-from kagent_render.fs import OutputBlockedError, OutputDirectory, OutputEntry, OutputEntryKind, OutputReader
+from kagent_render.fs import (
+    OutputBlockedError,
+    OutputDirectory,
+    OutputEntry,
+    OutputEntryKind,
+    OutputError,
+    OutputReader,
+)
 from kagent_render.output.layout import (
     FileRole,
     Owner,
@@ -241,8 +249,13 @@ def _write_files(plan: OutputPlan, comparison: Comparison, output: OutputDirecto
     for files in (plan.manifests, plan.locks, plan.kustomizations, plan.attributes):
         for path in sorted(differing & files.keys(), key=_deepest_first):
             temporary = temporary_path(path)
-            output.create(temporary, files[path])
-            output.replace(temporary, path)
+            try:
+                output.create(temporary, files[path])
+                output.replace(temporary, path)
+            except KeyboardInterrupt:
+                with suppress(OutputError):  # the file may not exist yet, or may already be renamed
+                    output.remove(temporary)
+                raise
 
 
 def _deepest_first(path: str) -> tuple[int, str]:

@@ -107,6 +107,20 @@ def test_write_plan_to_disk(tmp_path: Path, output: DiskOutput) -> None:
     assert write_plan(AFTER, output).paths == ()
 
 
+@pytest.mark.parametrize("step", ["create", "replace"])
+def test_interrupt_leaves_no_temporary_file(
+    tmp_path: Path, output: DiskOutput, monkeypatch: pytest.MonkeyPatch, step: str
+) -> None:
+    def interrupt(*_: object) -> None:
+        raise KeyboardInterrupt
+
+    write_plan(BEFORE, output)
+    monkeypatch.setattr(output, step, interrupt)
+    with pytest.raises(KeyboardInterrupt):
+        write_plan(AFTER, output)
+    assert files(tmp_path / "rendered") == BEFORE.files
+
+
 def test_empty_subdirectories_are_removed(tmp_path: Path, output: DiskOutput) -> None:
     write_plan(BEFORE, output)
     (tmp_path / "rendered/z/y").mkdir(parents=True)
