@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -11,6 +12,15 @@ from hypothesis import HealthCheck, settings
 # Disable Hypothesis's timing checks, which fail on a busy machine.
 settings.register_profile("loaded", settings(), deadline=None, suppress_health_check=[HealthCheck.too_slow])
 settings.load_profile("loaded")
+
+
+def pytest_collection_finish() -> None:
+    """Exclude the imported modules and collected tests from garbage collection.
+
+    Scanning them pauses every thread for long enough to exceed timeouts on a busy machine.
+    """
+    gc.collect()
+    gc.freeze()
 
 
 @pytest.fixture(scope="session", autouse=True)
