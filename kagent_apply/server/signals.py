@@ -39,7 +39,9 @@ class SignalQueue:
 
     _received: queue.SimpleQueue[int] = field(default_factory=queue.SimpleQueue)
     _serving: threading.Event = field(default_factory=threading.Event)
-    _stop_times: list[float] = field(default_factory=list)
+    # Both threads see every signal, possibly seconds apart, so each keeps its own record.
+    _handled_at: list[float] = field(default_factory=list)
+    _received_at: list[float] = field(default_factory=list)
 
     def mark_serving(self) -> None:
         """Mark the end of startup, so that stop signals are queued instead of exiting the process."""
@@ -51,7 +53,7 @@ class SignalQueue:
 
     def handle(self, number: int, _frame: FrameType | None) -> None:
         """Terminate the process on a second SIGTERM or SIGINT. Runs in the main thread."""
-        if self._is_repeated(number):
+        if _record_stop(number, self._handled_at):
             signal.signal(number, signal.SIG_DFL)
             os.kill(os.getpid(), number)
 
@@ -62,19 +64,21 @@ class SignalQueue:
         shutdown. This method runs in a helper thread, because Python may not run an ordinary signal handler
         while the main thread is blocked.
         """
-        if number != signal.SIGHUP:
-            if not self._serving.is_set():
-                _exit_now(ExitCode.CLEAN, f"{signal.Signals(number).name}: stopped during startup")
-            self._stop_times.append(time.monotonic())
+        if number != signal.SIGHUP and not self._serving.is_set():
+            _exit_now(ExitCode.CLEAN, f"{signal.Signals(number).name}: stopped during startup")
         self._received.put(number)
-        if self._is_repeated(number):
+        if _record_stop(number, self._received_at):
             # The default action does nothing to PID 1 in a container, so exit if we are still running.
             time.sleep(_EXIT_GRACE_SECONDS)
             _exit_now(128 + number, "")
 
-    def _is_repeated(self, number: int) -> bool:
-        stopping = number != signal.SIGHUP and self._stop_times
-        return bool(stopping) and time.monotonic() - self._stop_times[0] > _DUPLICATE_SIGNAL_SECONDS
+
+def _record_stop(number: int, times: list[float]) -> bool:
+    """Append the time of a SIGTERM or SIGINT to `times`, and return whether it counts as a second signal."""
+    if number == signal.SIGHUP:
+        return False
+    times.append(time.monotonic())
+    return times[-1] - times[0] > _DUPLICATE_SIGNAL_SECONDS
 
 
 @contextmanager

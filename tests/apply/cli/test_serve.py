@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import itertools
 import logging
 import os
 import pty
@@ -18,11 +19,13 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 from syrupy.assertion import SnapshotAssertion
 
 from kagent_apply.cli.serve import print_banner, summarize_settings
+from kagent_apply.server.signals import SignalQueue
 from kagent_apply.settings.loader import load_settings
 from tests.apply.cli.calling import call
 from tests.running import Run
@@ -133,6 +136,19 @@ def test_sigterm_drains_requests(tmp_path: Path) -> None:
         served.until("all requests finished")
         assert served.end() == 0
         assert served.refreshed.read_text() == "closed\n"
+
+
+def test_signal_that_is_handled_late_does_not_count_twice() -> None:
+    signals = SignalQueue()
+    signals.mark_serving()
+    with (
+        patch("kagent_apply.server.signals.time", monotonic=itertools.count(step=3).__next__),
+        patch("kagent_apply.server.signals.os") as system,
+    ):
+        signals.receive(signal.SIGTERM)
+        signals.handle(signal.SIGTERM, None)
+    assert system.mock_calls == []
+    assert signals.next() == signal.SIGTERM
 
 
 @pytest.mark.process
