@@ -6,8 +6,10 @@ A helper process, the supervisor, starts the actors so that it can stop them if 
 from __future__ import annotations
 
 import contextlib
+import itertools
 import json
 import logging
+import random
 import re
 import socket
 import subprocess
@@ -51,6 +53,9 @@ _CLOSE_TIMEOUT_SECONDS: Final = 5.0
 
 _PROBE_TIMEOUT_SECONDS: Final = 1.0
 """Total timeout for one probe, even if the response arrives byte by byte."""
+
+_PORTS: Final = range(12_000, 30_000)
+"""Below the ephemeral range, so the kernel cannot assign a starting actor's port to another socket."""
 
 _HTTP_OK: Final = re.compile(rb"HTTP/1\.[01] 200[ \r]")
 _MAX_STATUS_LINE_BYTES: Final = 64
@@ -398,10 +403,12 @@ def find_free_ports(count: int, taken: Collection[int]) -> list[int]:
     The ports in `taken` are skipped: they belong to other actors, which may not be listening on them yet.
     """
     found: list[int] = []
-    with contextlib.ExitStack() as open_sockets:
-        while len(found) < count:
-            held = open_sockets.enter_context(socket.socket())
-            held.bind(("127.0.0.1", 0))
-            if (port := held.getsockname()[1]) not in taken:
+    start = random.SystemRandom().randrange(len(_PORTS))  # Other servers on this host choose ports too.
+    for port in itertools.chain(_PORTS[start:], _PORTS[:start]):
+        if port not in taken:
+            with socket.socket() as probe, contextlib.suppress(OSError):
+                probe.bind(("127.0.0.1", port))
                 found.append(port)
-    return found
+        if len(found) == count:
+            return found
+    raise ControlError("UNAVAILABLE", f"no loopback port from {_PORTS[0]} to {_PORTS[-1]} is free")

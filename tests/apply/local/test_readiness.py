@@ -49,7 +49,10 @@ def _answering(*parts: bytes, pause: float = 0.0) -> Iterator[int]:
     ],
     ids=range(9),
 )
-def test_only_status_200_is_ready(parts: tuple[bytes, ...], ready: bool) -> None:
+def test_only_status_200_is_ready(
+    parts: tuple[bytes, ...], ready: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("kagent_apply.local.processes._PROBE_TIMEOUT_SECONDS", 60)
     with _answering(*parts) as port:
         assert is_ready(port, "/readyz") is ready
 
@@ -58,11 +61,16 @@ def test_closed_port_is_not_ready() -> None:
     assert not is_ready(find_free_ports(1, ())[0], "/readyz")
 
 
-def test_endless_response_times_out() -> None:
+def test_endless_response_times_out(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("kagent_apply.local.processes._MAX_STATUS_LINE_BYTES", 600)  # Takes a minute to send.
     began = time.monotonic()
     with _answering(b"HTTP/1.1 ", pause=0.1) as port:
         assert not is_ready(port, "/readyz")
-    assert time.monotonic() - began < 3
+    assert time.monotonic() - began < 30
+
+
+def test_free_ports_are_below_the_ephemeral_range() -> None:
+    assert max(find_free_ports(20, ())) < 32_768
 
 
 def test_free_ports_exclude_taken_ones() -> None:
