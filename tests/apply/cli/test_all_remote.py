@@ -140,8 +140,10 @@ def test_templates_stored_in_substrate(tmp_path: Path) -> None:
         with running(tmp_path / "run", *remotes.settings) as server:
             _run_scenario(server, remotes, files)
             wait_for(
-                lambda: not _templates(files, "reviewer").keys() & {name for _, name in control.templates}
+                lambda: (
+                    not _templates(files, "reviewer").keys() & {name for _, name in list(control.templates)}
+                )
             )
-            assert _templates(files, "coordinator").keys() <= {name for _, name in control.templates}
+            assert _templates(files, "coordinator").keys() <= {name for _, name in list(control.templates)}
             assert len(control.actors) == 2  # These belong to the remaining instance.
             _stop(server, remotes)

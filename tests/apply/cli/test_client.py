@@ -23,12 +23,12 @@ from tests.apply.server.fakes import STORE_DOWN, Fakes, instance, share, succeed
 
 IN = ("-n", "payments")
 CREATE = ("create", *IN, "--harness", "python-runtime", "--template", "triage")
-AGO = datetime.now(UTC) - timedelta(hours=3, minutes=20)
+AGE = timedelta(hours=3, minutes=20)
 
 
 def store_instances(fakes: Fakes, *kept: Any) -> None:
     """Store instances that were created three hours ago."""
-    fakes.store.rows = {result.id: replace(result, created_at=AGO) for result in kept}
+    fakes.store.rows = {result.id: replace(result, created_at=datetime.now(UTC) - AGE) for result in kept}
 
 
 def test_list_prints_table(fakes: Fakes) -> None:
@@ -153,8 +153,10 @@ def test_create_does_not_retry_permanent_error(fakes: Fakes) -> None:
     assert len(fakes.operations.calls) == 1
 
 
-def test_create_stops_retrying_at_timeout() -> None:
-    result = call(*CREATE, "--server", "127.0.0.1:1", "--timeout", "0.4", "--request-id", "once")
+def test_create_stops_retrying_at_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
+    # Without the pauses, every attempt has seconds to finish. Retries end when the next pause is too long.
+    monkeypatch.setattr("kagent_apply.client.time", SimpleNamespace(sleep=lambda _: None))
+    result = call(*CREATE, "--server", "127.0.0.1:1", "--timeout", "5", "--request-id", "once")
     assert result.status == 2
     assert "cannot connect to `127.0.0.1:1`" in result.err.splitlines()[-2]
 
@@ -210,7 +212,7 @@ def test_share_commands(fakes: Fakes) -> None:
     assert "permission  read-write\n" in result.out
     token = call("share", "create", *IN, uuid(1), "-o", "json").json["token"]
     assert f"token       {token}\n" in result.out
-    fakes.store.share_rows = {uuid(3): replace(share(3), created_at=AGO)}
+    fakes.store.share_rows = {uuid(3): replace(share(3), created_at=datetime.now(UTC) - AGE)}
     assert call("share", "list", *IN, uuid(1)).out == (
         f"ID                                    PERMISSION  AGE\n{uuid(3)}  read-only   3h\n"
     )

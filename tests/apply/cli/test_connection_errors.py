@@ -5,7 +5,7 @@ from __future__ import annotations
 import socket
 import threading
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import grpc  # type: ignore[import-untyped, unused-ignore]
@@ -46,11 +46,13 @@ def http_server() -> Iterator[str]:
                     client, _ = listening.accept()
                 except OSError:
                     return
-                with client:
+                with client, suppress(OSError):
                     client.recv(64)
                     client.sendall(
                         b"HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
                     )
+                    while client.recv(4096):  # Closing with unread data would reset the connection.
+                        pass
 
         threading.Thread(target=answer, daemon=True).start()
         try:

@@ -239,6 +239,7 @@ def test_attack_is_reported_once_and_serving_continues(case: str, restored: Scen
     wait_for(lambda: bool(restored.problem()))
     assert expected in restored.problem()
     assert restored.serves()
+    wait_for(lambda: bool(restored.lines(expected)))  # The problem is logged after it is published.
     assert len(restored.lines(expected)) == 1
     assert restored.peak_memory() < MAX_MEMORY
     assert "hunter2" not in restored.server.log_text

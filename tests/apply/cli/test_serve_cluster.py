@@ -169,10 +169,10 @@ def test_forbidden_lease_is_logged_and_shown_in_readiness(as_pod: list[str], tmp
     address = f"127.0.0.1:{free_port()}"
     flags = ("--cluster-lease", "kagent/other", "--metrics-listen", address)
     with _serving(directory, tmp_path, *as_pod, *flags) as served:
-        eventually(lambda: "Lease `kagent/other` (HTTP 403)" in served.log_text)
-        readiness = urllib3.request("GET", f"http://{address}/readyz?verbose")
-        assert readiness.status == 200
-        assert b"Lease `kagent/other` (HTTP 403)" in readiness.data
+        problem, url = "Lease `kagent/other` (HTTP 403)", f"http://{address}/readyz?verbose"
+        eventually(lambda: problem in served.log_text)
+        eventually(lambda: problem in urllib3.request("GET", url).data.decode())
+        assert urllib3.request("GET", url).status == 200
 
 
 def test_hanging_api_server_does_not_delay_shutdown(

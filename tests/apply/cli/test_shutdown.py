@@ -126,10 +126,11 @@ def test_stops_during_blocked_postgresql_migration(
     url = postgresql_server.fresh_database()
     args = ("--repo", str(repository), "--echo", "--store", url)
     waiting = "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND NOT granted"
-    with psycopg.connect(url) as other, running(tmp_path / "first", *args) as server:
+    with psycopg.connect(url) as other:
         other.execute("SELECT pg_advisory_lock(%s)", [0x6B61_6765_6E74])
-        wait_for(lambda: postgresql_server.execute(waiting) != [(0,)])
-        stop_during_startup(server, signal.SIGTERM)
+        with running(tmp_path / "first", *args) as server:
+            wait_for(lambda: postgresql_server.execute(waiting) != [(0,)])
+            stop_during_startup(server, signal.SIGTERM)
     with running(tmp_path / "second", *args) as server:
         assert server.reply("create", *AGENT)["agentInstance"]["state"].endswith("READY")
 

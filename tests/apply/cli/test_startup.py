@@ -8,6 +8,7 @@ import signal
 import socket
 from collections.abc import Iterator
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 import trustme
@@ -24,6 +25,7 @@ from tests.apply.cli.real_server import (
     startup_error,
     wait_for,
 )
+from tests.ports import free_port
 from tests.postgresql import PostgreSQL
 from tests.support import find_program
 
@@ -129,8 +131,7 @@ def test_sqlite_store_allows_one_process(tmp_path: Path, repository: Path) -> No
 
 
 def free_address() -> str:
-    with socket.create_server(("127.0.0.1", 0)) as taken:
-        return f"127.0.0.1:{taken.getsockname()[1]}"
+    return f"127.0.0.1:{free_port()}"
 
 
 UNREAD = [
@@ -142,8 +143,10 @@ UNREAD = [
 
 @pytest.mark.parametrize(("given", "problem"), UNREAD, ids=[row[1] for row in UNREAD])
 def test_starts_unready_without_git_ref(
-    tmp_path: Path, repository: Path, given: tuple[str, ...], problem: str
+    tmp_path: Path, repository: Path, given: tuple[str, ...], problem: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    # Without the pauses, every attempt has seconds to finish. Retries end when the next pause is too long.
+    monkeypatch.setattr("kagent_apply.client.time", SimpleNamespace(sleep=lambda _: None))
     names = {"NONE": str(tmp_path / "none"), "REPO": str(repository)}
     args = [names.get(text, text) for text in given]
     for name, path in names.items():
@@ -153,7 +156,7 @@ def test_starts_unready_without_git_ref(
         assert "agentInstances" not in server.reply("list", "-n", "agent-team")
         server.until("cannot read the Git ref")
         assert problem in server.reply("revisions")["problem"]
-        done = server.call("create", *AGENT, "--timeout", "1")
+        done = server.call("create", *AGENT, "--timeout", "5")
         assert (done.status, "`agent-team/" in done.err) == (1, True)
         status, text = get_probe(probes, "/readyz")
         found = json.loads(text)
@@ -170,7 +173,7 @@ def _limit_file_size(size: int) -> tuple[str, ...]:
 def _fill_store(server: ServerProcess) -> Iterator[str]:
     """Create instances and yield their IDs until the store is full."""
     for number in range(2_000):
-        done = server.call("create", *AGENT, "--request-id", f"r{number}", "-o", "json", "--timeout", "5")
+        done = server.call("create", *AGENT, "--request-id", f"r{number}", "-o", "json")
         if done.status:
             assert "INTERNAL" in done.err, done.err
             return

@@ -17,6 +17,7 @@ from typing import Any
 from tests.apply.e2e import actors
 from tests.apply.e2e.agents import BOUNDARIES
 from tests.apply.e2e.client import Client, until
+from tests.ports import free_port
 from tests.support import REPOSITORY
 
 
@@ -83,7 +84,7 @@ class KillableServer:
         """Start the server, and Substrate too if it is needed and not running."""
         if self.socket and not self.control_pid:
             self.start_control()
-        listen = self.address or "127.0.0.1:0"
+        listen = self.address or f"127.0.0.1:{free_port()}"
         child = self.forker.start(
             directory=str(self.directory), settings={**self.settings, "listen": listen, **self._substrate()}
         )
@@ -93,7 +94,7 @@ class KillableServer:
 
     def start_control(self) -> None:
         """Start Substrate, at the same address if there was one before."""
-        address = self.control or "127.0.0.1:0"
+        address = self.control or f"127.0.0.1:{free_port()}"
         child = self.forker.start(directory=str(self.directory), address=address)
         self.control_pid, self.control = child["pid"], f"127.0.0.1:{child['port']}"
 

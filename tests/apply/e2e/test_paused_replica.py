@@ -36,6 +36,7 @@ def frozen(store: str, address: str, calls: int) -> Iterator[subprocess.Popen[st
         try:
             assert running.stdout is not None
             assert "stopped\n" in iter(running.stdout.readline, "")
+            os.waitid(os.P_PID, running.pid, os.WSTOPPED)  # An earlier SIGCONT would be lost.
             yield running
         finally:
             running.kill()

@@ -12,6 +12,7 @@ from tests.apply.e2e.client import Client
 from tests.apply.e2e.composition import run_in_process
 from tests.apply.e2e.conftest import token, tokens_file
 from tests.apply.e2e.workload import run_workload
+from tests.ports import free_port
 
 pytestmark = pytest.mark.process
 
@@ -22,18 +23,14 @@ RESTARTS = 6
 def test_concurrent_clients_survive_restarts(tmp_path: Path) -> None:
     upstream = agents.upstream(tmp_path / "repository")
     tokens, state = tokens_file(tmp_path / "tokens.yaml"), tmp_path / "state"
-    settings = Settings(
-        repo=str(upstream.directory), ref="main", listen="127.0.0.1:0", echo=True, tokens=tokens
-    )
-    with run_in_process(settings, state) as (server, _):
-        address = f"127.0.0.1:{server.port}"
-    there = settings.model_copy(update={"listen": address})
+    address = f"127.0.0.1:{free_port()}"
+    settings = Settings(repo=str(upstream.directory), ref="main", listen=address, echo=True, tokens=tokens)
     clients = [Client(address, token(place)) for place in range(CLIENTS)]
     with run_workload(clients, seed=3) as working:
         for _ in range(RESTARTS):
-            with run_in_process(there, state):
+            with run_in_process(settings, state):
                 working.until_each(lambda member: member.done, 2)
-        with run_in_process(there, state):
+        with run_in_process(settings, state):
             working.until_each(lambda member: member.done, 1)
             working.stop()
             working.verify(lambda: dict(actors.list_actors(actors.from_database(state / "substrate"))))

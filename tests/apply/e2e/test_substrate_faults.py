@@ -18,7 +18,7 @@ from kagent_render.target.messages import ateapi_v1_pb2
 from tests.apply.control_server import serve_control
 from tests.apply.e2e import agents
 from tests.apply.e2e.actors import ActorStatus, list_actors
-from tests.apply.e2e.client import RETRYABLE, Client, actor_names, actors_of, retrying, state
+from tests.apply.e2e.client import RETRYABLE, Client, actor_names, actors_of, instance_of, retrying, state
 from tests.apply.e2e.composition import run_in_process
 from tests.apply.e2e.conftest import token, tokens_file
 from tests.apply.e2e.faulty import Fault, FaultyControl, once, storm
@@ -74,7 +74,10 @@ def scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
     with run_in_process(settings, place / "state") as (served, _):
         created = Scene(faulty, f"127.0.0.1:{served.port}")
         caller = created.caller()
-        for reply in retrying(lambda: _retry_if_loading(caller.create("coordinator", "first"))):
+        # The server may still be loading the revision.
+        for reply in retrying(
+            lambda: _retry_on("FAILED_PRECONDITION", caller.create("coordinator", "first"))
+        ):
             caller.act_ok("Delete", reply.message.agent_instance.id)
         yield created
     server.stop(None).wait()
@@ -90,9 +93,9 @@ def caller(scene: Scene) -> Iterator[Client]:
     client.close()
 
 
-def _retry_if_loading(reply: Reply) -> Reply:
-    """Treat a missing revision as retryable, because the server may still be loading it."""
-    return Reply("UNAVAILABLE", reply.text, {}) if reply.code == "FAILED_PRECONDITION" else reply
+def _retry_on(code: str, reply: Reply) -> Reply:
+    """Treat a reply with the status `code` as retryable."""
+    return Reply("UNAVAILABLE", reply.text, {}) if reply.code == code else reply
 
 
 METHODS = {
@@ -220,7 +223,9 @@ def test_denied_creation_stays_pending_and_can_be_deleted(
         }
         kept, given_up = caller.listed()
         assert state(kept) == state(given_up) == "CREATING CREATE"
-        assert state(caller.act_ok("Delete", given_up.id)) == "DELETED"
+        # The server answers ABORTED at moments when it is retrying the creation in the background.
+        (deleted,) = retrying(lambda: _retry_on("ABORTED", caller.act("Delete", given_up.id)))
+        assert state(instance_of(deleted)) == "DELETED"
     settled = caller.settled()
     assert {instance_id: state(found) for instance_id, found in settled.items()} == {kept.id: "READY"}
 

@@ -3,6 +3,7 @@
 - `serve` runs until SIGTERM, and `stubborn` ignores SIGTERM.
 - `exit N` exits immediately, and `die N` exits when a file named `die` appears.
 - `unready` fails its probe, and `flood` writes output forever.
+- `late` becomes ready when a file named `ready` appears.
 - `fork` starts two children, one of them in a new session.
 - `daemon` leaves an orphaned grandchild, and `generations` starts a chain of three descendants.
 """
@@ -84,6 +85,8 @@ def main(behaviour: str, *more: str) -> None:
     if behaviour == "unready":
         _Probe.status = 503
         print("503", flush=True)
+    while behaviour == "late" and not Path("ready").exists():
+        time.sleep(0.01)
     server = http.server.ThreadingHTTPServer(("127.0.0.1", int(os.environ["KAGENT_READYZ_PORT"])), _Probe)
     threading.Thread(target=server.serve_forever, daemon=True).start()
     while True:

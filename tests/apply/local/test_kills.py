@@ -9,6 +9,7 @@ import subprocess
 import sys
 import time
 from collections import Counter
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -41,7 +42,8 @@ def _drive(directory: Path, seed: int, *behaviour: str) -> subprocess.Popen[byte
 
 def _kill(driver: subprocess.Popen[bytes], *others: int) -> None:
     for pid in (driver.pid, *others):
-        os.kill(pid, signal.SIGKILL)
+        with suppress(ProcessLookupError):  # The supervisor exits by itself once the driver is dead.
+            os.kill(pid, signal.SIGKILL)
     assert driver.wait() == -signal.SIGKILL
     assert driver.stdout is not None
     driver.stdout.close()
@@ -74,7 +76,9 @@ def test_each_running_actor_has_exactly_one_process(tmp_path: Path, seed: int) -
     dice = random.Random(seed)
     (tmp_path / "noted").mkdir()
     states: Counter[str] = Counter()
-    for _ in range(ROUNDS):
+    for completed in range(5 * ROUNDS):
+        if completed >= ROUNDS and states["RUNNING"] and states["SUSPENDED"]:
+            break  # A slow machine can need more rounds to reach both states.
         _drive_and_kill(tmp_path, dice)
         client = Client(open_program(tmp_path, "serve"))
         assert until(lambda: not living(tmp_path)), "an actor outlived its Control"

@@ -5,10 +5,11 @@ from __future__ import annotations
 import os
 import signal
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import Protocol
+from typing import Any, Protocol
+from unittest.mock import patch
 
 import pytest
 
@@ -21,6 +22,10 @@ from tests.apply.local.calls import IMAGE, TEAM, Client, code_of, template
 from tests.apply.local.processes import daemons, is_alive, living, open_program, recorded_pids, until
 
 pytestmark = pytest.mark.server
+
+_PROBE_SECONDS = 20
+
+_Resume = Callable[[Client, str], Any]
 
 
 class _Opening(Protocol):
@@ -53,10 +58,26 @@ def opened(tmp_path: Path) -> Iterator[_Opening]:
     assert until(lambda: not living(tmp_path)), "processes were left behind"
 
 
-def _quick(seconds: int) -> ateapi_v1_pb2.ActorTemplate:
+def _with_probe_timeout() -> ateapi_v1_pb2.ActorTemplate:
     created = template()
-    created.containers[0].wakeup_probe.timeout_seconds = seconds
+    created.containers[0].wakeup_probe.timeout_seconds = _PROBE_SECONDS
     return created
+
+
+def _resume_past_probe_timeout(client: Client, name: str) -> Any:
+    """Start an actor, wait for its first output, and then advance the clock to its probe's timeout."""
+    impatient = Client(client.control, timeout=0.0)
+    assert code_of(lambda: impatient.resume(name)) == "DEADLINE_EXCEEDED"
+    log = client.control.directories.log(client.get(name).metadata.uid) / "actor.log"
+    assert until(lambda: log.exists() and log.read_text().endswith("\n"))
+    with patch("kagent_apply.local.processes.time", monotonic=lambda: time.monotonic() + _PROBE_SECONDS):
+        return impatient.resume(name)
+
+
+def _supervisor_pid(directory: Path) -> int:
+    """Return the parent of the only running actor."""
+    (pid,) = living(directory)
+    return int(Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[1])
 
 
 def test_process_runs_between_resume_and_suspend(opened: _Opening, tmp_path: Path) -> None:
@@ -119,17 +140,17 @@ def test_kill_marks_actor_crashed(opened: _Opening, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("behaviour", "reported"),
+    ("behaviour", "resume", "reported"),
     [
-        (("exit", "7"), "the process exited with status 7: the last words [31m"),
-        (("unready",), "the process was not ready within 1 seconds: 503"),
+        (("exit", "7"), Client.resume, "the process exited with status 7: the last words [31m"),
+        (("unready",), _resume_past_probe_timeout, "the process was not ready within 20 seconds: 503"),
     ],
 )
 def test_unready_process_marks_actor_crashed(
-    opened: _Opening, tmp_path: Path, behaviour: tuple[str, ...], reported: str
+    opened: _Opening, tmp_path: Path, behaviour: tuple[str, ...], resume: _Resume, reported: str
 ) -> None:
-    client = opened(*behaviour, created=_quick(1), grace=5)
-    crashed = client.resume("a").actor
+    client = opened(*behaviour, created=_with_probe_timeout(), grace=5)
+    crashed = resume(client, "a").actor
     assert crashed.status.state == ateapi_v1_pb2.ACTOR_STATE_CRASHED
     assert crashed.status.crash.message == reported
     assert living(tmp_path) == []
@@ -137,20 +158,32 @@ def test_unready_process_marks_actor_crashed(
 
 
 @pytest.mark.parametrize(
-    ("script", "cause", "written"),
+    ("script", "resume", "cause", "written"),
     [
-        ("echo the last words; exit 7", "the process exited with status 7", "the last words\n"),
-        ("echo waiting; sleep 60", "the process was not ready within 1 seconds", "waiting\n"),
+        (
+            "echo the last words; exit 7",
+            Client.resume,
+            "the process exited with status 7",
+            "the last words\n",
+        ),
+        (
+            "echo waiting; sleep 60",
+            _resume_past_probe_timeout,
+            "the process was not ready within 20 seconds",
+            "waiting\n",
+        ),
     ],
 )
-def test_crash_is_reported_once_without_output(tmp_path: Path, script: str, cause: str, written: str) -> None:
+def test_crash_is_reported_once_without_output(
+    tmp_path: Path, script: str, resume: _Resume, cause: str, written: str
+) -> None:
     reported: list[Crash] = []
     commands = parse_commands({IMAGE: ["/bin/sh", "-c", script]})
     client = Client(open_processes(tmp_path / "control", commands, {}, on_crash=reported.append)).begin(
-        _quick(1)
+        _with_probe_timeout()
     )
     client.create("a")
-    crashed = client.resume("a").actor
+    crashed = resume(client, "a").actor
     (crash,) = reported
     assert (crash.atespace, crash.actor, crash.cause) == (TEAM, "a", cause)
     assert crash.log.read_text() == written
@@ -184,11 +217,12 @@ def test_missing_executable_marks_actor_crashed(tmp_path: Path) -> None:
 
 
 def test_resume_can_be_repeated_after_timeout(opened: _Opening, tmp_path: Path) -> None:
-    client = opened("serve")
+    client = opened("late")
     client.timeout = 0.0
     assert code_of(lambda: client.resume("a")) == "DEADLINE_EXCEEDED"
     client.timeout = 30.0
     assert client.state("a") == "RESUMING"
+    (client.control.directories.data(client.get("a").metadata.uid) / "ready").touch()
     assert client.resume("a").actor.status.state == ateapi_v1_pb2.ACTOR_STATE_RUNNING
     assert len(recorded_pids(tmp_path)) == 1
 
@@ -197,7 +231,10 @@ def test_process_that_ignores_sigterm_is_killed(opened: _Opening, tmp_path: Path
     client = opened("stubborn", grace=0.2)
     client.resume("a")
     client.timeout = 0.0
+    supervisor = _supervisor_pid(tmp_path)
+    os.kill(supervisor, signal.SIGSTOP)  # The grace period must not end during the first call.
     assert code_of(lambda: client.suspend("a")) == "DEADLINE_EXCEEDED"
+    os.kill(supervisor, signal.SIGCONT)
     client.timeout = 30.0
     assert client.suspend("a").status.state == ateapi_v1_pb2.ACTOR_STATE_SUSPENDED
     assert living(tmp_path) == []
@@ -261,9 +298,9 @@ def test_output_flood_is_rotated_and_does_not_block(opened: _Opening, tmp_path: 
     assert until(lambda: (log / "actor.log.1").exists())
     client.create("b")
     client.resume("b")
+    client.suspend("a")  # Otherwise a rotation could rename a file while it is inspected.
     assert {path.stat().st_mode & 0o777 for path in log.iterdir()} == {0o600}
     assert sum(path.stat().st_size for path in log.iterdir()) <= 2 << 20
-    client.suspend("a")
     client.delete("a")
     assert not log.exists()
 
@@ -332,8 +369,7 @@ def test_running_actor_restarts_on_next_use(opened: _Opening, tmp_path: Path) ->
 def test_killing_supervisor_crashes_its_actors(opened: _Opening, tmp_path: Path) -> None:
     client = opened("serve")
     client.resume("a")
-    (pid,) = living(tmp_path)
-    os.kill(int(Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[1]), signal.SIGKILL)
+    os.kill(_supervisor_pid(tmp_path), signal.SIGKILL)
     assert until(lambda: client.state("a") == "CRASHED")
     assert until(lambda: not living(tmp_path))
     client.create("b")
