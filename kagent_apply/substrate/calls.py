@@ -151,11 +151,18 @@ def call_once(transport: Transport, call: Call[ReplyT], deadline: RetryBudget) -
 
 
 def call_with_retry(transport: Transport, call: Call[ReplyT], deadline: RetryBudget) -> ReplyT | StatusError:
-    """Send an idempotent call, retrying on UNAVAILABLE until the deadline."""
-    while True:
-        reply = _invoke(transport, call, deadline.remaining())
-        if not isinstance(reply, StatusError) or reply.code != _UNAVAILABLE or not deadline.pause():
-            return reply
+    """Send an idempotent call, retrying on UNAVAILABLE until the deadline.
+
+    If a retry times out, return the UNAVAILABLE error before it. The last retries get only milliseconds, so
+    their timeout would hide the real cause, such as a rejected certificate.
+    """
+    reply = _invoke(transport, call, deadline.remaining())
+    while isinstance(reply, StatusError) and reply.code == _UNAVAILABLE and deadline.pause():
+        retried = _invoke(transport, call, deadline.remaining())
+        if isinstance(retried, StatusError) and retried.code == _DEADLINE_EXCEEDED:
+            break
+        reply = retried
+    return reply
 
 
 def read_resource(transport: Transport, call: Call[ReplyT], deadline: RetryBudget) -> ReplyT | None:

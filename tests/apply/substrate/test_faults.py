@@ -259,3 +259,9 @@ def test_uses_existing_atespace_without_create_permission(each_api: DriverHarnes
     each_api.control.fail("CreateAtespace", denied)
     another = make_harness(each_api.control)
     assert another.driver.prepare(revision(target=each_api.target), TIMEOUT)
+
+
+def test_timed_out_retry_does_not_hide_the_cause(v1: DriverHarness) -> None:
+    v1.control.fail("GetActor", Fault("UNAVAILABLE", "bad certificate"), HANG)
+    with pytest.raises(DriverUnavailableError, match="`UNAVAILABLE`: bad certificate"):
+        v1.driver.actor(NAME, TIMEOUT)

@@ -16,11 +16,12 @@ from kagent_apply.substrate.transport import MAX_MESSAGE_BYTES, GrpcTransport, S
 from kagent_apply.substrate.v1 import V1Driver
 from kagent_apply.substrate.v1alpha1 import V1Alpha1Driver
 from kagent_render.target.messages import ateapi_v1_pb2
-from tests.apply.substrate.fake_control import HANG, FakeControl, Fault
+from tests.apply.substrate.fake_control import HANG, FakeClock, FakeControl, Fault
 from tests.apply.substrate.fake_v1 import V1Control
 from tests.apply.substrate.fake_v1alpha1 import V1Alpha1Control
 from tests.apply.substrate.harness import KEY, NAME, member, revision
 from tests.apply.substrate.serving import Served, serve, wire
+from tests.ports import free_port
 
 pytestmark = pytest.mark.server
 
@@ -102,11 +103,12 @@ def test_rejects_wrong_api_version(server: type[FakeControl], driver_class: type
 )
 def test_classifies_each_status(code: str, error: type[Exception]) -> None:
     control = V1Control()
-    with _served(control) as (_, driver):
+    with serve(control) as (_, port), contextlib.closing(GrpcTransport(f"127.0.0.1:{port}")) as transport:
+        driver = V1Driver(transport, FakeClock())  # Retries without sleeping.
         driver.ping(TIMEOUT)
         control.fail("GetActor", Fault(code, "of\nseveral `lines`"), forever=True)
         with pytest.raises(error, match=f"failed with `{code}`: of several 'lines'"):
-            driver.actor(NAME, 0.3)
+            driver.actor(NAME, TIMEOUT)
 
 
 @BOTH
@@ -119,7 +121,7 @@ def test_hanging_call_times_out(server: type[FakeControl]) -> None:
         begin = time.monotonic()
         with pytest.raises(DriverUnavailableError):
             driver.resume(actor, 0.5)
-        assert time.monotonic() - begin < 1.5
+        assert time.monotonic() - begin < TIMEOUT
 
 
 def test_silent_socket_times_out() -> None:
@@ -128,18 +130,17 @@ def test_silent_socket_times_out() -> None:
         begin = time.monotonic()
         with pytest.raises(DriverUnavailableError, match=r"`DEADLINE_EXCEEDED`|`UNAVAILABLE`"):
             driver.ping(0.5)
-        assert time.monotonic() - begin < 1.5
+        assert time.monotonic() - begin < TIMEOUT
         driver.close()
 
 
 def test_connects_to_server_that_starts_later() -> None:
-    with socket.create_server(("127.0.0.1", 0)) as taken:
-        port = taken.getsockname()[1]
-    with _driver(V1Control(), port) as driver:
+    port = free_port()
+    with contextlib.closing(GrpcTransport(f"127.0.0.1:{port}")) as transport:
         with pytest.raises(DriverUnavailableError, match="`UNAVAILABLE`"):
-            driver.ping(0.3)
+            V1Driver(transport, FakeClock()).ping(TIMEOUT)
         with serve(V1Control(), port=port):
-            driver.ping(TIMEOUT)
+            V1Driver(transport).ping(TIMEOUT)
 
 
 @BOTH

@@ -14,7 +14,7 @@ import trustme
 from kagent_apply.model.errors import DriverRejectedError, DriverUnavailableError
 from kagent_apply.substrate.transport import ClientTLS, GrpcTransport
 from kagent_apply.substrate.v1 import V1Driver
-from tests.apply.substrate.fake_control import HANG
+from tests.apply.substrate.fake_control import HANG, FakeClock
 from tests.apply.substrate.fake_v1 import V1Control
 from tests.apply.substrate.harness import NAME
 from tests.apply.substrate.serving import serve, wire
@@ -111,9 +111,9 @@ def test_wrong_certificates_fail_to_connect(authority: Authority, wrong: str) ->
         tls = None
     control = V1Control()
     with serve(control, authority.server("localhost")) as (_, port):
-        driver = V1Driver(GrpcTransport(f"localhost:{port}", tls))
-        with pytest.raises(DriverUnavailableError, match=r"`UNAVAILABLE`|`DEADLINE_EXCEEDED`") as caught:
-            driver.ping(0.5)
+        driver = V1Driver(GrpcTransport(f"localhost:{port}", tls), FakeClock())  # Retries without sleeping.
+        with pytest.raises(DriverUnavailableError, match="`UNAVAILABLE`") as caught:
+            driver.ping(TIMEOUT)
         assert "certificates" in caught.value.hint
         driver.close()
     assert not control.calls
