@@ -19,11 +19,11 @@ from mcp.server import MCPServer
 
 from kagent_apply import Client, RequestError, Settings, serve
 from kagent_apply.conformance.model import Call, ModelRequest, Raw, Reply, scripted_model
-from kagent_apply.local.processes import find_free_ports
 from tests.apply.agents.harness import API_KEY, Chat, commit_agents, manifest, open_chat, template
 from tests.apply.e2e.processes import Process, serving
 from tests.apply.local.processes import until
 from tests.apply.revisions.harness import HARNESS, NAMESPACE, Upstream
+from tests.ports import free_port
 
 pytestmark = pytest.mark.process
 
@@ -59,7 +59,7 @@ def _kill_actor(state: Path) -> None:
 
 @pytest.fixture(scope="module")
 def mcp_port() -> int:
-    return find_free_ports(1, ())[0]
+    return free_port()
 
 
 @pytest.fixture(scope="module")
@@ -111,8 +111,9 @@ def test_bad_model_reply_fails_one_task(chat: Chat, server: Process, place: Path
     assert chat.fail(reason).reason == reason
     assert chat.ask("next") == "ok"
     assert API_KEY not in "".join(server.lines)
-    files = [path for path in (place / "state").rglob("*") if path.is_file()]
-    assert [path for path in files if API_KEY.encode() in path.read_bytes()] == []
+    for path in filter(Path.is_file, (place / "state").rglob("*")):
+        with suppress(FileNotFoundError):  # The server is running, and may remove a temporary file.
+            assert API_KEY.encode() not in path.read_bytes(), path
 
 
 def test_oversized_message_is_rejected(chat: Chat) -> None:

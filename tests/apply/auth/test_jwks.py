@@ -224,6 +224,7 @@ def test_cached_keys_survive_outage_until_max_age() -> None:
         _wait_until(lambda: cache.problem != "")
     with pytest.raises(AuthenticationUnavailableError):
         cache.find_keys("unknown")
+    _wait_until(lambda: bool(warnings.lines))
     assert len(warnings.lines) == 1
     clock.now += 700
     with pytest.raises(AuthenticationUnavailableError):

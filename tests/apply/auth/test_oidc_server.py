@@ -27,7 +27,9 @@ from tests.servers import Answer, Request, ScriptedServer, drip, serving, stall
 
 ALICE = Caller("alice", (), "oidc")
 SMALL = HttpLimits(connect=10, total=30, size=4096)
-TIGHT = HttpLimits(connect=10, total=1.5, size=4096)
+TIGHT = HttpLimits(connect=10, total=0.5, size=4096)
+MAX_SECONDS = 9
+"""Far more than `TIGHT.total`, but less than the time after which a slow response would end anyway."""
 DISCOVERY = "/.well-known/openid-configuration"
 
 
@@ -197,12 +199,13 @@ def test_rejects_invalid_response(answer: Answer, expected: str) -> None:
     ],
 )
 def test_slow_response_times_out(answer: Answer, expected: str) -> None:
+    earlier_threads = set(threading.enumerate())
     with serving(answer) as server:
         started = time.monotonic()
         with pytest.raises(KeyFetchError, match=expected):
             _fetch(Issuer("https://issuer.example", (AUDIENCE,), jwks_url=f"{server.url}/jwks"), TIGHT)
-        assert time.monotonic() - started < 3 * TIGHT.total
-    for timer in threading.enumerate():
+        assert time.monotonic() - started < MAX_SECONDS
+    for timer in set(threading.enumerate()) - earlier_threads:
         if isinstance(timer, threading.Timer):
             timer.join(10)
             assert not timer.is_alive()
@@ -213,7 +216,7 @@ def test_stalled_handshake_times_out() -> None:
         started = time.monotonic()
         with pytest.raises(KeyFetchError, match="timed out"):
             fetch_document(f"https://127.0.0.1:{silent.getsockname()[1]}/", create_tls_context(""), TIGHT)
-        assert time.monotonic() - started < 3 * TIGHT.total
+        assert time.monotonic() - started < MAX_SECONDS
 
 
 @pytest.mark.parametrize(
@@ -247,13 +250,19 @@ def test_https_issuer_cannot_point_to_local_http(
 
 
 def test_slow_issuer_does_not_exceed_wait_timeout() -> None:
-    with serving(stall(20)) as server:
-        published = KeyFetcher(Issuer(server.url, (AUDIENCE,)), create_tls_context(""), TIGHT)
-        cache = KeyCache(published.fetch, WarningLog(), time.monotonic, KeyCacheOptions(wait_timeout=1))
-        started = time.monotonic()
+    ended = threading.Event()
+
+    def hang(request: Request) -> None:
+        ended.wait(60)
+        request.close_connection = True
+
+    with serving(hang) as server:
+        published = KeyFetcher(Issuer(server.url, (AUDIENCE,)), create_tls_context(""), SMALL)
+        cache = KeyCache(published.fetch, WarningLog(), time.monotonic, KeyCacheOptions(wait_timeout=0.1))
         with pytest.raises(AuthenticationUnavailableError):
             cache.find_keys("k1")
-        assert time.monotonic() - started < 3 * 1
+        assert not cache.problem  # The download has not timed out yet.
+        ended.set()
 
 
 def test_ignores_proxy_variables(monkeypatch: pytest.MonkeyPatch) -> None:

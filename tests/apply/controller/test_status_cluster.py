@@ -74,10 +74,9 @@ class Scenario:
         self.server.post("agenttemplates", self.template)
         for resource in (HARNESSES, AGENT_TEMPLATES):
             scope = Scope(resource, self.namespace)
-            self.informers.append(Informer(self.server.api, scope, self.cache, self.events.append, FAST))
+            self.informers.append(Informer(self.server.api, scope, self.cache, lambda _: None, FAST))
             self.informers[-1].start()
         eventually(lambda: all(map(self.cache.is_complete, (HARNESSES, AGENT_TEMPLATES))))
-        self.events.clear()
         self.digests = {
             (kind, self.namespace, name): live.spec_digest
             for kind, name, live in (

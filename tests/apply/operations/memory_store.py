@@ -133,7 +133,8 @@ class MemoryStore:
         return replace(instance, lease=lease)
 
     def all(self) -> list[Instance]:
-        return [self._read(name) for name in self._rows]
+        with self._lock:
+            return [self._read(name) for name in self._rows]
 
     def left(self) -> float:
         """Return the seconds remaining on the only lease."""

@@ -17,7 +17,7 @@ from kagent_apply.model.errors import PoolFullError, StatusCode
 from kagent_apply.model.instance import Instance, State
 from kagent_apply.model.requests import CreateRequest
 from kagent_apply.operations.errors import OperationError
-from kagent_apply.operations.lease import OperationLimits, system_clock
+from kagent_apply.operations.lease import HeldLease, OperationLimits, system_clock
 from kagent_apply.operations.service import Operations
 from kagent_apply.operations.steps import instance_name
 from kagent_apply.operations.workers import start_together
@@ -86,15 +86,23 @@ def test_timed_out_restore_names_the_flag_and_is_not_repeated(server: type[FakeC
 
 
 @pytest.mark.parametrize("cause", ["takeover", "shutdown", "deletion"])
-def test_long_call_renews_its_lease_until_it_is_canceled(cause: str) -> None:
+def test_long_call_renews_its_lease_until_it_is_canceled(cause: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    renewing, rpc_timeout = threading.Lock(), HeldLease.rpc_timeout
+
+    def locked_rpc_timeout(lease: HeldLease, requested: float) -> float:
+        with renewing:
+            return rpc_timeout(lease, requested)
+
+    monkeypatch.setattr(HeldLease, "rpc_timeout", locked_rpc_timeout)
     control = V1Control()
     control.restore_seconds = TIMEOUT
     with ThreadPoolExecutor(1) as thread, _over_grpc(control) as scenario:
         operations = scenario.process()
         thread.submit(_create, operations)
-        wait_for(lambda: control.busy_workers() == 1)
+        wait_for(lambda: "ResumeActor" in control.calls and control.busy_workers() == 1)
         for _ in range(2):
-            scenario.seconds.now += 20
+            with renewing:  # If the clock jumped during a renewal, the lease would be lost.
+                scenario.seconds.now += 20
             wait_for(lambda: not scenario.store.list_orphaned(1))
         assert control.canceled_restores == 0
 

@@ -61,19 +61,26 @@ def test_rpc_that_expires_in_queue_is_not_run() -> None:
         return succeed(*args)
 
     fakes.operations.act = act
-    with serving(fakes, ServerLimits(max_waiting_operations=1)) as (_, client):
+    metrics = new_metrics()
+    measure = partial(measure_rpc, metrics, NoOpTracer())
+    with serving(fakes, ServerLimits(max_waiting_operations=1), measure=measure) as (_, client):
         first = threading.Thread(target=client.call, args=("CreateAgentInstance",), kwargs=CREATE)
         first.start()
         assert entered.wait(10)
         late = client.call("CreateAgentInstance", timeout=0.2, **CREATE)
         assert late.code == "DEADLINE_EXCEEDED"
+        # The client times out first. Wait until the server has received the RPC and has given up on it too.
+        assert_responsive(client)
+        wait_until(lambda: value(scrape(metrics.registry), "rpcs_in_flight") == 1)
         release.set()
         first.join(10)
         assert client.call("CreateAgentInstance", **CREATE).code == "OK"
     assert len(fakes.operations.calls) == 2  # the first and the last
 
 
-def test_expired_rpc_is_recorded_with_peer() -> None:
+def test_expired_rpc_is_recorded_with_peer(monkeypatch: pytest.MonkeyPatch) -> None:
+    # The server's timer starts when it reads the request, which can be late on a busy machine.
+    monkeypatch.setattr("kagent_apply.server.grpc_listener._DEADLINE_SLACK_SECONDS", 1.5)
     fakes, entered, release = Fakes(), threading.Event(), threading.Event()
 
     def act(*args: Any) -> Any:
@@ -87,6 +94,7 @@ def test_expired_rpc_is_recorded_with_peer() -> None:
     with serving(fakes, measure=partial(measure_rpc, metrics, NoOpTracer())) as (_, client):
         request = CreateAgentInstanceRequest(**CREATE).SerializeToString()
         create = client.channel.unary_unary(f"/{INSTANCES.full_name}/CreateAgentInstance")
+        assert client.channel.unary_unary(HEALTH)(b"", timeout=20)  # Connect before the deadline starts.
         leaving = create.future(request, timeout=1.5)
         assert entered.wait(10)
         assert leaving.code() is grpc.StatusCode.DEADLINE_EXCEEDED
@@ -163,7 +171,7 @@ def test_counted_status_matches_client_status() -> None:
         next(stream)
         stream.cancel()
         wait_until(lambda: count("grpc.health.v1.Health", "Watch", "CANCELLED"))
-        assert value(scrape(metrics.registry), "rpcs_in_flight") == 0
+        wait_until(lambda: value(scrape(metrics.registry), "rpcs_in_flight") == 0)
 
 
 def test_trace_context_reaches_handler_thread() -> None:
@@ -338,15 +346,12 @@ def test_excess_connections_are_closed() -> None:
     with serving(Fakes(), ServerLimits(max_connections=4)) as (server, client), ExitStack() as held:
         assert_responsive(client)
         address = ("127.0.0.1", server.port)
-        turned_away = 0
+        accepted = 0
         for _ in range(8):
-            silent = held.enter_context(socket.create_connection(address, 10))
-            with suppress(TimeoutError, ConnectionResetError):
-                silent.settimeout(0.5)
-                while silent.recv(1 << 10):  # Skip the server's HTTP/2 preface.
-                    pass
-                turned_away += 1
-        assert turned_away >= 4
+            silent = held.enter_context(socket.create_connection(address, 30))
+            with suppress(ConnectionResetError):
+                accepted += len(silent.recv(1))  # Only an accepted connection gets the HTTP/2 preface.
+        assert 0 < accepted <= 4
         assert_responsive(client)
 
 

@@ -9,12 +9,14 @@ import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
+from unittest.mock import patch
 
 import psycopg
 import pytest
 
 from kagent_apply.model.instance import Instance, State
 from kagent_apply.store.interface import Store, StoreError
+from kagent_apply.store.postgresql import TimeoutConnection
 from kagent_apply.store.sql import open_store
 from tests import postgresql
 from tests.apply.store.builders import (
@@ -155,16 +157,15 @@ def test_acknowledged_writes_survive_server_kill() -> None:
         store.close()
 
 
-def test_calls_to_frozen_server_time_out(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_calls_to_frozen_server_time_out() -> None:
     """A frozen server's host still acknowledges packets, so only a client-side timeout can detect it."""
-    monkeypatch.setattr("kagent_apply.store.postgresql._RESPONSE_TIMEOUT", 1.0)
     with (
         postgresql.running() as server,
         closing(open_store(server.fresh_database() + "?connect_timeout=2")) as store,
         ThreadPoolExecutor(24) as pool,
     ):
         found = insert_ready(store)
-        list(pool.map(lambda _: store.ping(), range(64)))  # Fill the connection pool.
+        list(pool.map(lambda _: _is_reachable(store), range(64)))  # Fill the connection pool.
         calls: list[Callable[[], object]] = [
             store.ping,
             lambda: store.instance(name(found)),
@@ -174,7 +175,9 @@ def test_calls_to_frozen_server_time_out(monkeypatch: pytest.MonkeyPatch) -> Non
         server.freeze()
         began = time.monotonic()
         try:
-            results = [done.exception() for done in [pool.submit(calls[n % 4]) for n in range(24)]]
+            # Shorten the timeout only for the calls that must fail.
+            with patch.object(TimeoutConnection, "response_timeout", property(lambda _: 1.0), create=True):
+                results = [done.exception() for done in [pool.submit(calls[n % 4]) for n in range(24)]]
         finally:
             server.thaw()
         assert {type(error) for error in results} == {StoreError}

@@ -58,7 +58,7 @@ def driver(database: SQLiteDatabase) -> sqlite3.Connection:
 
 
 def run_as_batch(database: SQLiteDatabase, works: list[Work[int]]) -> list[Future[int]]:
-    """Queue writes behind a blocking one so that they form a single batch."""
+    """Queue writes behind a blocking one so that they form a single batch, in the given order."""
     started, may_end = threading.Event(), threading.Event()
 
     def block(connection: Connection) -> int:
@@ -69,9 +69,11 @@ def run_as_batch(database: SQLiteDatabase, works: list[Work[int]]) -> list[Futur
     with ThreadPoolExecutor(len(works) + 1) as pool:
         first = pool.submit(database.write, block)
         assert started.wait(60)
-        others = [pool.submit(database.write, work) for work in works]
-        while database.commits.waiting < len(works):
-            threading.Event().wait(0.001)
+        others = []
+        for work in works:
+            others.append(pool.submit(database.write, work))
+            while database.commits.waiting < len(others):
+                threading.Event().wait(0.001)
         may_end.set()
     return [first, *others]
 

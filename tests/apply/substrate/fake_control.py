@@ -5,6 +5,7 @@ from __future__ import annotations
 import itertools
 import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import nullcontext
 from contextvars import ContextVar
 from dataclasses import dataclass
 from typing import Any
@@ -70,7 +71,7 @@ class FakeControl:
         self.workers = 1_000_000
         self.restore_seconds = 0.0
         self.canceled_restores = 0
-        self._scheduling = threading.Lock()
+        self._lock = threading.Lock()
         self.calls: list[str] = []
         self.faults: dict[str, Iterator[Fault | None]] = {}
         self.changed: dict[str, Callable[[Any], None]] = {}
@@ -90,7 +91,9 @@ class FakeControl:
         if service != self.service or method not in self.handlers:
             raise StatusError("UNIMPLEMENTED", f"unknown method {method}")
         message, handler = self.handlers[method]
-        reply = handler(message.FromString(request))
+        # Creating is atomic in a real Substrate. Other handlers may block, so they cannot hold the lock.
+        with self._lock if method.startswith("Create") else nullcontext():
+            reply = handler(message.FromString(request))
         if fault is not None:
             raise StatusError(fault.code, fault.text)
         if method in self.changed:
@@ -106,7 +109,7 @@ class FakeControl:
 
     def restore(self, status: Any, field: str, pool_full: StatusError) -> None:
         """Assign a worker to an actor and wait for its restore. Its state is the `field` of `status`."""
-        with self._scheduling:
+        with self._lock:
             if getattr(status, field) == _SUSPENDED:
                 if self.busy_workers() >= self.workers:
                     raise pool_full

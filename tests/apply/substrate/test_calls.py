@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from hypothesis import given
+from hypothesis import assume, given
 from hypothesis import strategies as some
 
 from kagent_apply.model.errors import DriverRejectedError, DriverUnavailableError
@@ -72,7 +72,10 @@ def test_output_is_one_short_printable_line(text: str) -> None:
 
 @given(some.text(min_size=4, max_size=50), some.text(max_size=50), some.text(max_size=50))
 def test_secrets_are_redacted(hidden: str, before: str, after: str) -> None:
-    assert hidden not in sanitize_text(f"{before} {hidden} {after}", [hidden]).replace("…", "")
+    text = f"{before} {hidden} {after}"
+    # The rest of the text can spell the secret by accident, for example once newlines have become spaces.
+    assume(hidden not in sanitize_text(text.replace(hidden, "…")))
+    assert hidden not in sanitize_text(text, [hidden])
 
 
 @pytest.mark.parametrize(

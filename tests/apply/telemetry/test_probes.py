@@ -26,6 +26,7 @@ from kagent_apply.telemetry.probes import (
     ReadinessChecker,
     probe_pages,
 )
+from tests.apply.server.serving import wait_until
 from tests.apply.telemetry.pairs import Index, pair
 from tests.apply.telemetry.scraping import new_metrics, parse_metrics, value
 
@@ -72,14 +73,15 @@ def test_hanging_check_times_out_and_is_not_restarted() -> None:
 
     def hang() -> str:
         calls.append(1)
-        released.wait(30)
+        released.wait(120)
         return ""
 
     checks = ReadinessChecker(
         [ReadinessCheck("store", hang), ReadinessCheck("substrate", lambda: "")], timeout=0.05
     )
     for _ in range(3):
-        assert checks.run().missing == {"store": "timed out after 0.05 s"}
+        assert checks.run().missing["store"] == "timed out after 0.05 s"
+    wait_until(lambda: calls and "substrate" not in checks.run().missing)
     assert len(calls) == 1
     released.set()
     patient = ReadinessChecker(checks.checks, timeout=10)

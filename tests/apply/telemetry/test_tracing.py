@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager
@@ -267,9 +268,12 @@ def test_resource_attributes(collected: Collector) -> None:
 @pytest.mark.parametrize("listening", [True, False])
 def test_unresponsive_collector_does_not_block(monkeypatch: pytest.MonkeyPatch, listening: bool) -> None:
     with collecting(answering=False) as collector:
-        with _open_tracer(monkeypatch, collector.port if listening else 9, timeout=1) as tracer:
+        with _open_tracer(monkeypatch, collector.port if listening else 9, timeout=0.2) as tracer:
             for number in range(5000):  # More than the queue can hold.
                 with start_span(tracer, f"span {number}"):
                     pass
             started = time.monotonic()
-        assert time.monotonic() - started < 3.0
+        assert time.monotonic() - started < 6  # The exporter alone would keep trying for much longer.
+    for thread in threading.enumerate():
+        if thread.name == "close-tracing":
+            thread.join(60)  # Otherwise, export errors would appear in the logs of later tests.
