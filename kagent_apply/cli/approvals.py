@@ -6,18 +6,19 @@ import os
 import re
 import sys
 import termios
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from itertools import takewhile
 from typing import Final
 
 import click
+from a2a.types.a2a_pb2 import Task
 
 from kagent_apply.errors import RequestError
-from kagent_apply.runtime.approvals import Decision, ToolCall
+from kagent_apply.runtime.approvals import Decision, ToolCall, requested_calls
 from kagent_render.diagnostics.text import printable
 
 _CALL_ID: Final = re.compile("[0-9a-f]{8}")
-ANSWER_BY_ID: Final = re.compile(rf"\s*(approve|deny)(\s+{_CALL_ID.pattern})+\s*")
+_ANSWER_BY_ID: Final = re.compile(rf"\s*(approve|deny)(\s+{_CALL_ID.pattern})+\s*")
 
 _YES: Final = ("approve", "yes", "y")
 _NO: Final = ("deny", "no", "n")
@@ -66,15 +67,38 @@ def parse_answer(text: str, calls: Sequence[ToolCall]) -> list[Decision]:
     raise RequestError(message, hint, reason="INPUT_REQUIRED")
 
 
+def is_late_answer(text: str, list_tasks: Callable[[], Sequence[Task]]) -> bool:
+    """Return whether a message that is sent while no task is waiting was meant to answer a tool call.
+
+    An ordinary message such as "deny 20240131 and tell the customer" looks like `deny ID REASON`. That form
+    therefore counts only if the ID belongs to a call that was answered in one of the conversation's tasks.
+    """
+    if _ANSWER_BY_ID.fullmatch(text):
+        return True
+    verb, *words = text.split() or [""]
+    if not (_is_denial(verb) and (ids := _leading_ids(words))):
+        return False
+    messages = (message for task in list_tasks() for message in task.history)
+    return any(call.id in ids for message in messages for call in requested_calls(message))
+
+
 def approval_text(calls: Sequence[ToolCall]) -> str:
     """Return the message that approves exactly these calls."""
     return printable(" ".join(["approve", *(call.id for call in calls)]))
 
 
+def _is_denial(verb: str) -> bool:
+    return verb.lower().rstrip(",") in _NO
+
+
+def _leading_ids(words: Sequence[str]) -> list[str]:
+    return list(takewhile(_CALL_ID.fullmatch, (word.rstrip(",:") for word in words)))
+
+
 def _parse(text: str, calls: Sequence[ToolCall]) -> list[Decision]:
     verb, *words = text.split() or [""]
-    if verb.lower().rstrip(",") in _NO:
-        ids = list(takewhile(_CALL_ID.fullmatch, (word.rstrip(",:") for word in words)))
+    if _is_denial(verb):
+        ids = _leading_ids(words)
         if ids and set(ids) != {call.id for call in calls}:
             return []
         return [Decision(call, approved=False, reason=" ".join(words[len(ids) :])) for call in calls]

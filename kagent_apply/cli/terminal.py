@@ -113,7 +113,7 @@ class Terminal:
         elif task.status.state in WAITING_STATES and task.history[0].message_id != message_id:
             calls = pending_calls(task.status)
             task = self._stream(approvals.parse_answer(text, calls) if calls else text, task, message_id)
-        elif approvals.ANSWER_BY_ID.fullmatch(text):
+        elif approvals.is_late_answer(text, self._list_tasks):
             hint = "it was already answered, or its task was canceled"
             raise RequestError("this tool call is not waiting for approval", hint)
         else:
@@ -195,13 +195,17 @@ class Terminal:
 
     def _latest_task(self) -> a2a_pb2.Task:
         """Return the newest task, or an empty one if there is none or the caller may only send."""
+        tasks = self._list_tasks(limit=1)
+        return tasks[0] if tasks else a2a_pb2.Task()
+
+    def _list_tasks(self, limit: int = 0) -> list[a2a_pb2.Task]:
+        """Return the instance's tasks, newest first, or an empty list if the caller may only send."""
         try:
-            tasks = self.client.list_tasks(self.namespace, self.instance_id, limit=1).tasks
+            return list(self.client.list_tasks(self.namespace, self.instance_id, limit=limit).tasks)
         except RequestError as error:
             if error.code != "PERMISSION_DENIED":
                 raise
-            return a2a_pb2.Task()
-        return tasks[0] if tasks else a2a_pb2.Task()
+            return []
 
     def _open_view(self) -> View:
         if self.screen.width is None or self.output != "table":

@@ -84,6 +84,11 @@ def pending_calls(status: a2a_pb2.TaskStatus) -> list[ToolCall]:
     """Return the tool calls that a task is waiting to have approved, if any."""
     if status.state != a2a_pb2.TASK_STATE_INPUT_REQUIRED:
         return []
+    return requested_calls(status.message)
+
+
+def requested_calls(message: Message) -> list[ToolCall]:
+    """Return the tool calls that a message asks the user to approve, if any."""
     try:
         return [
             ToolCall(
@@ -93,10 +98,10 @@ def pending_calls(status: a2a_pb2.TaskStatus) -> list[ToolCall]:
                 str(tool.get("agent", "")),
                 str(tool["id"]),
             )
-            for tool in _payload(status.message, _REQUEST)["tools"]
+            for tool in _payload(message, _REQUEST)["tools"]
         ]
     except (AttributeError, KeyError, TypeError, ValueError):
-        return []  # The task is waiting for another kind of input.
+        return []  # The message is not a request for approval.
 
 
 def answer_message(decisions: Sequence[Decision]) -> Message:

@@ -74,6 +74,15 @@ def test_denial_by_id_must_name_exactly_the_waiting_calls(instance: str) -> None
     assert "not waiting" in call("send", instance, f"deny {first}").err
 
 
+def test_late_denial_with_a_reason_is_not_sent_as_a_message(instance: str) -> None:
+    [answered] = re.findall(r"\? (\w+)", call("send", instance, "a").err)
+    call("send", instance, "approve")
+    for ordinary in ("deny all traffic", "deny 20240131 today"):
+        assert "not waiting" in call("send", instance, f"deny {answered} too risky").err
+        call("send", instance, ordinary)
+        assert call("send", instance, "approve").out.startswith("deny=True")
+
+
 def test_piped_chat_answers_with_the_next_line(instance: str) -> None:
     done = call("chat", instance, stdin=b"a\ny\nb\ndeny !\n")
     assert (done.status, done.out) == (0, "a=True\nb=False!\n")
