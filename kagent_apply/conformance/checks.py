@@ -8,6 +8,7 @@ import json
 import secrets
 import shutil
 import threading
+import time
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -151,13 +152,18 @@ async def _interruption(context: Context) -> None:
         finally:
             reading.cancel()
         require_state(task, TASK_STATE_CANCELED)
+        stalled = context.model.requests.copy()
         context.script()
         require("Received" in await context.runtime.ask(), "the next turn did not get its own reply")
+        connected = any(request.is_open() for request in stalled)
         require(not resumed.is_set(), "the runtime waited for the model to finish")
     # The stalled reply now ends with a tool call that contains `late`. If the canceled turn is still
-    # running, that call will appear in its next model request.
+    # running, that call will appear in its next model request. A runtime that has disconnected cannot
+    # receive the call, so there is nothing to wait for.
+    deadline = time.monotonic() + context.timeout / 6
+    while connected and late not in str(context.model.requests) and time.monotonic() < deadline:
+        await asyncio.sleep(0.05)
     await context.runtime.ask()
-    await asyncio.sleep(0.5)
     require(late not in str(context.model.requests), "the canceled turn continued in the background")
 
 

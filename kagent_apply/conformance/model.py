@@ -17,6 +17,7 @@ from __future__ import annotations
 import contextlib
 import itertools
 import json
+import socket
 import threading
 import uuid
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -45,11 +46,15 @@ class Raw:
 
 @dataclass(frozen=True)
 class ModelRequest:
-    """A recorded request. Header names are lowercase."""
+    """A recorded request. Header names are lowercase.
+
+    `is_open` returns whether the client is still connected and waiting for the response. It needs plain HTTP.
+    """
 
     path: str
     headers: dict[str, str]
     body: dict[str, Any]
+    is_open: Callable[[], bool] = field(repr=False, compare=False)
 
     @property
     def messages(self) -> list[tuple[str, str]]:
@@ -155,7 +160,7 @@ class _Handler(BaseHTTPRequestHandler):
         with contextlib.suppress(ConnectionError, json.JSONDecodeError):  # the client was canceled or killed
             body = json.loads(self.rfile.read(int(self.headers.get("Content-Length", 0))))
             request = ModelRequest(
-                self.path, {key.lower(): value for key, value in self.headers.items()}, body
+                self.path, {key.lower(): value for key, value in self.headers.items()}, body, self._is_open
             )
             script = self.server.script  # Callers may replace the script as soon as they see the request.
             self.server.requests.append(request)
@@ -165,6 +170,12 @@ class _Handler(BaseHTTPRequestHandler):
                 self.wfile.write(reply.body.encode() if isinstance(reply.body, str) else reply.body)
             else:
                 self._stream([reply] if isinstance(reply, str | Call) else reply)
+
+    def _is_open(self) -> bool:
+        try:
+            return bool(self.connection.recv(1, socket.MSG_PEEK | socket.MSG_DONTWAIT))
+        except OSError as error:
+            return isinstance(error, BlockingIOError)
 
     def _start(self, status: int, content_type: str) -> None:
         self.send_response(status)

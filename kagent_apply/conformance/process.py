@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import os
 import signal
-import socket
 import subprocess
 import tempfile
 from collections.abc import AsyncGenerator, Sequence
@@ -20,6 +19,7 @@ from a2a.types.a2a_pb2 import ROLE_USER, TASK_STATE_COMPLETED, Message, Part, St
 
 from kagent_apply.conformance.agents import RenderedAgent
 from kagent_apply.errors import ConfigError, describe_os_error
+from kagent_apply.local.processes import find_free_ports
 from kagent_apply.runtime import protocol
 
 MEMBER_TOKEN: Final = "member-token-of-the-suite"  # noqa: S105 - a dummy value
@@ -61,7 +61,7 @@ class RuntimeProcess:
     async def start(self) -> None:
         """Start the process, wait for its readiness probe and upload the skills that it asks for."""
         scratch = Path(tempfile.mkdtemp(dir=self.data.parent))
-        port, probe_port = _free_ports()
+        port, probe_port = find_free_ports(2, ())
         environment = {
             **self.agent.environment,
             **{name: os.environ[name] for name in ("PATH", "LANG") if name in os.environ},
@@ -109,11 +109,6 @@ class RuntimeProcess:
         task = await self.send(new_message(text))
         require_state(task, TASK_STATE_COMPLETED)
         return protocol.reply_text(task)
-
-
-def _free_ports() -> tuple[int, int]:
-    with socket.create_server(("127.0.0.1", 0)) as first, socket.create_server(("127.0.0.1", 0)) as second:
-        return first.getsockname()[1], second.getsockname()[1]
 
 
 def _spawn(command: Sequence[str], environment: dict[str, str], log: Path) -> subprocess.Popen[bytes]:
