@@ -67,7 +67,13 @@ class Fleet:
     """One instance whose root has a Dedicated child. A PostgreSQL `store` gets two replicas."""
 
     def __init__(
-        self, forker: ForkServer, directory: Path, model_url: str, store: str, stack: ExitStack
+        self,
+        forker: ForkServer,
+        directory: Path,
+        model_url: str,
+        store: str,
+        stack: ExitStack,
+        lease_seconds: float,
     ) -> None:
         self._forker, self._directory, self._stack = forker, directory, stack
         self._orders: dict[str, dict[str, Any]] = {}
@@ -89,7 +95,7 @@ class Fleet:
         for name in self.servers:
             tools = self.addresses["tools"] if name == "first" else "127.0.0.1:0"
             own = {"listen": self.addresses[name], "tools_listen": tools, "state": str(directory / name)}
-            self._start(name, settings=settings | own)
+            self._start(name, settings=settings | own, lease_seconds=lease_seconds)
         model = {"type": "openai", "model": "scripted", "base_url": model_url}
         for name, bindings in ("root", [_REVIEWER]), ("child", []):
             config = {"name": name, "instruction": name, "model": model, "http_tools": bindings}

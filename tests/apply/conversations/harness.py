@@ -9,6 +9,7 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, cast
+from unittest.mock import patch
 from uuid import uuid4
 
 import grpc
@@ -117,9 +118,11 @@ class Harness:
         self.channel = await self.stack.enter_async_context(grpc.aio.insecure_channel(f"127.0.0.1:{port}"))
 
     async def replica(self, **limits: Any) -> Conversations:
-        quick = replace(TaskLimits(poll_interval=0.01, lease_seconds=3), **limits)
+        quick = replace(TaskLimits(poll_interval=0.01), **limits)
         gateway = Conversations(self.tasks, self.store, cast("Actors", self), quick)
-        await gateway.start()
+        # Check leases often instead of shortening them, so that a slow replica does not lose its tasks.
+        with patch("kagent_apply.gateway.scheduler._CHECKS_PER_TIMEOUT", 75):
+            await gateway.start()
         self.stack.push_async_callback(gateway.close)
         return gateway
 

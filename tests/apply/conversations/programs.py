@@ -41,7 +41,7 @@ def run(child: fork_server_program.Child, order: dict[str, Any]) -> None:
         threading.Thread(target=partial(child.ready, port=0), daemon=True).start()
         process.run("python")
     else:
-        limits = partial(TaskLimits, lease_seconds=0.6, poll_interval=0.03)
+        limits = partial(TaskLimits, lease_seconds=order["lease_seconds"], poll_interval=0.03)
         with patch.object(components, "TaskLimits", limits), serve(Settings(**order["settings"])):
             child.ready(port=0)
 

@@ -59,13 +59,23 @@ def model() -> Iterator[ScriptedModel]:
 
 
 @pytest.fixture
+def lease_seconds() -> float:
+    """Return a lease that does not expire during a test. A test that kills servers needs a shorter one."""
+    return TIMEOUT
+
+
+@pytest.fixture
 def fleet(
-    request: pytest.FixtureRequest, forker: ForkServer, model: ScriptedModel, tmp_path: Path
+    request: pytest.FixtureRequest,
+    forker: ForkServer,
+    model: ScriptedModel,
+    tmp_path: Path,
+    lease_seconds: float,
 ) -> Iterator[Fleet]:
     kind = getattr(request, "param", "sqlite")
     store = request.getfixturevalue("postgresql_server").fresh_database() if kind == "postgresql" else ""
     with ExitStack() as stack:
-        started = Fleet(forker, tmp_path, model.url, store, stack)
+        started = Fleet(forker, tmp_path, model.url, store, stack, lease_seconds)
         if kind == "cut-streams":
             started.router.seconds = 1
         yield started
@@ -81,17 +91,29 @@ def assemble(events: Iterable[StreamResponse]) -> Task:
     return task
 
 
+@pytest.mark.parametrize("lease_seconds", [0.6])
 @pytest.mark.parametrize("fleet", ["sqlite", TWO_REPLICAS, "cut-streams"], indirect=True)
 def test_kills_lose_no_event_and_repeat_no_call(fleet: Fleet, model: ScriptedModel) -> None:
+    may_finish = threading.Event()
+
+    def hold_last_reply(request: ModelRequest) -> Iterator[str | Call]:
+        yield from delegate(request)
+        if request.results:
+            may_finish.wait(TIMEOUT)
+
+    model.script = hold_last_reply
     rng = random.Random(0)
     outcomes = Counter[str]()
     for point in range(KILLS):
         server, *others = rng.sample(fleet.servers, len(fleet.servers))
         victim, text = (server, "root", server, "child")[point % 4], f"turn {point}"
+        if victim == "root" and point % 7 <= 5:  # A turn has at least five events before its final one.
+            may_finish.clear()  # The kill must interrupt the turn, even if this thread is slow.
         stream = fleet.stream(text, server)
         seen = list(islice(stream, point % 7))
         time.sleep(rng.uniform(0, 0.05))  # Moves the kill between the events.
         fleet.kill_and_restart(victim)
+        may_finish.set()
         with suppress(grpc.RpcError):
             seen.extend(stream)
 
@@ -149,6 +171,8 @@ def test_suspend_and_delete_drain_a_running_tree(fleet: Fleet, model: ScriptedMo
     def block_child(request: ModelRequest) -> Iterator[str | Call]:
         if request.system == "child":
             child_started.release()
+        # If the child is canceled first, the root must not finish before its own cancellation arrives.
+        if request.system == "child" or request.results:
             finished.wait(TIMEOUT)
         return delegate(request)
 

@@ -260,7 +260,8 @@ def test_stopping_during_a_shared_call_leaves_no_process(project: Project, tmp_p
             run_on_loop(actor.cancel("task"))
         else:
             for pid in cli_processes():
-                os.kill(pid, signal.SIGKILL)
+                with contextlib.suppress(ProcessLookupError):  # After one kill, the engine stops the other.
+                    os.kill(pid, signal.SIGKILL)
             assert actor.ask(task_id="task").failure.reason == "ENGINE_FAILED"
         assert not cli_processes()
         done.set()

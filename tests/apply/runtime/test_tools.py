@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import io
 import json
-import socket
 import threading
 import zipfile
 from collections.abc import Iterator
@@ -23,6 +22,7 @@ from kagent_apply.runtime.protocol import CALL_ID_KEY
 from kagent_render.api.hub import ArtifactSource, S3Source
 from kagent_render.artifacts.package import Package, PackageFile, tree_digest
 from tests.apply.runtime.actors import TOKEN, Caller, Outcome, running
+from tests.ports import free_port
 from tests.runtimes.environments import actor_environments
 from tests.runtimes.python_manifests import SECRETS, agent, manifest, mcp, render, server, template
 from tests.vendored import vendor_package
@@ -224,8 +224,7 @@ def test_tampered_skill_is_rejected_and_can_be_replaced(
 
 @pytest.mark.parametrize("transport", ["streamable-http", "sse"])
 def test_dead_server_fails_turns_until_it_returns(project: Project, tmp_path: Path, transport: str) -> None:
-    with socket.create_server(("127.0.0.1", 0)) as unused:
-        port = unused.getsockname()[1]
+    port = free_port()
     original = project.sse if transport == "sse" else project.http
     with project.run(tmp_path, original.url, f"http://127.0.0.1:{port}/x") as actor:
         failure = actor.ask(call("first", task="a")).failure

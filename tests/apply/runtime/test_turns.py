@@ -6,7 +6,6 @@ import asyncio
 import contextlib
 import json
 import shutil
-import socket
 import subprocess
 import sys
 import threading
@@ -24,6 +23,7 @@ from kagent_apply.runtime.engine import EchoEngine, Turn
 from kagent_apply.runtime.protocol import event_number
 from kagent_apply.runtime.tasks import MAX_INPUT_BYTES, MAX_REPLY_BYTES, Actor
 from tests.apply.runtime.actors import Caller, Outcome, connect, message, running
+from tests.ports import free_port
 from tests.support import REPOSITORY
 
 KEY = "sk-very-secret-key"
@@ -139,8 +139,7 @@ def test_copy_of_data_directory_continues_the_conversation(
 
 @pytest.mark.process
 def test_kill_fails_open_task_without_repeating_its_call(model: ScriptedModel, tmp_path: Path) -> None:
-    with socket.create_server(("127.0.0.1", 0)) as a, socket.create_server(("127.0.0.1", 0)) as b:
-        port, probe = a.getsockname()[1], b.getsockname()[1]
+    port, probe = free_port(), free_port()
     env = environment(model.url) | {
         "KAGENT_A2A_GRPC_ADDRESS": f"127.0.0.1:{port}",
         "KAGENT_READYZ_PORT": str(probe),
