@@ -8,8 +8,8 @@ import random
 import socket
 
 _WORKER = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
-_PORTS = range(20_000 + _WORKER, 32_000, int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1")))
-"""This pytest worker's share of the ports below Linux's ephemeral range, which outgoing connections use."""
+_PORTS = range(30_000 + _WORKER, 32_768, int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1")))
+"""This pytest worker's share of the ports between those of local actors and Linux's ephemeral range."""
 _CANDIDATES = itertools.cycle(random.sample(_PORTS, len(_PORTS)))
 
 
