@@ -2,7 +2,8 @@
 PYTHON ?= $(shell command -v python3.11 || command -v python3)
 BIN := .venv/bin
 PIP := $(BIN)/pip install --quiet --disable-pip-version-check
-PYTEST := $(BIN)/pytest -n auto --dist loadfile
+# With `--dist loadfile`, pytest-xdist can hang after it replaces a crashed worker.
+PYTEST := $(BIN)/pytest -n auto --dist loadfile --max-worker-restart 0
 COMPILE := $(BIN)/uv pip compile --quiet --universal --generate-hashes --no-annotate --no-header \
 	--no-emit-index-url pyproject.toml build-requirements.txt
 

@@ -6,6 +6,7 @@ import fcntl
 import os
 import sqlite3
 import stat
+import threading
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -16,7 +17,7 @@ from sqlalchemy import URL, Connection, Engine, create_engine, event
 from sqlalchemy.exc import SQLAlchemyError
 
 from kagent_apply.store.database import Batcher, BatchItem, Work, convert_database_errors, to_store_error
-from kagent_apply.store.interface import StoreOpenError
+from kagent_apply.store.interface import StoreError, StoreOpenError
 from kagent_apply.store.migrations import migrate
 from kagent_apply.store.queries import release_all_leases
 
@@ -55,7 +56,8 @@ class GroupCommit:
 
     def __init__(self, connection: Connection) -> None:
         self._connection = connection
-        self._batcher: Batcher[Work[Any]] = Batcher(self._commit, _MAX_BATCH_SIZE)
+        self._in_use = threading.Lock()
+        self._batcher: Batcher[Work[Any]] = Batcher(self._commit_if_open, _MAX_BATCH_SIZE)
 
     @property
     def waiting(self) -> int:
@@ -65,6 +67,22 @@ class GroupCommit:
     def run(self, work: Work[T]) -> T:
         """Run a write and return its result once it is committed."""
         return cast("T", self._batcher.run(work))
+
+    def close(self) -> None:
+        """Wait for the running batch, then close the connection. Later writes raise StoreError.
+
+        Closing a sqlite3 connection while another thread uses it can crash the interpreter.
+        """
+        with self._in_use:
+            self._connection.close()
+
+    def _commit_if_open(self, items: _Batch) -> None:
+        with self._in_use:
+            if self._connection.closed:
+                for item in items:
+                    item.error = StoreError("the store is closed")
+            else:
+                self._commit(items)
 
     def _commit(self, items: _Batch) -> None:
         driver, done = self._driver(), False
@@ -121,7 +139,7 @@ class SQLiteDatabase:
         """Close the connections and release the file lock."""
         with convert_database_errors(writing=False):
             self.readers.dispose()
-            self.connection.close()
+            self.commits.close()
             self.writer.dispose()
         os.close(self.lock)
 

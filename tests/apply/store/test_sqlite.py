@@ -6,6 +6,7 @@ import sqlite3
 import threading
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -85,6 +86,24 @@ def test_queued_writes_share_one_commit(database: SQLiteDatabase) -> None:
     assert [result.result() for result in results] == [0, *range(20)]
     assert stored(database) == list(range(20))
     assert statements.count("COMMIT") == 2
+
+
+def test_close_waits_for_the_running_write_and_rejects_later_ones(tmp_path: Path) -> None:
+    database = open_sqlite(tmp_path / "store.db")
+    closer = threading.Thread(target=database.close)
+
+    def write_while_closing(connection: Connection) -> int:
+        connection.execute(text("CREATE TABLE t (n INTEGER)"))
+        closer.start()
+        closer.join(0.2)  # returns early only if `close` does not wait
+        return insert(1)(connection)
+
+    assert database.write(write_while_closing) == 1
+    closer.join()
+    with pytest.raises(StoreError, match="closed"):
+        database.write(insert(2))
+    with closing(open_sqlite(tmp_path / "store.db")) as reopened:
+        assert stored(reopened) == [1]
 
 
 def test_failing_write_does_not_affect_others(database: SQLiteDatabase) -> None:
