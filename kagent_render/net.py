@@ -158,7 +158,8 @@ def run_with_timeout(seconds: float, work: Callable[[], T]) -> T:
     worker.start()
     worker.join(seconds)
     if errors:
-        raise errors[0]
+        # Left in the list, the error would form a reference cycle that keeps a failed download in memory.
+        raise errors.pop()
     if not results:
         raise TimeoutError
     return results[0]

@@ -2,11 +2,21 @@
 
 from __future__ import annotations
 
+import gc
 import io
+import weakref
 
 import pytest
 
-from kagent_render.net import Backoff, ByteStream, Deadline, read_limited, redact_url, sanitize_text
+from kagent_render.net import (
+    Backoff,
+    ByteStream,
+    Deadline,
+    read_limited,
+    redact_url,
+    run_with_timeout,
+    sanitize_text,
+)
 
 
 def test_deadline_follows_clock() -> None:
@@ -57,3 +67,18 @@ def test_redacts_url(url: str, expected: str) -> None:
 def test_sanitizes_and_truncates_text() -> None:
     assert sanitize_text("a\nb`c") == "a\ufffdb\ufffdc"
     assert sanitize_text("x" * 1_000) == "x" * 120 + "\u2026"
+
+
+def test_failed_download_is_freed_without_garbage_collection(request: pytest.FixtureRequest) -> None:
+    buffers: list[weakref.ref[io.BytesIO]] = []
+
+    def download() -> None:
+        buffer = io.BytesIO()
+        buffers.append(weakref.ref(buffer))
+        raise ConnectionError
+
+    gc.disable()
+    request.addfinalizer(gc.enable)
+    with pytest.raises(ConnectionError):
+        run_with_timeout(60, download)
+    assert buffers[0]() is None
