@@ -157,10 +157,13 @@ def list_nested_roots(options: RunOptions) -> list[str]:
     return roots_among(_open_reader(options, base).files("" if relative == "." else relative).paths)
 
 
-def open_roots_at(options: RunOptions, repo_paths: Iterable[str]) -> list[Root]:
-    """Open the roots at the given repository paths, skipping paths that are not roots."""
+def open_roots_at(options: RunOptions, repo_paths: Iterable[str], reader: Reader | None = None) -> list[Root]:
+    """Open the roots at the given repository paths, skipping paths that are not roots.
+
+    Pass the result of `open_repository_files` as `reader` to reuse the Git trees that it has read.
+    """
     repository, base = _find_repository(options)
-    reader = _open_reader(options, base)
+    reader = reader or _open_reader(options, base)
     existing = sorted(repo_path for repo_path in repo_paths if reader.exists(config_path(repo_path)))
     return [_open_root(options, base, repo_path, reader, repository) for repo_path in existing]
 

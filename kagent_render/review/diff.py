@@ -67,12 +67,12 @@ def diff_revisions(
     if output_branch is not None:
         commit = _resolve_revision(_nearest_existing_directory(options.path), output_branch)
         branch = _make_side(SideRef(output_branch, commit), options).files.reader
-    roots = list(_match_roots(before.options, after.options))
+    roots = list(_match_roots(before, after))
     kustomizations = (
         before.files.kustomizations(old for old, _ in roots if old),
         after.files.kustomizations(new for _, new in roots if new),
     )
-    all_roots = open_roots_at(after.options, after.files.roots())
+    all_roots = open_roots_at(after.options, after.files.roots(), after.files.reader)
     overlays = UncompiledOverlays(before.files.reader, after.files.reader, all_roots)
     builder = _ReviewBuilder(before, after, kustomizations, overlays, branch, progress)
     for old, new in roots:
@@ -158,13 +158,13 @@ def _nearest_existing_directory(path: Path) -> Path:
     return next(directory for directory in (absolute, *absolute.parents) if directory.is_dir())
 
 
-def _match_roots(base: RunOptions, head: RunOptions) -> Iterator[tuple[Root | None, Root | None]]:
+def _match_roots(base: _Side, head: _Side) -> Iterator[tuple[Root | None, Root | None]]:
     """Match the projects in the base and the head by path. An added or removed one is matched with None."""
-    paths = {root.repo_path for side in (base, head) for root in open_existing_roots(side, nested=True)}
-    old, new = ({root.repo_path: root for root in open_roots_at(side, paths)} for side in (base, head))
+    paths = {root.repo_path for side in (base, head) for root in open_existing_roots(side.options, nested=True)}
+    old, new = ({root.repo_path: root for root in open_roots_at(side.options, paths, side.files.reader)} for side in (base, head))
     if not old and not new:
         raise RenderError(
-            f"no `kagent-render.yaml` found in, above or below `{head.path}` on either side",
+            f"no `kagent-render.yaml` found in, above or below `{head.options.path}` on either side",
             "run `kagent-render init` to create one",
         )
     for path in sorted(old.keys() | new.keys()):
