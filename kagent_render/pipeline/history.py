@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import functools
+import posixpath
 from collections.abc import Collection, Sequence
+from contextlib import suppress
 from functools import cached_property
 from typing import Protocol
 
@@ -85,6 +87,11 @@ class CommittedHistory:
         """Return the revision history of a committed lock."""
         if self._at_head:
             return self._histories.get(path)
+        files = self._root.output_files
+        if isinstance(files, Subdirectory) and isinstance(files.base, GitRevision):
+            with suppress(RenderError):  # the uncached read below handles the same error
+                tree = files.base.tree(posixpath.join(files.directory, self._output, posixpath.dirname(path)))
+                return self._pair_history(MergedHistory([files], self._output), path, [tree]).get(path)
         data = self._read(self._root.output_files, path)
         return read_history(data) if data is not None else None
 
@@ -126,7 +133,7 @@ class CommittedHistory:
         histories: dict[str, LockHistory] = {}
         try:
             for path, trees in self._pair_trees().items():
-                histories |= self._pair_history(path, trees)
+                histories |= self._pair_history(committed, path, trees)
         except ReadError as error:
             raise _unreadable_history_error(error) from None
         self._cache.put(key, encode_histories(histories))
@@ -145,7 +152,9 @@ class CommittedHistory:
         }
         return {f"{it}/{LOCK}": [files.tree(f"{top}/{it}") for files in self._commits] for it in directories}
 
-    def _pair_history(self, path: str, trees: list[str | None]) -> dict[str, LockHistory]:
+    def _pair_history(
+        self, source: MergedHistory, path: str, trees: list[str | None]
+    ) -> dict[str, LockHistory]:
         """Return `{path: history}` for one pair's lock, or an empty dictionary if it has no history.
 
         The result is cached by Git tree IDs, so it stays valid until a commit changes the pair's directory.
@@ -153,7 +162,7 @@ class CommittedHistory:
         key = cache_key(["history", path, trees, program_fingerprint()])
         if (cached := self._cache.get(key)) is not None:
             return decode_histories(cached)
-        history = self._committed.lock(path)
+        history = source.lock(path)
         entry = {path: history} if history is not None else {}
         self._cache.put(key, encode_histories(entry))
         return entry

@@ -160,8 +160,13 @@ def _nearest_existing_directory(path: Path) -> Path:
 
 def _match_roots(base: _Side, head: _Side) -> Iterator[tuple[Root | None, Root | None]]:
     """Match the projects in the base and the head by path. An added or removed one is matched with None."""
-    paths = {root.repo_path for side in (base, head) for root in open_existing_roots(side.options, nested=True)}
-    old, new = ({root.repo_path: root for root in open_roots_at(side.options, paths, side.files.reader)} for side in (base, head))
+    paths = {
+        root.repo_path for side in (base, head) for root in open_existing_roots(side.options, nested=True)
+    }
+    old, new = (
+        {root.repo_path: root for root in open_roots_at(side.options, paths, side.files.reader)}
+        for side in (base, head)
+    )
     if not old and not new:
         raise RenderError(
             f"no `kagent-render.yaml` found in, above or below `{head.options.path}` on either side",

@@ -46,9 +46,9 @@ def find_changed_entrypoints(before: RootRun, after: RootRun) -> Iterator[Change
     On `kagent/v1`, so are edits to kagent 0.x Agents and to the objects that they reference.
     So are new agents that are not compiled.
     """
-    old, new = _entrypoints_by_object(before), _entrypoints_by_object(after)
-    labels = {label for ref in old.keys() & new.keys() for label, _ in old[ref] ^ new[ref]}
     existed, exists = ({it.label for it in run.preparation.entrypoints} for run in (before, after))
+    old, new = (_entrypoints_by_object(run) if existed or exists else {} for run in (before, after))
+    labels = {label for ref in old.keys() & new.keys() for label, _ in old[ref] ^ new[ref]}
     for label in sorted(labels):
         kind = ChangeKind.CHANGED if label in existed else ChangeKind.ADDED
         note = "confirm that the deployer applies the entry points that are now compiled"
