@@ -48,7 +48,7 @@ class Raw:
 class ModelRequest:
     """A recorded request. Header names are lowercase.
 
-    `is_open` returns whether the client is still connected and waiting for the response. It needs plain HTTP.
+    `is_open` returns whether the client is still waiting for the response. It does not support TLS.
     """
 
     path: str

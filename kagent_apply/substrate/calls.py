@@ -153,7 +153,7 @@ def call_once(transport: Transport, call: Call[ReplyT], deadline: RetryBudget) -
 def call_with_retry(transport: Transport, call: Call[ReplyT], deadline: RetryBudget) -> ReplyT | StatusError:
     """Send an idempotent call, retrying on UNAVAILABLE until the deadline.
 
-    If a retry times out, return the UNAVAILABLE error before it. The last retries get only milliseconds, so
+    If a retry times out, return the previous UNAVAILABLE error. The last retries get only milliseconds, so
     their timeout would hide the real cause, such as a rejected certificate.
     """
     reply = _invoke(transport, call, deadline.remaining())

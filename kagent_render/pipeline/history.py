@@ -89,7 +89,7 @@ class CommittedHistory:
             return self._histories.get(path)
         files = self._root.output_files
         if isinstance(files, Subdirectory) and isinstance(files.base, GitRevision):
-            with suppress(RenderError):  # the uncached read below handles the same error
+            with suppress(RenderError):  # `_read` decides whether an unreadable lock is an error
                 tree = files.base.tree(posixpath.join(files.directory, self._output, posixpath.dirname(path)))
                 return self._pair_history(MergedHistory([files], self._output), path, [tree]).get(path)
         data = self._read(self._root.output_files, path)

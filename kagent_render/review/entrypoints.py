@@ -14,6 +14,7 @@ from functools import cached_property
 from kagent_render.diagnostics.model import Diagnostic, ObjectRef, Severity
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.document import Document
+from kagent_render.formats.yaml_reader import YAMLInvalidError
 from kagent_render.fs import MAX_READ_BYTES, Listing, Reader, ReadError
 from kagent_render.pipeline.check import RootRun
 from kagent_render.pipeline.roots import Root
@@ -32,6 +33,7 @@ from kagent_render.source.objects import (
     find_config_map_names,
     is_foreign_agent,
     is_primary,
+    read_objects,
     walk_strings,
 )
 from kagent_render.source.parsing import mentions_deployer, mentions_primary_group
@@ -167,7 +169,11 @@ class UncompiledOverlays:
         On `kagent/v1`, also report uncompiled Agents and edits whose effect the renderer cannot compute.
         """
         if run.config.target == CONTROLLER_TARGET:
-            changes = (*self._find_hidden_agents(run), *self._find_unverified_edits(run))
+            changes = (
+                *self._find_unparsable(run),
+                *self._find_hidden_agents(run),
+                *self._find_unverified_edits(run),
+            )
             yield from {it.name: it for it in changes}.values()
         if not self._candidates:
             return
@@ -183,6 +189,29 @@ class UncompiledOverlays:
             if not self._compiled.covers(candidate) and self._has_changed(candidate, manifests, run):
                 note = "this changes agents, but no project compiles it; list it in spec.entrypoints"
                 yield _widening(candidate.path, self._classify(candidate.path), note)
+
+    def _find_unparsable(self, run: RootRun) -> Iterator[Change]:
+        """Report new or edited manifests that were skipped because they are not valid YAML.
+
+        Deployers accept some files that the renderer rejects, such as those with duplicate keys.
+        """
+        project, sources = run.root.checkout, compile_filter(run.config.sources)
+        inputs = {path for it in run.preparation.entrypoints for path in it.inputs}
+        names = {
+            it.source.path
+            for it in run.diagnostics
+            if it.source and it.reason is Reason.SOURCE_SKIPPED and it.severity is Severity.WARNING
+        }
+        for path in {path for it in self._candidates for path in it.plan.resources}:
+            name = project.to_project(path)
+            if name in inputs or (is_within(path, project.root) and not sources.excludes(name)):
+                names.add(name)
+        for path in filter(self._unverified.has_changed, sorted(map(project.to_repository, names))):
+            try:
+                read_objects(path, self._finder.checkout.peek(path))
+            except YAMLInvalidError:
+                note = "this file is not valid YAML, so its effect on agents is unknown; correct it"
+                yield _widening(path, self._classify(path), note)
 
     def _find_hidden_agents(self, run: RootRun) -> Iterator[Change]:
         """Report new or edited Agents in files that `spec.sources` selects, but that no project compiles.

@@ -36,7 +36,7 @@ from kagent_render.source.parsing import (
     holds_in_use,
     may_contain_input,
     mentions_agent,
-    mentions_compiled_group,
+    mentions_compiled_version,
     mentions_primary_group,
     parse_file,
 )
@@ -183,7 +183,7 @@ def _report_charts(reader: Reader, templates: Mapping[str, str]) -> dict[str, Di
 
 def contains_primary_object(path: str, data: bytes) -> bool:
     """Return whether a file has a kagent or kube-agents object, or is invalid YAML that might have one."""
-    if not mentions_compiled_group(data):
+    if not mentions_compiled_version(data):
         return False
     try:
         return any(

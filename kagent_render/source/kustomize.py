@@ -25,7 +25,7 @@ from kagent_render.net import sanitize_text
 from kagent_render.source.built import BuildError, build_diagnostic, split_stream
 from kagent_render.source.checkout import Checkout, is_kustomization, resolve_path
 from kagent_render.source.objects import PRIMARY_KINDS, as_list, get_field, walk_fields, walk_strings
-from kagent_render.source.parsing import mentions_compiled_group
+from kagent_render.source.parsing import mentions_compiled_version
 from kagent_render.source.programs import COPY, run_builder
 
 ORIGIN_ANNOTATION: Final = "config.kubernetes.io/origin"
@@ -450,7 +450,7 @@ def run_kustomize(checkout: Checkout, plan: BuildPlan, position: SourcePosition)
 def _read_input(checkout: Checkout, plan: BuildPlan, path: str) -> bytes:
     """Read a file for kustomize. An unrelated resource that is invalid or encrypted is made empty."""
     data = checkout.read(path)
-    if path not in plan.resources or mentions_compiled_group(data):
+    if path not in plan.resources or mentions_compiled_version(data):
         return data
     documents = checkout.documents(path)
     return data if any(it.ref.kind and it.ref.name for it in documents) else b""

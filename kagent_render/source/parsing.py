@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import codecs
 import json
 import re
 from collections.abc import Sequence
@@ -22,12 +23,13 @@ IN_USE_DIRECTORY: Final = ".kagent/in-use"
 """Directory in which `kagent-apply` lists the ActorTemplates that instances still need."""
 
 _PRIMARY_GROUPS: Final = (b"kagent.dev", b"kubeagents.x-k8s.io")  # also matches `render.kagent.dev`
-_COMPILED_GROUP: Final = re.compile(
+_COMPILED_VERSION: Final = re.compile(
     rb"(?<!\w\.|//)(?:(?:api\.|render\.)?kagent\.dev|kubeagents\.x-k8s\.io)"
     rb"(?:/v\d|/?v?[${])"  # a version, or a variable that may expand to one
 )
 _SUPPORTING_WORDS: Final = (b"ConfigMap", b"Secret", b"List")
-_ESCAPE: Final = re.compile(rb"\\(?:(?:x|u00|U000000)([0-9a-fA-F]{2})|[\r\n]\s*|(?=/))")
+_LINE_BREAK: Final = rb"[\r\n]|\xc2\x85|\xe2\x80[\xa8\xa9]"  # YAML 1.1 includes U+0085, U+2028 and U+2029
+_ESCAPE: Final = re.compile(rb"\\(?:(?:x|u00|U000000)([0-9a-fA-F]{2})|(?:%b)\s*|(?=/))" % _LINE_BREAK)
 _SUPPORTING_KIND: Final = re.compile(rb'"kind"\s*:\s*"(?:ConfigMap(?:List)?|\w*Secret|GitRepository)"')
 _AGENT_KIND: Final = re.compile(rb"""^\s{0,8}"?kind"?: ["']?(\w*Agent\w*|Harness)\b""", re.MULTILINE)
 _ENCRYPTED_KIND: Final = re.compile(rb"""^\s{0,4}["']?(?:kind|apiVersion)["']?: ["']?ENC\[""", re.MULTILINE)
@@ -53,7 +55,7 @@ def parse_file(path: str, data: bytes, cached: Sequence[Document] | None = None)
     try:
         documents = read_objects(path, data) if cached is None and may_contain_input(data) else cached
     except YAMLInvalidError as error:
-        primary = mentions_compiled_group(data)
+        primary = mentions_compiled_version(data)
         if is_json and primary:
             diagnostic = describe_unreadable(path, f"cannot be parsed: {error.message}", "correct the file")
             return ParsedFile(
@@ -99,6 +101,8 @@ def _as_note(diagnostic: Diagnostic) -> Diagnostic:
 
 def _visible_text(data: bytes) -> bytes:
     """Undo UTF-16, UTF-32 and YAML escapes well enough that they cannot hide a word from a search."""
+    if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+        data += data.decode("utf-16", errors="replace").encode()  # keep the original, which may be UTF-32
     data = data.replace(b"\0", b"")
     return _ESCAPE.sub(lambda it: bytes.fromhex((it[1] or b"").decode()), data) if b"\\" in data else data
 
@@ -113,13 +117,13 @@ def mentions_primary_group(data: bytes) -> bool:
     return _mentions(data, _PRIMARY_GROUPS)
 
 
-def mentions_compiled_group(data: bytes) -> bool:
+def mentions_compiled_version(data: bytes) -> bool:
     """Return whether a file has an API version that the renderer compiles, and so must be valid YAML.
 
     Unlike `mentions_primary_group`, this ignores URLs, label keys, RBAC rules and other projects' groups,
     such as `triage.kagent.dev`.
     """
-    return mentions_primary_group(data) and bool(_COMPILED_GROUP.search(_visible_text(data)))
+    return mentions_primary_group(data) and bool(_COMPILED_VERSION.search(_visible_text(data)))
 
 
 def mentions_agent(data: bytes) -> bool:
@@ -180,7 +184,7 @@ def describe_unreadable(
 
 
 def _describe_invalid_yaml(path: str, error: YAMLInvalidError, *, primary: bool, data: bytes) -> Diagnostic:
-    """Report invalid YAML: an error if it mentions a kagent or kube-agents API group, else a warning."""
+    """Report invalid YAML: an error if it has a kagent or kube-agents API version, else a warning."""
     position = SourcePosition(path, error.line, error.column)
     sensitive = b"Secret" in data
     if b"{{" in data and "UTF-8" not in error.message:

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import base64
+
 import pytest
 
-from tests.inputs.repository import Repository
+from tests.inputs.repository import Repository, config
 
 pytestmark = pytest.mark.oracle
 
@@ -37,3 +39,35 @@ def test_unrelated_file_does_not_block(repo: Repository, line: str, resources: s
 def test_file_that_also_names_a_kagent_group_blocks(repo: Repository, version: str) -> None:
     repo.write({"other.yaml": f"apiVersion: triage.kagent.dev/v1\n---\napiVersion: {version}\nspec: a: b\n"})
     assert ("YAMLInvalid", "other.yaml") in repo.findings()
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])
+@pytest.mark.parametrize("line_break", ["\n", "\x85", "\u2028", "\u2029"])
+def test_escaped_line_break_cannot_hide_an_agent(repo: Repository, line_break: str, encoding: str) -> None:
+    text = f'apiVersion: "api.kag\\{line_break}  ent.dev/v1alpha3"\nkind: Agent\nmetadata: {{name: hidden}}\n'
+    (repo.path / "other.yaml").write_text(text, encoding=encoding)
+    assert {path for _, path in repo.findings()} == {"other.yaml"}
+
+
+_ENCODED_VERSION = f"!!binary {base64.b64encode(b'api.kagent.dev/v1alpha3').decode()}"
+
+
+@pytest.mark.parametrize(
+    ("path", "version"),
+    [
+        ("other.yaml", _ENCODED_VERSION),
+        ("apps/other.txt", _ENCODED_VERSION),
+        ("apps/other.txt", "example.com/replaced-by-a-patch"),
+    ],
+)
+def test_edit_to_unparsable_manifest_is_widening(repo: Repository, path: str, version: str) -> None:
+    base = {
+        "kagent-render.yaml": config(target="kagent/v1"),
+        "base/agents.yaml": None,
+        "base/kustomization.yaml": None,
+        "apps/kustomization.yaml": {"resources": ["other.txt", "unchanged.yaml"]},
+        "apps/other.txt": "",
+        "apps/unchanged.yaml": "a: b: c\n",
+    }
+    text = f"apiVersion: {version}\nkind: Agent\nmetadata: {{name: a, annotations: {{a: b, a: b}}}}\n"
+    assert repo.review(base, {path: text}) == [path]
