@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
+from datetime import UTC, datetime
+from difflib import get_close_matches
 from typing import Final
 
 import click
 
 from kagent_apply.cli.names import resolve_checkpoint, resolve_instance
+from kagent_apply.cli.output import Screen, format_checkpoints, format_instances
 from kagent_apply.client import Client
 from kagent_apply.errors import ConfigError, RequestError
 from kagent_render.diagnostics.text import printable
@@ -16,13 +20,22 @@ _USAGE: Final = {
     "/checkpoint": "/checkpoint",
     "/fork": "/fork [CHECKPOINT]",
     "/switch": "/switch ID",
+    "/list": "/list",
     "/help": "/help",
 }
 
 
 def is_command(line: str) -> bool:
-    """Return whether a non-blank line is a command. Other text that starts with `/` is a normal message."""
-    return line.split(maxsplit=1)[0] in _USAGE
+    """Return whether a non-blank line is a command, even a misspelled one.
+
+    Other text that starts with `/`, such as a path, is a normal message.
+    """
+    return _closest_command(line.split(maxsplit=1)[0]) is not None
+
+
+def _closest_command(word: str) -> str | None:
+    matches = get_close_matches(word.lower(), _USAGE, n=1, cutoff=0.85) if word.startswith("/") else []
+    return matches[0] if matches else None
 
 
 @dataclass(slots=True)
@@ -31,18 +44,22 @@ class ChatCommands:
 
     client: Client
     namespace: str
+    screen: Screen
     latest: str = ""
 
     def run(self, line: str, instance_id: str) -> str:
         """Run a command on an instance, and return the ID of the instance in which the chat continues.
 
         Raises:
-            ConfigError: The arguments are wrong or ambiguous.
+            ConfigError: The command is misspelled, or its arguments are wrong or ambiguous.
             RequestError: The server rejected a request.
         """
         match words := line.split():
             case ["/help"]:
-                _note(f"Commands: {', '.join(_USAGE.values())}. Ctrl-D exits.")
+                _note(f"Commands: {', '.join(_USAGE.values())}. To leave, type /exit or press Ctrl-D.")
+                return instance_id
+            case ["/list"]:
+                self._list(instance_id)
                 return instance_id
             case ["/checkpoint"]:
                 self.latest = self.client.create_checkpoint(self.namespace, instance_id).id
@@ -54,10 +71,14 @@ class ChatCommands:
                     self.latest or self.client.create_checkpoint(self.namespace, instance_id).id
                 )
             case ["/fork", name]:
-                target = self._fork(self._find_checkpoint(name))
+                target = self._fork(self._resolve(resolve_checkpoint, name)[1])
             case ["/switch", name]:
-                target = self.client.get(*resolve_instance(self.client, self.namespace, name)).id
+                target = self.client.get(*self._resolve(resolve_instance, name)).id
                 _note(f"Switched to instance {target}.")
+            case [word, *_] if word not in _USAGE:
+                raise ConfigError(
+                    f"unknown command `{printable(word)}`", f"did you mean `{_closest_command(word)}`?"
+                )
             case _:
                 raise ConfigError(f"wrong number of arguments for `{words[0]}`", f"type `{_USAGE[words[0]]}`")
         _note(f"To go back to the previous conversation: /switch {instance_id[-8:]}")
@@ -68,13 +89,21 @@ class ChatCommands:
         _note(f"Forked checkpoint {checkpoint_id[-8:]} into instance {fork.id}.")
         return fork.id
 
-    def _find_checkpoint(self, name: str) -> str:
+    def _list(self, instance_id: str) -> None:
+        now = datetime.now(UTC)
+        instances = self.client.list_instances(self.namespace).agent_instances
+        _note(f"Instances (this chat is in {instance_id}):")
+        click.echo(format_instances(instances, now, self.screen, creators=False), err=True)
+        if checkpoints := self.client.list_checkpoints(self.namespace).checkpoints:
+            click.echo(f"\nCheckpoints:\n{format_checkpoints(checkpoints, now, self.screen)}", err=True)
+
+    def _resolve(self, resolve: Callable[[Client, str, str], tuple[str, str]], name: str) -> tuple[str, str]:
         try:
-            return resolve_checkpoint(self.client, self.namespace, name)[1]
+            return resolve(self.client, self.namespace, name)
         except RequestError as error:
-            # The usual hint suggests `checkpoint list`, which cannot reach the private server of `run`.
-            if error.reason == "CHECKPOINT_NOT_FOUND":
-                error.hint = "use an ID that `/checkpoint` printed"
+            # The usual hints suggest client commands, which cannot reach the private server of `run`.
+            if error.reason in ("INSTANCE_NOT_FOUND", "CHECKPOINT_NOT_FOUND"):
+                error.hint = "type `/list` to see the IDs"
             raise
 
 

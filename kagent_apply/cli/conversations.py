@@ -103,6 +103,7 @@ def chat(options: ClientOptions, namespace: str, instance_id: str) -> None:
       /checkpoint         save the conversation
       /fork [CHECKPOINT]  continue in a fork; by default, of the last /checkpoint
       /switch ID          continue in another instance
+      /list               show your instances and checkpoints
     """  # noqa: D301
     with _open_terminal(options, namespace, instance_id) as terminal:
         converse(terminal, None)

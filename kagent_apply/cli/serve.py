@@ -15,7 +15,7 @@ import click
 from kagent_apply.errors import ConfigError, describe_os_error
 from kagent_apply.server.signals import SignalQueue, capture_signals
 from kagent_apply.settings.loader import ENV_PREFIX, ConfigFile, SettingsError, flag_name, load_settings
-from kagent_apply.settings.model import Settings, state_directory
+from kagent_apply.settings.model import Settings, select_project, state_directory
 from kagent_render.console import ExitCode, print_error, use_color
 from kagent_render.diagnostics.text import printable
 from kagent_render.net import redact_url
@@ -116,7 +116,7 @@ def _load_settings(config: Path | None, flags: dict[str, Any]) -> Settings:
     settings, warnings = load_settings(flags, os.environ, _read_config_file(Path(path)) if path else None)
     for warning in warnings:
         click.echo(f"warning: {warning.message}\n  hint: {warning.hint}", err=True)
-    return settings
+    return select_project(settings)
 
 
 def _read_config_file(path: Path) -> ConfigFile:

@@ -8,7 +8,7 @@ import shlex
 import sys
 import uuid
 from collections.abc import Callable, Iterator
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import dataclass
 from typing import Final
 
@@ -69,9 +69,10 @@ class Terminal:
             sent, except after a failed command such as `/fork`, when they could reach the wrong instance.
         """
         interactive, succeeded = sys.stdin.isatty(), True
-        task, commands = a2a_pb2.Task(), ChatCommands(self.client, self.namespace)
+        task, commands = a2a_pb2.Task(), ChatCommands(self.client, self.namespace, self.screen)
         if interactive:
-            self._show_recent_turns()
+            with suppress(KeyboardInterrupt):  # Ctrl-C at a pending approval cancels only that task.
+                self._show_recent_turns()
         for text in _prompt(self.screen) if interactive else map(os.fsdecode, sys.stdin.buffer):
             if not text.strip():
                 continue

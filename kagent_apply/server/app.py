@@ -11,7 +11,7 @@ from kagent_apply.local.driver import Preview
 from kagent_apply.server.components import Components, open_components
 from kagent_apply.server.listener import Server, build_server
 from kagent_apply.settings.loader import SettingsError, check_settings
-from kagent_apply.settings.model import Settings, state_directory
+from kagent_apply.settings.model import Settings, select_project, state_directory
 from kagent_render.net import Deadline
 
 
@@ -39,6 +39,7 @@ def serve(
     """
     if problems := check_settings(settings):
         raise SettingsError(problems)
+    settings = select_project(settings)
     directory = state_directory(settings, os.environ, Path.home(), Path.cwd())
     with open_components(settings, directory, preview) as components:
         listener = build_server(components.dependencies, settings)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import os
 import posixpath
 import re
 from collections.abc import Mapping
@@ -10,6 +11,8 @@ from pathlib import Path
 from typing import Annotated, Any, Final, Literal
 
 from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field
+
+from kagent_render.fs import CONFIG_FILE
 
 DEFAULT_LISTEN: Final = "127.0.0.1:8084"
 """The port that kagent uses, on the loopback interface."""
@@ -100,7 +103,9 @@ class Settings(BaseModel):
     model_config = ConfigDict(frozen=True, extra="forbid")
 
     # Repository
-    repo: str = _setting(".", "PATH|URL", "Git repository that contains the rendered revisions.")
+    repo: str = _setting(
+        ".", "PATH|URL", "Git repository with the rendered revisions, or one of its project directories."
+    )
     ref: str = _setting("HEAD", "REF", "Branch, tag or commit to serve.")
     root: Annotated[str, AfterValidator(_validate_root)] = _setting(
         "", "PATH", "Serve only the project in this directory of the repository. Default: all projects."
@@ -292,6 +297,19 @@ def state_directory(settings: Settings, environment: Mapping[str, str], home: Pa
     digest = hashlib.sha256(identity.encode(errors="surrogateescape")).hexdigest()[:12]
     name = re.sub(r"[^A-Za-z0-9._-]+", "-", Path(repository).name).strip(".-")[:40] or "repository"
     return state_home(environment, home) / f"{name}-{digest}"
+
+
+def select_project(settings: Settings) -> Settings:
+    """Return `settings` with `root` set, if `repo` names a project below the top of a local repository.
+
+    The default, `.`, selects the whole repository from any of its directories.
+    """
+    path = Path(settings.repo)
+    if settings.root or settings.repo == "." or not os.path.isfile(path / CONFIG_FILE):  # noqa: PTH113
+        return settings
+    directory = path.resolve()
+    root = "/".join(directory.relative_to(_find_repository_root(directory)).parts)
+    return settings.model_copy(update={"root": root})
 
 
 def _find_repository_root(directory: Path) -> Path:

@@ -93,6 +93,8 @@ def test_two_environments(repo: Path) -> None:
     _commit(repo)
     assert _served_prompt(_settings(repo, root="./envs/staging/")) == "You are edited."
     assert _served_prompt(_settings(repo, root="envs/production")) == "You are the solo."
+    by_directory = _settings(repo).model_copy(update={"repo": str(repo / "envs/staging")})
+    assert _served_prompt(by_directory) == "You are edited."
 
 
 def test_serving_no_agents_is_a_warning(repo: Path, caplog: pytest.LogCaptureFixture) -> None:

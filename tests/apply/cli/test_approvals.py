@@ -5,12 +5,16 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 from unittest.mock import patch
 
 import pytest
+from a2a.types.a2a_pb2 import TASK_STATE_CANCELED
 
 from kagent_apply import Client, Settings, serve
+from kagent_apply.cli.output import Screen
+from kagent_apply.cli.terminal import Terminal
 from kagent_apply.runtime.approvals import ToolCall
 from kagent_apply.runtime.engine import ApprovalRequiredError, EchoEngine, Turn
 from tests.apply.cli.calling import call
@@ -87,6 +91,22 @@ def test_piped_chat_answers_with_the_next_line(instance: str) -> None:
     done = call("chat", instance, stdin=b"a\ny\nb\ndeny !\n")
     assert (done.status, done.out) == (0, "a=True\nb=False!\n")
     assert call("chat", instance, stdin=b"c\n").status == 1
+
+
+def test_interrupting_a_pending_approval_keeps_the_chat_open(
+    client: Client, instance: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    call("send", instance, "drop")
+    monkeypatch.setattr("sys.stdin.isatty", lambda: True)
+    monkeypatch.setattr("sys.stderr.isatty", lambda: True)
+    with (
+        patch("kagent_apply.cli.approvals.ask", side_effect=KeyboardInterrupt),
+        patch("kagent_apply.cli.terminal._prompt", return_value=[]) as prompt,
+        suppress(KeyboardInterrupt),  # If it escapes, fail the assertion below instead of stopping pytest.
+    ):
+        Terminal(client, NAMESPACE, instance, Screen(width=None, color=False)).chat()
+    prompt.assert_called_once()
+    assert client.list_tasks(NAMESPACE, instance).tasks[0].status.state == TASK_STATE_CANCELED
 
 
 def test_only_a_writable_share_can_approve(client: Client, instance: str, tmp_path: Path) -> None:

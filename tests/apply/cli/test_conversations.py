@@ -42,6 +42,8 @@ def client(address: str, monkeypatch: pytest.MonkeyPatch) -> Iterator[Client]:
         yield client
         for instance in client.list_instances().agent_instances:
             client.delete(instance.namespace, instance.id)
+        for checkpoint in client.list_checkpoints().checkpoints:
+            client.delete_checkpoint(checkpoint.namespace, checkpoint.id)
 
 
 def _json(*arguments: str) -> Any:
@@ -88,6 +90,23 @@ def test_chat_continues_after_invalid_messages() -> None:
     assert done.status == 1
     assert ("too large" in done.err, "UTF-8" in done.err, "last" in done.out) == (True, True, True)
     assert "two\nlines" in call("send", instance, "-", stdin=b"two\nlines").out
+
+
+def test_chat_does_not_send_a_misspelled_command() -> None:
+    instance = _create()
+    done = call("chat", instance, stdin=b"/work\n/chekpoint\nnot sent\n")
+    assert done.status == 1
+    assert "did you mean `/checkpoint`?" in done.err
+    assert len(_json("tasks", instance)["tasks"]) == 1
+
+
+def test_chat_lists_instances_and_checkpoints() -> None:
+    instance, other = _create(), _create()
+    checkpoint = call("checkpoint", "create", other, "-o", "json")
+    done = call("chat", instance, stdin=b"/list\n/switch none\n")
+    assert other in done.err
+    assert json.loads(checkpoint.out)["checkpoint"]["id"] in done.err
+    assert "type `/list`" in done.err
 
 
 def test_ambiguous_and_unknown_names_change_nothing() -> None:
