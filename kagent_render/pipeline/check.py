@@ -246,7 +246,9 @@ def prepare_root(root: Root, config: RenderConfig, options: RunOptions, progress
         *(it.pair for it in preparation.pairs),
         *(it.ref for it in preparation.agents.outcomes),
     ]
-    unread = escalate_unread_sources(root, config, unread, declared)
+    unread = escalate_unread_sources(
+        root, config, dataclasses.replace(sources, diagnostics=tuple(unread)), declared
+    )
     diagnostics = deduplicate(
         [
             *escalate_warnings(unread, strict=options.strict),

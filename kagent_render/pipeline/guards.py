@@ -33,14 +33,14 @@ from kagent_render.source.overlays import Kustomizations
 
 
 def escalate_unread_sources(
-    root: Root, config: RenderConfig, diagnostics: Sequence[Diagnostic], declared: Collection[Owner]
+    root: Root, config: RenderConfig, sources: Sources, declared: Collection[Owner]
 ) -> Sequence[Diagnostic]:
     """Turn warnings about skipped source paths into errors if an agent has output but no source manifest.
 
-    A skipped symlink or submodule is usually harmless. Here it may contain the missing manifest, so
-    rendering could delete the output of an agent that still exists.
+    A skipped symlink, submodule or broken kustomization is usually harmless. Here it may contain the missing
+    manifest, so rendering could delete the output of an agent that still exists.
     """
-    return _escalate(root, config, diagnostics, lambda it: set(find_rendered_owners(it)).difference(declared))
+    return _escalate(root, config, sources, lambda it: set(find_rendered_owners(it)).difference(declared))
 
 
 def escalate_for_missing_plugins(root: Root, config: RenderConfig, sources: Sources) -> Sequence[Diagnostic]:
@@ -53,7 +53,7 @@ def escalate_for_missing_plugins(root: Root, config: RenderConfig, sources: Sour
         refs = (it.ref for it in sources.documents if it.ref.kind == "AgentPlugin")
         return set(_locked_plugins(output)) - {f"{ref.namespace}/{ref.name}" for ref in refs}
 
-    return _escalate(root, config, sources.diagnostics, find_missing)
+    return _escalate(root, config, sources, find_missing)
 
 
 def _locked_plugins(output: OutputReader) -> Iterator[str]:
@@ -71,17 +71,22 @@ def _locked_plugins(output: OutputReader) -> Iterator[str]:
 def _escalate(
     root: Root,
     config: RenderConfig,
-    diagnostics: Sequence[Diagnostic],
+    sources: Sources,
     find_missing: Callable[[OutputReader], Iterable[object]],
 ) -> Sequence[Diagnostic]:
-    unread = [it for it in diagnostics if it.reason is Reason.SOURCE_UNREADABLE and not it.is_error]
+    diagnostics = sources.diagnostics
+    unread = {it: it for it in diagnostics if it.reason is Reason.SOURCE_UNREADABLE and not it.is_error}
+    gaps = {it.source: it for it in sources.gaps}
+    unread |= {it: gaps[it.source] for it in diagnostics if it.source in gaps and not it.is_error}
     if not unread:
         return diagnostics
     with open_output(root, config.output) as output:
         missing = min(map(str, find_missing(output)), default=None)
     return [
-        dataclasses.replace(it, severity=Severity.ERROR, message=f"{it.message}; it may define `{missing}`")
-        if missing and it in unread
+        dataclasses.replace(
+            error, severity=Severity.ERROR, message=f"{error.message}; it may define `{missing}`"
+        )
+        if missing and (error := unread.get(it))
         else it
         for it in diagnostics
     ]

@@ -145,7 +145,7 @@ def _read_declared(
     progress("Reading manifests")
     with read_sources(root, config, use_cache=options.uses_render_cache) as (sources, decode):
         declared = find_declared_owners(sources.documents, decode)
-    diagnostics = escalate_unread_sources(root, config, sources.diagnostics, declared.owners)
+    diagnostics = escalate_unread_sources(root, config, sources, declared.owners)
     unread = (diagnostic for diagnostic in diagnostics if diagnostic.is_error)
     return sources.documents, dataclasses.replace(declared, source_errors=(*unread, *declared.source_errors))
 

@@ -16,6 +16,7 @@ from typing import Final
 from kagent_render.diagnostics.model import Diagnostic, Severity, SourcePosition
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.document import Document
+from kagent_render.source.built import build_diagnostic
 from kagent_render.source.checkout import Checkout, is_kustomization, parent_paths
 from kagent_render.source.deployers import Deployer, find_deployers, plan_deployer
 from kagent_render.source.kustomize import BuildPlan, Planner
@@ -129,6 +130,27 @@ class Finder:
     def reach(self, candidate: Candidate) -> set[str]:
         """Return the files that a candidate and the deployers below it read."""
         return {path for it in self.descend(candidate) for path in it.plan.inputs}
+
+    def find_gaps(self, candidates: Iterable[Candidate]) -> Iterator[tuple[Candidate, Diagnostic, str]]:
+        """Yield each missing or invalid path that the candidates or their deployers include, with its error.
+
+        A deployer's own path counts only if the deployer is known to read this repository.
+        """
+        found = dict.fromkeys(it for candidate in candidates for it in self.descend(candidate))
+        origins = {it.deployer.origin for it in found if it.deployer and it.plan.resources}
+        for it in found:
+            yield from ((it, error, path) for error, path in it.plan.gaps.items())
+            directory = posixpath.dirname(it.plan.path)
+            if not it.deployer or it.plan.resources or not directory or "${" in directory:
+                continue
+            is_bootstrap_source = get_field(it.deployer.options, "sourceRef", "name") == "flux-system"
+            if (is_bootstrap_source or it.deployer.origin in origins) and not self.checkout.files(directory):
+                yield it, self.report_empty_path(it), directory
+
+    def report_empty_path(self, candidate: Candidate) -> Diagnostic:
+        """Create the error for a deployer whose path has no manifests."""
+        message, hint = "there are no manifests at this path", "use a path from the top of the repository"
+        return build_diagnostic(Reason.BUILD_FAILED, self.position(candidate), message, hint)
 
     def outermost(self, candidates: Sequence[Candidate]) -> list[Candidate]:
         """Return the candidates that no other one includes, starting with those that involve a deployer."""

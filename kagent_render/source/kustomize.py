@@ -60,6 +60,8 @@ class BuildPlan:
         transforms: False if reading `resources` gives the renderer the same objects as a build.
         errors: The reasons why the kustomization cannot be built.
         omitted: The errors of included kustomizations that define no agents and were left out.
+        gaps: The errors that leave it unknown which objects are included, each with the path that is missing
+            or invalid. Those of omitted kustomizations are listed too.
     """
 
     path: str
@@ -71,6 +73,7 @@ class BuildPlan:
     transforms: bool = False
     errors: list[Diagnostic] = field(default_factory=list)
     omitted: list[Diagnostic] = field(default_factory=list)
+    gaps: dict[Diagnostic, str] = field(default_factory=dict)
 
     def include(self, other: BuildPlan) -> None:
         """Add the files and errors of a kustomization that this one includes."""
@@ -78,6 +81,7 @@ class BuildPlan:
         self.resources |= other.resources
         self.rewritten |= other.rewritten
         self.generated |= other.generated
+        self.gaps |= other.gaps
         self.patches = list(dict.fromkeys(other.patches + self.patches))
         self.errors = list(dict.fromkeys(self.errors + other.errors))
         self.omitted = list(dict.fromkeys(self.omitted + other.omitted))
@@ -136,7 +140,8 @@ class Planner:
             scanner.scan(edit({key: value[name] for key, name in names.items()}))
         finally:
             self.active.pop()
-        plan.errors = invalid or plan.errors
+        if invalid:
+            plan.errors, plan.gaps = invalid, dict.fromkeys(invalid, path)
         return plan
 
     def _read(self, plan: BuildPlan) -> Document | None:
@@ -220,6 +225,11 @@ class _Scanner:
             self._reject(
                 (key,), f"unknown kustomization field `{sanitize_text(key)}`", "correct or remove it"
             )
+            # The field may be a misspelled `resources`. Follow it to decide whether it affects any agent.
+            guess = BuildPlan(self._plan.path)
+            _Scanner(self._planner, guess, self._locate).scan({"resources": list(walk_strings(entry))})
+            self._plan.inputs |= guess.inputs
+            self._plan.resources |= guess.resources
         return True
 
     def _resolve(self, at: FieldPath, name: object) -> str | None:
@@ -250,13 +260,16 @@ class _Scanner:
             self._plan.resources.add(path)
             return True
         if (included := self._plan_directory(at, path)) is None:
+            self._plan.gaps[self._plan.errors[-1]] = path
             # The target of a link is never built, but it shows whether the error affects an agent.
             target = self._checkout.follow_link(path)
             if target is not None and self._checkout.follow_link(target) is None:
                 self._include(at, target, is_component=is_component)
             return False
         if included.errors and not is_component and not self._planner.has_agents(included):
-            self._plan.include(BuildPlan(path, inputs=included.inputs, omitted=included.errors))
+            self._plan.include(
+                BuildPlan(path, inputs=included.inputs, omitted=included.errors, gaps=included.gaps)
+            )
             return False
         self._plan.include(included)
         if included.transforms and not self._plan.transforms:

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import posixpath
+import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from functools import cache, cached_property
 from typing import Final
 
@@ -20,19 +23,21 @@ from kagent_render.source.config import EntryPointConfig, RenderConfig, compile_
 from kagent_render.source.entrypoints import Candidate, Finder
 from kagent_render.source.helm import ChartBuild
 from kagent_render.source.kustomize import BuildPlan
-from kagent_render.source.objects import find_config_map_names, is_primary
+from kagent_render.source.objects import PRIMARY_KINDS, find_config_map_names, is_primary
 from kagent_render.source.parsing import (
+    MANIFEST_SUFFIXES,
     ParsedFile,
     mentions_primary_group,
 )
 from kagent_render.source.releases import check_releases
 
 _NOUNS: Final = {"kustomize": "kustomization", "flux": "Flux Kustomization", "argocd": "Argo CD Application"}
+_PRIMARY_KIND: Final = re.compile(rf"\bkind\W+(?:{'|'.join(sorted({kind for _, kind in PRIMARY_KINDS}))})\b")
 
 
 def build_project(
     checkout: Checkout, config: RenderConfig, files: Mapping[str, ParsedFile], kustomizations: Iterable[str]
-) -> tuple[list[EntryPoint], list[Diagnostic], set[str]]:
+) -> tuple[list[EntryPoint], list[Diagnostic], set[str], list[Diagnostic]]:
     """Build the entry points that the configuration lists, or else those that are found in the project.
 
     Args:
@@ -42,13 +47,15 @@ def build_project(
         kustomizations: The project's kustomization files, relative to the project.
 
     Returns:
-        The entry points, their diagnostics, and the paths in `files` that must not also be read directly.
+        The entry points, their diagnostics, the paths in `files` that must not also be read directly, and the
+        errors for `Sources.gaps`.
     """
     project = _ProjectBuild(
         checkout, config, {checkout.to_repository(path): it for path, it in files.items()}
     )
     claimed = project.run([checkout.to_repository(path) for path in kustomizations])
-    return project.builder.entrypoints, project.builder.diagnostics, set(map(checkout.to_project, claimed))
+    builder = project.builder
+    return builder.entrypoints, builder.diagnostics, set(map(checkout.to_project, claimed)), project.gaps
 
 
 class _ProjectBuild:
@@ -62,7 +69,9 @@ class _ProjectBuild:
         self._output = checkout.to_repository(config.output)
         self._is_project = cache(lambda directory: checkout.exists(f"{directory}/{CONFIG_FILE}"))
         self._finder = Finder(checkout, files, self._is_skipped)
+        self._listed: list[Candidate] = []
         self.builder = Builder(self._finder, self._is_relevant)
+        self.gaps: list[Diagnostic] = []
 
     def run(self, kustomizations: Sequence[str]) -> set[str]:
         """Build the entry points, and return the files that belong to a kustomization, deployer or chart."""
@@ -87,7 +96,46 @@ class _ProjectBuild:
         builder.diagnostics += check_releases(self._checkout, deployer_files, builder.entrypoints)
         unbuilt = {path for it in relevant for path in it.plan.resources if not self._is_built(path)}
         builder.diagnostics += self._report_unbuilt(unbuilt)
-        return unbuilt | builder.consumed
+        claimed = unbuilt | builder.consumed
+        self._check_gaps(found if self._config.entrypoints is None else self._listed, claimed)
+        return claimed
+
+    def _check_gaps(self, candidates: Sequence[Candidate], claimed: set[str]) -> None:
+        """Report the missing bases and resources that appear to be agents, and add the others to `gaps`."""
+        diagnostics = self.builder.diagnostics
+        unclaimed = [it for it in self._files.keys() - claimed if self._finder.has_primary(it)]
+        for candidate, error, path in self._finder.find_gaps(candidates):
+            if error in diagnostics or (error.source and self._filter.excludes(error.source.path)):
+                continue
+            skipped = [as_skipped(error, it) for it in (Severity.WARNING, Severity.INFO)]
+            if self._has_lost_agents(candidate, path, unclaimed):
+                diagnostics[:] = [*(it for it in diagnostics if it not in skipped), error]
+                continue
+            hint = f"{error.hint}; if no agent depends on this file, exclude it in `spec.sources`"
+            self.gaps.append(replace(error, hint=hint))
+            if not any(it in diagnostics for it in skipped):
+                diagnostics.append(skipped[-1])
+
+    def _has_lost_agents(self, candidate: Candidate, missing: str, unclaimed: Iterable[str]) -> bool:
+        """Return whether an overlay appears to be meant for agents that it no longer includes.
+
+        After a file or directory is renamed, those agents would be compiled without the overlay's changes.
+        """
+        plan, deployer = candidate.plan, candidate.deployer
+        if not (plan.transforms or deployer):
+            return False
+        is_file = missing.endswith(MANIFEST_SUFFIXES)
+        if any(
+            posixpath.dirname(it) == (posixpath.dirname(missing) if is_file else missing) for it in unclaimed
+        ):
+            return True
+        # A deployer's file may also hold other deployers, so only its own settings are searched.
+        files = (it for it in plan.patches if not deployer or it != candidate.path)
+        patches = [self._checkout.peek(it).decode(errors="replace") for it in files]
+        patches.append(repr(deployer.edits) if deployer else "")
+        return not any(self._finder.has_agents(it.plan) for it in self._finder.descend(candidate)) and (
+            any(map(_PRIMARY_KIND.search, patches)) or bool(plan.generated & self._config_maps)
+        )
 
     def _is_built(self, path: str) -> bool:
         return path in self.builder.consumed
@@ -138,15 +186,11 @@ class _ProjectBuild:
         if not candidates:
             message = f"there is no {_NOUNS[entry.kind]} at `{entry.path}`"
             raise BuildError(build_diagnostic(Reason.BUILD_FAILED, position, message, hint))
+        self._listed += candidates
         for candidate in list(filter(self.builder.leads_to_input, candidates)) or candidates:
-            if candidate.deployer and not candidate.plan.resources and not candidate.plan.errors:
-                message, hint = (
-                    "there are no manifests at this path",
-                    "use a path from the top of the repository",
-                )
-                raise BuildError(
-                    build_diagnostic(Reason.BUILD_FAILED, self._finder.position(candidate), message, hint)
-                )
+            plan = candidate.plan
+            if candidate.deployer and not (plan.resources or plan.errors or plan.omitted):
+                raise BuildError(self._finder.report_empty_path(candidate))
             self.builder.add(candidate, candidates, listed=True)
 
     def _report_unrelated(self, candidates: Iterable[Candidate]) -> Iterator[Diagnostic]:

@@ -1,0 +1,117 @@
+"""Test that an overlay that stops including its agents cannot remove or change their output."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from tests.inputs.repository import AGENTS, OVERLAY, Repository, application, config, flux, overlay, patch
+from tests.running import tree
+
+pytestmark = pytest.mark.oracle
+
+BASE = "base/kustomization.yaml"
+RENAME_FILE = {"base/agents.yaml": None, "base/all.yaml": AGENTS}
+RENAME_DIRECTORY = {
+    "base/agents.yaml": None,
+    BASE: None,
+    "moved/agents.yaml": AGENTS,
+    "moved/kustomization.yaml": {"resources": ["agents.yaml"]},
+}
+REMOTE = {"resources": ["https://example.com/base"]}
+
+
+def assert_blocked(repo: Repository, edit: dict[str, Any], path: str, root: str = ".") -> None:
+    """Render, apply `edit`, and assert that every command reports `path` and keeps the output."""
+    repo.render()
+    repo.commit()
+    before = tree(repo.path / root / "rendered")
+    repo.write(edit)
+    for command in (["render", "--allow-empty"], ["prune", "--allow-empty"], ["check"]):
+        errors = [it for it in repo.run(*command).errors if it["reason"].startswith("Build")]
+        assert [it["source"]["path"].rpartition("../")[2].removeprefix("prod/") for it in errors] == [
+            path.removeprefix("prod/")
+        ]
+        assert tree(repo.path / root / "rendered") == before
+    repo.run("render", "--keep-going", "--allow-empty")
+    assert before.keys() <= tree(repo.path / root / "rendered").keys()
+    assert repo.run("diff", "--fail-on", "widening").status != 0
+
+
+@pytest.mark.parametrize("project", ["top", "overlay", "listed"])
+@pytest.mark.parametrize(
+    ("edit", "path"),
+    [
+        (RENAME_FILE, BASE),
+        (RENAME_DIRECTORY, OVERLAY),
+        ({BASE: None}, OVERLAY),
+        ({BASE: {"resource": ["agents.yaml"]}}, BASE),
+        ({OVERLAY: {"namespace": "prod", "resource": ["../base"]}}, OVERLAY),
+    ],
+    ids=["file", "directory", "kustomization", "field in base", "field in overlay"],
+)
+def test_agent_is_not_removed(repo: Repository, project: str, edit: dict[str, Any], path: str) -> None:
+    repo.write({OVERLAY: overlay(namespace="prod")})
+    if project != "top":
+        settings = {"entrypoints": [{"kustomize": "."}]} if project == "listed" else {}
+        repo.write({"kagent-render.yaml": None, "prod/kagent-render.yaml": config(**settings)})
+    assert_blocked(repo, edit, path, "." if project == "top" else "prod")
+
+
+@pytest.mark.parametrize(
+    ("fields", "edit", "path"),
+    [
+        ({"commonLabels": {"a": "b"}}, RENAME_FILE, BASE),
+        ({"patches": [patch("model", "large")]}, RENAME_DIRECTORY, OVERLAY),
+        (
+            {"configMapGenerator": [{"name": "prompts", "behavior": "merge", "literals": ["prompt.md=Hi"]}]},
+            RENAME_DIRECTORY,
+            OVERLAY,
+        ),
+    ],
+    ids=["labels", "patch", "generator"],
+)
+def test_base_is_not_compiled_without_its_overlay(
+    repo: Repository, fields: dict[str, Any], edit: dict[str, Any], path: str
+) -> None:
+    repo.write({OVERLAY: overlay(**fields)})
+    assert_blocked(repo, edit, path)
+
+
+@pytest.mark.parametrize(
+    "deployer",
+    [flux(targetNamespace="prod", sourceRef={"kind": "GitRepository", "name": "flux-system"}), application()],
+    ids=["flux", "argocd"],
+)
+def test_path_of_a_deployer_is_renamed(repo: Repository, deployer: dict[str, Any]) -> None:
+    web = {"web.yaml": application("web"), "web/a.yaml": "kind: Service\n"}
+    repo.write({"deployer.yaml": deployer, **web})
+    assert_blocked(repo, RENAME_DIRECTORY, "deployer.yaml")
+
+
+@pytest.mark.parametrize(
+    ("base", "reason"), [({"resources": ["missing.yaml"]}, "BuildFailed"), (REMOTE, "BuildUnsupported")]
+)
+def test_listed_entry_point_must_build(repo: Repository, base: dict[str, Any], reason: str) -> None:
+    listed = config(entrypoints=[{"kustomize": "prod"}])
+    repo.write({"kagent-render.yaml": listed, OVERLAY: overlay(), BASE: base, "base/agents.yaml": None})
+    assert repo.findings() == [(reason, BASE)]
+
+
+def test_unrelated_kustomizations_do_not_prevent_a_removal(repo: Repository) -> None:
+    repo.write(
+        {
+            "remote/kustomization.yaml": REMOTE,
+            "web/kustomization.yaml": {"namespace": "web", "resources": ["missing.yaml", "../missing"]},
+            "env/kustomization.yaml": {"configMapGenerator": [{"name": "a", "envs": [".env"]}]},
+            "other-repository.yaml": application("deploy", repoURL="https://example.com/other"),
+        }
+    )
+    repo.render("--strict")
+    repo.write({"base/agents.yaml": AGENTS.replace("gpt-5-mini", "large")})
+    assert "large" in repo.render("--strict")
+    repo.write({"base/agents.yaml": AGENTS.replace("clerk", "porter")})
+    assert set(repo.findings()) == {("BuildFailed", "web/kustomization.yaml")}
+    repo.write({"kagent-render.yaml": config(sources=["**/*.yaml", "!web/kustomization.yaml"])})
+    assert "clerk" not in repo.render("--strict")
