@@ -194,7 +194,7 @@ def _decode_supporting(
 
 
 def _decode_primary(document: Document, kind_version: KindVersion) -> DecodedDocument:
-    if errors := _check_not_encrypted(document) + _check_variables(document):
+    if errors := _check_not_encrypted(document) + _check_variables(document) + _check_secret_names(document):
         return DecodedDocument(document, None, errors)
     errors = list(
         _check_envelope(
@@ -212,6 +212,14 @@ def _check_variables(document: Document) -> list[Diagnostic]:
     unresolved = document.locator.unresolved if isinstance(document.locator, BuildOrigin) else ()
     hint = "set it in `postBuild.substitute` or in a ConfigMap in Git, or write `$${` for a literal `${`"
     return [document.diagnostic(Reason.VARIABLE_UNRESOLVED, at, text, hint=hint) for at, text in unresolved]
+
+
+def _check_secret_names(document: Document) -> list[Diagnostic]:
+    """Report references to generated Secrets whose names cannot be locked."""
+    fields = document.locator.hashed_secrets if isinstance(document.locator, BuildOrigin) else ()
+    message = "the name of this generated Secret ends in a hash of its files, which may differ at deployment"
+    hint = "set `options: {disableNameSuffixHash: true}` in its `secretGenerator` entry"
+    return [document.diagnostic(Reason.BUILD_UNSUPPORTED, at, message, hint=hint) for at in fields]
 
 
 def _check_not_encrypted(document: Document) -> list[Diagnostic]:

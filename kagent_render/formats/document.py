@@ -37,10 +37,12 @@ class BuildOrigin(ABC):
     Attributes:
         entrypoint: The label of the entry point that built the object.
         unresolved: The fields that contain a Flux variable with an unknown value, each with a message.
+        hashed_secrets: The fields that name a generated Secret whose name has a hash of its files.
     """
 
     entrypoint: str | None
     unresolved: Sequence[tuple[FieldPath, str]]
+    hashed_secrets: Sequence[FieldPath]
 
     @abstractmethod
     def position(self, field: FieldPath) -> SourcePosition:

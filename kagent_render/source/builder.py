@@ -24,7 +24,7 @@ from kagent_render.source.checkout import is_within, parent_paths
 from kagent_render.source.entrypoints import Candidate, Finder
 from kagent_render.source.helm import ChartBuild
 from kagent_render.source.kustomize import ORIGIN_ANNOTATION, BuildPlan, run_kustomize
-from kagent_render.source.objects import as_mapping, get_field, is_input, is_primary
+from kagent_render.source.objects import as_mapping, get_field, is_input, is_primary, walk_fields
 from kagent_render.source.parsing import (
     may_contain_input,
     mentions_deployer,
@@ -33,6 +33,8 @@ from kagent_render.source.substitution import MARKER_PREFIX, Variables, load_var
 
 _VARIABLE_TYPE: Final = re.compile(r"^(?:apiVersion|kind): .*\$\{", re.MULTILINE)
 """Matches a built object whose type is known only after Flux has substituted its variables."""
+_HASHED_NAME: Final = re.compile(r"(.+)-[24-9bcdfghkmt]{10}")
+"""Matches a name to which a kustomize generator has added a hash."""
 
 
 class Builder:
@@ -190,7 +192,7 @@ class Builder:
                 ):
                     traced = _without_origin(built if origin else self._guess_source(plan, built))
                     documents.append(SourceTrace(self._checkout, traced, plan.patches, label).attach())
-        return documents
+        return _mark_hashed_secrets(plan, documents)
 
     def _substitute(self, text: str, path: str, variables: Variables | None) -> list[Document]:
         documents = [
@@ -270,6 +272,29 @@ def _without_origin(document: Document) -> Document:
     if not kept:
         del document.value["metadata"]["annotations"]
     return document
+
+
+def _mark_hashed_secrets(plan: BuildPlan, documents: list[Document]) -> list[Document]:
+    """Record the fields that name a generated Secret whose name depends on the content of files.
+
+    Such files are often ignored by Git or encrypted, so the name would differ between a working tree, a
+    commit and the cluster. The fields are reported as errors when the object is validated.
+    """
+    names = []
+    for ref in (it.ref for it in documents if plan.file_secrets and it.ref.kind == "Secret"):
+        if match := _HASHED_NAME.fullmatch(ref.name or ""):
+            # The name may also have a prefix or suffix, so the longest match identifies the generator.
+            generators = [it for it in sorted(plan.generated) if it in match[1]]
+            if max(generators, key=len, default=None) in plan.file_secrets:
+                names.append(match[0])
+
+    def mark(document: Document) -> Document:
+        fields = [at for at, text in walk_fields(document.value) if any(name in text for name in names)]
+        if fields and is_primary(document) and isinstance(document.locator, SourceTrace):
+            return replace(document.locator, hashed_secrets=fields).attach()
+        return document
+
+    return list(map(mark, documents)) if names else documents
 
 
 def _expose_unresolved(document: Document) -> Document:

@@ -92,6 +92,7 @@ class SourceTrace(BuildOrigin):
     patches: Sequence[str] = ()
     entrypoint: str | None = None
     unresolved: Sequence[tuple[FieldPath, str]] = ()
+    hashed_secrets: Sequence[FieldPath] = ()
 
     def attach(self) -> Document:
         """Return the built object as a document whose diagnostics point at its source files."""

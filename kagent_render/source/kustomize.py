@@ -57,6 +57,7 @@ class BuildPlan:
         patches: The files that may contain patches, in the order of application.
         rewritten: The YAML documents that kustomize gets in place of a file's own content.
         generated: The names in `configMapGenerator` and `secretGenerator`.
+        file_secrets: The names of the generated Secrets that take their data from files.
         transforms: False if reading `resources` gives the renderer the same objects as a build.
         errors: The reasons why the kustomization cannot be built.
         omitted: The errors of included kustomizations that define no agents and were left out.
@@ -70,6 +71,7 @@ class BuildPlan:
     patches: list[str] = field(default_factory=list)
     rewritten: dict[str, list[Any]] = field(default_factory=dict)
     generated: set[str] = field(default_factory=set)
+    file_secrets: set[str] = field(default_factory=set)
     transforms: bool = False
     errors: list[Diagnostic] = field(default_factory=list)
     omitted: list[Diagnostic] = field(default_factory=list)
@@ -81,6 +83,7 @@ class BuildPlan:
         self.resources |= other.resources
         self.rewritten |= other.rewritten
         self.generated |= other.generated
+        self.file_secrets |= other.file_secrets
         self.gaps |= other.gaps
         self.patches = list(dict.fromkeys(other.patches + self.patches))
         self.errors = list(dict.fromkeys(self.errors + other.errors))
@@ -318,6 +321,9 @@ class _Scanner:
         for name in (*files, *_select(options, "env"), *_select(options, "envs")):
             # The files of a generated Secret are often kept out of Git, and the renderer never uses them.
             self._add_file(at, name, optional=secret)
+            if secret:
+                names = _select(options, "name") + _select(options, "metadata", "name")
+                self._plan.file_secrets.update(walk_strings(names))
         self._check_selectors(at, options)
         for name in _select(options, "targetfilepath"):
             self._add_file(at, name)

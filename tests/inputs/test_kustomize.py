@@ -216,3 +216,21 @@ def test_escapes_do_not_hide_an_agent(repo: Repository) -> None:
     hidden = AGENTS.replace(PROMPTS, "").replace("api.kagent.dev/v1alpha3", r'"api.kagent\x2edev/v1alpha3"')
     repo.write({"base/agents.yaml": hidden, "prompts.yaml": PROMPTS})
     assert "clerk" in repo.render()
+
+
+@pytest.mark.parametrize("files", [{}, {"prod/.env": "token=abc\n"}], ids=["missing", "present"])
+def test_secret_name_must_not_depend_on_files(repo: Repository, files: dict[str, str]) -> None:
+    def generate(**fields: Any) -> None:
+        generators = [{"name": "openai", **fields}, {"name": "open", "envs": [".env"]}]
+        repo.write({OVERLAY: overlay(secretGenerator=generators, configurations=["names.yaml"])})
+
+    specs = [{"kind": "ModelConfig", "path": "spec/apiKeySecret"}]
+    repo.write({**files, "prod/names.yaml": {"nameReference": [{"kind": "Secret", "fieldSpecs": specs}]}})
+    generate(envs=[".env"])
+    (error,) = repo.run("render").errors
+    assert (error["reason"], error["field"]) == ("BuildUnsupported", "spec.apiKeySecret")
+    assert "disableNameSuffixHash" in error["hint"]
+    generate(envs=[".env"], options={"disableNameSuffixHash": True})
+    assert "openai-" not in repo.render()
+    generate(literals=["token=abc"])
+    assert "openai-" in repo.render()
