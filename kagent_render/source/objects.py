@@ -50,7 +50,7 @@ SUPPORTING_KINDS: Final = frozenset(
 )
 """The group and kind of objects whose errors are reported only if a primary object references them."""
 _MAX_KIND_LENGTH: Final = 63
-_KIND_SIMILARITY: Final = 0.85
+_KIND_SIMILARITY: Final = 0.8  # low enough for one wrong or transposed letter in `Agent`
 
 _PRIMARY_GROUPS: Final = frozenset(group for group, _ in PRIMARY_KINDS)
 _JSON_ESCAPE: Final = re.compile(rb"\\\\|\\/|\\u(?i:d[89ab][0-9a-f]{2})\\u(?i:d[c-f][0-9a-f]{2})")
@@ -155,10 +155,11 @@ def walk_fields(value: object, field: FieldPath = ()) -> Iterator[tuple[FieldPat
 
 def suggest_kind(group: str, kind: str) -> str | None:
     """Return the supported kind that `kind` is likely a typo of, such as `Harness` for `Harnes`, or None."""
-    if len(kind) > _MAX_KIND_LENGTH or (group, kind) in PRIMARY_KINDS:
+    kinds = (*PRIMARY_KINDS, ("kagent.dev", "Agent"))  # `migrate` converts kagent 0.x Agents
+    if len(kind) > _MAX_KIND_LENGTH or (group, kind) in kinds:
         return None
-    known = sorted(name for primary_group, name in PRIMARY_KINDS if primary_group == group)
-    return suggest(kind, known, cutoff=_KIND_SIMILARITY)
+    known = sorted(name for known_group, name in kinds if known_group == group)
+    return suggest(kind, known, cutoff=_KIND_SIMILARITY, ignore_case=True)
 
 
 def is_foreign_agent(group: str, kind: str) -> bool:

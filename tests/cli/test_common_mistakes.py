@@ -53,6 +53,15 @@ def test_reports_misspelled_kind(team: Path, kind: str, suggestion: str) -> None
     assert f"`{suggestion}`" in error["hint"]
 
 
+@pytest.mark.parametrize("version", ["api.kagent.dev/v1alpha3", "kagent.dev/v1alpha2"])
+@pytest.mark.parametrize("kind", ["agent", "AGENT", "Agnet", "Agemt"])
+def test_reports_misspelled_agent(team: Path, version: str, kind: str) -> None:
+    (team / "slip.yaml").write_text(f"apiVersion: {version}\nkind: {kind}\nmetadata: {{name: slip}}\n")
+    [error] = run("check", "-o", "json", cwd=team).errors
+    assert (error["reason"], error["field"], error["source"]["line"]) == ("UnknownField", "kind", 2)
+    assert "`Agent`" in error["hint"]
+
+
 @pytest.mark.parametrize("kind", ["Agent", "ModelProviderConfig", "SandboxTemplate", "Memory", "x" * 100])
 def test_ignores_unrelated_kinds_in_same_group(team: Path, kind: str) -> None:
     (team / "other.yaml").write_text(
