@@ -18,6 +18,7 @@ from kagent_render.pipeline.results import RootReport
 from kagent_render.pipeline.roots import (
     Root,
     list_nested_roots,
+    missing_project_hint,
     open_existing_roots,
     open_roots,
     open_roots_at,
@@ -56,7 +57,7 @@ class Project:
         if not projects:
             raise RenderError(
                 f"no `kagent-render.yaml` found in, above or below `{path}`",
-                "run `kagent-render init` to create one",
+                missing_project_hint(RunOptions(Path(path), revision=rev, staged=staged)),
             )
         if len(projects) > 1:
             hint = f"choose the directory of one, such as `{projects[0].path}`"

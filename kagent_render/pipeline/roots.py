@@ -49,6 +49,8 @@ _SPLIT_INDEX_HINT: Final = (
     " `git sparse-checkout reapply --no-sparse-index`"
 )
 
+_MAX_NAMED_PROJECTS: Final = 5
+
 _CONFLICT_MARKER: Final = b"<<<<<<< "
 
 _MERGE_HEAD_VARIABLE: Final = re.compile(r"GITHEAD_([0-9a-f]{40}|[0-9a-f]{64})")
@@ -119,13 +121,24 @@ def open_roots(options: RunOptions, *, nested: bool = False) -> list[Root]:
     diagnostic = Diagnostic(
         Reason.CONFIG_INVALID,
         f"no `kagent-render.yaml` found in, above or below `{options.path}`",
-        hint="run `kagent-render init` to create one",
+        hint=missing_project_hint(options),
     )
     path = options.path.resolve()
     repository, base = _find_repository(options)
     relative = path.relative_to(base).as_posix()
     empty = MemoryFiles({})
     return [Root(path, "", empty, empty, empty, empty, repository, relative, None, (diagnostic,))]
+
+
+def missing_project_hint(options: RunOptions) -> str:
+    """Return the hint for a path that has no project. It names the repository's other projects, if any."""
+    repository, base = _find_repository(options)
+    found = sorted(roots_among(_open_reader(options, base).files().paths)) if repository else []
+    if not found:
+        return "run `kagent-render init` to create one"
+    names = [f"`{printable(os.path.relpath(base / it))}`" for it in found[:_MAX_NAMED_PROJECTS]]
+    more = f" and {len(found) - len(names)} more" if len(found) > len(names) else ""
+    return f"run the command at the top of the repository or in one of its projects: {', '.join(names)}{more}"
 
 
 def open_existing_roots(options: RunOptions, *, nested: bool = False) -> list[Root]:

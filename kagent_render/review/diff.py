@@ -17,6 +17,7 @@ from kagent_render.output.layout import Owner
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.roots import (
     Root,
+    missing_project_hint,
     open_existing_roots,
     open_repository_files,
     open_roots_at,
@@ -170,7 +171,7 @@ def _match_roots(base: _Side, head: _Side) -> Iterator[tuple[Root | None, Root |
     if not old and not new:
         raise RenderError(
             f"no `kagent-render.yaml` found in, above or below `{head.options.path}` on either side",
-            "run `kagent-render init` to create one",
+            missing_project_hint(head.options),
         )
     for path in sorted(old.keys() | new.keys()):
         yield old.get(path), new.get(path)

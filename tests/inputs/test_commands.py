@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from kagent_apply.controller.commit_check import check_commit
+from kagent_render import Project, RenderError
 from tests.inputs.repository import (
     AGENTS,
     OVERLAY,
@@ -118,3 +119,19 @@ def test_component_in_a_nested_project_cannot_hide_a_change(repo: Repository) ->
     repo.commit()
     assert widens(repo, {OVERLAY: overlay(namespace="prod", components=["team/extra"])})
     assert not widens(repo, {"base/agents.yaml": AGENTS.replace("Help.", "Assist.")})
+
+
+def test_hint_names_the_projects_elsewhere_in_the_repository(
+    repo: Repository, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for path in list(repo.path.rglob("kagent-render.yaml")):
+        path.unlink()
+    assert "kagent-render init" in run("render", cwd=repo.path / "base").err
+    repo.write({"prod/kagent-render.yaml": config(), "test/kagent-render.yaml": config()})
+    repo.commit()
+    for command in (["render"], ["check", "--staged"], ["diff"]):
+        assert "`../prod`, `../test`" in run(*command, cwd=repo.path / "base").err
+    monkeypatch.chdir(repo.path)
+    with pytest.raises(RenderError) as raised:
+        Project.open("base")
+    assert "`prod`, `test`" in str(raised.value.hint)
