@@ -13,7 +13,7 @@ from kagent_render.diagnostics.model import Diagnostic, Severity, SourcePosition
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.document import Document
 from kagent_render.formats.yaml_reader import YAMLInvalidError
-from kagent_render.fs import ReadError, TooLargeError
+from kagent_render.fs import STANDARD_INPUT, ReadError, TooLargeError
 from kagent_render.source.objects import read_objects
 from kagent_render.values import value_class
 
@@ -191,13 +191,15 @@ def _describe_invalid_yaml(path: str, error: YAMLInvalidError, *, primary: bool,
         chart = path.partition("/templates/")[0]
         pattern = f"!{chart}/**" if chart != path else f"!{path}"
         hint: str | None = f'this looks like a Helm template: add `- "{pattern}"` to `spec.sources`'
+    elif primary and not path.startswith((STANDARD_INPUT, ".kagent/", "../")):  # these cannot be excluded
+        hint = f'{error.hint or "correct the file"}; to skip the file, add `- "!{path}"` to `spec.sources`'
     else:
         hint = error.hint
     if primary:
         return Diagnostic(
             Reason.YAML_INVALID,
             error.message,
-            hint=hint or "correct the file, or exclude it in `spec.sources`",
+            hint=hint or "correct the file",
             source=position,
             sensitive=sensitive,
         )

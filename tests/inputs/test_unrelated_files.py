@@ -71,3 +71,11 @@ def test_edit_to_unparsable_manifest_is_widening(repo: Repository, path: str, ve
     }
     text = f"apiVersion: {version}\nkind: Agent\nmetadata: {{name: a, annotations: {{a: b, a: b}}}}\n"
     assert repo.review(base, {path: text}) == [path]
+
+
+def test_hint_shows_how_to_exclude_an_invalid_file(repo: Repository) -> None:
+    repo.write({"old.yaml": "apiVersion: kagent.dev/v1alpha2\nkind: ModelConfig\nspec: a: b\n"})
+    (error,) = repo.run("render").errors
+    assert '`- "!old.yaml"`' in error["hint"]
+    repo.write({"kagent-render.yaml": config(sources=["!old.yaml"])})
+    assert "clerk" in repo.render("--strict")
