@@ -5,6 +5,7 @@ from __future__ import annotations
 import itertools
 import os
 import posixpath
+import re
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
@@ -16,21 +17,26 @@ from kagent_render.api.paths import CONFIG_API_VERSION, CONFIG_KIND
 from kagent_render.api.syntax import is_dns_label
 from kagent_render.diagnostics.model import Diagnostic, ObjectRef
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.diagnostics.text import printable
+from kagent_render.errors import RenderError
 from kagent_render.formats.document import Document
 from kagent_render.fs import CONFIG_FILE
 from kagent_render.migrate.fields import OLD_GROUP, OLD_VERSION
 from kagent_render.migrate.rewrite import format_document
 from kagent_render.pipeline.roots import Root, open_directory
 from kagent_render.source.built import EntryPoint
-from kagent_render.source.checkout import CHART_FILE, parent_paths
+from kagent_render.source.checkout import CHART_FILE, is_within, parent_paths
 from kagent_render.source.config import DEFAULT_OUTPUT, EntryPointConfig
 from kagent_render.source.discovery import Sources, discover_sources
+from kagent_render.source.entrypoints import Candidate, Finder
 from kagent_render.source.external import is_external
 from kagent_render.source.objects import find_config_map_names, get_field, is_primary, walk_fields
+from kagent_render.source.parsing import mentions_agent, mentions_deployer
 
 _DEFAULT_NAMESPACE: Final = "kagent"
 _ZEROS: Final = "0" * 64
 _VARIANTS: Final = ("kagent", "python", "claude", "codex")
+_AGENT_IN_TEMPLATE: Final = re.compile(rb"""^kind: ["']?Agent\b""", re.MULTILINE)
 
 
 @dataclass(frozen=True)
@@ -38,10 +44,13 @@ class Survey:
     """What an existing directory contains.
 
     Attributes:
-        objects: The kagent and kube-agents objects, as they are deployed.
-        entrypoints: The discovered entry points, and the Helm charts that define agents.
+        objects: The kagent and kube-agents objects, as they are deployed. Those of a kustomization that
+            cannot be built are as they are written.
+        entrypoints: The discovered entry points, the deployers elsewhere in the repository that deploy the
+            directory, and the Helm charts that define agents.
         diagnostics: The files and entry points that could not be read or built.
         namespace: The namespace for objects that have none, or None if no default is needed.
+        has_chart_agents: Whether a Helm template defines an Agent, even if its chart cannot be built.
     """
 
     root: Root
@@ -49,6 +58,7 @@ class Survey:
     entrypoints: Sequence[EntryPoint]
     diagnostics: Sequence[Diagnostic]
     namespace: str | None
+    has_chart_agents: bool = False
 
     @property
     def agents(self) -> list[Document]:
@@ -67,7 +77,7 @@ class Survey:
         kagent's controller cannot run those Harnesses. In all other cases, the target is `ateapi/v1`.
         """
         kinds = {(it.ref.group, it.ref.kind) for it in self.objects}
-        has_agents = any(kind == "Agent" for _, kind in kinds)
+        has_agents = self.has_chart_agents or any(kind == "Agent" for _, kind in kinds)
         return "kagent/v1" if has_agents and (OLD_GROUP, "Harness") not in kinds else "ateapi/v1"
 
     @cached_property
@@ -102,6 +112,7 @@ class Survey:
         If there are several environments, it is also listed if it has an agent that no entry point builds.
         """
         built = {it.path for entry in self.entrypoints for it in entry.documents}
+        built.update(path for entry in self.entrypoints if not entry.documents for path in entry.inputs)
         mentioned = {text for agent in self.agents for _, text in walk_fields(agent.value)}
         directories: defaultdict[ObjectRef, set[str]] = defaultdict(set)
         for it in self.objects:
@@ -123,6 +134,9 @@ def survey_directory(path: Path, namespace: str | None) -> Survey | None:
     """Read and build the manifests in a directory. Return None if nothing there belongs to kagent.
 
     `namespace` is for objects that have none. By default, it is the one that most other objects use.
+
+    Raises:
+        RenderError: Deployers conflict in a way that projects in this directory cannot resolve.
     """
     root = open_directory(path)
     if not path.is_dir() or root.config is None:
@@ -136,7 +150,11 @@ def survey_directory(path: Path, namespace: str | None) -> Survey | None:
         )
 
     sources = read()
-    objects = list(filter(is_primary, sources.documents))
+    if listed := _list_outside_deployers(root, sources):
+        sources = read(entrypoints=listed)
+    _check_separable(sources.entrypoints)
+    objects = [*filter(is_primary, sources.documents), *_read_unbuilt(root, sources)]
+    has_chart_agents = False
     entrypoints, diagnostics = list(sources.entrypoints), list(sources.diagnostics)
     used = sorted(it.ref.namespace for it in objects if it.ref.namespace and is_dns_label(it.ref.namespace))
     if sources.charts or not all(it.ref.namespace for it in objects):
@@ -145,6 +163,9 @@ def survey_directory(path: Path, namespace: str | None) -> Survey | None:
         paths = dict.fromkeys(_outermost_chart(root, it) for it in sources.charts)
         built = read(namespace=namespace, entrypoints=tuple(EntryPointConfig("helm", it) for it in paths))
         diagnostics += (it for it in built.diagnostics if it.is_error and it not in sources.diagnostics)
+        files = (root.checkout.to_repository(path) for it in built.entrypoints for path in it.inputs)
+        texts = filter(mentions_agent, map(root.checkout.peek, filter(root.checkout.find_chart, files)))
+        has_chart_agents = any(map(_AGENT_IN_TEMPLATE.search, texts))
         charts = [it for it in built.entrypoints if any(map(is_primary, it.documents))]
         # A `file://` dependency is built as part of the chart that depends on it.
         for chart in (it for it in charts if not any(it.inputs < other.inputs for other in charts)):
@@ -152,7 +173,72 @@ def survey_directory(path: Path, namespace: str | None) -> Survey | None:
             objects += filter(is_primary, chart.documents)
             diagnostics = [it for it in diagnostics if not (it.source and it.source.path in chart.inputs)]
     may_hide_agents = any(it.is_error or it.reason is Reason.AGENT_NOT_COMPILED for it in diagnostics)
-    return Survey(root, objects, entrypoints, diagnostics, namespace) if objects or may_hide_agents else None
+    survey = Survey(root, objects, entrypoints, diagnostics, namespace, has_chart_agents)
+    return survey if objects or may_hide_agents else None
+
+
+def _list_outside_deployers(root: Root, sources: Sources) -> tuple[EntryPointConfig, ...]:
+    """Return the entry points to list if deployers elsewhere in the repository deploy the directory.
+
+    These are those deployers, and the discovered entry points that they do not include.
+    """
+    checkout = root.checkout
+    if not checkout.root:
+        return ()
+    names = {it.path for it in sources.documents if is_primary(it)}
+    names.update(path for entry in sources.entrypoints for path in entry.inputs)
+    own = {it for it in map(checkout.to_repository, names) if is_within(it, checkout.root)}
+    finder = Finder(checkout, {}, lambda _: False)
+
+    def is_needed(it: Candidate) -> bool:
+        if it.deployer is None or finder.is_foreign(it):
+            return False
+        # A parent, such as a cluster's root Kustomization, is needed only if it can change its children.
+        changes_children = it.plan.transforms or it.deployer.options.get("postBuild")
+        return not own.isdisjoint(finder.reach(it) if changes_children else it.plan.inputs)
+
+    outside = (it for it in finder.manifests if not is_within(it, checkout.root))
+    files = [it for it in outside if mentions_deployer(checkout.peek(it))]
+    found = finder.outermost([it for path in files for it in finder.candidates(path) if is_needed(it)])
+    if not found:
+        return ()
+    entries = [(it.deployer.kind, checkout.to_project(it.path)) for it in found if it.deployer]
+    reached = {path for it in found for path in finder.reach(it)}
+    for entry in _merge_nested(sources.entrypoints):
+        path = checkout.to_repository(entry.path)
+        if (checkout.find_kustomization(path) or path) not in reached:
+            entries.append((entry.kind, entry.path))
+    return tuple(itertools.starmap(EntryPointConfig, dict.fromkeys(entries)))
+
+
+def _check_separable(entrypoints: Sequence[EntryPoint]) -> None:
+    """Raise `RenderError` if conflicting entry points cannot get separate projects in this directory."""
+    pairs = [it for it in itertools.combinations(_merge_nested(entrypoints), 2) if _conflict(*it)]
+    for one, other in pairs:
+        if one.path == other.path and one.label != other.label:
+            raise RenderError(
+                printable(f"`{one.label}` and `{other.label}` define the same objects differently"),
+                "split the file so that each environment has its own, then run `kagent-render init` again",
+            )
+    # New projects would be inside the directory that is deployed, and so be deployed with it.
+    if pairs and any(map(_is_outside, entrypoints)):
+        labels = ", ".join(dict.fromkeys(f"`{it.label}`" for pair in pairs for it in pair))
+        raise RenderError(
+            printable(f"several entry points deploy this directory with different results: {labels}"),
+            "run `kagent-render init` at the top of the repository to create one project per environment",
+        )
+
+
+def _read_unbuilt(root: Root, sources: Sources) -> Iterator[Document]:
+    """Yield the kagent objects of the entry points that could not be built, as they are written."""
+    failed = (it for it in sources.entrypoints if not it.documents)
+    paths = {path for it in failed for path in it.inputs.difference(it.patches)}
+    for path in sorted(paths - {it.path for it in sources.documents}):
+        yield from filter(is_primary, root.checkout.documents(root.checkout.to_repository(path)))
+
+
+def _is_outside(entry: EntryPoint) -> bool:
+    return entry.path.startswith("../")
 
 
 def propose_config(survey: Survey, directory: str, target: str) -> tuple[str, list[str]]:
@@ -164,8 +250,10 @@ def propose_config(survey: Survey, directory: str, target: str) -> tuple[str, li
         spec["output"] = output
     entrypoints = survey.environments[directory]
     # Listing entry points turns discovery off, so they are listed only if discovery would not find them.
-    if directory or any(it.kind == "helm" for it in entrypoints):
-        paths = dict.fromkeys((it.kind, posixpath.relpath(it.path, directory or ".")) for it in entrypoints)
+    if directory or any(it.kind == "helm" or _is_outside(it) for it in entrypoints):
+        paths = dict.fromkeys(
+            (it.kind, posixpath.relpath(it.path, directory) if directory else it.path) for it in entrypoints
+        )
         spec["entrypoints"] = [{kind: {"chart": path} if kind == "helm" else path} for kind, path in paths]
     text = format_document({"apiVersion": CONFIG_API_VERSION, "kind": CONFIG_KIND, "spec": spec})
     placeholders = {name: values for name, values in _list_placeholders(survey, target).items() if values}

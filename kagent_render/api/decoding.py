@@ -36,6 +36,7 @@ from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import unknown_field_hint
 from kagent_render.formats.document import BuildOrigin, Document
 from kagent_render.source.objects import is_foreign_agent, suggest_kind, walk_strings
+from kagent_render.source.parsing import MANIFEST_SUFFIXES
 from kagent_render.values import value_class
 
 ObjectKey = tuple[str, str, str]
@@ -343,12 +344,17 @@ def _duplicate_error(document: Document, first: Document) -> Diagnostic:
     name: FieldPath = ("metadata", "name")
     ref, here, there = document.ref, document.position(name), first.position(name)
     if first.entrypoint and document.entrypoint and first.entrypoint != document.entrypoint:
+        hint = "use one project root per environment, each with its own `spec.entrypoints`"
+        # A deployer's label is `FILE (NAME)`, and `spec.entrypoints` can select only whole files.
+        file, other = (it.rpartition(" (")[0] for it in (first.entrypoint, document.entrypoint))
+        if file == other and file.endswith(MANIFEST_SUFFIXES):
+            hint = f"split `{file}` into one file per environment, and list each in a separate project"
         return document.diagnostic(
             Reason.DUPLICATE_OBJECT,
             name,
             f"{ref.kind} `{ref.namespace}/{ref.name}` is defined differently by the entry points"
             f" `{first.entrypoint}` and `{document.entrypoint}`",
-            hint="use one project root per environment, each with its own `spec.entrypoints`",
+            hint=hint,
         )
     return document.diagnostic(
         Reason.DUPLICATE_OBJECT,
