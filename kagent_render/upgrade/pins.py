@@ -7,9 +7,8 @@ that a user can write a plain tag or branch and have it pinned.
 from __future__ import annotations
 
 import json
-import posixpath
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache
 from typing import Final
@@ -20,7 +19,7 @@ from kagent_render.diagnostics.model import FieldPath, SourcePosition, format_fi
 from kagent_render.formats.document import Document
 from kagent_render.formats.yaml_writer import dump_yaml
 from kagent_render.source.built import EntryPoint, SourceTrace
-from kagent_render.source.checkout import CHART_FILE, Checkout
+from kagent_render.source.checkout import Checkout
 from kagent_render.source.external import is_external
 from kagent_render.source.objects import get_field, walk_fields
 
@@ -38,6 +37,9 @@ _REF_COMMENT: Final = re.compile(r"\s#\s*(?:(?:branch|tag|ref|frozen)[:=\s]\s*)?
 _BEFORE_VALUE: Final = r"""["']?\s*:\s*(?:&\S+\s+)?(?:[>|]-\s+)?["']?"""
 """What may stand between a key and its value: a colon, an anchor, a block indicator and a quote."""
 _AFTER_VALUE: Final = r"""(?=["']?(?:[\s,}\]]|$))"""
+
+Rebuild = Callable[[Mapping[str, str]], Iterable[Document]]
+"""Takes new file contents by path, and returns the objects that the project would have with them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -149,10 +151,16 @@ class Pin:
 
 
 def find_pins(
-    checkout: Checkout, documents: Iterable[Document], entrypoints: Sequence[EntryPoint] = ()
+    checkout: Checkout,
+    documents: Iterable[Document],
+    entrypoints: Sequence[EntryPoint] = (),
+    rebuild: Rebuild | None = None,
 ) -> Iterator[Pin]:
-    """Yield the pins in a project's manifests or RenderConfig, except those of external objects."""
-    finder = _OccurrenceFinder(checkout, entrypoints)
+    """Yield the pins in a project's manifests or RenderConfig, except those of external objects.
+
+    `rebuild` is used to tell a pin from other values that have the same text.
+    """
+    finder = _OccurrenceFinder(checkout, entrypoints, rebuild)
     for document in documents:
         if (pattern := _PIN_FIELDS.get(document.ref.kind)) and not is_external(document):
             for field, value in walk_fields(document.value):
@@ -163,7 +171,11 @@ def find_pins(
 class _OccurrenceFinder:
     """Finds where the value of a field is written: in a patch, the manifest or a file of variables."""
 
-    def __init__(self, checkout: Checkout, entrypoints: Sequence[EntryPoint]) -> None:
+    def __init__(
+        self, checkout: Checkout, entrypoints: Sequence[EntryPoint], rebuild: Rebuild | None
+    ) -> None:
+        self._rebuild = rebuild
+        self._marked: dict[tuple[Occurrence, ...], list[Document]] = {}
         self._inputs = {entry.label: entry.inputs for entry in entrypoints}
         self._read = cache(
             lambda path: checkout.peek(checkout.to_repository(path)).decode(errors="surrogateescape")
@@ -179,16 +191,29 @@ class _OccurrenceFinder:
         # The value comes from a YAML anchor, a Flux variable or Helm values. Only a digest or an image
         # name is distinctive enough to search for; a branch such as `main` is not.
         inputs = {document.path, *self._inputs.get(document.entrypoint or "", ())}
-        # A chart's default values come last, because other environments use them too.
-        for path in sorted(inputs, key=lambda path: (self._is_chart_default(path), path)):
-            for text in (value, value.partition("@")[2]):
-                if re.search(r":|\S{16}", text) and (found := list(self._search(path, text))):
-                    return found
-        return []
+        texts = [it for it in (value, value.partition("@")[2]) if re.search(r":|\S{16}", it)]
+        places = tuple(it for path in sorted(inputs) for text in texts for it in self._search(path, text))
+        return self._select_used(places, document, field)
 
-    def _is_chart_default(self, path: str) -> bool:
-        directory, name = posixpath.split(path)
-        return name == "values.yaml" and bool(self._read(posixpath.join(directory, CHART_FILE)))
+    def _select_used(
+        self, places: tuple[Occurrence, ...], document: Document, field: FieldPath
+    ) -> list[Occurrence]:
+        """Return the places that a field takes its value from.
+
+        Another workload or an overridden default may have the same text. To find out, append a different
+        marker to each place, build the project again, and see which marker appears in the field.
+        """
+        if not places or self._rebuild is None:
+            return list(places)
+        markers = {place: f"xpin{number}x" for number, place in enumerate(places)}
+        if places not in self._marked:
+            texts: dict[str, str] = {}
+            for place in sorted(places, key=lambda it: it.end, reverse=True):
+                text = texts.get(place.path, place.text)
+                texts[place.path] = text[: place.end] + markers[place] + text[place.end :]
+            self._marked[places] = list(self._rebuild(texts))
+        values = [str(get_field(it.value, *field)) for it in self._marked[places] if it.ref == document.ref]
+        return [place for place in places if any(markers[place] in it for it in values)]
 
     def _at(self, position: SourcePosition, value: str) -> Iterator[Occurrence]:
         text = self._read(position.path)

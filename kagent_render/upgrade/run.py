@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from functools import partial
@@ -21,6 +21,7 @@ from kagent_render.diagnostics.model import Diagnostic, Severity, deduplicate, e
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import plural, suggest
 from kagent_render.errors import RenderError
+from kagent_render.formats.document import Document
 from kagent_render.fs import CONFIG_FILE, MemoryFiles
 from kagent_render.pipeline.images import read_locked_digests
 from kagent_render.pipeline.options import Progress, RunOptions
@@ -30,7 +31,7 @@ from kagent_render.pipeline.roots import Root, open_roots, require_work_tree, tr
 from kagent_render.pipeline.vendor import vendor_roots
 from kagent_render.source.config import RenderConfig
 from kagent_render.source.discovery import discover_sources
-from kagent_render.source.edits import FileEdit, write_edits
+from kagent_render.source.edits import EditedFiles, FileEdit, write_edits
 from kagent_render.upgrade.pins import Pin, find_pins
 
 _MAX_PASSES: Final = 5
@@ -177,7 +178,9 @@ class _UpdateFinder:
         require_work_tree(root)
         sources = discover_sources(root.reader, config, checkout=root.checkout)
         yield from (diagnostic for diagnostic in sources.diagnostics if diagnostic.is_error)
-        pins += find_pins(root.checkout, sources.documents, sources.entrypoints)
+        pins += find_pins(
+            root.checkout, sources.documents, sources.entrypoints, partial(_rebuild, root, config)
+        )
         if unsafe := next((pin for pin in pins if pin.has_credentials), None):
             message, hint = "the address must not contain credentials", "remove the user name and password"
             yield unsafe.document.diagnostic(
@@ -215,6 +218,22 @@ class _UpdateFinder:
         versions = run_parallel([partial(_resolve, resolver, it) for it in missing], self._options.jobs)
         for origin, version in zip(missing, versions, strict=True):
             self._latest[root.directory, origin] = version
+
+
+def _rebuild(root: Root, config: RenderConfig, texts: Mapping[str, str]) -> Sequence[Document]:
+    """Return the objects that a project would have if some files had other contents. Nothing is written."""
+    contents = {
+        Path(normpath(root.directory / path)): text.encode(errors="surrogateescape")
+        for path, text in texts.items()
+    }
+    edited = replace(
+        root,
+        reader=EditedFiles(root.reader, root.directory, contents),
+        repository_files=EditedFiles(
+            root.repository_files, root.repository or Path(root.directory.anchor), contents
+        ),
+    )
+    return discover_sources(edited.reader, config, checkout=edited.checkout).documents
 
 
 def _resolve(resolver: PinResolver, origin: Origin) -> str | ArtifactError:

@@ -281,6 +281,27 @@ def test_edits_helm_values(root: Path, push: Push) -> None:
     assert (root / "chart/values.yaml").read_text() == f"digest: {old}\n"
 
 
+@pytest.mark.parametrize("in_git", [False, True])
+def test_leaves_other_values_with_the_same_image(root: Path, push: Push, in_git: bool) -> None:
+    find_program("helm")
+    if in_git:
+        git(root.parent, "init", "--quiet")
+    old, chart = push("runtime", "one"), root.parent / "chart"
+    edit(root / HARNESS, PLACEHOLDER, "{{ .Values.image }}")
+    shutil.move(root / "agents", chart / "templates")
+    (chart / "Chart.yaml").write_text("apiVersion: v2\nname: agents\nversion: 1.0.0\n")
+    job = f"job:\n  image: {old}\n"
+    (chart / "values.yaml").write_text(f"{job}image: {old}\n")
+    (root / "staging.yaml").write_text(job)
+    append(
+        root / "kagent-render.yaml", "  entrypoints: [{helm: {chart: ../chart, values: [staging.yaml]}}]\n"
+    )
+    new = push("runtime", "two")
+    upgrade(root.parent)
+    assert (chart / "values.yaml").read_text() == f"{job}image: {new}\n"
+    assert (root / "staging.yaml").read_text() == job
+
+
 def test_does_not_print_password_in_image_reference(root: Path) -> None:
     edit(root / HARNESS, PLACEHOLDER, "robot:hunter2@127.0.0.1:1/runtime:v1")
     result = run("upgrade", cwd=root)
