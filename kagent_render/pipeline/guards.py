@@ -6,6 +6,7 @@ import dataclasses
 import posixpath
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from typing import TypeVar
 
 from kagent_render.api.paths import LOCK
 from kagent_render.api.source_identity import format_source, source_key
@@ -17,19 +18,23 @@ from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.text import printable
 from kagent_render.errors import RenderError
 from kagent_render.formats.document import Document
-from kagent_render.fs import MAX_READ_BYTES, OutputEntryKind, OutputReader
+from kagent_render.fs import MAX_READ_BYTES, OutputEntryKind, OutputReader, Subdirectory
+from kagent_render.git.repository import head_commit
 from kagent_render.output.configmap import PairConfigMap
 from kagent_render.output.layout import FileRole, Owner, classify_path, manifest_path, parent_directories
 from kagent_render.output.plan import OutputPlan
 from kagent_render.output.sync import Comparison
 from kagent_render.pipeline.plan import find_rendered_owners, uses_config_maps
 from kagent_render.pipeline.prepare import Preparation
-from kagent_render.pipeline.roots import Root, open_output
-from kagent_render.pipeline.usage import collect_templates
+from kagent_render.pipeline.roots import Root, open_commit, open_output
+from kagent_render.pipeline.usage import collect_templates, find_declared_owners
+from kagent_render.source.checkout import Checkout
 from kagent_render.source.config import RenderConfig
-from kagent_render.source.discovery import Sources
+from kagent_render.source.discovery import Sources, discover_sources
 from kagent_render.source.objects import walk_fields
 from kagent_render.source.overlays import Kustomizations
+
+_T = TypeVar("_T")
 
 
 def escalate_unread_sources(
@@ -40,7 +45,13 @@ def escalate_unread_sources(
     A skipped symlink, submodule or broken kustomization is usually harmless. Here it may contain the missing
     manifest, so rendering could delete the output of an agent that still exists.
     """
-    return _escalate(root, config, sources, lambda it: set(find_rendered_owners(it)).difference(declared))
+    return _escalate(
+        root,
+        config,
+        sources,
+        lambda output: set(find_rendered_owners(output)).difference(declared),
+        lambda it: find_declared_owners(it.documents).owners,
+    )
 
 
 def escalate_for_missing_plugins(root: Root, config: RenderConfig, sources: Sources) -> Sequence[Diagnostic]:
@@ -49,11 +60,12 @@ def escalate_for_missing_plugins(root: Root, config: RenderConfig, sources: Sour
     The manifest may be behind a skipped symlink or in a skipped submodule.
     """
 
-    def find_missing(output: OutputReader) -> set[str]:
-        refs = (it.ref for it in sources.documents if it.ref.kind == "AgentPlugin")
-        return set(_locked_plugins(output)) - {f"{ref.namespace}/{ref.name}" for ref in refs}
+    def list_plugins(found: Sources) -> set[str]:
+        return {f"{it.ref.namespace}/{it.ref.name}" for it in found.documents if it.ref.kind == "AgentPlugin"}
 
-    return _escalate(root, config, sources, find_missing)
+    return _escalate(
+        root, config, sources, lambda it: set(_locked_plugins(it)) - list_plugins(sources), list_plugins
+    )
 
 
 def _locked_plugins(output: OutputReader) -> Iterator[str]:
@@ -72,24 +84,42 @@ def _escalate(
     root: Root,
     config: RenderConfig,
     sources: Sources,
-    find_missing: Callable[[OutputReader], Iterable[object]],
+    find_missing: Callable[[OutputReader], set[_T]],
+    list_declared: Callable[[Sources], Iterable[_T]],
 ) -> Sequence[Diagnostic]:
     diagnostics = sources.diagnostics
     unread = {it: it for it in diagnostics if it.reason is Reason.SOURCE_UNREADABLE and not it.is_error}
-    gaps = {it.source: it for it in sources.gaps}
-    unread |= {it: gaps[it.source] for it in diagnostics if it.source in gaps and not it.is_error}
-    if not unread:
+    if not unread and not sources.gaps:
         return diagnostics
     with open_output(root, config.output) as output:
-        missing = min(map(str, find_missing(output)), default=None)
+        missing = find_missing(output)
+    if not missing:
+        return diagnostics
+    gaps = {it.source: it for it in sources.gaps}
+    # A base that was already missing while the agents still had manifests is not why they disappeared.
+    if gaps and (head := _read_head(root, config)) and missing.issubset(list_declared(head)):
+        known = {(it.source and it.source.path, it.message) for it in head.gaps}
+        gaps = {at: it for at, it in gaps.items() if (at and at.path, it.message) not in known}
+    unread |= {it: gaps[it.source] for it in diagnostics if it.source in gaps and not it.is_error}
+    name = min(map(str, missing))
     return [
         dataclasses.replace(
-            error, severity=Severity.ERROR, message=f"{error.message}; it may define `{missing}`"
+            error, severity=Severity.ERROR, message=f"{error.message}; it may define `{name}`"
         )
-        if missing and (error := unread.get(it))
+        if (error := unread.get(it))
         else it
         for it in diagnostics
     ]
+
+
+def _read_head(root: Root, config: RenderConfig) -> Sources | None:
+    """Read a project's sources as they are in HEAD. Return None if there is no such commit."""
+    commit = head_commit(root.repository) if root.repository else None
+    files = open_commit(root.repository, commit) if root.repository and commit else None
+    if files is None:
+        return None
+    project = Subdirectory(files, root.repo_path)
+    return discover_sources(project, config, checkout=Checkout(project, files, root.repo_path))
 
 
 def find_removed_owners(comparison: Comparison) -> list[Owner]:

@@ -132,7 +132,7 @@ class Finder:
         return {path for it in self.descend(candidate) for path in it.plan.inputs}
 
     def find_gaps(self, candidates: Iterable[Candidate]) -> Iterator[tuple[Candidate, Diagnostic, str]]:
-        """Yield each missing or invalid path that the candidates or their deployers include, with its error.
+        """Yield each missing path that the candidates or their deployers include, with its error.
 
         A deployer's own path counts only if the deployer is known to read this repository.
         """

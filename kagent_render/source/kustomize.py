@@ -61,8 +61,8 @@ class BuildPlan:
         transforms: False if reading `resources` gives the renderer the same objects as a build.
         errors: The reasons why the kustomization cannot be built.
         omitted: The errors of included kustomizations that define no agents and were left out.
-        gaps: The errors that leave it unknown which objects are included, each with the path that is missing
-            or invalid. Those of omitted kustomizations are listed too.
+        gaps: The error for each missing base or resource, with its path. These may have held agents, so
+            those of omitted kustomizations are listed too.
     """
 
     path: str
@@ -144,7 +144,7 @@ class Planner:
         finally:
             self.active.pop()
         if invalid:
-            plan.errors, plan.gaps = invalid, dict.fromkeys(invalid, path)
+            plan.errors, plan.gaps = invalid, {}  # Most of the guessed paths do not exist.
         return plan
 
     def _read(self, plan: BuildPlan) -> Document | None:

@@ -32,6 +32,7 @@ from kagent_render.source.parsing import (
 from kagent_render.source.releases import check_releases
 
 _NOUNS: Final = {"kustomize": "kustomization", "flux": "Flux Kustomization", "argocd": "Argo CD Application"}
+_GAP_HINT: Final = "correct the path or, if it has no agents, exclude what refers to it in `spec.sources`"
 _PRIMARY_KIND: Final = re.compile(rf"\bkind\W+(?:{'|'.join(sorted({kind for _, kind in PRIMARY_KINDS}))})\b")
 
 
@@ -111,8 +112,7 @@ class _ProjectBuild:
             if self._has_lost_agents(candidate, path, unclaimed):
                 diagnostics[:] = [*(it for it in diagnostics if it not in skipped), error]
                 continue
-            hint = f"{error.hint}; if no agent depends on this file, exclude it in `spec.sources`"
-            self.gaps.append(replace(error, hint=hint))
+            self.gaps.append(replace(error, hint=_GAP_HINT))
             if not any(it in diagnostics for it in skipped):
                 diagnostics.append(skipped[-1])
 

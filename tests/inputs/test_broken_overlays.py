@@ -59,6 +59,14 @@ def test_agent_is_not_removed(repo: Repository, project: str, edit: dict[str, An
     assert_blocked(repo, edit, path, "." if project == "top" else "prod")
 
 
+def test_agent_is_not_removed_after_the_mistake_is_committed(repo: Repository) -> None:
+    repo.write({OVERLAY: overlay(namespace="prod")})
+    repo.render()
+    repo.write(RENAME_DIRECTORY)
+    repo.commit()
+    assert repo.findings() == [("BuildFailed", OVERLAY)]
+
+
 @pytest.mark.parametrize(
     ("fields", "edit", "path"),
     [
@@ -111,7 +119,11 @@ def test_unrelated_kustomizations_do_not_prevent_a_removal(repo: Repository) -> 
     repo.render("--strict")
     repo.write({"base/agents.yaml": AGENTS.replace("gpt-5-mini", "large")})
     assert "large" in repo.render("--strict")
+    repo.commit()
+    repo.write({"base/agents.yaml": AGENTS.replace("clerk", "guard")})
+    assert "clerk" not in repo.render("--strict")
+    # HEAD has no manifest for this agent, so nothing shows that the missing paths are unrelated to it.
     repo.write({"base/agents.yaml": AGENTS.replace("clerk", "porter")})
     assert set(repo.findings()) == {("BuildFailed", "web/kustomization.yaml")}
     repo.write({"kagent-render.yaml": config(sources=["**/*.yaml", "!web/kustomization.yaml"])})
-    assert "clerk" not in repo.render("--strict")
+    assert "guard" not in repo.render("--strict")
