@@ -36,6 +36,7 @@ from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import unknown_field_hint
 from kagent_render.formats.document import BuildOrigin, Document
 from kagent_render.source.objects import is_foreign_agent, suggest_kind, walk_strings
+from kagent_render.source.parsing import MANIFEST_SUFFIXES
 from kagent_render.values import value_class
 
 ObjectKey = tuple[str, str, str]
@@ -194,7 +195,7 @@ def _decode_supporting(
 
 
 def _decode_primary(document: Document, kind_version: KindVersion) -> DecodedDocument:
-    if errors := _check_not_encrypted(document) + _check_variables(document):
+    if errors := _check_not_encrypted(document) + _check_variables(document) + _check_secret_names(document):
         return DecodedDocument(document, None, errors)
     errors = list(
         _check_envelope(
@@ -212,6 +213,14 @@ def _check_variables(document: Document) -> list[Diagnostic]:
     unresolved = document.locator.unresolved if isinstance(document.locator, BuildOrigin) else ()
     hint = "set it in `postBuild.substitute` or in a ConfigMap in Git, or write `$${` for a literal `${`"
     return [document.diagnostic(Reason.VARIABLE_UNRESOLVED, at, text, hint=hint) for at, text in unresolved]
+
+
+def _check_secret_names(document: Document) -> list[Diagnostic]:
+    """Report references to generated Secrets whose names cannot be locked."""
+    fields = document.locator.hashed_secrets if isinstance(document.locator, BuildOrigin) else ()
+    message = "the name of this generated Secret ends in a hash of its files, which may differ at deployment"
+    hint = "set `options: {disableNameSuffixHash: true}` in its `secretGenerator` entry"
+    return [document.diagnostic(Reason.BUILD_UNSUPPORTED, at, message, hint=hint) for at in fields]
 
 
 def _check_not_encrypted(document: Document) -> list[Diagnostic]:
@@ -335,12 +344,17 @@ def _duplicate_error(document: Document, first: Document) -> Diagnostic:
     name: FieldPath = ("metadata", "name")
     ref, here, there = document.ref, document.position(name), first.position(name)
     if first.entrypoint and document.entrypoint and first.entrypoint != document.entrypoint:
+        hint = "use one project root per environment, each with its own `spec.entrypoints`"
+        # A deployer's label is `FILE (NAME)`, and `spec.entrypoints` can select only whole files.
+        file, other = (it.rpartition(" (")[0] for it in (first.entrypoint, document.entrypoint))
+        if file == other and file.endswith(MANIFEST_SUFFIXES):
+            hint = f"split `{file}` into one file per environment, and list each in a separate project"
         return document.diagnostic(
             Reason.DUPLICATE_OBJECT,
             name,
             f"{ref.kind} `{ref.namespace}/{ref.name}` is defined differently by the entry points"
             f" `{first.entrypoint}` and `{document.entrypoint}`",
-            hint="use one project root per environment, each with its own `spec.entrypoints`",
+            hint=hint,
         )
     return document.diagnostic(
         Reason.DUPLICATE_OBJECT,

@@ -57,9 +57,12 @@ class BuildPlan:
         patches: The files that may contain patches, in the order of application.
         rewritten: The YAML documents that kustomize gets in place of a file's own content.
         generated: The names in `configMapGenerator` and `secretGenerator`.
+        file_secrets: The names of the generated Secrets that take their data from files.
         transforms: False if reading `resources` gives the renderer the same objects as a build.
         errors: The reasons why the kustomization cannot be built.
         omitted: The errors of included kustomizations that define no agents and were left out.
+        gaps: The error for each missing base or resource, with its path. These may have held agents, so
+            those of omitted kustomizations are listed too.
     """
 
     path: str
@@ -68,9 +71,11 @@ class BuildPlan:
     patches: list[str] = field(default_factory=list)
     rewritten: dict[str, list[Any]] = field(default_factory=dict)
     generated: set[str] = field(default_factory=set)
+    file_secrets: set[str] = field(default_factory=set)
     transforms: bool = False
     errors: list[Diagnostic] = field(default_factory=list)
     omitted: list[Diagnostic] = field(default_factory=list)
+    gaps: dict[Diagnostic, str] = field(default_factory=dict)
 
     def include(self, other: BuildPlan) -> None:
         """Add the files and errors of a kustomization that this one includes."""
@@ -78,6 +83,8 @@ class BuildPlan:
         self.resources |= other.resources
         self.rewritten |= other.rewritten
         self.generated |= other.generated
+        self.file_secrets |= other.file_secrets
+        self.gaps |= other.gaps
         self.patches = list(dict.fromkeys(other.patches + self.patches))
         self.errors = list(dict.fromkeys(self.errors + other.errors))
         self.omitted = list(dict.fromkeys(self.omitted + other.omitted))
@@ -136,7 +143,8 @@ class Planner:
             scanner.scan(edit({key: value[name] for key, name in names.items()}))
         finally:
             self.active.pop()
-        plan.errors = invalid or plan.errors
+        if invalid:
+            plan.errors, plan.gaps = invalid, {}  # Most of the guessed paths do not exist.
         return plan
 
     def _read(self, plan: BuildPlan) -> Document | None:
@@ -220,6 +228,11 @@ class _Scanner:
             self._reject(
                 (key,), f"unknown kustomization field `{sanitize_text(key)}`", "correct or remove it"
             )
+            # The field may be a misspelled `resources`. Follow it to decide whether it affects any agent.
+            guess = BuildPlan(self._plan.path)
+            _Scanner(self._planner, guess, self._locate).scan({"resources": list(walk_strings(entry))})
+            self._plan.inputs |= guess.inputs
+            self._plan.resources |= guess.resources
         return True
 
     def _resolve(self, at: FieldPath, name: object) -> str | None:
@@ -250,13 +263,16 @@ class _Scanner:
             self._plan.resources.add(path)
             return True
         if (included := self._plan_directory(at, path)) is None:
+            self._plan.gaps[self._plan.errors[-1]] = path
             # The target of a link is never built, but it shows whether the error affects an agent.
             target = self._checkout.follow_link(path)
             if target is not None and self._checkout.follow_link(target) is None:
                 self._include(at, target, is_component=is_component)
             return False
         if included.errors and not is_component and not self._planner.has_agents(included):
-            self._plan.include(BuildPlan(path, inputs=included.inputs, omitted=included.errors))
+            self._plan.include(
+                BuildPlan(path, inputs=included.inputs, omitted=included.errors, gaps=included.gaps)
+            )
             return False
         self._plan.include(included)
         if included.transforms and not self._plan.transforms:
@@ -305,6 +321,9 @@ class _Scanner:
         for name in (*files, *_select(options, "env"), *_select(options, "envs")):
             # The files of a generated Secret are often kept out of Git, and the renderer never uses them.
             self._add_file(at, name, optional=secret)
+            if secret:
+                names = _select(options, "name") + _select(options, "metadata", "name")
+                self._plan.file_secrets.update(walk_strings(names))
         self._check_selectors(at, options)
         for name in _select(options, "targetfilepath"):
             self._add_file(at, name)
