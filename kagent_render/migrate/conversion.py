@@ -244,7 +244,10 @@ class Conversion:
             result.expected += [
                 Expectation(build, name, it) for it in for_build(build).convert(build.document.value)
             ]
-        result.converter = replace(for_build(_least_patched(source, source.builds)), names=converter.names)
+        base = _least_patched(source, source.builds)
+        result.converter = replace(
+            for_build(base), names=converter.names, children=base.unit.escape(converter.children)
+        )
         return result
 
     def _read_tools(self, build: Build, converter: AgentConverter) -> None:
@@ -329,7 +332,8 @@ class Conversion:
             metadata = {"name": name, **({"namespace": namespace} if namespace else {})}
             return {"apiVersion": NEW_VERSION, "kind": kind, "metadata": metadata, "spec": spec}
 
-        result.generated.append(manifest(name, source.ref.namespace, specs[_least_patched(source, specs)]))
+        base = _least_patched(source, specs)
+        result.generated.append(manifest(name, source.ref.namespace, base.unit.escape(specs[base])))
         for build, spec in specs.items():
             result.expected.append(
                 Expectation(build, name, manifest(build.rename(name), build.document.ref.namespace, spec))

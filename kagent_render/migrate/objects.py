@@ -8,11 +8,13 @@ from __future__ import annotations
 
 import os
 import posixpath
+import re
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
+from typing import Any, Final
 
 from kagent_render.diagnostics.model import ObjectRef
 from kagent_render.formats.document import Document
@@ -23,6 +25,9 @@ from kagent_render.source.checkout import Checkout
 from kagent_render.source.config import RenderConfig
 from kagent_render.source.discovery import Sources, discover_sources
 from kagent_render.source.external import EXTERNAL_DIRECTORY
+
+_FLUX_SYNTAX: Final = re.compile(r"\$\$+|\$(?=\{(?!\.\.\.\}))")
+"""Matches the dollar signs that Flux would interpret. `${...}` is an unresolved variable and stays an error."""
 
 
 @dataclass(eq=False)
@@ -58,6 +63,16 @@ class Unit:
     def is_chart(self) -> bool:
         """Whether the objects come from a Helm chart."""
         return self.entry is not None and self.entry.kind == "helm"
+
+    def escape(self, value: Any) -> Any:
+        """Return what a file must contain for this unit to deploy `value`, such as `$${A}` for `${A}`."""
+        if self.entry is None or not self.entry.substitutes:
+            return value
+        if isinstance(value, dict):
+            return {key: self.escape(item) for key, item in value.items()}
+        if isinstance(value, list):
+            return [self.escape(item) for item in value]
+        return type(value)(_FLUX_SYNTAX.sub(r"\g<0>\g<0>", value)) if isinstance(value, str) else value
 
 
 @dataclass(frozen=True, eq=False)

@@ -206,8 +206,9 @@ def _edit(
     patches: defaultdict[Unit, list[dict[str, Any]]] = defaultdict(list)
     for source, expected, operations in _compare(specs, conversion):
         if operations:
-            patches[expected.build.unit].append(
-                {"target": _select(source, expected), "patch": format_document(operations)}
+            unit = expected.build.unit
+            patches[unit].append(
+                {"target": _select(source, expected), "patch": format_document(unit.escape(operations))}
             )
     for unit, entries in patches.items():
         add_patches(workspace, unit, entries)

@@ -136,6 +136,7 @@ class Builder:
                     if it not in plan.rewritten and it != candidate.path
                 ),
                 deployer.origin if deployer else "",
+                substitutes=bool(deployer and any(as_mapping(deployer.options.get("postBuild")).values())),
             )
         )
         return documents

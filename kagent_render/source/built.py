@@ -35,6 +35,7 @@ class EntryPoint:
         patches: The inputs that are kustomize patches.
         origin: Identifies the repository and branch that a deployer reads.
         values: The values files that are listed for a chart, in order.
+        substitutes: Whether Flux substitutes variables in the built objects.
     """
 
     kind: str
@@ -45,6 +46,7 @@ class EntryPoint:
     patches: tuple[str, ...] = ()
     origin: str = ""
     values: tuple[str, ...] = ()
+    substitutes: bool = False
 
 
 class BuildError(RenderError):

@@ -43,6 +43,10 @@ def _build(directory: Path) -> dict[str, Any]:
     return specs(subprocess.check_output([find_program("kustomize"), "build", directory], text=True))
 
 
+def _flux(name: str, path: str, **spec: Any) -> str:
+    return manifest("Kustomization", name, {"path": path, **spec}, "kustomize.toolkit.fluxcd.io/v1")
+
+
 def _adopt(repo: Path) -> None:
     assert run("init", cwd=repo).status == 0
     migrate(repo)
@@ -192,3 +196,40 @@ def test_init_lists_the_parent_of_a_subchart(tmp_path: Path) -> None:
     write(tmp_path / "shop", {"Chart.yaml": chart % "shop"})
     write(tmp_path / "shop/charts/desk", {"Chart.yaml": chart % "desk", "templates/agent.yaml": agent()})
     assert "found 1 entry point\n  helm: shop\n" in run("init", cwd=tmp_path).err
+
+
+def _agent_with_variable(value: str) -> str:
+    return agent(deployment={"env": [{"name": "TEXT", "value": value}]})
+
+
+@pytest.mark.parametrize(
+    ("post_build", "written"),
+    [({"substitute": {"X": "v"}}, "$${LIT} $$$$ $5 v"), ({}, "$${LIT} $$$$ $5 ${X}")],
+    ids=["substituted", "literal"],
+)
+def test_harness_keeps_the_flux_escape(repo: Path, post_build: dict[str, Any], written: str) -> None:
+    files = {
+        "base/agents.yaml": _agent_with_variable("$${LIT} $$$$ $5 ${X}") + MODEL,
+        "cluster/agents.yaml": _flux("agents", "base", postBuild=post_build),
+    }
+    _adopt(write(repo, files))
+    assert _build(repo / "base")["Harness/clerk-runtime"]["env"] == [{"name": "TEXT", "value": written}]
+    assert (repo / "cluster/agents.yaml").read_text() == files["cluster/agents.yaml"]
+
+
+def test_added_patch_keeps_the_flux_escape(repo: Path) -> None:
+    files = {"base/agents.yaml": _agent_with_variable("$${LIT} ${X}") + MODEL}
+    for name in ("prod", "staging"):
+        variables = {"substitute": {"X": name}}
+        files[f"clusters/{name}.yaml"] = _flux(name, "base", targetNamespace=name, postBuild=variables)
+    _adopt(write(repo, files))
+    assert "$${LIT} staging" in (repo / "clusters/staging.yaml").read_text()
+
+
+def test_unresolved_flux_variable_is_not_escaped(repo: Path) -> None:
+    files = {
+        "base/agents.yaml": _agent_with_variable("${MISSING}") + MODEL,
+        "cluster/agents.yaml": _flux("agents", "base", postBuild={"substitute": {"X": "v"}}),
+    }
+    run("init", cwd=write(repo, files))
+    assert "error[VariableUnresolved]" in refuse(repo, "--allow-lossy")
