@@ -13,7 +13,7 @@ import click
 
 from kagent_render.api.credentials import looks_like_credential, redact_credentials
 from kagent_render.cli.options import CliOptions
-from kagent_render.cli.report import print_diagnostics
+from kagent_render.cli.report import print_diagnostics, print_project_heading
 from kagent_render.console import ExitCode, print_error
 from kagent_render.diagnostics.model import Severity
 from kagent_render.diagnostics.reasons import Reason
@@ -98,14 +98,17 @@ def _hide_credentials(lines: Iterable[str]) -> Iterator[str]:
 
 
 def _print_findings(migration: Migration, options: CliOptions) -> None:
-    for directory, root in {it.root.directory: it.root for it in migration.findings}.items():
+    roots = {it.root.directory: it.root for it in migration.findings}
+    for directory, root in roots.items():
         diagnostics = [it.diagnostic for it in migration.findings if it.root.directory == directory]
         # One missing object can affect every Agent, and is reported only once.
         unique = {
             (it.message, None if it.is_error and it.object else (it.source, it.field)): it
             for it in diagnostics
         }
-        print_diagnostics(RootReport(root, (), list(unique.values()), ()), options)
+        report = RootReport(root, (), list(unique.values()), ())
+        print_project_heading(report, options, named=len(roots) > 1)
+        print_diagnostics(report, options)
 
 
 def _print_summary(migration: Migration, *, dry_run: bool) -> None:

@@ -20,7 +20,13 @@ from kagent_render.api.hub import Isolation
 from kagent_render.api.source_identity import abbreviate_hashes
 from kagent_render.cli.options import CliOptions
 from kagent_render.diagnostics.model import Diagnostic, Severity, serialize_diagnostic
-from kagent_render.diagnostics.text import Style, format_counts, format_diagnostics, printable
+from kagent_render.diagnostics.text import (
+    Style,
+    escape_log_commands,
+    format_counts,
+    format_diagnostics,
+    printable,
+)
 from kagent_render.diagnostics.wording import plural
 from kagent_render.pipeline.results import AgentReport, PairReport, RootReport
 from kagent_render.source.config import config_path
@@ -67,6 +73,7 @@ def print_reports(
         _print_findings(reports, options, format_summary, fails)
     for report in reports:
         if options.format == "text":
+            print_project_heading(report, options, named=named)
             print_diagnostics(report, options)
             show(report)
         if options.format == "github":
@@ -287,6 +294,17 @@ def visible_diagnostics(report: RootReport, options: CliOptions) -> list[Diagnos
         for diagnostic in report.diagnostics
         if options.verbose or diagnostic.severity is not Severity.INFO
     ]
+
+
+def print_project_heading(report: RootReport, options: CliOptions, *, named: bool) -> None:
+    """Name a project before its diagnostics, because their hints have paths that are relative to it.
+
+    The project in the current directory gets a heading only if `named` is true.
+    """
+    directory = _relative_to_cwd(".", report.root)
+    if report.root.config and visible_diagnostics(report, options) and (named or directory != "."):
+        heading = escape_log_commands(f"in the project directory `{printable(directory)}`:")
+        click.echo(Style(options.color).bold(heading), err=True, color=options.color)
 
 
 def print_diagnostics(report: RootReport, options: CliOptions, *, excerpts: bool = True) -> None:

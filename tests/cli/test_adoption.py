@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 import pytest
@@ -131,3 +132,17 @@ def test_external_object_is_pinned_marked_and_reviewed(root: Path) -> None:
     assert "LockStale" in run("check", cwd=root).err
     write(root, {"kustomization.yaml": "resources: [agents.yaml, .kagent/external/chart.yaml]\n"})
     assert ("error", "BuildUnsupported") in _findings(root)
+
+
+@pytest.mark.parametrize("command", ["migrate", "render", "check"])
+def test_diagnostics_name_their_project(tmp_path: Path, command: str) -> None:
+    for name in ("production", "staging"):
+        project(tmp_path / name, agent(modelConfig="default-model-config"))
+
+    def headings(*arguments: str, cwd: Path = tmp_path) -> list[str]:
+        output = run(command, *arguments, cwd=cwd).err
+        return re.findall(r"(?m)^in the project directory `(.*)`:\n(?:error|warning)", output)
+
+    assert headings() == ["production", "staging"]
+    assert headings("staging") == ["staging"]
+    assert headings(cwd=tmp_path / "staging") == []
