@@ -36,7 +36,7 @@ from kagent_render.source.selectors import may_select
 
 _NEW_SELECTOR: Final = {"group": NEW_GROUP, "version": "v1alpha3", "apiVersion": NEW_VERSION}
 _DEPLOYER_GROUPS: Final = ("kustomize.toolkit.fluxcd.io/", "argoproj.io/")
-_RELEVANT: Final = re.compile(r"patches|replacements|configurations")
+_RELEVANT: Final = re.compile(r"patches|replacements|configurations|healthChecks")
 
 
 def convert_patches(
@@ -108,6 +108,9 @@ class _Overlay:
             sources = [get_field(spec, "source"), *get_list(spec, "sources")]
             for options in (spec, *(get_field(it, "kustomize") for it in sources)):
                 self._convert_options(options)
+            for check in get_list(spec, "healthChecks"):
+                if (selected := self._select(check)) and all(selected.values()):
+                    check["apiVersion"] = NEW_VERSION
         elif self._path.name in KUSTOMIZATION_NAMES:
             self._convert_options(value)
         return Replacement([value]) if repr(value) != before else None
