@@ -19,6 +19,7 @@ from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.document import Document
 from kagent_render.fs import CONFIG_FILE
 from kagent_render.migrate.fields import OLD_GROUP, OLD_VERSION
+from kagent_render.migrate.generated import SUBSTRATE_PLACEHOLDERS
 from kagent_render.migrate.rewrite import format_document
 from kagent_render.pipeline.roots import Root, open_directory
 from kagent_render.source.built import EntryPoint
@@ -170,7 +171,11 @@ def propose_config(survey: Survey, directory: str, target: str) -> tuple[str, li
     text = format_document({"apiVersion": CONFIG_API_VERSION, "kind": CONFIG_KIND, "spec": spec})
     placeholders = {name: values for name, values in _list_placeholders(survey, target).items() if values}
     if placeholders:
-        text += "  # The values below are placeholders. Replace them before you migrate or deploy.\n"
+        text += "  # The values below are placeholders. Replace them before you deploy.\n"
+        if survey.needs_migration:
+            text += (
+                "  # `migrate` copies `substrate` into each new Harness. After that, edit the Harnesses.\n"
+            )
         text += format_document({"spec": placeholders}).removeprefix("spec:\n")
     return text, [f"spec.{name}.{key}" for name, values in placeholders.items() for key in values]
 
@@ -181,7 +186,7 @@ def _list_placeholders(survey: Survey, target: str) -> dict[str, dict[str, str]]
     harnesses += [{"kagent": {}}] if survey.needs_migration else []
     substrate = {}
     if not all(get_field(it, "substrate") for it in harnesses):
-        substrate = {"workerPool": "default", "snapshotLocation": "s3://agent-snapshots/kagent"}
+        substrate = dict(SUBSTRATE_PLACEHOLDERS)
     if target == "ate.dev/v1alpha1":
         substrate["pauseImage"] = f"registry.k8s.io/pause@sha256:{_ZEROS}"
     # kagent's Helm chart installs one Harness per variant, named `VARIANT-default`, without an image.

@@ -55,6 +55,7 @@ class Reason(StrEnum):
     CAPABILITY_RECORD_UNUSED = "CapabilityRecordUnused"
     MIGRATION_LOSSY = "MigrationLossy"
     MIGRATION_BLOCKED = "MigrationBlocked"
+    MIGRATION_INCOMPLETE = "MigrationIncomplete"
     # AgentPlugins (no condition; the PlatformAgent is still rendered)
     AGENT_NOT_FOUND = "AgentNotFound"
     INVALID_PLUGIN_NAME = "InvalidPluginName"

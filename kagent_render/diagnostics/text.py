@@ -111,8 +111,9 @@ def _format_group(group: list[Diagnostic], style: Style, display_path: Callable[
     last = {diagnostic.hint: diagnostic.message for diagnostic in group if diagnostic.hint}
     for message, same in messages.items():
         yield from _format_heading(same[0], style)
-        # A migration overwrites these fields, so the user must be able to see all of them.
-        limit = len(same) if same[0].reason is Reason.MIGRATION_LOSSY else _MAX_LOCATIONS
+        # A migration reports these places only once, so the user must be able to see all of them.
+        shows_all = same[0].reason in (Reason.MIGRATION_LOSSY, Reason.MIGRATION_INCOMPLETE)
+        limit = len(same) if shows_all else _MAX_LOCATIONS
         for diagnostic in same[:limit]:
             yield f"  {style.frame('-->')} {_format_location(diagnostic, display_path)}"
         if len(same) > limit:

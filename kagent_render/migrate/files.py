@@ -6,7 +6,7 @@ import json
 import os
 import re
 from collections import defaultdict
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -118,13 +118,6 @@ def convert_manifests(workspace: Workspace, converted: Mapping[SourceObject, Con
             workspace.write(path, text.replace("{{", '{{ "{{" }}'))
         else:
             workspace.rewrite(path, convert)
-
-
-def can_expand(template: str, objects: Sequence[SourceObject]) -> bool:
-    """Return whether a Helm template defines only `objects`, so that its output can safely replace it."""
-    kinds = set(re.findall(r"""(?m)^kind: *["']?([^\s"']+)""", template))
-    includes_more = re.search(r"\{\{-? *define |(?m:^\{\{-? *(include|template|tpl|toYaml) )", template)
-    return kinds == {it.ref.kind for it in objects} and "Secret" not in kinds and not includes_more
 
 
 def _identify(value: Any) -> tuple[str, ...]:

@@ -6,7 +6,7 @@ import posixpath
 import re
 from collections.abc import Callable, Collection, Iterator
 from functools import cache
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 from ruamel.yaml.comments import CommentedMap
 
@@ -24,6 +24,9 @@ from kagent_render.source.objects import get_field, walk_fields
 
 if TYPE_CHECKING:
     from kagent_render.artifacts.resolve import PinResolver
+
+SUBSTRATE_PLACEHOLDERS: Final = {"workerPool": "default", "snapshotLocation": "s3://agent-snapshots/kagent"}
+"""The values that `init` writes to `spec.substrate`."""
 
 
 class BlockedError(RenderError):

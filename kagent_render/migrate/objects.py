@@ -27,7 +27,7 @@ from kagent_render.source.discovery import Sources, discover_sources
 from kagent_render.source.external import EXTERNAL_DIRECTORY
 
 _FLUX_SYNTAX: Final = re.compile(r"\$\$+|\$(?=\{(?!\.\.\.\}))")
-"""Matches the dollar signs that Flux would interpret. `${...}` is an unresolved variable and stays an error."""
+"""Matches the dollar signs that Flux interprets. `${...}` is an unresolved variable and stays an error."""
 
 
 @dataclass(eq=False)

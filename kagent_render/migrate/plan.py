@@ -6,6 +6,7 @@ edited files must give the same result as converting what was deployed before, a
 
 from __future__ import annotations
 
+import os
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
@@ -15,10 +16,12 @@ from typing import Any, Final
 from kagent_render.api.decoding import decode_document
 from kagent_render.diagnostics.model import Diagnostic, ObjectRef, Severity
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.migrate.charts import can_expand, check_leftover_agents, find_disabled
 from kagent_render.migrate.conversion import Conversion, Expectation
+from kagent_render.migrate.dependents import UnbuiltUsers, check_health_checks
 from kagent_render.migrate.fields import NEW_GROUP, NEW_VERSION
-from kagent_render.migrate.files import Workspace, can_expand, convert_manifests
-from kagent_render.migrate.generated import Pinner
+from kagent_render.migrate.files import Workspace, convert_manifests
+from kagent_render.migrate.generated import SUBSTRATE_PLACEHOLDERS, Pinner
 from kagent_render.migrate.losses import blocked, lossy
 from kagent_render.migrate.objects import Catalog, SourceObject, Unit, read_units
 from kagent_render.migrate.patches import add_patches, convert_patches
@@ -77,13 +80,17 @@ def plan_migration(
     for build in (it.builds[0] for it in agents if not it.is_old("Agent")):
         findings += [Finding(build.unit.root, it) for it in decode_document(build.document).diagnostics]
     if not any(it.is_old("Agent") for it in agents):
+        for root in roots[:1]:
+            findings += [
+                Finding(root, it) for it in check_leftover_agents(root, (), {it.file for it in agents})
+            ]
         return Migration(findings)
     settings = [it for root in roots for it in _check_settings(root, agents)]
     if settings:
         return Migration([*findings, *settings])
 
     pinners = {it.root.directory: Pinner(it.config, offline=options.offline) for it in units}
-    charts = list(_check_charts(catalog, Workspace(roots[0]), expand=expand_charts))
+    charts = list(_check_charts(roots, catalog, expand=expand_charts))
     findings += _errors(charts)
     skipped = {it.source for it in _errors(charts) if it.source}
     # With `keep_going`, errors that the project had before are reported, but do not stop the migration.
@@ -107,7 +114,17 @@ def plan_migration(
         findings += [it for it in errors if it.source]
     findings += [*found, *(it for it in charts if it.source in conversion.converted)]
     remaining = [it for it in agents if it not in conversion.converted]
-    if errors or remaining == agents or (_errors(findings) and not keep_going):
+    if errors or remaining == agents:
+        return Migration(findings)
+    findings += _check_placeholders(conversion)
+    root, edited = roots[0], workspace.preview(roots[0])
+    dependents = (
+        *UnbuiltUsers(root, catalog, [it.path for it in workspace.edits]).check(),
+        *check_leftover_agents(edited, conversion.converted, {it.file for it in remaining}),
+        *check_health_checks(edited.checkout, conversion.converted),
+    )
+    findings += [Finding(root, it) for it in dependents]
+    if _errors(findings) and not keep_going:
         return Migration(findings)
     return Migration(findings, workspace.edits, list(conversion.converted), remaining)
 
@@ -175,25 +192,62 @@ def _check_settings(root: Root, agents: Sequence[SourceObject]) -> Iterator[Find
         )
 
 
-def _check_charts(catalog: Catalog, workspace: Workspace, *, expand: bool) -> Iterator[Finding]:
+def _check_placeholders(conversion: Conversion) -> Iterator[Finding]:
+    """Warn about each placeholder from `init` that goes into a new Harness."""
+    files: defaultdict[Path, set[str]] = defaultdict(set)
+    units = {}
+    for source, result in conversion.converted.items():
+        for unit in (it.build.unit for it in result.expected if it.value["kind"] == "Harness"):
+            units[unit.root.directory] = unit
+            files[unit.root.directory].add(os.path.relpath(source.file))
+    for directory, unit in units.items():
+        substrate, names = unit.config.substrate, ", ".join(f"`{it}`" for it in sorted(files[directory]))
+        for key, value, target in (
+            ("workerPool", substrate.worker_pool, "workerPoolRef.name"),
+            ("snapshotLocation", substrate.snapshot_location, "snapshotPolicy.location"),
+        ):
+            if value == SUBSTRATE_PLACEHOLDERS[key]:
+                warning = unit.config.document.diagnostic(
+                    Reason.MIGRATION_INCOMPLETE,
+                    ("spec", "substrate", key),
+                    f"the placeholder `{value}` is copied into the new Harnesses",
+                    hint="this setting has no effect on them after the migration; "
+                    f"to change it later, set `spec.substrate.{target}` of each Harness in {names}",
+                    severity=Severity.WARNING,
+                )
+                yield Finding(unit.root, warning)
+
+
+def _check_charts(roots: Sequence[Root], catalog: Catalog, *, expand: bool) -> Iterator[Finding]:
     """Report each 0.x object in a Helm template: a warning if the template is expanded, or else an error."""
-    for source in catalog.objects:
-        unit, document = source.builds[0].unit, source.written
-        if not unit.is_chart or not source.is_old(*_CONVERTED_KINDS):
-            continue
-        neighbors = [it for it in catalog.objects if it.file == source.file]
+    workspace = Workspace(roots[0])
+    sources = [it for it in catalog.objects if it.builds[0].unit.is_chart and it.is_old(*_CONVERTED_KINDS)]
+    contents = {it.file: [other for other in catalog.objects if other.file == it.file] for it in sources}
+    expandable = {
+        path
+        for path, objects in contents.items()
+        if expand and workspace.exists(path) and can_expand(workspace.original(path), objects)
+    }
+    disabled = find_disabled(roots, expandable)
+    for source in sources:
+        document = source.written
         if not expand:
             hint = "pass `--expand-charts` to replace the template with its converted output"
             found = blocked(document, (), "it comes from a Helm template", hint)
-        elif workspace.exists(source.file) and can_expand(workspace.original(source.file), neighbors):
-            message = (
-                "this Helm template is replaced by its converted output, without its comments and values"
-            )
-            found = lossy(document, (), message, "put back the template expressions that you still need")
-        else:
+        elif source.file not in expandable:
             message = "its Helm template is packaged or also defines other things"
             found = blocked(document, (), message, "move the object into a template file of its own")
-        yield Finding(unit.root, found, source)
+        elif names := ", ".join(disabled[source.file]):
+            message = f"expanding its Helm template would delete {names}, which the values do not enable"
+            hint = "enable that in the entry point's values, or move it into a template file of its own"
+            found = blocked(document, (), message, hint)
+        else:
+            message = (
+                "this Helm template is replaced by its converted output, without its comments and values; "
+                "other values can no longer add objects to it"
+            )
+            found = lossy(document, (), message, "put back the template expressions that you still need")
+        yield Finding(source.builds[0].unit.root, found, source)
 
 
 def _edit(

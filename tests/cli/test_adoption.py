@@ -146,3 +146,11 @@ def test_diagnostics_name_their_project(tmp_path: Path, command: str) -> None:
     assert headings() == ["production", "staging"]
     assert headings("staging") == ["staging"]
     assert headings(cwd=tmp_path / "staging") == []
+
+
+def test_migrate_warns_about_placeholders(tmp_path: Path, snapshot: SnapshotAssertion) -> None:
+    run("init", cwd=write(tmp_path, {"agents.yaml": agent() + MODEL}))
+    assert (tmp_path / "kagent-render.yaml").read_text() == snapshot
+    assert run("migrate", "--allow-lossy", "--dry-run", cwd=tmp_path).err == snapshot
+    edit(tmp_path / "kagent-render.yaml", "workerPool: default", "workerPool: pool")
+    assert migrate(tmp_path).err.count("warning[MigrationIncomplete]") == 1

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
 from pathlib import Path
 from typing import Any
@@ -10,7 +11,7 @@ import pytest
 import yaml
 from syrupy.assertion import SnapshotAssertion
 
-from tests.migrate.samples import MODEL, SERVER, agent, manifest, migrate, refuse, specs, tool, write
+from tests.migrate.samples import CONFIG, MODEL, SERVER, agent, manifest, migrate, refuse, specs, tool, write
 from tests.running import run
 from tests.source.git_repositories import git
 from tests.support import find_program
@@ -233,3 +234,121 @@ def test_unresolved_flux_variable_is_not_escaped(repo: Path) -> None:
     }
     run("init", cwd=write(repo, files))
     assert "error[VariableUnresolved]" in refuse(repo, "--allow-lossy")
+
+
+def _list_entry_points(repo: Path, *entries: str, extra: str = "") -> None:
+    write(repo, {"kagent-render.yaml": f"{CONFIG}  entrypoints: [{', '.join(entries)}]\n{extra}"})
+
+
+def _positions(output: str, heading: str) -> list[str]:
+    """Return the file and line of each diagnostic with a heading such as `error[BuildFailed]`."""
+    found = re.findall(rf"{re.escape(heading)}.*\n((?:  --> .*\n)+)", output)
+    return re.findall(r"--> (\S+:\d+):", "".join(found))
+
+
+_GATEWAY = {
+    "target": {"group": "kagent.dev", "kind": "ModelConfig"},
+    "patch": "- {op: add, path: /spec/openAI, value: {baseUrl: 'https://gateway.example/v1'}}",
+}
+
+
+def test_unlisted_users_of_an_edited_base_block_the_migration(repo: Path) -> None:
+    _overlay(repo, "dev")
+    _overlay(repo, "qa")
+    _overlay(repo, patches=[_GATEWAY])
+    write(repo, {"cluster/flux.yaml": _flux("direct", "base") + _flux("prod", "prod")})
+    _list_entry_points(repo, "kustomize: dev")
+    assert _positions(refuse(repo, "--allow-lossy"), "error[MigrationBlocked]") == [
+        "cluster/flux.yaml:8",
+        "prod/kustomization.yaml:1",
+        "qa/kustomization.yaml:1",
+    ]
+    assert run("migrate", "--allow-lossy", "--keep-going", cwd=repo).status == 1
+    assert "Harness/kagent" in _build(repo / "dev")
+
+
+@pytest.mark.parametrize("remedy", ["exclude", "adopt"])
+def test_unlisted_overlay_can_be_excluded_or_adopted(repo: Path, remedy: str) -> None:
+    _overlay(repo, "dev")
+    _overlay(repo, patches=[_GATEWAY])
+    _list_entry_points(repo, "kustomize: dev", extra='  sources: ["!prod"]\n' if remedy == "exclude" else "")
+    if remedy == "adopt":
+        assert run("init", "prod", cwd=repo).status == 0
+    warned = "prod/kustomization.yaml:1" in _positions(migrate(repo).err, "warning[MigrationIncomplete]")
+    assert warned == (remedy == "exclude")
+    assert ("openAI" in _build(repo / "prod")["ModelConfig/model"]) == (remedy == "adopt")
+
+
+@pytest.mark.parametrize("kind", ["kustomize", "flux"])
+@pytest.mark.parametrize(
+    ("fields", "is_blocked"),
+    [
+        ({}, False),
+        ({"patches": [{"target": {"kind": "Deployment"}, "patch": "[]"}]}, False),
+        ({"patches": [_GATEWAY]}, True),
+        ({"patches": [{"patch": manifest("ModelConfig", "model", {"model": "gpt-5"})}]}, True),
+        ({"namePrefix": "eu-"}, True),
+    ],
+    ids=["unchanged", "unrelated-patch", "target", "named-patch", "prefix"],
+)
+def test_parent_of_an_entry_point_blocks_only_if_it_changes_objects(
+    repo: Path, kind: str, fields: dict[str, Any], is_blocked: bool
+) -> None:
+    _overlay(repo, patches=[_GATEWAY])
+    _list_entry_points(repo, "kustomize: prod")
+    if kind == "flux":
+        write(repo, {"cluster/flux.yaml": _flux("cluster", "cluster") + _flux("agents", "prod", **fields)})
+    else:
+        _overlay(repo, "all", resources=["../prod", "https://example.com/other.yaml"], **fields)
+    result = run("migrate", "--allow-lossy", cwd=repo)
+    assert (result.status, len(_positions(result.err, "error[MigrationBlocked]"))) == (is_blocked, is_blocked)
+
+
+def test_deployer_of_a_project_with_plain_files_does_not_block(repo: Path) -> None:
+    (repo / "base/kustomization.yaml").unlink()
+    write(repo, {"base/kagent-render.yaml": CONFIG, "cluster/flux.yaml": _flux("agents", "base")})
+    migrate(repo / "base")
+
+
+def test_flux_health_checks_are_converted_or_reported(repo: Path) -> None:
+    def check(name: str) -> dict[str, str]:
+        return {"apiVersion": "kagent.dev/v1alpha2", "kind": "Agent", "name": name, "namespace": "shop"}
+
+    files = {
+        "cluster/agents.yaml": _flux("agents", "base", healthChecks=[check("helper"), check("foreign")]),
+        "cluster/later.yaml": _flux("later", "other", healthChecks=[check("clerk")]),
+    }
+    _list_entry_points(write(repo, files), "flux: cluster/agents.yaml")
+    assert _positions(migrate(repo).err, "warning[MigrationIncomplete]") == ["cluster/later.yaml:10"]
+    checks = specs((repo / "cluster/agents.yaml").read_text())["Kustomization/agents"]["healthChecks"]
+    assert checks == [{**check("helper"), "apiVersion": "api.kagent.dev/v1alpha3"}, check("foreign")]
+
+
+_DISABLED = "{{- if .Values.extra }}\n" + agent("extra") + "{{- end }}\n"
+_LOOP = '{{- range list "a" "b" }}\n' + agent("x{{ . }}") + "{{- end }}\n"
+
+
+def _chart(repo: Path, **templates: str) -> None:
+    find_program("helm")
+    write(repo / "chart", {"Chart.yaml": "{apiVersion: v2, name: shop, version: 1.0.0}"})
+    write(repo / "chart/templates", {f"{name}.yaml": text for name, text in templates.items()})
+
+
+@pytest.mark.parametrize("enabled", [agent(), _LOOP], ids=["plain", "loop"])
+def test_expanding_a_chart_does_not_delete_a_disabled_agent(tmp_path: Path, enabled: str) -> None:
+    _chart(tmp_path, agents=MODEL + enabled + _DISABLED)
+    _list_entry_points(tmp_path, "helm: {chart: chart}")
+    assert "would delete Agent `extra`," in refuse(tmp_path, "--allow-lossy", "--expand-charts")
+
+    _chart(tmp_path, agents=MODEL + enabled, extra=_DISABLED)
+    for _ in range(2):  # The second run has nothing to convert, but still names the template.
+        output = migrate(tmp_path, "--expand-charts").err
+        assert _positions(output, "warning[MigrationIncomplete]") == ["chart/templates/extra.yaml:4"]
+
+
+def test_agent_in_an_unlisted_chart_is_reported(tmp_path: Path) -> None:
+    _chart(tmp_path, agent=agent("x{{ .Release.Name }}"))
+    write(tmp_path, {"app/kagent-render.yaml": CONFIG, "app/agents.yaml": agent() + MODEL})
+    output = migrate(tmp_path).err
+    assert _positions(output, "warning[MigrationIncomplete]") == ["chart/templates/agent.yaml:3"]
+    assert "models and MCP servers that are converted" in output

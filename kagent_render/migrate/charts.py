@@ -1,0 +1,95 @@
+"""Check Helm templates, which cannot be parsed and may define objects that the values do not enable."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Sequence
+from pathlib import Path
+from typing import Final
+
+from kagent_render.diagnostics.model import Diagnostic, Severity, SourcePosition
+from kagent_render.diagnostics.reasons import Reason
+from kagent_render.migrate.files import Workspace
+from kagent_render.migrate.objects import SourceObject, read_units
+from kagent_render.pipeline.roots import Root
+
+_OBJECT_FIELD: Final = re.compile(r"""(?m)^(?=kind:)|^( *)(?=apiVersion: *["']?kagent\.dev/)""")
+"""Matches the indentation of a field at the top level of an object."""
+_MARKER: Final = "kagent-migrate-offset-"
+
+
+def can_expand(template: str, objects: Sequence[SourceObject]) -> bool:
+    """Return whether a Helm template defines only the kinds of `objects`, and includes nothing else."""
+    kinds = set(re.findall(r"""(?m)^kind: *["']?([^\s"']+)""", template))
+    includes_more = re.search(r"\{\{-? *define |(?m:^\{\{-? *(include|template|tpl|toYaml) )", template)
+    return kinds == {it.ref.kind for it in objects} and "Secret" not in kinds and not includes_more
+
+
+def find_disabled(roots: Sequence[Root], templates: Collection[Path]) -> dict[Path, list[str]]:
+    """Describe the objects in each template that Helm does not output, and that expanding it would delete.
+
+    Counting objects is not enough, because a loop can hide a disabled one. The charts are therefore built
+    with a marker field in each object.
+    """
+    workspace = Workspace(roots[0])
+    for path in templates:
+        text = workspace.original(path)
+        workspace.write(path, _OBJECT_FIELD.sub(_insert_marker, text))
+    output: defaultdict[Path, str] = defaultdict(str)
+    for root in roots if templates else ():
+        for unit in read_units(workspace.preview(root))[1]:
+            for document in unit.documents:
+                output[unit.resolve(document.path)] += repr(document.value)
+    disabled = {}
+    for path in templates:
+        text = workspace.original(path)
+        offsets = (it.start() for it in _OBJECT_FIELD.finditer(text))
+        missing = (_describe(text, it) for it in offsets if f"{_MARKER}{it}-" not in output[path])
+        disabled[path] = list(dict.fromkeys(missing))
+    return disabled
+
+
+def _insert_marker(field: re.Match[str]) -> str:
+    return f"{field[0]}{_MARKER}{field.start()}-x: true\n{field[0]}"
+
+
+def _describe(template: str, offset: int) -> str:
+    """Return the kind and name, as they are written, of the object that has a field at `offset`."""
+    start = template.rfind("\n---", 0, offset) + 1
+    kind = re.search(r"""(?m)^ *kind: *["']?(\w+)""", template[start:])
+    name = re.search(r"""(?s)metadata:.*?\bname: *["']?((?:\{\{.*?\}\}|[\w.-])+)""", template[start:])
+    return (kind[1] if kind else "object") + (f" `{name[1]}`" if name else "")
+
+
+def check_leftover_agents(
+    root: Root, converted: Collection[SourceObject], reported: Collection[Path]
+) -> Iterator[Diagnostic]:
+    """Warn about the 0.x agents in the repository's Helm templates, except for the templates in `reported`.
+
+    `root` must read the edited files.
+    """
+    checkout = root.checkout
+    skipped = {path.resolve() for path in reported}
+    has_dependencies = any(it.ref.kind != "Agent" for it in converted)
+    effect = (
+        "; it cannot use the models and MCP servers that are converted to 1.0" if has_dependencies else ""
+    )
+    for path in checkout.files(""):
+        name = checkout.to_project(path)
+        if checkout.find_chart(path) is None or (root.directory / name).resolve() in skipped:
+            continue
+        text = checkout.peek(path).decode(errors="replace")
+        for match in re.finditer(r"(?ms)^(?!---).*?(?=^---|\Z)", text):
+            kind = re.search(r"""(?m)^ {0,2}kind: *["']?(Sandbox)?Agent\b""", match[0])
+            if kind and re.search(r"kagent\.dev/v1alpha[12]|(?m:^ +declarative:)", match[0]):
+                offset = match.start() + kind.start()
+                yield Diagnostic(
+                    Reason.MIGRATION_INCOMPLETE,
+                    f"the Helm template `{path}` still has the kagent 0.x {_describe(text, offset)}{effect}",
+                    severity=Severity.WARNING,
+                    hint="to convert it too, list its chart in `spec.entrypoints` with values that enable "
+                    "it, and pass `--expand-charts`",
+                    source=SourcePosition(name, text.count("\n", 0, offset) + 1, 1),
+                    sensitive=True,
+                )
