@@ -34,8 +34,10 @@ def is_command(line: str) -> bool:
 
 
 def _closest_command(word: str) -> str | None:
-    matches = get_close_matches(word.lower(), _USAGE, n=1, cutoff=0.85) if word.startswith("/") else []
-    return matches[0] if matches else None
+    if not word.startswith("/"):
+        return None
+    swapped_letters = (it for it in _USAGE if sorted(it) == sorted(word))
+    return next(iter([*get_close_matches(word.lower(), _USAGE, cutoff=0.85), *swapped_letters]), None)
 
 
 @dataclass(slots=True)

@@ -92,11 +92,12 @@ def test_chat_continues_after_invalid_messages() -> None:
     assert "two\nlines" in call("send", instance, "-", stdin=b"two\nlines").out
 
 
-def test_chat_does_not_send_a_misspelled_command() -> None:
+@pytest.mark.parametrize(("typo", "command"), [("/chekpoint", "/checkpoint"), ("/frok", "/fork")])
+def test_chat_does_not_send_a_misspelled_command(typo: str, command: str) -> None:
     instance = _create()
-    done = call("chat", instance, stdin=b"/work\n/chekpoint\nnot sent\n")
+    done = call("chat", instance, stdin=f"/work\n{typo}\nnot sent\n".encode())
     assert done.status == 1
-    assert "did you mean `/checkpoint`?" in done.err
+    assert f"did you mean `{command}`?" in done.err
     assert len(_json("tasks", instance)["tasks"]) == 1
 
 
