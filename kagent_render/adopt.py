@@ -45,8 +45,8 @@ class Survey:
     """What an existing directory contains.
 
     Attributes:
-        objects: The kagent and kube-agents objects, as they are deployed. Those of a kustomization that
-            cannot be built are as they are written.
+        objects: The kagent and kube-agents objects, as they are deployed. If a kustomization cannot be
+            built, its objects are read from the source files.
         entrypoints: The discovered entry points, the deployers elsewhere in the repository that deploy the
             directory, and the Helm charts that define agents.
         diagnostics: The files and entry points that could not be read or built.
@@ -181,7 +181,7 @@ def survey_directory(path: Path, namespace: str | None) -> Survey | None:
 def _list_outside_deployers(root: Root, sources: Sources) -> tuple[EntryPointConfig, ...]:
     """Return the entry points to list if deployers elsewhere in the repository deploy the directory.
 
-    These are those deployers, and the discovered entry points that they do not include.
+    The result has the outside deployers, plus any local entry points that they do not deploy.
     """
     checkout = root.checkout
     if not checkout.root:

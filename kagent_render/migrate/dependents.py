@@ -83,7 +83,7 @@ class UnbuiltUsers:
         return is_complete and not self._finder.is_foreign(candidate)
 
     def _find_included(self, user: Candidate, users: Sequence[Candidate]) -> set[str]:
-        """Return the inputs of the units and other users that `user` includes, which are checked anyway."""
+        """Return the files that `user` reads through another overlay, which is checked separately."""
         inputs, included = user.plan.inputs, set[str]()
         for other in users:
             if other is not user and not other.deployer and other.path in inputs:

@@ -211,8 +211,8 @@ def _check_placeholders(conversion: Conversion) -> Iterator[Finding]:
                     Reason.MIGRATION_INCOMPLETE,
                     ("spec", "substrate", key),
                     f"the placeholder `{value}` is copied into the new Harnesses",
-                    hint="this setting has no effect on them after the migration; "
-                    f"to change it later, set `spec.substrate.{target}` of each Harness in {names}",
+                    hint="set the real value before you migrate; "
+                    f"afterwards, edit `spec.substrate.{target}` of each Harness in {names}",
                     severity=Severity.WARNING,
                 )
                 yield Finding(unit.root, warning)
@@ -239,12 +239,12 @@ def _check_charts(roots: Sequence[Root], catalog: Catalog, *, expand: bool) -> I
             found = blocked(document, (), message, "move the object into a template file of its own")
         elif names := ", ".join(disabled[source.file]):
             message = f"expanding its Helm template would delete {names}, which the values do not enable"
-            hint = "enable that in the entry point's values, or move it into a template file of its own"
+            hint = "enable those objects in the chart's values, or move them to a separate template"
             found = blocked(document, (), message, hint)
         else:
             message = (
                 "this Helm template is replaced by its converted output, without its comments and values; "
-                "other values can no longer add objects to it"
+                "changing the chart's values will no longer affect this file"
             )
             found = lossy(document, (), message, "put back the template expressions that you still need")
         yield Finding(source.builds[0].unit.root, found, source)

@@ -6,7 +6,7 @@ import dataclasses
 import posixpath
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
-from typing import TypeVar
+from typing import Final, TypeVar
 
 from kagent_render.api.paths import LOCK
 from kagent_render.api.source_identity import format_source, source_key
@@ -19,7 +19,6 @@ from kagent_render.diagnostics.text import printable
 from kagent_render.errors import RenderError
 from kagent_render.formats.document import Document
 from kagent_render.fs import MAX_READ_BYTES, OutputEntryKind, OutputReader, Subdirectory
-from kagent_render.git.repository import head_commit
 from kagent_render.output.configmap import PairConfigMap
 from kagent_render.output.layout import FileRole, Owner, classify_path, manifest_path, parent_directories
 from kagent_render.output.plan import OutputPlan
@@ -35,6 +34,7 @@ from kagent_render.source.objects import walk_fields
 from kagent_render.source.overlays import Kustomizations
 
 _T = TypeVar("_T")
+_RECENT_COMMITS: Final = 5
 
 
 def escalate_unread_sources(
@@ -89,37 +89,42 @@ def _escalate(
 ) -> Sequence[Diagnostic]:
     diagnostics = sources.diagnostics
     unread = {it: it for it in diagnostics if it.reason is Reason.SOURCE_UNREADABLE and not it.is_error}
-    if not unread and not sources.gaps:
+    if not unread and not sources.missing_paths:
         return diagnostics
     with open_output(root, config.output) as output:
         missing = find_missing(output)
     if not missing:
         return diagnostics
-    gaps = {it.source: it for it in sources.gaps}
-    # A base that was already missing while the agents still had manifests is not why they disappeared.
-    if gaps and (head := _read_head(root, config)) and missing.issubset(list_declared(head)):
-        known = {(it.source and it.source.path, it.message) for it in head.gaps}
-        gaps = {at: it for at, it in gaps.items() if (at and at.path, it.message) not in known}
-    unread |= {it: gaps[it.source] for it in diagnostics if it.source in gaps and not it.is_error}
     name = min(map(str, missing))
+    hint = f"correct it or, if you removed that agent on purpose, delete its directory from `{config.output}`"
+    missing_paths = {it.source: dataclasses.replace(it, hint=hint) for it in sources.missing_paths}
+    # Ignore the paths that were already missing when these agents last had manifests.
+    commits = _read_recent_commits(root, config) if missing_paths else ()
+    if before := next((it for it in commits if missing.issubset(list_declared(it))), None):
+        known = {(it.source and it.source.path, it.message) for it in before.missing_paths}
+        missing_paths = {
+            at: it for at, it in missing_paths.items() if (at and at.path, it.message) not in known
+        }
+    unread |= {
+        it: missing_paths[it.source] for it in diagnostics if it.source in missing_paths and not it.is_error
+    }
+    reason = f"`{name}` has output but no manifest, and may be defined there"
     return [
-        dataclasses.replace(
-            error, severity=Severity.ERROR, message=f"{error.message}; it may define `{name}`"
-        )
+        dataclasses.replace(error, severity=Severity.ERROR, message=f"{error.message}; {reason}")
         if (error := unread.get(it))
         else it
         for it in diagnostics
     ]
 
 
-def _read_head(root: Root, config: RenderConfig) -> Sources | None:
-    """Read a project's sources as they are in HEAD. Return None if there is no such commit."""
-    commit = head_commit(root.repository) if root.repository else None
-    files = open_commit(root.repository, commit) if root.repository and commit else None
-    if files is None:
-        return None
-    project = Subdirectory(files, root.repo_path)
-    return discover_sources(project, config, checkout=Checkout(project, files, root.repo_path))
+def _read_recent_commits(root: Root, config: RenderConfig) -> Iterator[Sources]:
+    """Yield a project's sources as they are in HEAD, and then in a few of its first-parent ancestors."""
+    for depth in range(_RECENT_COMMITS):
+        files = open_commit(root.repository, f"HEAD~{depth}") if root.repository else None
+        if files is None:
+            return
+        project = Subdirectory(files, root.repo_path)
+        yield discover_sources(project, config, checkout=Checkout(project, files, root.repo_path))
 
 
 def find_removed_owners(comparison: Comparison) -> list[Owner]:

@@ -116,11 +116,8 @@ class Builder:
         inputs = {candidate.path, *plan.inputs}
         self.consumed |= plan.inputs
         documents: list[Document] | None = None
-        for omitted in plan.omitted:
-            # A listed entry point may have unrelated parts that only the deployer can build, such as remote
-            # bases. It must not have parts that are broken, or consist only of parts that are left out.
-            fatal = listed and (omitted.reason is Reason.BUILD_FAILED or not plan.resources)
-            self.diagnostics.append(omitted if fatal else as_skipped(omitted))
+        # Skip unrelated parts that cannot be built, unless that leaves nothing of a listed entry point.
+        self.diagnostics += plan.omitted if listed and not plan.resources else map(as_skipped, plan.omitted)
         try:
             documents = self._build(candidate, context, inputs, label)
         except BuildError as error:

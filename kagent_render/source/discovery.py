@@ -81,8 +81,8 @@ class Sources:
     Attributes:
         charts: The directories of the Helm charts that have kagent objects, but are not entry points.
         uncacheable: The files whose objects do not appear in `documents` exactly as they are written.
-        gaps: The errors about missing bases and resources that no agent is known to need. They apply only if
-            a rendered agent has disappeared; `diagnostics` has each as a note or warning.
+        missing_paths: The errors for missing bases and resources. They are reported only if a rendered
+            agent has lost its manifest. `diagnostics` has each one as a note or warning.
     """
 
     documents: tuple[Document, ...]
@@ -91,7 +91,7 @@ class Sources:
     entrypoints: tuple[EntryPoint, ...] = ()
     charts: tuple[str, ...] = ()
     uncacheable: frozenset[str] = frozenset()
-    gaps: tuple[Diagnostic, ...] = ()
+    missing_paths: tuple[Diagnostic, ...] = ()
 
 
 def discover_sources(
@@ -117,14 +117,16 @@ def discover_sources(
     entrypoints: list[EntryPoint] = []
     diagnostics: list[Diagnostic] = []
     claimed: set[str] = set()
-    gaps: list[Diagnostic] = []
+    missing_paths: list[Diagnostic] = []
     kustomizations = listing.kustomizations.paths
     may_build = config.entrypoints or kustomizations or any(it.mentions_deployer for it in files.values())
     # Manifests from standard input or from a KRM ResourceList have already been built.
     if may_build and not isinstance(reader, ExplicitFiles):
         from kagent_render.source.selection import build_project  # most projects do not need it
 
-        entrypoints, diagnostics, claimed, gaps = build_project(checkout, config, files, kustomizations)
+        entrypoints, diagnostics, claimed, missing_paths = build_project(
+            checkout, config, files, kustomizations
+        )
         diagnostics += check_not_deployed(entrypoints)
     direct = [parsed for path, parsed in files.items() if path not in claimed]
     documents = [with_default_namespace(it, config.namespace) for parsed in direct for it in parsed.documents]
@@ -139,7 +141,7 @@ def discover_sources(
         tuple(entrypoints),
         tuple(charts),
         _find_uncacheable(files, documents),
-        tuple(gaps),
+        tuple(missing_paths),
     )
 
 

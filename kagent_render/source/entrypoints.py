@@ -131,7 +131,9 @@ class Finder:
         """Return the files that a candidate and the deployers below it read."""
         return {path for it in self.descend(candidate) for path in it.plan.inputs}
 
-    def find_gaps(self, candidates: Iterable[Candidate]) -> Iterator[tuple[Candidate, Diagnostic, str]]:
+    def find_missing_paths(
+        self, candidates: Iterable[Candidate]
+    ) -> Iterator[tuple[Candidate, Diagnostic, str]]:
         """Yield each missing path that the candidates or their deployers include, with its error.
 
         A deployer's own path counts only if the deployer is known to read this repository.
@@ -139,7 +141,7 @@ class Finder:
         found = dict.fromkeys(it for candidate in candidates for it in self.descend(candidate))
         origins = {it.deployer.origin for it in found if it.deployer and it.plan.resources}
         for it in found:
-            yield from ((it, error, path) for error, path in it.plan.gaps.items())
+            yield from ((it, error, path) for error, path in it.plan.missing_paths.items())
             directory = posixpath.dirname(it.plan.path)
             if not it.deployer or it.plan.resources or not directory or "${" in directory:
                 continue

@@ -61,8 +61,8 @@ class BuildPlan:
         transforms: False if reading `resources` gives the renderer the same objects as a build.
         errors: The reasons why the kustomization cannot be built.
         omitted: The errors of included kustomizations that define no agents and were left out.
-        gaps: The error for each missing base or resource, with its path. These may have held agents, so
-            those of omitted kustomizations are listed too.
+        missing_paths: Maps each error about a missing resource or unreadable kustomization to that path,
+            including the errors in omitted kustomizations.
     """
 
     path: str
@@ -75,7 +75,7 @@ class BuildPlan:
     transforms: bool = False
     errors: list[Diagnostic] = field(default_factory=list)
     omitted: list[Diagnostic] = field(default_factory=list)
-    gaps: dict[Diagnostic, str] = field(default_factory=dict)
+    missing_paths: dict[Diagnostic, str] = field(default_factory=dict)
 
     def include(self, other: BuildPlan) -> None:
         """Add the files and errors of a kustomization that this one includes."""
@@ -84,7 +84,7 @@ class BuildPlan:
         self.rewritten |= other.rewritten
         self.generated |= other.generated
         self.file_secrets |= other.file_secrets
-        self.gaps |= other.gaps
+        self.missing_paths |= other.missing_paths
         self.patches = list(dict.fromkeys(other.patches + self.patches))
         self.errors = list(dict.fromkeys(self.errors + other.errors))
         self.omitted = list(dict.fromkeys(self.omitted + other.omitted))
@@ -144,7 +144,10 @@ class Planner:
         finally:
             self.active.pop()
         if invalid:
-            plan.errors, plan.gaps = invalid, {}  # Most of the guessed paths do not exist.
+            plan.errors, plan.missing_paths = (
+                invalid,
+                {invalid[0]: path},
+            )  # Discard the errors about guessed paths.
         return plan
 
     def _read(self, plan: BuildPlan) -> Document | None:
@@ -263,7 +266,7 @@ class _Scanner:
             self._plan.resources.add(path)
             return True
         if (included := self._plan_directory(at, path)) is None:
-            self._plan.gaps[self._plan.errors[-1]] = path
+            self._plan.missing_paths[self._plan.errors[-1]] = path
             # The target of a link is never built, but it shows whether the error affects an agent.
             target = self._checkout.follow_link(path)
             if target is not None and self._checkout.follow_link(target) is None:
@@ -271,7 +274,12 @@ class _Scanner:
             return False
         if included.errors and not is_component and not self._planner.has_agents(included):
             self._plan.include(
-                BuildPlan(path, inputs=included.inputs, omitted=included.errors, gaps=included.gaps)
+                BuildPlan(
+                    path,
+                    inputs=included.inputs,
+                    omitted=included.errors,
+                    missing_paths=included.missing_paths,
+                )
             )
             return False
         self._plan.include(included)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import posixpath
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import replace
 from functools import cache, cached_property
 from typing import Final
 
@@ -32,8 +31,8 @@ from kagent_render.source.parsing import (
 from kagent_render.source.releases import check_releases
 
 _NOUNS: Final = {"kustomize": "kustomization", "flux": "Flux Kustomization", "argocd": "Argo CD Application"}
-_GAP_HINT: Final = "correct the path or, if it has no agents, exclude what refers to it in `spec.sources`"
 _PRIMARY_KIND: Final = re.compile(rf"\bkind\W+(?:{'|'.join(sorted({kind for _, kind in PRIMARY_KINDS}))})\b")
+_API_GROUP: Final = re.compile(r"\b(?:group|apiVersion)\W+(?!kustomize\.)[\w-]+\.")
 
 
 def build_project(
@@ -49,14 +48,19 @@ def build_project(
 
     Returns:
         The entry points, their diagnostics, the paths in `files` that must not also be read directly, and the
-        errors for `Sources.gaps`.
+        errors for `Sources.missing_paths`.
     """
     project = _ProjectBuild(
         checkout, config, {checkout.to_repository(path): it for path, it in files.items()}
     )
     claimed = project.run([checkout.to_repository(path) for path in kustomizations])
     builder = project.builder
-    return builder.entrypoints, builder.diagnostics, set(map(checkout.to_project, claimed)), project.gaps
+    return (
+        builder.entrypoints,
+        builder.diagnostics,
+        set(map(checkout.to_project, claimed)),
+        project.missing_paths,
+    )
 
 
 class _ProjectBuild:
@@ -72,7 +76,7 @@ class _ProjectBuild:
         self._finder = Finder(checkout, files, self._is_skipped)
         self._listed: list[Candidate] = []
         self.builder = Builder(self._finder, self._is_relevant)
-        self.gaps: list[Diagnostic] = []
+        self.missing_paths: list[Diagnostic] = []
 
     def run(self, kustomizations: Sequence[str]) -> set[str]:
         """Build the entry points, and return the files that belong to a kustomization, deployer or chart."""
@@ -98,21 +102,21 @@ class _ProjectBuild:
         unbuilt = {path for it in relevant for path in it.plan.resources if not self._is_built(path)}
         builder.diagnostics += self._report_unbuilt(unbuilt)
         claimed = unbuilt | builder.consumed
-        self._check_gaps(found if self._config.entrypoints is None else self._listed, claimed)
+        self._check_missing_paths(found if self._config.entrypoints is None else self._listed, claimed)
         return claimed
 
-    def _check_gaps(self, candidates: Sequence[Candidate], claimed: set[str]) -> None:
-        """Report the missing bases and resources that appear to be agents, and add the others to `gaps`."""
+    def _check_missing_paths(self, candidates: Sequence[Candidate], claimed: set[str]) -> None:
+        """Report a missing path as an error if it probably held agents, or else add it to `missing_paths`."""
         diagnostics = self.builder.diagnostics
         unclaimed = [it for it in self._files.keys() - claimed if self._finder.has_primary(it)]
-        for candidate, error, path in self._finder.find_gaps(candidates):
+        for candidate, error, path in self._finder.find_missing_paths(candidates):
             if error in diagnostics or (error.source and self._filter.excludes(error.source.path)):
                 continue
             skipped = [as_skipped(error, it) for it in (Severity.WARNING, Severity.INFO)]
             if self._has_lost_agents(candidate, path, unclaimed):
                 diagnostics[:] = [*(it for it in diagnostics if it not in skipped), error]
                 continue
-            self.gaps.append(replace(error, hint=_GAP_HINT))
+            self.missing_paths.append(error)
             if not any(it in diagnostics for it in skipped):
                 diagnostics.append(skipped[-1])
 
@@ -134,7 +138,7 @@ class _ProjectBuild:
         patches = [self._checkout.peek(it).decode(errors="replace") for it in files]
         patches.append(repr(deployer.edits) if deployer else "")
         return not any(self._finder.has_agents(it.plan) for it in self._finder.descend(candidate)) and (
-            any(map(_PRIMARY_KIND.search, patches)) or bool(plan.generated & self._config_maps)
+            any(map(_patches_kagent_object, patches)) or bool(plan.generated & self._config_maps)
         )
 
     def _is_built(self, path: str) -> bool:
@@ -213,3 +217,9 @@ class _ProjectBuild:
                     hint="add its kustomization to `spec.entrypoints`, or exclude the file in `spec.sources`",
                     severity=Severity.WARNING,
                 )
+
+
+def _patches_kagent_object(patch: str) -> bool:
+    """Return whether a patch appears to target a kagent kind, and not another project's `Agent`."""
+    is_foreign = _API_GROUP.search(patch) and not mentions_primary_group(patch.encode())
+    return bool(_PRIMARY_KIND.search(patch)) and not is_foreign

@@ -158,7 +158,7 @@ def find_pins(
 ) -> Iterator[Pin]:
     """Yield the pins in a project's manifests or RenderConfig, except those of external objects.
 
-    `rebuild` is used to tell a pin from other values that have the same text.
+    If a pin's text appears in several places, `rebuild` is used to find the one that sets the field.
     """
     finder = _OccurrenceFinder(checkout, entrypoints, rebuild)
     for document in documents:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from typing import Any
 
 import pytest
@@ -34,9 +35,9 @@ def assert_blocked(repo: Repository, edit: dict[str, Any], path: str, root: str 
             path.removeprefix("prod/")
         ]
         assert tree(repo.path / root / "rendered") == before
-    repo.run("render", "--keep-going", "--allow-empty")
+    assert repo.run("diff", "--fail-on", "widening").status == 1
+    assert repo.run("render", "--keep-going", "--allow-empty").status == 1
     assert before.keys() <= tree(repo.path / root / "rendered").keys()
-    assert repo.run("diff", "--fail-on", "widening").status != 0
 
 
 @pytest.mark.parametrize("project", ["top", "overlay", "listed"])
@@ -122,8 +123,42 @@ def test_unrelated_kustomizations_do_not_prevent_a_removal(repo: Repository) -> 
     repo.commit()
     repo.write({"base/agents.yaml": AGENTS.replace("clerk", "guard")})
     assert "clerk" not in repo.render("--strict")
-    # HEAD has no manifest for this agent, so nothing shows that the missing paths are unrelated to it.
+    repo.commit()
     repo.write({"base/agents.yaml": AGENTS.replace("clerk", "porter")})
-    assert set(repo.findings()) == {("BuildFailed", "web/kustomization.yaml")}
-    repo.write({"kagent-render.yaml": config(sources=["**/*.yaml", "!web/kustomization.yaml"])})
+    repo.commit()
     assert "guard" not in repo.render("--strict")
+
+
+def test_deleting_the_output_confirms_a_removal(repo: Repository) -> None:
+    repo.render()
+    repo.write({"web/kustomization.yaml": {"resources": ["missing.yaml"]}})
+    repo.write({"base/agents.yaml": AGENTS.replace("clerk", "guard")})
+    assert repo.findings() == [("BuildFailed", "web/kustomization.yaml")]
+    (directory,) = repo.path.glob("rendered/*/*/clerk")
+    shutil.rmtree(directory)
+    assert "clerk" not in repo.render("--strict")
+
+
+def test_invalid_kustomization_does_not_remove_an_agent(repo: Repository) -> None:
+    repo.write({OVERLAY: overlay(), "kagent-render.yaml": None, "prod/kagent-render.yaml": config()})
+    assert_blocked(repo, {**RENAME_FILE, BASE: "resources: [agents.yaml"}, BASE, "prod")
+
+
+def test_unrelated_base_does_not_block_a_listed_entry_point(repo: Repository) -> None:
+    repo.write(
+        {
+            "kagent-render.yaml": config(entrypoints=[{"kustomize": "prod"}]),
+            OVERLAY: {"resources": ["../base", "../web"]},
+            "web/kustomization.yaml": {"resources": ["link.yaml"]},
+            "web/service.yaml": "kind: Service\n",
+        }
+    )
+    (repo.path / "web/link.yaml").symlink_to("service.yaml")
+    assert "clerk" in repo.render()
+
+
+def test_agent_of_another_project_does_not_block_a_render(repo: Repository) -> None:
+    target = {"group": "agent.k8s.elastic.co", "kind": "Agent"}
+    patches = [{"target": target, "patch": "- {op: remove, path: /spec/a}"}]
+    repo.write({"eck/kustomization.yaml": {"resources": ["../submodule"], "patches": patches}})
+    assert "clerk" in repo.render()
