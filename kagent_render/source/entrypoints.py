@@ -141,7 +141,9 @@ class Finder:
         found = dict.fromkeys(it for candidate in candidates for it in self.descend(candidate))
         origins = {it.deployer.origin for it in found if it.deployer and it.plan.resources}
         for it in found:
-            yield from ((it, error, path) for error, path in it.plan.missing_paths.items())
+            for error, path in it.plan.missing_paths.items():
+                if path != it.path:  # An unreadable kustomization counts only if something includes it.
+                    yield it, error, path
             directory = posixpath.dirname(it.plan.path)
             if not it.deployer or it.plan.resources or not directory or "${" in directory:
                 continue
