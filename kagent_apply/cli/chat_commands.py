@@ -58,7 +58,8 @@ class ChatCommands:
         """
         match words := line.split():
             case ["/help"]:
-                _note(f"Commands: {', '.join(_USAGE.values())}. To leave, type /exit or press Ctrl-D.")
+                _note(f"Commands: {', '.join(_USAGE.values())}")
+                _note("To leave, type /exit or press Ctrl-D.")
                 return instance_id
             case ["/list"]:
                 self._list(instance_id)
