@@ -163,7 +163,12 @@ class Session(ABC):
         task = self._calls[call_id] = asyncio.create_task(
             self._invoke(call_id, name, arguments, approved=decision is not None)
         )
-        return await task
+        try:
+            # The SDK may cancel this call repeatedly, which would keep a Shared agent from stopping its CLI.
+            return await asyncio.shield(task)
+        finally:
+            if not task.cancelling():
+                task.cancel()
 
     def model_error(self, reason: str, status: int, detail: str) -> TurnError:
         """Return the error for a failed model request. `status` is the HTTP status, or 0 if there is none.
