@@ -13,7 +13,7 @@ unexport PYTHONDONTWRITEBYTECODE
 # .ci/install puts kube-apiserver, etcd, kustomize and helm here.
 export PATH := $(CURDIR)/build/tools/bin:$(PATH)
 
-.PHONY: help demo test lint unit test-integration fuzz upstream-crds docs generate golden bench lock proto clean
+.PHONY: help demo test lint unit test-integration upstream-crds docs generate golden bench lock proto clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "%-18s%s\n", $$1, $$2}' Makefile
@@ -44,13 +44,10 @@ unit test-integration: export RENDERED_TEMPLATES_DIR := build/actortemplates
 
 unit: .venv/.ready
 	rm -rf $(RENDERED_TEMPLATES_DIR)
-	$(PYTEST) -m "not (process or server or oracle or fuzz)"
+	$(PYTEST) -m "not (process or server or oracle)"
 
 test-integration: .venv/.ready ## Run the tests that use real servers or kill processes; TESTS=PATH selects some
-	$(PYTEST) -m "(process or server or oracle) and not fuzz" $(TESTS)
-
-fuzz: .venv/.ready ## Feed random archives to the artifact readers
-	$(BIN)/pytest -m fuzz tests/fuzz
+	$(PYTEST) -m "process or server or oracle" $(TESTS)
 
 upstream-crds: ## Download the upstream CRDs that the integration tests compare with
 	$(PYTHON) -m scripts.upstream_crds

@@ -53,10 +53,8 @@ class Violation(Enum):
     NAME_COLLISION = "differs from another entry in case or Unicode normalization only"
     FILE_AND_DIRECTORY = "is both a file and a directory"
     # Entry types
-    DEVICE = "is a device, a pipe or a socket"
     SPARSE = "is a sparse file"
     UNSUPPORTED_KIND = "is not a file, a directory or a link"
-    NOT_EMPTY = "is a directory or link with a nonzero size"
     # Links
     LINK_ESCAPES = "links to a path outside the archive"
     LINK_DANGLING = "links to a path that is not in the archive"
@@ -66,30 +64,16 @@ class Violation(Enum):
     TOO_MANY_ENTRIES = "contains more than 10,000 entries", _TOO_LARGE
     TOO_LARGE = "contains more than 100 MiB", _TOO_LARGE
     ARCHIVE_TOO_LARGE = "is larger than 128 MiB", _TOO_LARGE
-    TOO_MANY_FRAMES = "has more than 20,000 compression frames", _TOO_LARGE
-    WINDOW = "needs more than 128 MiB of memory to decompress", _TOO_LARGE
     RATIO = "expands to more than 200 times its size", _TOO_LARGE
     # Format
     UNKNOWN_FORMAT = "does not have the extension .zip, .tar, .tar.gz, .tgz, .tar.zst or .tzst"
-    FORMAT_MISMATCH = "does not match the format of its extension or media type"
-    TRUNCATED = "is truncated"
-    TRAILING_DATA = "has trailing data"
-    BAD_HEADER = "has a malformed header"
-    BAD_CHECKSUM = "has a checksum that does not match"
-    BAD_COMPRESSION = "has compressed data that is corrupt or has the wrong size"
-    DICTIONARY = "needs a dictionary to be decompressed"
-    BAD_EXTENSION = "has an extension header that is malformed or contradicts another one"
+    MALFORMED = "is corrupt, or does not match the format of its extension or media type"
     # Layers only
     WHITEOUT = "is not a valid whiteout, which must be an empty file named `.wh.<name>`"
     BELOW_FILE = "is used as a directory, but is a file or link in a lower layer"
     # Zip only
     ENCRYPTED = "is encrypted"
     COMPRESSION = "uses an unsupported compression method"
-    ZIP_FEATURE = "uses a zip feature that is not supported"
-    SPANNED = "is split into multiple volumes"
-    HEADERS_DISAGREE = "has a local header or data descriptor that differs from the central directory"
-    LAYOUT = "has gaps, overlaps or hidden data between its entries"
-    ZIP64 = "has ZIP64 fields that are malformed or contradict the 32-bit fields"
 
 
 class ArchiveError(ArtifactError):
@@ -109,10 +93,8 @@ class ArchiveError(ArtifactError):
 
 
 def _hint_for(violation: Violation) -> str:
-    if violation is Violation.WINDOW:
-        return "compress it with a window of at most 128 MiB, as `zstd --long=27` does"
     if violation.reason is Reason.ARTIFACT_TOO_LARGE:
         return "publish a smaller archive that contains only the plugin or skill"
-    if violation in {Violation.UNKNOWN_FORMAT, Violation.FORMAT_MISMATCH}:
+    if violation in {Violation.UNKNOWN_FORMAT, Violation.MALFORMED}:
         return "publish the content as .zip, .tar, .tar.gz or .tar.zst with the matching file extension"
     return "rebuild the archive with only regular files, directories and links that stay inside it"

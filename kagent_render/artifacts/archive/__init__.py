@@ -1,5 +1,4 @@
 """Read untrusted tar archives, zip archives and OCI layers in memory.
 
-The readers raise ArchiveError for anything unsafe, ambiguous or too large. See
-`docs/design/decisions/parse-archives-without-tarfile-or-zipfile.md`.
+Nothing is extracted to disk. The readers raise ArchiveError for anything malformed, unsafe or too large.
 """

@@ -1,16 +1,29 @@
-"""Choose an archive reader by file extension."""
+"""Read tar and zip archives with the standard library, and pass their entries to a `FileTree`."""
 
 from __future__ import annotations
 
+import io
+import stat
+import tarfile
+import zipfile
+from collections.abc import Iterator
+from contextlib import contextmanager
 from enum import Enum
-from typing import BinaryIO, Final
+from typing import Final
 
-from kagent_render.artifacts.archive.compression import Compression
-from kagent_render.artifacts.archive.tar import read_tar
-from kagent_render.artifacts.archive.zip import read_zip
+from kagent_render.artifacts.archive.compression import Compression, decompress
+from kagent_render.artifacts.archive.tree import FileTree, SizeMeter, parse_entry_path
 from kagent_render.artifacts.errors import ArchiveError, Violation
-from kagent_render.artifacts.package import Package
-from kagent_render.net import SizeLimits
+from kagent_render.artifacts.package import Package, PackageFile
+from kagent_render.net import MIB, SizeLimits
+
+_MAX_TAR_HEADER_BYTES: Final = 64 << 10  # for one entry, including pax and GNU extensions
+_MAX_ZIP_DIRECTORY_BYTES: Final = 8 * MIB
+
+# From PKWARE's APPNOTE.TXT.
+_ZIP_ENCRYPTED: Final = 0x0001
+_ZIP_UTF8_NAME: Final = 0x0800
+_ZIP_UNIX_SYSTEMS: Final = (3, 19)  # Unix and macOS, which store a file mode
 
 
 class ArchiveFormat(Enum):
@@ -37,7 +50,7 @@ def detect_format(name: str) -> ArchiveFormat:
     raise ArchiveError(Violation.UNKNOWN_FORMAT)
 
 
-def read_archive(source: bytes | BinaryIO, name: str, limits: SizeLimits | None = None) -> Package:
+def read_archive(archive: bytes, name: str, limits: SizeLimits | None = None) -> Package:
     """Read an archive whose format is given by the extension of `name`.
 
     Raises:
@@ -45,9 +58,117 @@ def read_archive(source: bytes | BinaryIO, name: str, limits: SizeLimits | None 
     """
     limits = limits or SizeLimits()
     archive_format = detect_format(name)
-    archive = source if isinstance(source, bytes) else source.read(limits.archive + 1)
     if len(archive) > limits.archive:
         raise ArchiveError(Violation.ARCHIVE_TOO_LARGE)
+    tree, meter = FileTree(limits), SizeMeter(limits, len(archive))
     if archive_format is ArchiveFormat.ZIP:
-        return read_zip(archive, limits)
-    return read_tar(archive, limits, _COMPRESSIONS[archive_format])
+        _add_zip(tree, archive, meter)
+    else:
+        add_tar(tree, archive, _COMPRESSIONS[archive_format], meter)
+    return tree.to_package()
+
+
+class _LimitedReader(io.BytesIO):
+    """A file that raises ArchiveError after `remaining` more bytes have been read.
+
+    `tarfile` and `zipfile` parse headers of any size, into objects that are many times larger.
+    """
+
+    def __init__(self, data: bytes, remaining: int) -> None:
+        super().__init__(data)
+        self.remaining = remaining
+
+    def read(self, size: int | None = -1, /) -> bytes:
+        data = super().read(size)
+        self.remaining -= len(data)
+        if self.remaining < 0:
+            raise ArchiveError(Violation.MALFORMED)
+        return data
+
+
+@contextmanager
+def _report_malformed() -> Iterator[None]:
+    """Convert any parsing failure to ArchiveError.
+
+    Besides their documented errors, the libraries raise ValueError, IndexError, RecursionError and more.
+    """
+    try:
+        yield
+    except ArchiveError:
+        raise
+    except Exception as error:
+        raise ArchiveError(Violation.MALFORMED) from error
+
+
+def add_tar(tree: FileTree, archive: bytes, compression: Compression, meter: SizeMeter) -> None:
+    """Add the entries of a tar archive to `tree`, without resolving symbolic links."""
+    with _report_malformed():
+        data = decompress(archive, compression, meter)
+        reader = _LimitedReader(data, _MAX_TAR_HEADER_BYTES)
+        with tarfile.open(fileobj=reader, mode="r:", encoding="utf-8") as tar:
+            for member in tar:
+                meter.count_entry()
+                _add_tar_member(tree, member, data, meter)
+                reader.remaining = _MAX_TAR_HEADER_BYTES
+                # `tarfile` would keep every pax record, and copy the global ones to each later member.
+                member.pax_headers = tar.pax_headers = {}
+    # `tarfile` treats a truncated or corrupt header as the end of the archive, which only zeros may follow.
+    rest = len(data) - tar.offset
+    if rest < tarfile.BLOCKSIZE or data.count(0, tar.offset) != rest:
+        raise ArchiveError(Violation.MALFORMED)
+
+
+def _add_tar_member(tree: FileTree, member: tarfile.TarInfo, archive: bytes, meter: SizeMeter) -> None:
+    if member.isdir() and not member.name:
+        return  # container images often list their root directory as `/`
+    path = parse_entry_path(member.name.encode(errors="surrogateescape"))
+    target = member.linkname.encode(errors="surrogateescape")
+    if member.size < 0:
+        raise ArchiveError(Violation.MALFORMED)
+    if member.issparse():
+        raise ArchiveError(Violation.SPARSE, path)
+    if member.isfile():
+        meter.count_content(member.size)
+        data = archive[member.offset_data : member.offset_data + member.size]
+        tree.add_file(path, PackageFile(data, bool(member.mode & stat.S_IXUSR)))
+    elif member.isdir():
+        tree.add_directory(path)
+    elif member.issym():
+        tree.add_symbolic_link(path, target)
+    elif member.islnk():
+        tree.add_hard_link(path, parse_entry_path(target))
+    else:
+        raise ArchiveError(Violation.UNSUPPORTED_KIND, path)
+
+
+def _add_zip(tree: FileTree, archive: bytes, meter: SizeMeter) -> None:
+    reader = _LimitedReader(archive, _MAX_ZIP_DIRECTORY_BYTES)
+    with _report_malformed(), zipfile.ZipFile(reader) as zipped:
+        reader.remaining = len(archive)  # enough, unless entries overlap
+        for entry in zipped.infolist():
+            meter.count_entry()
+            _add_zip_entry(tree, zipped, entry, meter)
+
+
+def _add_zip_entry(tree: FileTree, zipped: zipfile.ZipFile, entry: zipfile.ZipInfo, meter: SizeMeter) -> None:
+    # Recover the raw name: many tools write UTF-8 without setting the flag, and `filename` ends at a NUL.
+    name = entry.orig_filename.encode("utf-8" if entry.flag_bits & _ZIP_UTF8_NAME else "cp437")
+    path = parse_entry_path(name)
+    if entry.flag_bits & _ZIP_ENCRYPTED:
+        raise ArchiveError(Violation.ENCRYPTED, path)
+    # `zipfile` cannot limit the output of its other decompressors.
+    if entry.compress_type not in {zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED}:
+        raise ArchiveError(Violation.COMPRESSION, path)
+    meter.count_content(entry.file_size)
+    meter.count_expanded(entry.file_size)
+    with zipped.open(entry) as file:
+        data = file.read(entry.file_size + 1)  # without a size, `read` inflates past the declared one
+    mode = entry.external_attr >> 16 if entry.create_system in _ZIP_UNIX_SYSTEMS else 0
+    if name.endswith(b"/"):
+        tree.add_directory(path)
+    elif stat.S_ISLNK(mode):
+        tree.add_symbolic_link(path, data)
+    elif stat.S_IFMT(mode) in {0, stat.S_IFREG}:
+        tree.add_file(path, PackageFile(data, bool(mode & stat.S_IXUSR)))
+    else:
+        raise ArchiveError(Violation.UNSUPPORTED_KIND, path)

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from kagent_render.artifacts.archive.compression import Compression
-from kagent_render.artifacts.archive.tar import add_tar
+from kagent_render.artifacts.archive.formats import add_tar
 from kagent_render.artifacts.archive.tree import (
     Directory,
     FileTree,

@@ -36,19 +36,9 @@ class SizeMeter:
     def __init__(self, limits: SizeLimits, compressed_size: int) -> None:
         self._limits = limits
         self._compressed_size = compressed_size
-        self._frames = 0
         self._entries = 0
         self._content = 0
         self._expanded = 0
-
-    def count_frame(self) -> None:
-        """Count one gzip member or zstd frame, and raise ArchiveError if the stream has too many.
-
-        Size limits alone would let millions of empty frames waste CPU time.
-        """
-        self._frames += 1
-        if self._frames > 2 * self._limits.entries:
-            raise ArchiveError(Violation.TOO_MANY_FRAMES)
 
     def count_entry(self) -> None:
         """Count one file, directory or link, and raise ArchiveError if the archive has too many."""

@@ -32,8 +32,6 @@ class ZipEntry:
     mode: int = stat.S_IFREG | 0o644
     system: int = 3
     attributes: int = 0
-    extra: bytes = b""
-    local_extra: bytes = b""
     size: int | None = None
     crc: int | None = None
     local: dict[str, bytes | int] = field(default_factory=dict)
@@ -86,9 +84,9 @@ def local_part(entry: ZipEntry) -> bytes:
         fields["packed"],
         fields["size"],
         len(name),
-        len(entry.local_extra),
+        0,
     )
-    return header + name + entry.local_extra + entry.stored + (entry.descriptor or b"")
+    return header + name + entry.stored + (entry.descriptor or b"")
 
 
 def central_part(entry: ZipEntry, offset: int) -> bytes:
@@ -106,14 +104,14 @@ def central_part(entry: ZipEntry, offset: int) -> bytes:
         fields["packed"],
         fields["size"],
         len(entry.name),
-        len(entry.extra),
+        0,
         0,
         0,
         0,
         entry.mode << 16 | entry.attributes,
         offset,
     )
-    return header + entry.name + entry.extra
+    return header + entry.name
 
 
 def zip_end(entries: int, size: int, start: int, comment: bytes = b"", disk: int = 0) -> bytes:
@@ -130,39 +128,6 @@ def zip_of(*entries: ZipEntry, between: bytes = b"", tail: bytes = b"", comment:
         body += local_part(entry)
     body += between
     return body + directory + zip_end(len(entries), len(directory), len(body), comment) + tail
-
-
-def zip64_of(entry: ZipEntry, **overrides: int) -> bytes:
-    """Build a zip archive with ZIP64 end records, overriding some of their fields."""
-    body, directory = local_part(entry), central_part(entry, 0)
-    fields = {
-        "entries": 1,
-        "size": len(directory),
-        "start": len(body),
-        "length": 44,
-        "at": 0,
-        "plain": 0xFFFF,
-    }
-    fields.update(overrides)
-    offset = len(body) + len(directory)
-    end64 = struct.pack(
-        "<4sQ2H2L4Q",
-        b"PK\x06\x06",
-        fields["length"],
-        45,
-        45,
-        0,
-        0,
-        1,
-        fields["entries"],
-        fields["size"],
-        fields["start"],
-    )
-    locator = struct.pack("<4sLQL", b"PK\x06\x07", 0, offset + fields["at"], 1)
-    end = struct.pack(
-        "<4s4H2LH", b"PK\x05\x06", 0, 0, fields["plain"], fields["plain"], 0xFFFFFFFF, 0xFFFFFFFF, 0
-    )
-    return body + directory + end64 + locator + end
 
 
 def tar_entry(

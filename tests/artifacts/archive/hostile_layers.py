@@ -7,11 +7,9 @@ from collections.abc import Iterator, Sequence
 from kagent_render.artifacts.archive.compression import Compression
 from kagent_render.artifacts.archive.layers import FileLayer, TarLayer
 from kagent_render.artifacts.errors import Violation
-from tests.artifacts.archive.archives import END, ZipEntry, gzip_of, pax, tar_entry, tar_of, zip_of, zstd_of
-from tests.artifacts.archive.hostile import CASES
+from tests.artifacts.archive.archives import ZipEntry, gzip_of, pax, tar_entry, tar_of, zip_of, zstd_of
 
 AnyLayer = TarLayer | FileLayer
-_LARGE = 1 << 17  # skip oversized archives; layer limits have separate cases
 Case = tuple[str, Sequence[AnyLayer], Violation, str]
 
 
@@ -38,16 +36,6 @@ def whiteout(name: bytes) -> bytes:
 
 
 BASE = tar_layer(tar_entry(b"d/x", b"1"), link(b"l", b"d"), tar_entry(b"f", b"2"))
-
-
-def _every_hostile_tar() -> Iterator[Case]:
-    """Yield each hostile tar archive as both a first and a second layer."""
-    compressions = {"a.tar": Compression.NONE, "a.tgz": Compression.GZIP, "a.tar.zst": Compression.ZSTD}
-    for label, archive, name, violation in CASES:
-        if name in compressions and len(archive) < _LARGE:
-            layer = TarLayer(archive, compressions[name])
-            yield f"layer-{label}", [layer], violation, ""
-            yield f"second-{label}", [BASE, layer], violation, ""
 
 
 def _whiteouts() -> Iterator[Case]:
@@ -108,8 +96,6 @@ def _together() -> Iterator[Case]:
         for number in range(5)
     ]
     yield "ratio", bomb, Violation.RATIO, "the artifact expands"
-    frames = TarLayer(gzip_of(b"") * 11_000 + gzip_of(END), Compression.GZIP)
-    yield "frames", [frames, frames], Violation.TOO_MANY_FRAMES, "the artifact"
 
 
 def _files() -> Iterator[Case]:
@@ -145,15 +131,14 @@ def _formats() -> Iterator[Case]:
                 yield (
                     f"{label}-as-{own}",
                     layers,
-                    Violation.FORMAT_MISMATCH,
-                    "layer 1 does not match the format",
+                    Violation.MALFORMED,
+                    "layer 1 is corrupt",
                 )
-    sparse = tar_layer(tar_entry(b"x", pax(GNU__sparse__major="1"), b"x"), tar_entry(b"a"))
+    sparse = tar_layer(tar_entry(b"x", pax(GNU__sparse__map="0,0"), b"x"), tar_entry(b"a"))
     yield "sparse", [BASE, sparse], Violation.SPARSE, "layer 2"
 
 
 LAYERS: list[Case] = [
-    *_every_hostile_tar(),
     *_whiteouts(),
     *_between_layers(),
     *_together(),

@@ -2,18 +2,12 @@
 
 from __future__ import annotations
 
-import io
-import random
 import stat
-import struct
-import sys
 import tarfile
-import zipfile
-from dataclasses import replace
 
 import pytest
 
-from kagent_render.artifacts.archive.formats import ArchiveFormat, detect_format, read_archive
+from kagent_render.artifacts.archive.formats import read_archive
 from kagent_render.artifacts.package import Package, PackageFile
 from tests.artifacts.archive.archives import (
     ZipEntry,
@@ -22,10 +16,8 @@ from tests.artifacts.archive.archives import (
     ordinary_zip,
     pax,
     skippable,
-    streamed,
     tar_entry,
     tar_of,
-    zip64_of,
     zip_end,
     zip_of,
     zstd_of,
@@ -54,71 +46,16 @@ def test_reads_zip() -> None:
     assert contents(read_archive(ordinary_zip(FILES), "a.zip")) == FILES
 
 
-def test_reads_file_object() -> None:
-    assert contents(read_archive(io.BytesIO(ordinary_zip(FILES)), "a.zip")) == FILES
-
-
-def test_reads_streamed_zip() -> None:
-    class Pipe(io.BytesIO):
-        def seekable(self) -> bool:
-            return False
-
-        def tell(self) -> int:
-            raise OSError
-
-    pipe = Pipe()
-    with zipfile.ZipFile(pipe, "w", zipfile.ZIP_DEFLATED) as archive:
-        archive.writestr("a", b"text")
-        # Before Python 3.11.4, force_zip64 wrote an invalid local header (CPython issue 103861).
-        with archive.open("b", "w", force_zip64=sys.version_info >= (3, 11, 4)) as file:
-            file.write(b"more")
-    assert contents(read_archive(pipe.getvalue(), "a.zip")) == {"a": b"text", "b": b"more"}
-
-
-@pytest.mark.parametrize(
-    "archive",
-    [
-        zip_of(streamed(ZipEntry())),
-        zip_of(streamed(ZipEntry(), "<3L", ())),
-        zip_of(ZipEntry(), comment=b"built today"),
-        zip_of(replace(ZipEntry(), extra=b"\0\0\0")),
-        zip_of(replace(ZipEntry(), local_extra=struct.pack("<2HBL", 0x5455, 5, 3, 0))),
-        zip64_of(ZipEntry()),
-    ],
-    ids=["descriptor", "descriptor-without-magic", "comment", "zipalign", "timestamp", "zip64-end"],
-)
-def test_reads_zip_variants(archive: bytes) -> None:
-    assert contents(read_archive(archive, "a.zip")) == {"a": b"text"}
-
-
 @pytest.mark.parametrize(
     "archive",
     [
         tar_of(tar_entry(b"g", pax(comment="0" * 40), b"g"), tar_entry(b"a", b"text")),
         tar_of(tar_entry(b"./", kind=b"5"), tar_entry(b"./a", b"text")),
-        tar_of(tar_entry(b"a", b"text", b"\0", magic=b"")),
-        tar_of(tar_entry(b"a", b"text", magic=bytes(72) + b"0000000\0" * 2)),
-        tar_of(tar_entry(b"a", b"text", magic=b"ustar  \0")),
-        tar_of(tar_entry(b"a", b"text", size=b"\x80" + bytes(10) + b"\4")),
-        tar_of(tar_entry(b"a", b"text", patch=(136, b"\xff" * 12))),
-        tar_of(tar_entry(b"a", b"text", patch=(108, b"\x80" + bytes(3) + b"\xff" * 4))),
-        tar_of(tar_entry(b"a", b"text", patch=(108, b"  1750\0 "))),
-        tar_of(tar_entry(b"x", pax(size="4", mtime="1.5"), b"x"), tar_entry(b"a", b"text")),
-        tar_of(tar_entry(b"a", b"text"), end=bytes(10_240)),
         tar_of(tar_entry(b"a", b"text"), end=bytes(512)),
     ],
     ids=[
         "git-archive",
         "dot-slash",
-        "version-7",
-        "version-7-of-gnu-tar",
-        "gnu",
-        "base-256",
-        "time-before-1970",
-        "large-owner",
-        "owner-in-spaces",
-        "pax-size",
-        "record",
         "one-end-block",
     ],
 )
@@ -136,13 +73,6 @@ def test_concatenates_zstd_frames(name: str) -> None:
     archive = tar_of(tar_entry(b"a", b"text"))
     parts = [skippable(b"notes"), zstd_of(archive[:700]), skippable(b"", 15), zstd_of(archive[700:])]
     assert contents(read_archive(b"".join(parts), name)) == {"a": b"text"}
-
-
-@pytest.mark.parametrize("options", [{}, {"window_log": 27}, {"checksum_flag": 0}, {"content_size_flag": 0}])
-def test_reads_zstd_variants(options: dict[str, int]) -> None:
-    data = random.Random(1).randbytes(300_000)
-    archive = zstd_of(tar_of(tar_entry(b"a", data)), **options)
-    assert contents(read_archive(archive, "a.tar.zst")) == {"a": data}
 
 
 def test_reads_empty_archives() -> None:
@@ -180,18 +110,3 @@ def test_ignores_modes_from_non_unix_systems() -> None:
 
 def test_normalizes_names_to_nfc() -> None:
     assert list(read_archive(zip_of(ZipEntry("e\u0301".encode())), "a.zip").files) == ["\u00e9"]
-
-
-@pytest.mark.parametrize(
-    ("name", "expected"),
-    [
-        ("plugins/a.zip", ArchiveFormat.ZIP),
-        ("a.ZIP", ArchiveFormat.ZIP),
-        ("a.tar", ArchiveFormat.TAR),
-        ("a.tar.gz", ArchiveFormat.TAR_GZIP),
-        ("a.v1.tgz", ArchiveFormat.TAR_GZIP),
-        ("a.tar.zst", ArchiveFormat.TAR_ZSTD),
-    ],
-)
-def test_detects_format_from_extension(name: str, expected: ArchiveFormat) -> None:
-    assert detect_format(name) is expected

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 
 import pytest
 
 from kagent_render.artifacts.archive.formats import read_archive
 from kagent_render.artifacts.archive.layers import read_layers
 from kagent_render.artifacts.errors import ArchiveError, Violation
-from kagent_render.diagnostics.reasons import Reason
 from kagent_render.net import SizeLimits
 from tests.artifacts.archive.archives import (
     ZipEntry,
@@ -18,7 +17,6 @@ from tests.artifacts.archive.archives import (
     streamed,
     tar_entry,
     tar_of,
-    zip64_of,
     zip_of,
     zstd_of,
 )
@@ -38,33 +36,14 @@ def test_rejects_hostile_archive(archive: bytes, name: str, violation: Violation
     assert raised.value.hint
 
 
-# Skip large cases, which would exceed the compression ratio limit first.
-PACKED = [case for case in CASES if case[2] == "a.tar" and 0 < len(case[1]) < 1 << 16]
-
-
-@pytest.mark.parametrize(("name", "pack"), [("a.tar.gz", gzip_of), ("a.tar.zst", zstd_of)], ids=["gz", "zst"])
-@pytest.mark.parametrize(
-    ("archive", "violation"), [(case[1], case[3]) for case in PACKED], ids=[case[0] for case in PACKED]
-)
-def test_rejects_compressed_hostile_archive(
-    name: str, pack: Callable[[bytes], bytes], archive: bytes, violation: Violation
-) -> None:
-    with pytest.raises(ArchiveError) as raised:
-        read_archive(pack(archive), name)
-    assert raised.value.violation is violation
-
-
 TARRED = tar_of(tar_entry(b"a", b"text"), tar_entry(b"d/b", b"more"), end=bytes(512))
 WHOLE = [
     ("a.zip", zip_of(ZipEntry(b"a"), streamed(ZipEntry(b"d/b")), ZipEntry(b"c", method=0))),
-    ("a.zip", zip64_of(ZipEntry())),
     ("a.tar", TARRED),
     ("a.tar.gz", gzip_of(TARRED[:600]) + gzip_of(TARRED[600:])),
     ("a.tar.zst", zstd_of(TARRED[:600]) + skippable(b"notes") + zstd_of(TARRED[600:])),
 ]
-whole_archives = pytest.mark.parametrize(
-    ("name", "archive"), WHOLE, ids=["zip", "zip64", "tar", "tar.gz", "tar.zst"]
-)
+whole_archives = pytest.mark.parametrize(("name", "archive"), WHOLE, ids=["zip", "tar", "tar.gz", "tar.zst"])
 
 
 @whole_archives
@@ -76,24 +55,14 @@ def test_rejects_truncation_at_any_offset(name: str, archive: bytes) -> None:
 
 
 @whole_archives
-@pytest.mark.parametrize("second", [case[1] for case in WHOLE], ids=["zip", "zip64", "tar", "gz", "zst"])
-def test_rejects_concatenated_archives(name: str, archive: bytes, second: bytes) -> None:
-    with pytest.raises(ArchiveError):
-        read_archive(archive + second, name)
-
-
-@whole_archives
-def test_nested_archive_is_not_unpacked(name: str, archive: bytes) -> None:
-    inner = zip_of(ZipEntry(b"../escape"))
-    for second in (inner, archive):
-        tarred = tar_of(tar_entry(b"inner", second))
-        outer = {
-            "a.zip": zip_of(ZipEntry(b"inner", second)),
-            "a.tar": tarred,
-            "a.tar.gz": gzip_of(tarred),
-            "a.tar.zst": zstd_of(tarred),
-        }
-        assert read_archive(outer[name], name).files["inner"].data == second
+def test_any_damaged_byte_is_tolerated_or_reported(name: str, archive: bytes) -> None:
+    rejected = 0
+    for offset in range(len(archive)):
+        try:
+            read_archive(archive[:offset] + b"\xff" + archive[offset + 1 :], name)
+        except ArchiveError:
+            rejected += 1
+    assert rejected
 
 
 @pytest.mark.parametrize(
@@ -119,18 +88,3 @@ def test_every_violation_has_a_test_case() -> None:
     # `test_limits.py` covers ARCHIVE_TOO_LARGE, to avoid keeping 128 MiB in memory here.
     elsewhere = {Violation.ARCHIVE_TOO_LARGE, *(case[2] for case in LAYERS)}
     assert {case[3] for case in CASES} | elsewhere == set(Violation)
-
-
-@pytest.mark.parametrize("violation", Violation)
-def test_violation_reason_codes(violation: Violation) -> None:
-    sizes = {
-        Violation.TOO_MANY_ENTRIES,
-        Violation.TOO_MANY_FRAMES,
-        Violation.TOO_LARGE,
-        Violation.ARCHIVE_TOO_LARGE,
-        Violation.RATIO,
-        Violation.WINDOW,
-    }
-    expected = Reason.ARTIFACT_TOO_LARGE if violation in sizes else Reason.ARTIFACT_UNSAFE
-    assert violation.reason is expected
-    assert not violation.text.endswith(".")

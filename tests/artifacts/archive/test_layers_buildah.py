@@ -150,7 +150,7 @@ def write_image(directory: Path, layers: list[TarLayer]) -> None:
 
 
 def decompress_layer(layer: TarLayer) -> bytes:
-    return b"".join(decompress(layer.data, layer.compression, SizeMeter(SizeLimits(), len(layer.data))))
+    return decompress(layer.data, layer.compression, SizeMeter(SizeLimits(), len(layer.data)))
 
 
 def test_merged_layers_match_buildah(tmp_path: Path) -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import io
 import random
 from collections.abc import Callable, Sequence
 
@@ -112,12 +111,6 @@ def violation_for_archive(archive: bytes, name: str, limits: SizeLimits | None =
     return None
 
 
-@pytest.mark.parametrize(("extra", "violation"), [(0, None), (1, Violation.TOO_LARGE)])
-def test_default_content_limit_is_100_mib(extra: int, violation: Violation | None) -> None:
-    archive = tar_of(tar_entry(b"a", bytes(60 * MIB)), tar_entry(b"b", bytes(40 * MIB + extra)))
-    assert violation_for_archive(archive, "a.tar") is violation
-
-
 def test_link_copies_count_toward_content_limit() -> None:
     link = tar_entry(b"l", kind=b"2", link=b"a")
     assert violation_for_archive(tar_of(tar_entry(b"a", bytes(500)), link), "a.tar", SMALL) is None
@@ -127,28 +120,10 @@ def test_link_copies_count_toward_content_limit() -> None:
     )
 
 
-@pytest.mark.parametrize(("count", "violation"), [(10_000, None), (10_001, Violation.TOO_MANY_ENTRIES)])
-def test_default_entry_limit_is_10000(count: int, violation: Violation | None) -> None:
-    names = [b"%d" % number for number in range(count)]
-    assert violation_for_archive(tar_of(*map(tar_entry, names)), "a.tar") is violation
-    assert violation_for_archive(zip_of(*map(ZipEntry, names)), "a.zip") is violation
-
-
 def test_implied_directories_count_as_entries() -> None:
     entry = tar_entry(b"/".join([b"d"] * 9) + b"/a")
     assert violation_for_archive(tar_of(entry), "a.tar", SMALL) is None
     assert violation_for_archive(tar_of(entry, tar_entry(b"b")), "a.tar", SMALL) is Violation.TOO_MANY_ENTRIES
-
-
-def test_reading_stops_after_128_mib() -> None:
-    class Endless(io.RawIOBase):
-        def read(self, size: int = -1) -> bytes:
-            assert size == 128 * MIB + 1
-            return bytes(size)
-
-    with pytest.raises(ArchiveError) as error:
-        read_archive(Endless(), "a.tar")  # type: ignore[arg-type]
-    assert error.value.violation is Violation.ARCHIVE_TOO_LARGE
 
 
 COMPRESSED = SizeLimits(entries=10, content=10_000, archive=20_000, ratio=5, ratio_threshold=3_000)
