@@ -1,7 +1,7 @@
 """Read the vendored store, which keeps artifacts as plain files in the repository.
 
 `.kagent/artifacts/index.yaml` maps each source to a tree digest, and `.kagent/artifacts/sha256-<hex>/`
-contains the files. The digest is verified on every read. The `vendor` module writes the store.
+contains the files. The digest is verified on every read. `pipeline.vendor` writes the store.
 """
 
 from __future__ import annotations
@@ -22,11 +22,20 @@ from kagent_render.formats.json import CanonicalFormError
 from kagent_render.formats.yaml_reader import YAMLDocument, YAMLInvalidError, read_yaml
 from kagent_render.formats.yaml_writer import dump_yaml
 from kagent_render.fs import Reader, ReadError
-from kagent_render.net import SizeLimits
+from kagent_render.net import SizeLimits, sanitize_text
 from kagent_render.values import value_class
 
 STORE_DIRECTORY: Final = ".kagent/artifacts"
-INDEX_PATH: Final = f"{STORE_DIRECTORY}/index.yaml"
+INDEX_NAME: Final = "index.yaml"
+INDEX_PATH: Final = f"{STORE_DIRECTORY}/{INDEX_NAME}"
+ATTRIBUTES_NAME: Final = ".gitattributes"
+ATTRIBUTES: Final = b"* -text -filter -ident -working-tree-encoding linguist-vendored\n"
+"""Disables every Git conversion that could change the bytes of a vendored file."""
+
+# `eol` and `crlf` have no effect under the store's `-text`, but `!text` resets it. See gitattributes(5).
+_CONVERTING: Final = ("text", "!text", "ident")
+_CONVERTING_WITH_VALUE: Final = ("text=", "filter=", "working-tree-encoding=")
+
 API_VERSION: Final = "render.kagent.dev/v1alpha1"
 KIND: Final = "ArtifactIndex"
 _DIGEST: Final = re.compile(r"sha256:[0-9a-f]{64}")
@@ -63,7 +72,7 @@ class VendoredStore:
         if expected is None:
             return None
         try:
-            package = _read_content(self.reader, content_directory(expected))
+            package = read_content(self.reader, content_directory(expected))
         except ArchiveError as error:
             raise _mismatch_error(source, expected, f"content that {error.violation.text}") from None
         except ReadError as error:
@@ -83,18 +92,7 @@ def open_store(reader: Reader) -> VendoredStore:
     The store is treated as empty if its `index.yaml` is missing. Raises ArtifactError if that file is
     invalid.
     """
-    if not reader.exists(INDEX_PATH):
-        return VendoredStore(reader, {})
-    try:
-        entries = parse_index(reader.read(INDEX_PATH))
-    except ReadError as error:
-        raise ArtifactError(Reason.CONFIG_INVALID, str(error), "restore the file from Git") from None
-    return VendoredStore(reader, {key: entry.digest for key, entry in entries.items()})
-
-
-def find_intact_digests(reader: Reader, digests: Iterable[str]) -> frozenset[str]:
-    """Return the digests of the vendored artifacts whose files are present and unmodified."""
-    return frozenset(digest for digest in set(digests) if _is_intact(reader, digest))
+    return VendoredStore(reader, {key: entry.digest for key, entry in read_index(reader).items()})
 
 
 def verify_against_store(
@@ -130,18 +128,24 @@ def _verify_outcome(
 
 def content_directory(digest: str) -> str:
     """Return the directory of the vendored artifact with this digest: `.kagent/artifacts/sha256-<hex>`."""
-    return f"{STORE_DIRECTORY}/{digest.replace(':', '-')}"
+    return f"{STORE_DIRECTORY}/{content_name(digest)}"
 
 
-def _is_intact(reader: Reader, digest: str) -> bool:
+def content_name(digest: str) -> str:
+    """Return `sha256-<hex>`, the name of the directory that holds the files with this tree digest."""
+    return digest.replace(":", "-")
+
+
+def is_intact(reader: Reader, digest: str) -> bool:
+    """Return whether the vendored files with this digest are present and unmodified."""
     try:
-        return tree_digest(_read_content(reader, content_directory(digest))) == digest
+        return tree_digest(read_content(reader, content_directory(digest))) == digest
     except (ArtifactError, ReadError):
         return False
 
 
-def _read_content(reader: Reader, directory: str) -> Package:
-    """Read one vendored artifact's files. Raises ReadError if unreadable, or ArchiveError if too large."""
+def read_content(reader: Reader, directory: str) -> Package:
+    """Read an artifact's directory. Raises ReadError if unreadable, or ArchiveError if too large."""
     limits = SizeLimits()
     meter = SizeMeter(limits, limits.archive)
     content: dict[str, PackageFile] = {}
@@ -177,12 +181,17 @@ class IndexEntry:
     line: int = field(default=1, compare=False)
 
 
-def parse_index(data: bytes) -> dict[str, IndexEntry]:
-    """Parse the vendored store's `index.yaml` into entries, keyed by `source_key(source)`.
+def read_index(reader: Reader) -> dict[str, IndexEntry]:
+    """Return the entries of a project's `index.yaml`, keyed by `source_key(source)`.
 
-    Raises ArtifactError if the file is invalid.
+    A missing file has no entries. Raises ArtifactError if the file is unreadable or invalid.
     """
-    document = _parse_document(data)
+    if not reader.exists(INDEX_PATH):
+        return {}
+    try:
+        document = _parse_document(reader.read(INDEX_PATH))
+    except ReadError as error:
+        raise ArtifactError(Reason.CONFIG_INVALID, str(error), "restore the file from Git") from None
     entries: dict[str, IndexEntry] = {}
     for number, value in enumerate(document.value.get("artifacts") or []):
         found = _parse_entry(value, number, document)
@@ -192,13 +201,10 @@ def parse_index(data: bytes) -> dict[str, IndexEntry]:
 
 
 def dump_index(entries: Iterable[IndexEntry]) -> bytes:
-    """Serialize the vendored store's `index.yaml`. Raises ArtifactError if a source cannot be serialized."""
+    """Serialize the vendored store's `index.yaml`."""
     ordered = sorted(entries, key=lambda entry: identity_key(entry.identity))
     listed = [{"source": entry.identity, "treeDigest": entry.digest} for entry in ordered]
-    try:
-        return dump_yaml({"apiVersion": API_VERSION, "kind": KIND, "artifacts": listed}).encode()
-    except CanonicalFormError:
-        raise _index_error("contains an invalid source") from None
+    return dump_yaml({"apiVersion": API_VERSION, "kind": KIND, "artifacts": listed}).encode()
 
 
 def _parse_document(data: bytes) -> YAMLDocument:
@@ -222,6 +228,10 @@ def _parse_entry(entry: object, number: int, document: YAMLDocument) -> IndexEnt
     source, digest = entry["source"], entry["treeDigest"]
     if not isinstance(source, dict) or not isinstance(digest, str) or not _DIGEST.fullmatch(digest):
         raise _index_error(f"entry `artifacts[{number}]` has an invalid `source` or `treeDigest`")
+    try:
+        dump_yaml(source)
+    except CanonicalFormError:
+        raise _index_error(f"entry `artifacts[{number}]` has an invalid `source`") from None
     return IndexEntry(source, digest, document.locator.locate(("artifacts", number))[0])
 
 
@@ -246,3 +256,44 @@ def restore_modes(package: Package, digest: str) -> Package | None:
         if tree_digest(guess) == digest:
             return guess
     return None
+
+
+def check_vendorable(source: ArtifactSource, package: Package) -> None:
+    """Raise ArtifactError unless the package would survive a Git commit and checkout unchanged."""
+    if package.outside:
+        raise _not_vendorable_error(
+            source,
+            f"`{sanitize_text(package.outside[0])}` links to a file outside `source.path`",
+            "replace the link with a regular file, or choose a `source.path` that includes its target",
+        )
+    for path, file in package.files.items():
+        is_attributes = path.rpartition("/")[2].casefold() == ATTRIBUTES_NAME
+        line = find_converting_line(file.data) if is_attributes else None
+        if line is not None:
+            raise _not_vendorable_error(
+                source,
+                f"line {line} of `{sanitize_text(path)}` lets Git convert files on checkout",
+                "remove that file from the artifact, or choose a `source.path` that excludes it",
+            )
+
+
+def find_converting_line(attributes: bytes) -> int | None:
+    """Return the number of the first `.gitattributes` line that lets Git rewrite file content.
+
+    For example, `* text=auto` converts line endings, which would change a vendored artifact's digest. The
+    line's file pattern is not checked against the artifact's files.
+    """
+    for number, line in enumerate(attributes.decode(errors="replace").split("\n"), 1):
+        pattern, *words = line.split() or [""]
+        if not pattern.startswith(("#", "[attr]")) and any(map(_converts, words)):
+            return number
+    return None
+
+
+def _converts(word: str) -> bool:
+    return word in _CONVERTING or word.startswith(_CONVERTING_WITH_VALUE)
+
+
+def _not_vendorable_error(source: ArtifactSource, problem: str, hint: str) -> ArtifactError:
+    message = f"{format_source(source)} cannot be vendored: {problem}"
+    return ArtifactError(Reason.ARTIFACT_UNSAFE, message, hint=hint)

@@ -30,7 +30,6 @@ COMMANDS = {
     "generate": "Verify and print the rendered manifests, for Argo CD",
     "krm": "Render a ResourceList, as a kustomize or kpt function",
     "schema": "Print or write JSON Schemas and CustomResourceDefinitions",
-    "cache": "Inspect or clean the cache",
     "completion": "Print the tab completion script for a shell",
 }
 """The commands and their one-line help, in display order."""

@@ -5,22 +5,13 @@ from __future__ import annotations
 import os
 import sys
 from collections import Counter
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Sequence
 from typing import Any
 
 import click
 
-from kagent_render.api.source_identity import (
-    SourceIdentity,
-    abbreviate_hashes,
-    identity_key,
-    parse_safe_identity,
-    source_identity,
-    source_key,
-)
-from kagent_render.artifacts.store import STORE_DIRECTORY
-from kagent_render.artifacts.vendor import ArtifactState, content_name, describe_identity
+from kagent_render.api.source_identity import abbreviate_hashes, format_source, source_identity
+from kagent_render.artifacts.store import STORE_DIRECTORY, content_directory
 from kagent_render.cli.options import CliOptions, shared_options
 from kagent_render.cli.progress import show_progress
 from kagent_render.cli.report import print_diagnostics, print_document, print_summary
@@ -28,16 +19,23 @@ from kagent_render.diagnostics.text import Style, printable
 from kagent_render.diagnostics.wording import format_size, plural
 from kagent_render.pipeline.options import network_guard
 from kagent_render.pipeline.results import RootReport, exit_code_for
-from kagent_render.pipeline.roots import Root, open_roots
-from kagent_render.pipeline.vendor import VendoredRoot, check_vendored_roots, vendor_roots
+from kagent_render.pipeline.roots import open_roots
+from kagent_render.pipeline.vendor import (
+    ArtifactState,
+    VendoredArtifact,
+    VendoredRoot,
+    check_vendored_roots,
+    vendor_roots,
+)
 
 _MAX_LISTED_ARTIFACTS = 12
 """If more artifacts than this changed, they are listed only with `--verbose`."""
 
-_PENDING_STATES = {
-    ArtifactState.ADDED: "missing",
-    ArtifactState.RESTORED: "damaged",
-    ArtifactState.REMOVED: "unused",
+_WRITTEN_STATES = {
+    ArtifactState.MISSING: "added",
+    ArtifactState.KEPT: "kept",
+    ArtifactState.DAMAGED: "restored",
+    ArtifactState.UNUSED: "removed",
 }
 
 
@@ -57,90 +55,53 @@ def command(options: CliOptions, check: bool, repair: bool) -> None:
     if not check and (options.staged or options.revision is not None):
         raise click.UsageError("`--staged` and `--rev` require `--check`")
     with show_progress(options) as progress, network_guard(enabled=check):
+        roots = open_roots(options, nested=True)
         if check:
-            roots = check_vendored_roots(options, progress)
+            results = check_vendored_roots(roots, options, progress)
         else:
-            roots = vendor_roots(open_roots(options, nested=True), options, progress, repair=repair)
-    _print_results(roots, options, checked=check)
-    sys.exit(exit_code_for(diagnostic for root in roots for diagnostic in root.diagnostics))
+            results = vendor_roots(roots, options, progress, repair=repair)
+    _print_results(results, options, checked=check)
+    sys.exit(exit_code_for(diagnostic for result in results for diagnostic in result.diagnostics))
 
 
-@dataclass(frozen=True, slots=True)
-class _ArtifactRow:
-    """A row in the artifact table. `digest` and `size` are None if unknown."""
-
-    identity: SourceIdentity
-    state: str
-    digest: str | None = None
-    size: int | None = None
-
-
-def _print_results(roots: Sequence[VendoredRoot], options: CliOptions, *, checked: bool = False) -> None:
-    reports = [_to_report(root, checked=checked) for root in roots]
+def _print_results(results: Sequence[VendoredRoot], options: CliOptions, *, checked: bool) -> None:
+    reports = [
+        RootReport(result.root, (), result.diagnostics, result.changed if result.written or checked else ())
+        for result in results
+    ]
     if options.format == "json":
-        artifacts = [_row_to_json(line, root.root) for root in roots for line in _artifact_rows(root)]
+        artifacts = [_to_json(artifact, result) for result in results for artifact in result.artifacts]
         print_document({"artifacts": artifacts}, reports)
         return
-    for root, report in zip(roots, reports, strict=True):
+    for result, report in zip(results, reports, strict=True):
         print_diagnostics(report, options)
-        lines = list(_artifact_rows(root))
-        _print_table(lines, options)
-        stopped = not checked and not root.written
-        text = _format_check_summary(report, lines) if checked else _format_write_summary(root, report, lines)
-        print_summary(text, report, options, named=len(roots) > 1, stopped=stopped)
-        _print_staging_hint(root, options)
+        _print_table(result, options)
+        stopped = not checked and not result.written
+        text = _format_check_summary(result) if checked else _format_write_summary(result)
+        print_summary(text, report, options, named=len(results) > 1, stopped=stopped)
+        _print_staging_hint(result, options)
 
 
-def _to_report(root: VendoredRoot, *, checked: bool) -> RootReport:
-    return RootReport(root.root, (), root.diagnostics, root.changed if root.written or checked else ())
+def _format_state(artifact: VendoredArtifact, result: VendoredRoot) -> str:
+    return _WRITTEN_STATES[artifact.state] if result.written else artifact.state.value
 
 
-def _artifact_rows(root: VendoredRoot) -> Iterator[_ArtifactRow]:
-    """Yield a table row for each vendored or referenced artifact, sorted by source."""
-    if root.store is None:
-        return
-    failed = {source_key(source): source for source in root.store.verified.failures}
-    lines = {
-        identity_key(artifact.identity): _ArtifactRow(
-            artifact.identity,
-            str(artifact.state) if root.written else _PENDING_STATES.get(artifact.state, str(artifact.state)),
-            artifact.digest,
-            artifact.size,
-        )
-        for artifact in root.store.plan.artifacts
-    }
-    for key, source in failed.items():
-        entry = root.store.present.entries.get(key)
-        state = "damaged" if entry is not None else "missing"
-        lines[key] = _ArtifactRow(source_identity(source), state, entry.digest if entry else None)
-    yield from (lines[key] for key in sorted(lines))
-
-
-def _row_to_json(line: _ArtifactRow, root: Root) -> dict[str, Any]:
-    source = parse_safe_identity(line.identity)
+def _to_json(artifact: VendoredArtifact, result: VendoredRoot) -> dict[str, Any]:
     return {
-        "root": root.prefix or ".",
-        "source": source_identity(source) if source is not None else None,
-        "treeDigest": line.digest,
-        "size": line.size,
-        "state": line.state,
+        "root": result.root.prefix or ".",
+        "source": source_identity(artifact.source) if artifact.source is not None else None,
+        "treeDigest": artifact.digest,
+        "size": artifact.size,
+        "state": _format_state(artifact, result),
     }
 
 
-def _print_table(lines: Sequence[_ArtifactRow], options: CliOptions) -> None:
+def _print_table(result: VendoredRoot, options: CliOptions) -> None:
     """Print the changed artifacts. With `--verbose`, include unchanged ones and show full paths."""
-    shown = [line for line in lines if options.verbose or line.state != ArtifactState.KEPT]
+    shown = [it for it in result.artifacts if options.verbose or it.state is not ArtifactState.KEPT]
     if len(shown) > _MAX_LISTED_ARTIFACTS and not options.verbose:
         return
-    rows = [
-        (
-            line.state,
-            _format_digest(line, options),
-            "" if line.size is None else format_size(line.size),
-            _format_source(line, options),
-        )
-        for line in shown
-    ]
+    rows = [_format_row(artifact, result, verbose=options.verbose) for artifact in shown]
     state_width, location_width, size_width = (
         max((len(row[column]) for row in rows), default=0) for column in range(3)
     )
@@ -151,39 +112,36 @@ def _print_table(lines: Sequence[_ArtifactRow], options: CliOptions) -> None:
         click.echo("  ".join(columns), err=True, color=options.color)
 
 
-def _format_source(line: _ArtifactRow, options: CliOptions) -> str:
-    text = describe_identity(line.identity).replace("`", "")
-    return text if options.verbose else abbreviate_hashes(text)
+def _format_row(artifact: VendoredArtifact, result: VendoredRoot, *, verbose: bool) -> tuple[str, ...]:
+    """Return an artifact's state, location, size and source."""
+    source = format_source(artifact.source).replace("`", "") if artifact.source else "an invalid source"
+    digest = artifact.digest or ""
+    return (
+        _format_state(artifact, result),
+        content_directory(digest) if digest and verbose else digest[:19],
+        "" if artifact.size is None else format_size(artifact.size),
+        source if verbose else abbreviate_hashes(source),
+    )
 
 
-def _format_digest(line: _ArtifactRow, options: CliOptions) -> str:
-    if line.digest is None:
-        return ""
-    return f"{STORE_DIRECTORY}/{content_name(line.digest)}" if options.verbose else line.digest[:19]
-
-
-def _format_check_summary(report: RootReport, lines: Sequence[_ArtifactRow]) -> str:
-    if report.root.config is None:
+def _format_check_summary(result: VendoredRoot) -> str:
+    if result.root.config is None:
         return "nothing was checked"
-    if any(diagnostic.is_error for diagnostic in report.diagnostics):
+    if any(diagnostic.is_error for diagnostic in result.diagnostics):
         return f"`{STORE_DIRECTORY}` is not current"
-    return f"{_format_count(len(lines))} current"
+    return f"{plural(len(result.artifacts), 'artifact') if result.artifacts else 'no artifacts'} current"
 
 
-def _format_write_summary(root: VendoredRoot, report: RootReport, lines: Sequence[_ArtifactRow]) -> str:
-    if not root.written:
-        failed = any(diagnostic.is_error for diagnostic in report.diagnostics)
+def _format_write_summary(result: VendoredRoot) -> str:
+    if not result.written:
+        failed = any(diagnostic.is_error for diagnostic in result.diagnostics)
         return "nothing was written" if failed else "nothing was written, because another project failed"
-    counts = Counter(line.state for line in lines)
-    parts = [f"{state} {counts[state]}" for state in ArtifactState if counts[state]]
-    if root.store is not None and root.store.uses.source_errors:
+    counts = Counter(artifact.state for artifact in result.artifacts)
+    parts = [f"{verb} {counts[state]}" for state, verb in _WRITTEN_STATES.items() if counts[state]]
+    if result.keeps_unused:
         parts.append("none removed because some manifests could not be read")
-    total = len(lines) - counts[ArtifactState.REMOVED]
-    return ", ".join((f"{_format_count(total)} vendored" if total else "no artifacts", *parts))
-
-
-def _format_count(number: int) -> str:
-    return plural(number, "artifact") if number else "no artifacts"
+    total = len(result.artifacts) - counts[ArtifactState.UNUSED]
+    return ", ".join((f"{plural(total, 'artifact')} vendored" if total else "no artifacts", *parts))
 
 
 def _print_staging_hint(root: VendoredRoot, options: CliOptions) -> None:

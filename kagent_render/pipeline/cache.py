@@ -193,15 +193,6 @@ def _connect(directory: Path) -> sqlite3.Connection:
     return connection
 
 
-def render_cache_size(directory: Path) -> int:
-    """Return the size in bytes of the database and its journal files."""
-    size = 0
-    for path in _database_files(directory):
-        with suppress(OSError):
-            size += path.lstat().st_size
-    return size
-
-
 def remove_render_cache(directory: Path) -> None:
     """Delete the database and its journal files."""
     for path in _database_files(directory):

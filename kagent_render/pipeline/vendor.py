@@ -1,89 +1,99 @@
-"""Update or check the vendored store, the copy of a root's artifacts in `.kagent/artifacts`."""
+"""Update or check the vendored store, the copy of a project's artifacts in `.kagent/artifacts`."""
 
 from __future__ import annotations
 
-import dataclasses
-from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+import re
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from enum import StrEnum
+from pathlib import Path
+from typing import Final
 
 from kagent_render.api.hub import ArtifactSource
-from kagent_render.api.source_identity import format_source, source_key
+from kagent_render.api.source_identity import format_source, parse_safe_identity, source_identity, source_key
 from kagent_render.artifacts.errors import ArtifactError
-from kagent_render.artifacts.package import Package, PinnedSelection, tree_digest
+from kagent_render.artifacts.package import Package, tree_digest
 from kagent_render.artifacts.store import (
+    ATTRIBUTES,
+    ATTRIBUTES_NAME,
+    INDEX_NAME,
     INDEX_PATH,
     STORE_DIRECTORY,
     IndexEntry,
     VendoredStore,
-    find_intact_digests,
-)
-from kagent_render.artifacts.vendor import (
-    StorePlan,
-    StoreState,
     check_vendorable,
-    list_store_names,
-    plan_store,
-    read_store,
-    report_store_drift,
-    report_unmanaged_files,
-    write_store,
+    content_name,
+    dump_index,
+    is_intact,
+    read_index,
 )
-from kagent_render.diagnostics.model import Diagnostic, SourcePosition, deduplicate, escalate_warnings
+from kagent_render.diagnostics.model import (
+    Diagnostic,
+    Severity,
+    SourcePosition,
+    deduplicate,
+    escalate_warnings,
+)
 from kagent_render.diagnostics.reasons import Reason
-from kagent_render.diagnostics.wording import plural
+from kagent_render.diagnostics.wording import find_first_differing_line
 from kagent_render.errors import RenderError
+from kagent_render.fs import OutputDirectory, Reader, ReadError
 from kagent_render.output.disk import DiskOutput, lock_output
 from kagent_render.pipeline.cache import read_sources
 from kagent_render.pipeline.fetch import fetch_artifacts, read_locked_selections, verify_against_locks
 from kagent_render.pipeline.options import Progress, RunOptions
-from kagent_render.pipeline.roots import (
-    Root,
-    open_output,
-    open_roots,
-    require_work_tree,
-    translate_output_errors,
-)
+from kagent_render.pipeline.roots import Root, open_output, require_work_tree, translate_output_errors
 from kagent_render.pipeline.usage import ArtifactUses, find_artifact_uses
 from kagent_render.source.config import RenderConfig
 from kagent_render.source.readers import WorkTree
 
-Outcome = Package | ArtifactError
+_CONTENT: Final = re.compile(r"sha256-[0-9a-f]{64}")
+_TEMPORARY: Final = re.compile(r"\..+\.kagent-render~")
+
+_Outcomes = Mapping[ArtifactSource, Package | ArtifactError]
+
+
+class ArtifactState(StrEnum):
+    """How an artifact's vendored copy compares with the manifests, before `vendor` writes anything."""
+
+    MISSING = "missing"
+    KEPT = "kept"
+    DAMAGED = "damaged"
+    UNUSED = "unused"
 
 
 @dataclass(frozen=True, slots=True)
-class VerifiedArtifacts:
-    """The fetched artifacts that are valid to vendor, and an error for each of the others."""
+class VendoredArtifact:
+    """An artifact that is vendored or should be.
 
-    packages: Mapping[ArtifactSource, Package]
-    failures: Mapping[ArtifactSource, ArtifactError]
+    `source` is None if its index entry is invalid. `digest` and `size`, in bytes, are None if unknown.
+    """
 
-
-@dataclass(frozen=True, slots=True)
-class StoreComparison:
-    """The artifacts that a project needs, those already vendored, and the changes to make them match."""
-
-    uses: ArtifactUses
-    verified: VerifiedArtifacts
-    present: StoreState
-    plan: StorePlan
+    source: ArtifactSource | None
+    state: ArtifactState
+    digest: str | None
+    size: int | None
 
 
 @dataclass(frozen=True, slots=True)
 class VendoredRoot:
     """The result of updating or checking a project's vendored store.
 
-    `store` is None if `kagent-render.yaml` or the store's index file is unreadable.
+    Attributes:
+        changed: The paths that changed or would change, relative to the project.
+        entries: What the index should contain, or None if an error prevents updating it.
+        packages: The verified files of the artifacts, by digest.
+        keeps_unused: Whether nothing is removed, because an invalid manifest might use any artifact.
     """
 
     root: Root
     diagnostics: tuple[Diagnostic, ...]
-    store: StoreComparison | None = None
+    artifacts: tuple[VendoredArtifact, ...] = ()
+    changed: tuple[str, ...] = ()
+    entries: tuple[IndexEntry, ...] | None = None
+    packages: Mapping[str, Package] = field(default_factory=dict)
+    keeps_unused: bool = False
     written: bool = False
-
-    @property
-    def changed(self) -> tuple[str, ...]:
-        """The paths in the vendored store that changed or would change, relative to the project."""
-        return tuple(f"{STORE_DIRECTORY}/{name}" for name in self.store.plan.changed) if self.store else ()
 
 
 def vendor_roots(
@@ -94,65 +104,76 @@ def vendor_roots(
     Nothing is written if any artifact of any project cannot be fetched or verified. With `repair`,
     damaged artifacts are fetched again and an invalid index file is rebuilt.
     """
-    results = []
-    for root in roots:
-        with translate_output_errors(root):
-            results.append(_plan_vendoring(root, options, progress, repair=repair))
-    if any(map(_blocks_writing, results)):
+    results = [_compare_store(root, options, progress, fetch=True, repair=repair) for root in roots]
+    if any(result.entries is None for result in results):
         return results
-    return [_write_vendored(result, progress, repair=repair) for result in results]
+    for result in results:
+        if result.changed:
+            progress("Writing")
+            with translate_output_errors(result.root):
+                write_store(result.root.directory, result.entries or (), result.packages, progress)
+    return [replace(result, written=True) for result in results]
 
 
-def check_vendored_roots(options: RunOptions, progress: Progress) -> list[VendoredRoot]:
-    """Report missing, damaged and unused artifacts in the selected roots, without using the network."""
-    results = []
-    for root in open_roots(options, nested=True):
-        with translate_output_errors(root):
-            results.append(_check_store(root, options, progress))
-    return results
+def check_vendored_roots(
+    roots: Iterable[Root], options: RunOptions, progress: Progress
+) -> list[VendoredRoot]:
+    """Report missing, damaged and unused artifacts in the given projects, without using the network."""
+    return [_compare_store(root, options, progress, fetch=False, repair=False) for root in roots]
 
 
-def _plan_vendoring(root: Root, options: RunOptions, progress: Progress, *, repair: bool) -> VendoredRoot:
-    """Fetch a project's artifacts and compute the changes to its vendored store, without writing."""
+def _compare_store(
+    root: Root, options: RunOptions, progress: Progress, *, fetch: bool, repair: bool
+) -> VendoredRoot:
+    """Compare a project's store with its manifests. Without `fetch`, report each difference as an error."""
     if root.config is None:
         return VendoredRoot(root, root.diagnostics)
-    require_work_tree(root)
-    uses = _read_uses(root, root.config, options, progress)
-    try:
-        present = _read_current_store(root, lenient=repair)
-    except ArtifactError as failure:
-        return _unreadable_index_result(root, failure)
-    if options.stdin is not None:
-        _reject_empty_stdin(uses, present)
-    outcomes = _fetch(root, root.config, options, uses.sources, progress, repair=repair)
-    digests = (
-        tree_digest(outcome) for outcome in outcomes.values() if not isinstance(outcome, ArtifactError)
-    )
-    store = _compare_store(root, root.config, uses, outcomes, _mark_intact(root, present, digests))
-    warnings = escalate_warnings(report_unmanaged_files(store.plan), strict=options.strict)
-    return VendoredRoot(root, (*_collect_errors(root, store), *warnings), store)
+    if fetch:
+        require_work_tree(root)
+    with translate_output_errors(root):
+        uses, names = _read_uses(root, root.config, options, progress), _list_store(root)
+        try:
+            index = read_index(root.files)
+        except ArtifactError as failure:
+            if not repair:
+                problem = _diagnostic(INDEX_PATH, failure.message, hint=failure.hint)
+                return VendoredRoot(root, (*root.diagnostics, replace(problem, reason=failure.reason)))
+            index = {}
+        if fetch and options.stdin is not None and index and not uses.known:
+            # Such input usually means that the previous command in the shell pipeline failed.
+            raise RenderError(
+                f"stdin references no artifacts; vendoring would delete everything in `{STORE_DIRECTORY}`",
+                "check the command that produced the input, or delete the directory yourself",
+            )
+        if fetch:
+            outcomes = _fetch(root, root.config, options, uses.sources, progress, repair=repair)
+        else:
+            outcomes = _read_vendored(root.files, index, uses.sources)
+        packages, failures = _verify(root, root.config, outcomes, index)
 
+    used = {source_key(source) for source in uses.sources}
+    entries = {key: entry for key, entry in index.items() if key in used or uses.source_errors}
+    by_digest = {}
+    for source, package in packages.items():
+        entry = entries[source_key(source)] = IndexEntry(source_identity(source), tree_digest(package))
+        by_digest[entry.digest] = package
+    plan = _plan_store(root.files, names, entries.values(), by_digest)
 
-def _check_store(root: Root, options: RunOptions, progress: Progress) -> VendoredRoot:
-    if root.config is None:
-        return VendoredRoot(root, root.diagnostics)
-    uses = _read_uses(root, root.config, options, progress)
-    try:
-        present = _read_current_store(root)
-    except ArtifactError as failure:
-        return _unreadable_index_result(root, failure)
-    progress(f"Reading {plural(len(uses.sources), 'artifact')}")
-    vendored = VendoredStore(root.files, {key: entry.digest for key, entry in present.entries.items()})
-    outcomes = {source: _read_vendored(vendored, source) for source in uses.sources}
-    digests = (
-        tree_digest(outcome) for outcome in outcomes.values() if not isinstance(outcome, ArtifactError)
+    problems = [use.diagnostic(failures[use.source]) for use in uses.known if use.source in failures]
+    if not fetch:
+        problems += _report_unused(plan, index, entries)
+        problems = problems or list(_report_stale_files(plan, root.files))
+    problems += escalate_warnings(_report_unmanaged(plan), strict=options.strict)
+    blocked = any(diagnostic.is_error for diagnostic in (*root.diagnostics, *problems))
+    return VendoredRoot(
+        root,
+        tuple(deduplicate([*root.diagnostics, *uses.source_errors, *problems])),
+        tuple(_list_artifacts(index, entries, by_digest, failures, plan)),
+        tuple(f"{STORE_DIRECTORY}/{name}" for name in sorted({*plan.contents, *plan.files, *plan.removed})),
+        None if blocked else tuple(entries.values()),
+        by_digest,
+        keeps_unused=bool(uses.source_errors),
     )
-    present = dataclasses.replace(present, intact=frozenset(digests))
-    store = _compare_store(root, root.config, uses, outcomes, present)
-    diagnostics = escalate_warnings(
-        [*report_store_drift(store.plan, present), *report_unmanaged_files(store.plan)], strict=options.strict
-    )
-    return VendoredRoot(root, (*_collect_errors(root, store), *diagnostics), store)
 
 
 def _read_uses(root: Root, config: RenderConfig, options: RunOptions, progress: Progress) -> ArtifactUses:
@@ -165,72 +186,16 @@ def _read_uses(root: Root, config: RenderConfig, options: RunOptions, progress: 
         for diagnostic in sources.diagnostics
         if diagnostic.is_error or diagnostic.reason is Reason.SOURCE_UNREADABLE
     )
-    return dataclasses.replace(uses, source_errors=(*unread, *uses.source_errors))
+    return replace(uses, source_errors=(*unread, *uses.source_errors))
 
 
-def _read_current_store(root: Root, *, lenient: bool = False) -> StoreState:
-    """Read the vendored store from where the manifests came from: the working tree, Git index or a commit."""
-    if not isinstance(root.files, WorkTree):
-        return read_store(root.files, list_store_names(root.files))
-    with DiskOutput(root.directory, STORE_DIRECTORY, max_depth=1) as directory:
-        return _read_disk_store(root, directory, lenient=lenient)
-
-
-def _read_disk_store(root: Root, directory: DiskOutput, *, lenient: bool) -> StoreState:
-    names = [entry.path for entry in directory.entries()]
-    return read_store(WorkTree(root.directory), names, ignore_invalid_index=lenient)
-
-
-def _compare_store(
-    root: Root,
-    config: RenderConfig,
-    uses: ArtifactUses,
-    outcomes: Mapping[ArtifactSource, Outcome],
-    present: StoreState,
-) -> StoreComparison:
-    """Verify the fetched artifacts, and compute what to add to or remove from the vendored store."""
-    with open_output(root, config.output) as output:
-        verified = _verify_artifacts(outcomes, present.entries, read_locked_selections(output))
-    return StoreComparison(
-        uses, verified, present, plan_store(verified.packages, _used_keys(uses, present), present)
-    )
-
-
-def _used_keys(uses: ArtifactUses, present: StoreState) -> Collection[str]:
-    """Return the `source_key` of each artifact that belongs in the vendored store.
-
-    An invalid manifest might reference any artifact, so if there is one, everything already vendored is
-    kept.
-    """
-    referenced = {source_key(source) for source in uses.sources}
-    return referenced | present.entries.keys() if uses.source_errors else referenced
-
-
-def _collect_errors(root: Root, store: StoreComparison) -> list[Diagnostic]:
-    """List configuration and manifest problems, plus an error at each reference to an unusable artifact."""
-    failures = store.verified.failures
-    errors = [use.diagnostic(failures[use.source]) for use in store.uses.known if use.source in failures]
-    return deduplicate([*root.diagnostics, *store.uses.source_errors, *errors])
-
-
-def _unreadable_index_result(root: Root, failure: ArtifactError) -> VendoredRoot:
-    position = SourcePosition(INDEX_PATH, 1, 1)
-    diagnostic = Diagnostic(
-        failure.reason, failure.message, hint=failure.hint, source=position, sensitive=True
-    )
-    return VendoredRoot(root, (*root.diagnostics, diagnostic))
-
-
-def _reject_empty_stdin(uses: ArtifactUses, present: StoreState) -> None:
-    """Reject manifests from stdin if they would remove every vendored artifact.
-
-    Such input usually means that the previous command in the shell pipeline failed.
-    """
-    if present.entries and not uses.known:
-        raise RenderError(
-            f"stdin references no artifacts; vendoring would delete everything in `{STORE_DIRECTORY}`",
-            "check the command that produced the input, or delete the directory yourself",
-        )
+def _list_store(root: Root) -> set[str]:
+    """Return the names directly inside the store, in the working tree, the Git index or a commit."""
+    if isinstance(root.files, WorkTree):  # which, unlike Git, can have empty directories
+        with DiskOutput(root.directory, STORE_DIRECTORY, max_depth=1) as directory:
+            return {entry.path for entry in directory.entries()}
+    paths = root.files.files(STORE_DIRECTORY, hidden=True).paths
+    return {path.removeprefix(f"{STORE_DIRECTORY}/").partition("/")[0] for path in paths}
 
 
 def _fetch(
@@ -241,7 +206,7 @@ def _fetch(
     progress: Progress,
     *,
     repair: bool,
-) -> dict[ArtifactSource, Outcome]:
+) -> _Outcomes:
     """Fetch the artifacts. With `repair`, retry failed ones without using their vendored copy."""
     outcomes = dict(fetch_artifacts(root, config, options, sources, progress))
     failed = [source for source, outcome in outcomes.items() if isinstance(outcome, ArtifactError)]
@@ -250,92 +215,43 @@ def _fetch(
     return outcomes
 
 
-def _mark_intact(root: Root, present: StoreState, digests: Iterable[str]) -> StoreState:
-    """Check which of the artifacts identified by `digests` have an undamaged vendored copy.
-
-    Return the state of the vendored store, `present`, with those digests in its `intact` field.
-    """
-    return dataclasses.replace(present, intact=find_intact_digests(WorkTree(root.directory), digests))
-
-
-def _blocks_writing(planned: VendoredRoot) -> bool:
-    """Return True if an error prevents updating the vendored store.
-
-    Errors in manifests do not prevent it: new artifacts are still added, but none are removed.
-    """
-    if planned.store is None:
-        return True
-    source_errors = planned.store.uses.source_errors
-    return any(diagnostic.is_error and diagnostic not in source_errors for diagnostic in planned.diagnostics)
+def _read_vendored(
+    files: Reader, index: Mapping[str, IndexEntry], sources: Iterable[ArtifactSource]
+) -> _Outcomes:
+    store = VendoredStore(files, {key: entry.digest for key, entry in index.items()})
+    outcomes: dict[ArtifactSource, Package | ArtifactError] = {}
+    for source in sources:
+        try:
+            outcomes[source] = store.get(source) or ArtifactError(
+                Reason.ARTIFACT_NOT_VENDORED,
+                f"{format_source(source)} is not in `{STORE_DIRECTORY}`",
+                hint=f"run `kagent-render vendor`, then `git add --force {STORE_DIRECTORY}`",
+            )
+        except ArtifactError as failure:
+            outcomes[source] = failure
+    return outcomes
 
 
-def _write_vendored(planned: VendoredRoot, progress: Progress, *, repair: bool) -> VendoredRoot:
-    root, store = planned.root, planned.store
-    if store is None or not store.plan.changed:
-        return dataclasses.replace(planned, written=True)
-    progress("Writing")
-    with (
-        translate_output_errors(root),
-        DiskOutput(root.directory, STORE_DIRECTORY, max_depth=1) as directory,
-        lock_output(directory, lambda: progress("Waiting for another kagent-render")),
-    ):
-        plan = _replan(root, store, directory, repair=repair)
-        write_store(plan, directory)
-    return dataclasses.replace(planned, store=dataclasses.replace(store, plan=plan), written=True)
-
-
-def _replan(root: Root, store: StoreComparison, directory: DiskOutput, *, repair: bool) -> StorePlan:
-    """Read the vendored store again and recompute the changes to make.
-
-    Call this after locking the directory, because another process may have written to it since the first
-    read.
-    """
-    try:
-        present = _read_disk_store(root, directory, lenient=repair)
-    except ArtifactError as failure:
-        raise RenderError(failure.message, failure.hint) from None
-    present = _mark_intact(root, present, [artifact.digest for artifact in store.plan.artifacts])
-    return plan_store(store.verified.packages, _used_keys(store.uses, present), present)
-
-
-def _read_vendored(store: VendoredStore, source: ArtifactSource) -> Outcome:
-    try:
-        return store.get(source) or _not_vendored_error(source)
-    except ArtifactError as failure:
-        return failure
-
-
-def _verify_artifacts(
-    outcomes: Mapping[ArtifactSource, Outcome],
-    entries: Mapping[str, IndexEntry],
-    locked: Mapping[str, Sequence[PinnedSelection]],
-) -> VerifiedArtifacts:
-    """Check that each artifact can be stored in Git and matches the vendored store's index and the locks."""
-    results = {
-        source: _verify_artifact(source, outcome, entries, locked) for source, outcome in outcomes.items()
-    }
-    return VerifiedArtifacts(
-        {source: result for source, result in results.items() if not isinstance(result, ArtifactError)},
-        {source: result for source, result in results.items() if isinstance(result, ArtifactError)},
-    )
-
-
-def _verify_artifact(
-    source: ArtifactSource,
-    outcome: Outcome,
-    entries: Mapping[str, IndexEntry],
-    locked: Mapping[str, Sequence[PinnedSelection]],
-) -> Outcome:
-    if isinstance(outcome, ArtifactError):
-        return outcome
-    try:
-        check_vendorable(source, outcome)
-        key = source_key(source)
-        _verify_against_index(source, outcome, entries.get(key))
-        verify_against_locks(source, outcome, locked.get(key, ()))
-    except ArtifactError as failure:
-        return failure
-    return outcome
+def _verify(
+    root: Root, config: RenderConfig, outcomes: _Outcomes, index: Mapping[str, IndexEntry]
+) -> tuple[dict[ArtifactSource, Package], dict[ArtifactSource, ArtifactError]]:
+    """Return the artifacts that Git can store and that match the index and the locks, and the failures."""
+    with open_output(root, config.output) as output:
+        locked = read_locked_selections(output)
+    packages, failures = {}, {}
+    for source, outcome in outcomes.items():
+        if isinstance(outcome, ArtifactError):
+            failures[source] = outcome
+            continue
+        try:
+            check_vendorable(source, outcome)
+            _verify_against_index(source, outcome, index.get(source_key(source)))
+            verify_against_locks(source, outcome, locked.get(source_key(source), ()))
+        except ArtifactError as failure:
+            failures[source] = failure
+        else:
+            packages[source] = outcome
+    return packages, failures
 
 
 def _verify_against_index(source: ArtifactSource, package: Package, entry: IndexEntry | None) -> None:
@@ -354,9 +270,155 @@ def _verify_against_index(source: ArtifactSource, package: Package, entry: Index
         )
 
 
-def _not_vendored_error(source: ArtifactSource) -> ArtifactError:
-    return ArtifactError(
-        Reason.ARTIFACT_NOT_VENDORED,
-        f"{format_source(source)} is not in `.kagent/artifacts`",
-        hint="run `kagent-render vendor`, then `git add --force .kagent/artifacts`",
+@dataclass(frozen=True, slots=True)
+class _StorePlan:
+    """The changes that bring the store up to date. Names are relative to `.kagent/artifacts/`.
+
+    Attributes:
+        contents: The `sha256-<hex>` directories to write.
+        files: The new content of `.gitattributes` and `index.yaml` if it differs. None deletes the file.
+        removed: Unused content directories and leftover temporary files.
+        unmanaged: Unrecognized files, which are left alone.
+    """
+
+    contents: Mapping[str, Package]
+    files: Mapping[str, bytes | None]
+    removed: Sequence[str]
+    unmanaged: Sequence[str]
+
+
+def _plan_store(
+    files: Reader, names: Collection[str], entries: Collection[IndexEntry], packages: Mapping[str, Package]
+) -> _StorePlan:
+    wanted = {
+        ATTRIBUTES_NAME: ATTRIBUTES if entries else None,
+        INDEX_NAME: dump_index(entries) if entries else None,
+    }
+    managed = {name for name in names if _CONTENT.fullmatch(name) or _TEMPORARY.fullmatch(name)}
+    return _StorePlan(
+        {content_name(digest): it for digest, it in packages.items() if not is_intact(files, digest)},
+        {name: data for name, data in wanted.items() if _read_optional(files, name) != data},
+        sorted(managed - {content_name(entry.digest) for entry in entries}),
+        sorted({*names} - managed - wanted.keys()),
     )
+
+
+def _read_optional(files: Reader, name: str) -> bytes | None:
+    try:
+        return files.read(f"{STORE_DIRECTORY}/{name}")
+    except ReadError:
+        return None
+
+
+def _list_artifacts(
+    index: Mapping[str, IndexEntry],
+    entries: Mapping[str, IndexEntry],
+    packages: Mapping[str, Package],
+    failures: Iterable[ArtifactSource],
+    plan: _StorePlan,
+) -> Iterator[VendoredArtifact]:
+    """Yield each artifact in the current `index`, the wanted `entries` or `failures`, sorted by source."""
+    failed = {source_key(source): source for source in failures}
+    for key in sorted({*index, *entries, *failed}):
+        entry = entries.get(key) or index.get(key)
+        if entry is None:
+            yield VendoredArtifact(failed[key], ArtifactState.MISSING, None, None)
+            continue
+        if key not in index:
+            state = ArtifactState.MISSING
+        elif key not in entries:
+            state = ArtifactState.UNUSED
+        elif key in failed or content_name(entry.digest) in plan.contents:
+            state = ArtifactState.DAMAGED
+        else:
+            state = ArtifactState.KEPT
+        package = packages.get(entry.digest)
+        size = sum(len(file.data) for file in package.files.values()) if package else None
+        yield VendoredArtifact(parse_safe_identity(entry.identity), state, entry.digest, size)
+
+
+def write_store(
+    project: Path, entries: Collection[IndexEntry], packages: Mapping[str, Package], progress: Progress
+) -> None:
+    """Make a project's store contain exactly `entries`. `packages` has their files, by digest.
+
+    New artifacts are written first, then the index is replaced, and unused artifacts are removed last. The
+    index therefore never refers to a partially written artifact, even if the process is killed.
+
+    Raises:
+        OutputError: The directory cannot be written.
+    """
+    with (
+        DiskOutput(project, STORE_DIRECTORY, max_depth=1) as directory,
+        lock_output(directory, lambda: progress("Waiting for another kagent-render")),
+    ):
+        # Plan while holding the lock, because another process may have written in the meantime.
+        names = {entry.path for entry in directory.entries()}
+        plan = _plan_store(WorkTree(project), names, entries, packages)
+        for name in filter(_TEMPORARY.fullmatch, plan.removed):
+            directory.remove_tree(name)
+        for name, package in plan.contents.items():
+            if name in names:
+                _remove_content(name, directory)
+            for path, file in package.files.items():
+                directory.create(f"{_temporary_name(name)}/{path}", file.data, executable=file.executable)
+            directory.replace(_temporary_name(name), name)
+        for name, data in plan.files.items():
+            if data is None:
+                directory.remove(name)
+            else:
+                directory.create(_temporary_name(name), data)
+                directory.replace(_temporary_name(name), name)
+        for name in filter(_CONTENT.fullmatch, plan.removed):
+            _remove_content(name, directory)
+
+
+def _remove_content(name: str, directory: OutputDirectory) -> None:
+    # Rename first, so that an interrupted removal never leaves partial content under a digest's name.
+    directory.replace(name, _temporary_name(name))
+    directory.remove_tree(_temporary_name(name))
+
+
+def _temporary_name(name: str) -> str:
+    return f".{name}.kagent-render~"
+
+
+def _report_unused(
+    plan: _StorePlan, index: Mapping[str, IndexEntry], wanted: Collection[str]
+) -> Iterator[Diagnostic]:
+    for entry in (index[key] for key in sorted(index) if key not in wanted):
+        source = parse_safe_identity(entry.identity)
+        described = format_source(source) if source is not None else "an invalid source"
+        yield _diagnostic(INDEX_PATH, f"no template uses {described}", entry.line)
+    listed = {content_name(entry.digest) for entry in index.values()}
+    for path in (f"{STORE_DIRECTORY}/{name}" for name in plan.removed if name not in listed):
+        yield _diagnostic(path, f"`{path}` is not listed in `{INDEX_PATH}`")
+
+
+def _report_stale_files(plan: _StorePlan, files: Reader) -> Iterator[Diagnostic]:
+    for name, wanted in plan.files.items():
+        path, found = f"{STORE_DIRECTORY}/{name}", _read_optional(files, name)
+        if found is None:
+            yield _diagnostic(path, f"`{path}` is missing")
+        elif wanted is None:
+            yield _diagnostic(path, f"`{path}` exists, but no artifacts are vendored")
+        else:
+            line = find_first_differing_line(wanted, found)
+            yield _diagnostic(path, f"`{path}` was edited by hand, starting at line {line}", line)
+
+
+def _report_unmanaged(plan: _StorePlan) -> Iterator[Diagnostic]:
+    message = f"this path in `{STORE_DIRECTORY}` is not managed by `vendor` and was left unchanged"
+    for name in plan.unmanaged:
+        warning = _diagnostic(f"{STORE_DIRECTORY}/{name}", message, hint="move it out of the vendored store")
+        yield replace(warning, severity=Severity.WARNING)
+
+
+def _diagnostic(
+    path: str,
+    message: str,
+    line: int = 1,
+    hint: str | None = "run `kagent-render vendor` and commit the result",
+) -> Diagnostic:
+    position = SourcePosition(path, line, 1)
+    return Diagnostic(Reason.STORE_DRIFT, message, hint=hint, source=position, sensitive=True)

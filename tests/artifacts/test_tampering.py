@@ -143,15 +143,9 @@ def change_version(world: World) -> str:
 
 
 def change_cached_content(world: World) -> str:
-    location = next(path for path in world.cache.rglob("contents/*") if b"from-git" in path.read_bytes())
+    location = next(path for path in world.cache.rglob("SKILL.md") if b"from-git" in path.read_bytes())
     location.write_bytes(location.read_bytes().replace(b"Does one thing", b"Does two thing"))
-    return location.name
-
-
-def exchange_cached_entries(world: World) -> str:
-    one, other = sorted(world.cache.rglob("sources/*"))[:2]
-    one.write_bytes(other.read_bytes())
-    return one.name
+    return location.parents[1].name
 
 
 def vendor(world: World) -> Path:
@@ -189,7 +183,6 @@ TAMPERING: dict[str, Callable[[World], str]] = {
     "an object of the Git repository": change_git_object,
     "a version of the bucket's object": change_version,
     "a content of the cache": change_cached_content,
-    "an entry of the cache": exchange_cached_entries,
     "a vendored file": change_vendored_file,
     "the vendored store's index": change_index,
     "a digest in the lock": change_digest_in_lock,

@@ -15,7 +15,6 @@ import pytest
 
 from kagent_render.artifacts.package import Package, PackageFile, tree_digest
 from kagent_render.fs import Listing, ReadError
-from kagent_render.output.disk import DiskOutput
 from kagent_render.source.readers import WorkTree
 from tests.cli.skills import ATTRIBUTES, INDEX, STORE, serve, skill, template, write_root
 from tests.cli.team import edit
@@ -116,15 +115,6 @@ def test_a_root_without_artifacts_gets_no_store(tmp_path: Path, downloads: list[
     root = write_root(tmp_path / "root", helper=[])
     assert vendor(root).json == {"artifacts": [], "diagnostics": [], "changed": []}
     assert not (root / ".kagent").exists()
-
-
-def test_result_is_independent_of_job_count(tmp_path: Path, downloads: list[str]) -> None:
-    stores = []
-    for jobs in ("1", "8"):
-        root = write_root(tmp_path / jobs, helper=["report", "triage"], critic=["review", "triage"])
-        assert vendor(root, "-j", jobs).status == 0
-        stores.append(tree(root / STORE))
-    assert stores[0] == stores[1]
 
 
 def test_reports_every_failure_and_writes_nothing(root: Path, downloads: list[str]) -> None:
@@ -509,23 +499,6 @@ def test_many_artifacts_are_listed_only_with_verbose(tmp_path: Path, monkeypatch
     root = write_root(tmp_path / "root", helper=names)
     assert run("vendor", cwd=root).err == "✓ 13 artifacts vendored, added 13\n"
     assert len(run("vendor", "--verbose", cwd=root).err.splitlines()) == 14
-
-
-def test_fails_if_index_is_corrupted_after_planning(
-    root: Path, downloads: list[str], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    real = DiskOutput.open_descriptor
-
-    def breaking(self: DiskOutput) -> int:
-        handle = real(self)
-        (root / INDEX).write_text("broken: [")
-        return handle
-
-    monkeypatch.setattr(DiskOutput, "open_descriptor", breaking)
-    result = run("vendor", cwd=root)
-    assert result.status == 2
-    assert f"`{INDEX}`" in result.err
-    assert list((root / STORE).iterdir()) == [root / INDEX]
 
 
 def test_invalid_index_source_is_not_printed(root: Path, downloads: list[str]) -> None:

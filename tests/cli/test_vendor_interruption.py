@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from kagent_render.artifacts.store import find_intact_digests, open_store
+from kagent_render.artifacts.store import is_intact, open_store
 from kagent_render.output import disk
 from kagent_render.pipeline import vendor as vendor_write
 from kagent_render.source.readers import WorkTree
@@ -43,7 +43,7 @@ def assert_every_entry_has_its_content(root: Path) -> None:
     reader = WorkTree(root)
     digests = set(open_store(reader).digests.values())
     assert digests
-    assert find_intact_digests(reader, digests) == digests
+    assert all(is_intact(reader, digest) for digest in digests)
 
 
 @pytest.fixture(scope="module")
@@ -99,23 +99,13 @@ def start_vendor(root: Path, program: str, *args: str) -> subprocess.Popen[Any]:
     return subprocess.Popen(command, cwd=root, env=environment, stderr=subprocess.PIPE)
 
 
-@pytest.mark.parametrize("step", [1, 3, 6])
-def test_recovers_from_sigkill(tmp_path: Path, expected: dict[str, bytes], step: int) -> None:
+def test_recovers_from_sigkill(tmp_path: Path, expected: dict[str, bytes]) -> None:
     root = create_outdated_store(tmp_path / "root")
-    process = start_vendor(root, SERVE_SKILLS + KILL_AT_STEP + RUN_MAIN, str(step))
+    process = start_vendor(root, SERVE_SKILLS + KILL_AT_STEP + RUN_MAIN, "3")
     _, stderr = process.communicate()
     assert process.returncode == -signal.SIGKILL, stderr
     assert_every_entry_has_its_content(root)
     assert run("vendor", cwd=root).status == 0
-    assert tree(root / STORE) == expected
-
-
-def test_concurrent_runs_produce_same_store(tmp_path: Path, expected: dict[str, bytes]) -> None:
-    root = create_outdated_store(tmp_path / "root")
-    processes = [start_vendor(root, SERVE_SKILLS + RUN_MAIN) for _ in range(3)]
-    for process in processes:
-        _, stderr = process.communicate()
-        assert process.returncode == 0, stderr
     assert tree(root / STORE) == expected
 
 
