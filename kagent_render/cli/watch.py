@@ -7,37 +7,38 @@ import os
 import signal
 import sys
 import time
-from collections.abc import Sequence
-from contextlib import closing, suppress
-from pathlib import Path, PurePosixPath
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from pathlib import Path
 from typing import NoReturn
 
 import click
+import watchfiles
 
 from kagent_render.cli.check import check_roots, format_check_summary
 from kagent_render.cli.options import SOURCE_FLAGS, CliOptions, shared_options, update_images_option
 from kagent_render.cli.render import format_render_summary, render_roots
 from kagent_render.cli.report import print_diagnostics, print_removals
-from kagent_render.cli.watcher import FileWatcher, PathKind, RootFilter, is_relevant, wait_for_changes
 from kagent_render.console import report_error
 from kagent_render.diagnostics.model import Diagnostic
 from kagent_render.diagnostics.text import Style, format_counts, printable
 from kagent_render.errors import RenderError
 from kagent_render.fs import CONFIG_FILE
 from kagent_render.pipeline.results import RootReport
-from kagent_render.pipeline.roots import Root
-from kagent_render.source.config import DEFAULT_SOURCES, compile_filter
-from kagent_render.source.discovery import list_source_files
 from kagent_render.source.parsing import MANIFEST_SUFFIXES
 
 _CLEAR_SCREEN = "\033[2J\033[H"
+_QUIET_MS = 150
+"""How long the files must stay unchanged before a run starts."""
+
+_NOT_TEMPORARY = watchfiles.DefaultFilter()
 
 
 @click.command()
 @shared_options(("text",), hidden=SOURCE_FLAGS | {"--output"})
 @update_images_option
 @click.option("--check", "check_only", is_flag=True, help="Check instead of rendering.")
-@click.option("--keep-going", is_flag=True, help="Write the valid pairs even if others fail.")
+@click.option("--keep-going", is_flag=True, help="Write the valid agents even if others fail.")
 @click.option("--clear", is_flag=True, help="Clear the screen before each run.")
 def command(options: CliOptions, check_only: bool, keep_going: bool, clear: bool) -> None:
     """Render PATH, then render it again whenever an input file changes.
@@ -57,13 +58,40 @@ def command(options: CliOptions, check_only: bool, keep_going: bool, clear: bool
 
 def _watch_forever(session: _WatchSession) -> NoReturn:
     # Start watching before the first run, so that edits made during it are not missed.
-    with closing(FileWatcher(session.directories())) as files:
-        session.run(frozenset())
-        files.watch(session.directories())
-        click.echo("watching for changes; press Ctrl-C to stop", err=True)
-        while True:
-            session.run(wait_for_changes(files, session.is_relevant))
-            files.watch(session.directories())
+    watched = session.directories()
+    batches = _watch(watched, session.is_relevant)
+    changed = next(batches)
+    session.run(frozenset())
+    click.echo("watching for changes; press Ctrl-C to stop", err=True)
+    while True:
+        if (current := session.directories()) != watched:
+            previous, batches = batches, _watch(current, session.is_relevant)
+            replaced = {str(path) for path, inode in watched.items() if current.get(path, inode) != inode}
+            changed |= next(batches) | next(previous) | replaced
+            watched = current
+        if changed := changed or next(batches):
+            session.run(changed)
+            changed = frozenset()
+
+
+def _watch(
+    directories: Mapping[Path, int | None], is_relevant: Callable[[str], bool]
+) -> Iterator[frozenset[str]]:
+    """Yield each debounced batch of changed paths, and an empty batch while nothing changes."""
+    present = [path for path, inode in directories.items() if inode is not None]
+    try:
+        for changes in watchfiles.watch(
+            *present,
+            watch_filter=lambda change, path: _NOT_TEMPORARY(change, path) and is_relevant(path),
+            step=_QUIET_MS,
+            rust_timeout=_QUIET_MS,
+            yield_on_timeout=True,
+            ignore_permission_denied=True,
+        ):
+            yield frozenset(path for _, path in changes)
+    except (OSError, RuntimeError) as error:
+        hint = "set `WATCHFILES_FORCE_POLLING=1`, or raise `fs.inotify.max_user_watches`"
+        raise RenderError(f"cannot watch files: {error}", hint) from None
 
 
 class _WatchSession:
@@ -75,26 +103,32 @@ class _WatchSession:
         self._clear = clear
         self._cwd = Path.cwd()
         self._roots: tuple[Path, ...] = ()
-        self._filters: tuple[RootFilter, ...] = ()
+        self._outputs: list[Path] = []
         self._build_inputs: set[Path] = set()
         self._build_directories: set[Path] = set()
         self._reported: dict[Path, frozenset[Diagnostic]] = {}
 
-    def directories(self) -> list[Path]:
-        """Return the directories to watch: the project at the PATH argument, and those that it builds."""
+    def directories(self) -> dict[Path, int | None]:
+        """Return the directories to watch: the project at the PATH argument, and those that it builds.
+
+        The values are inode numbers, or None for a missing directory. A new inode needs a new watch.
+        """
         above = [root for root in self._roots if self._options.path.is_relative_to(root)]
         wanted = {*(above or [self._options.path]), *self._build_directories}
-        return sorted(it for it in wanted if wanted.isdisjoint(it.parents))
+        return {it: _inode(it) for it in wanted if wanted.isdisjoint(it.parents)}
 
     def is_relevant(self, path: str) -> bool:
         """Return True if a change to `path` should make `watch` render or check again."""
         changed = Path(path)
-        if changed in self._build_inputs:
-            return True
-        if any(map(changed.is_relative_to, (self._options.path, *self._roots))):
-            return is_relevant(path, self._filters, _path_kind)
-        # Flux, Argo CD and Helm pick up new files in the directories that they read.
-        return changed.suffix in (*MANIFEST_SUFFIXES, ".tpl") and changed.parent in self._build_directories
+        if any(map(changed.is_relative_to, self._outputs)):
+            return False
+        return (
+            changed.suffix in (*MANIFEST_SUFFIXES, ".tpl")
+            or changed in self._build_inputs
+            or ".kagent" in changed.parts
+            # Moving a directory produces one event for the directory and none for its files.
+            or not (changed.suffix or changed.is_file())
+        )
 
     def run(self, changed: frozenset[str]) -> None:
         """Render or check once, then print the diagnostics and a status line."""
@@ -118,7 +152,7 @@ class _WatchSession:
             return self._options.path
         with suppress(OSError):
             os.chdir(self._cwd)  # the directory may have been deleted and recreated
-        # Without the configuration file, a run would render the parent root by mistake.
+        # Without the configuration file, a run would render the parent project by mistake.
         configs = (root / CONFIG_FILE for root in self._roots if self._options.path.is_relative_to(root))
         return next((file for file in configs if not file.is_file()), None)
 
@@ -142,7 +176,7 @@ class _WatchSession:
             prefix = f"{self._display_path(report.root.directory)}: " if len(reports) > 1 else ""
             self._print_status(prefix + text + self._format_totals(report), changed, failed=failed)
         if unchanged and unchanged == len(reports):
-            self._print_status(f"{unchanged} roots, nothing to do", changed, failed=False)
+            self._print_status(f"{unchanged} projects, nothing to do", changed, failed=False)
 
     def _print_new(self, report: RootReport) -> None:
         """Print all errors, but only the warnings and notes that are new since the last render or check."""
@@ -160,9 +194,9 @@ class _WatchSession:
         return f" ({totals})" if totals else ""
 
     def _update_roots(self, reports: Sequence[RootReport]) -> None:
-        self._filters = tuple(
-            _build_filter(report.root, check_only=self._options.locked) for report in reports
-        )
+        if not self._options.locked:
+            projects = (report.root for report in reports)
+            self._outputs = [it.directory / it.config.output for it in projects if it.config is not None]
         roots = tuple(report.root.directory for report in reports if _has_config(report.root.directory))
         self._roots = roots or self._roots
         self._build_inputs = {
@@ -189,28 +223,12 @@ class _WatchSession:
         return printable(os.path.relpath(path, self._cwd))
 
 
-def _build_filter(root: Root, *, check_only: bool) -> RootFilter:
-    """Build the filter that decides which file changes in a project `watch` reacts to.
-
-    If the project's configuration is invalid, the default `spec.sources` patterns are used.
-    """
-    if root.config is None:
-        return RootFilter(os.fspath(root.directory), None, compile_filter(DEFAULT_SOURCES).matches)
-    directories = {
-        directory
-        for path in list_source_files(root.reader, root.config).paths
-        for directory in map(str, PurePosixPath(path).parents)
-    }
-    output = None if check_only else root.config.output
-    is_source = compile_filter(root.config.sources).matches
-    return RootFilter(os.fspath(root.directory), output, is_source, frozenset(directories))
+def _inode(directory: Path) -> int | None:
+    try:
+        return directory.stat().st_ino
+    except OSError:
+        return None
 
 
 def _has_config(directory: Path) -> bool:
     return (directory / CONFIG_FILE).is_file()
-
-
-def _path_kind(path: str) -> PathKind:
-    if Path(path).is_dir():
-        return PathKind.DIRECTORY
-    return PathKind.FILE if os.path.lexists(path) else PathKind.MISSING

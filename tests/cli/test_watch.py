@@ -152,12 +152,12 @@ def test_config_edit_updates_watched_files(directory: Path, start: Start) -> Non
     watch.wait_for("← kagent-render.yaml")
     assert (directory / "out/kustomization.yaml").is_file()
     assert watch.drain() == []
-    (directory / "late.yaml").write_text("kind: [")
-    assert watch.drain() == []
+    save_atomically(directory / "late.yaml", "kind: [")
+    assert not any("YAMLInvalid" in line for line in watch.wait_for("← late.yaml"))
     watch.edit(directory / "kagent-render.yaml", ', "!late.yaml"', "")
     watch.wait_for("← kagent-render.yaml")
-    (directory / "late.yaml").write_text("kind: {")
-    watch.wait_for("← late.yaml")
+    save_atomically(directory / "late.yaml", "kind: {")
+    assert "YAMLInvalid" in watch.wait_for("← late.yaml")[0]
 
 
 def test_waits_for_deleted_root_to_reappear(directory: Path, start: Start) -> None:
@@ -202,7 +202,7 @@ def test_several_roots_and_new_ones_are_watched(tmp_path: Path, start: Start) ->
     watch.edit(tmp_path / "two/lead.yaml", "You lead.", "You rule.")
     watch.wait_for("✓ two: 3 pairs prepared, wrote")
     (tmp_path / "one/critic.yaml").touch()
-    watch.wait_for("✓ 2 roots, nothing to do")
+    watch.wait_for("✓ 2 projects, nothing to do")
     with watch.paused():
         write_team(tmp_path / "three")
     watch.wait_for("✓ three: 3 pairs prepared, wrote")
