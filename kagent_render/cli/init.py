@@ -116,6 +116,10 @@ def _print_survey(survey: Survey) -> None:
 
 def _require_absent(path: Path, names: Iterable[str]) -> None:
     for name in names:
+        if link := next((it for it in Path(name).parents[:-1] if (path / it).is_symlink()), None):
+            raise RenderError(
+                f"`{path / link}` is a symbolic link", "remove it, or choose an empty directory"
+            )
         if os.path.lexists(path / name):
             raise RenderError(
                 f"`{path / name}` already exists", "choose an empty directory, or edit the existing files"

@@ -184,3 +184,16 @@ def test_bash_completes(tmp_path: Path, typed: list[str], completed: set[str]) -
     )
     assert result.returncode == 0, result.stderr
     assert set(result.stdout.split()) == completed
+
+
+@pytest.mark.parametrize("name", ["agents", "rendered"])
+def test_does_not_write_through_a_symbolic_link(tmp_path: Path, name: str) -> None:
+    project, outside = tmp_path / "project", tmp_path / "outside"
+    project.mkdir()
+    outside.mkdir()
+    (project / name).symlink_to(outside)
+    result = run("init", cwd=project)
+    assert result.status == 2
+    assert f"`{name}` is a symbolic link" in result.err
+    assert list(outside.iterdir()) == []
+    assert [path.name for path in project.iterdir()] == [name]
