@@ -12,7 +12,6 @@ from kagent_render.api.base import (
     CrossFieldRule,
     CustomMessage,
     EmptyAsAbsent,
-    IntOrString,
     Multiline,
     NoUserinfoInImage,
     ObjectName,
@@ -59,7 +58,6 @@ def _validate_quantity(value: object) -> object:
 Quantity = Annotated[
     Any,
     AfterValidator(_validate_quantity),
-    IntOrString(_QUANTITY),
     CustomMessage("the value must be a quantity", hint="use a number with an optional unit, such as `1Mi`"),
 ]
 
@@ -74,8 +72,6 @@ class KeySelector(Reference):
     optional: bool | None = None
     """Whether the object or its key may be missing."""
 
-    atomic = True
-
 
 class FieldSelector(StrictModel):
     """A field of the pod."""
@@ -84,8 +80,6 @@ class FieldSelector(StrictModel):
     """API version that `fieldPath` refers to. Defaults to `v1`."""
     field_path: str
     """The field, such as `metadata.name`."""
-
-    atomic = True
 
 
 class FileKeySelector(StrictModel):
@@ -100,8 +94,6 @@ class FileKeySelector(StrictModel):
     optional: bool = False
     """Whether the file or its key may be missing."""
 
-    atomic = True
-
 
 class ResourceFieldSelector(StrictModel):
     """A resource limit or request of a container."""
@@ -112,8 +104,6 @@ class ResourceFieldSelector(StrictModel):
     """Unit of the exposed value, such as `1Mi`."""
     resource: str
     """The limit or request, such as `limits.cpu`."""
-
-    atomic = True
 
 
 class EnvVarSource(StrictModel):
@@ -150,8 +140,6 @@ class EnvVar(StrictModel):
             reads=("value", "valueFrom"),
             field=("valueFrom",),
             hint="remove `value` or `valueFrom`",
-            cel="!has(self.valueFrom) || !has(self.value) || self.value == ''",
-            schema={"not": {"required": ["value", "valueFrom"], "properties": {"value": {"minLength": 1}}}},
         ),
     )
 
@@ -167,7 +155,6 @@ TargetProfile = Annotated[
         "`targetProfile` must not be `default`",
         is_valid=lambda name: name != "default",
         hint=_DEFAULT_PROFILE_HINT,
-        cel="self != 'default'",
         schema={"not": {"const": "default"}},
     ),
 ]

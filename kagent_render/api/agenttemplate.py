@@ -16,7 +16,7 @@ from kagent_render.api.base import (
     LocalReference,
     Name,
     NoUserinfo,
-    NoUserinfoInPinnedImage,
+    NoUserinfoInImage,
     Reference,
     StrictModel,
     StringCheck,
@@ -30,7 +30,7 @@ SkillNames = Annotated[list[Name], Field(max_length=50), ListSet()]
 OciReference = Annotated[
     str,
     Field(pattern=r"^[^[:space:]@]+@sha256:[0-9a-f]{64}$"),
-    NoUserinfoInPinnedImage,
+    NoUserinfoInImage,
     CustomMessage(
         "the OCI source must be pinned by digest",
         hint="run `kagent-render upgrade` to add the digest of the tag",
@@ -72,7 +72,6 @@ Directory = Annotated[
         "`path` must be relative and must not contain `..` segments",
         is_valid=lambda path: not path.startswith("/") and ".." not in path.split("/"),
         hint="use a path relative to the root of the artifact",
-        cel="!self.startsWith('/') && !self.split('/').exists(p, p == '..')",
         schema={"not": {"pattern": r"^/|(^|/)\.\.(/|$)"}},
     ),
 ]
@@ -87,7 +86,6 @@ VersionId = Annotated[
         is_valid=lambda text: text != "null",
         hint=_UNVERSIONED.hint,
         reason=_UNVERSIONED.reason,
-        cel="self != 'null'",
         schema={"not": {"const": "null"}},
     ),
 ]

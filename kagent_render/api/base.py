@@ -1,22 +1,20 @@
 """Base classes, validation rules and field types shared by the manifest models.
 
-The small dataclasses are markers for `typing.Annotated`. They are read by the validator and by the schema
-generators, so each constraint is declared only once.
+The small dataclasses are markers for `typing.Annotated`. The validator reads them.
 """
 
 from __future__ import annotations
 
-import dataclasses
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import field as field_of
 from typing import Annotated, Any, ClassVar, Final
 
-from pydantic import BaseModel, ConfigDict, Field
+from pydantic import BaseModel, ConfigDict, Field, GetJsonSchemaHandler
 from pydantic.alias_generators import to_camel
 
 from kagent_render.api import hub
-from kagent_render.api.syntax import USERINFO_PATTERN, has_userinfo
+from kagent_render.api.syntax import has_userinfo
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import format_choices
 from kagent_render.formats.json import MAX_SAFE_INTEGER
@@ -25,9 +23,7 @@ from kagent_render.values import value_class
 Name = Annotated[str, Field(min_length=1)]
 
 _DIGEST: Final = re.compile(r"@sha256:[0-9A-Fa-f]*$")
-_PINNED: Final = "^[^@]*@sha256:[0-9A-Fa-f]*$"
 
-_NO_USERINFO_CEL: Final = f"!self.matches(r'{USERINFO_PATTERN}')"
 
 MAX_URL_LENGTH: Final = 2048
 """URL length limit. The API server needs one to estimate the cost of CEL rules."""
@@ -43,8 +39,6 @@ class CrossFieldRule:
         field: Path at which to report a violation, relative to the object.
         alternatives: Fields of which one is required. If the object sets none of them, any unknown
             field in it is reported as a likely typo of one.
-        cel: Equivalent CEL expression, for CRDs.
-        schema: Equivalent JSON Schema keywords, for editors.
     """
 
     message: str
@@ -53,16 +47,13 @@ class CrossFieldRule:
     hint: str
     field: tuple[str, ...] = ()
     alternatives: tuple[str, ...] = ()
-    cel: str | None = None
-    schema: Mapping[str, Any] = field_of(default_factory=dict, hash=False)
 
 
 @value_class
 class StringCheck:
     """A validation rule for a single string.
 
-    `cel` is the same rule as a CEL expression, for CRDs. `schema` is the same rule as JSON Schema keywords,
-    for editors. If `cel` is not set, CRDs use `schema` too.
+    `schema` is the same rule as JSON Schema keywords, for editors. It is optional.
     """
 
     message: str
@@ -70,8 +61,10 @@ class StringCheck:
     hint: str
     reason: Reason = Reason.INVALID_SPEC
     sensitive: bool = False
-    cel: str | None = None
     schema: Mapping[str, Any] = field_of(default_factory=dict, hash=False)
+
+    def __get_pydantic_json_schema__(self, core: Any, handler: GetJsonSchemaHandler) -> dict[str, Any]:
+        return {**handler(core), **self.schema}
 
 
 @value_class
@@ -93,25 +86,6 @@ class ListMap:
 @value_class
 class ListSet:
     """Marks a list of unique values (`x-kubernetes-list-type: set`)."""
-
-
-@value_class
-class ListAtomic:
-    """Marks a list that server-side apply replaces as a whole (`x-kubernetes-list-type: atomic`)."""
-
-
-@value_class
-class IntOrString:
-    """Marks a value that is an integer or a string matching `pattern` (`x-kubernetes-int-or-string`)."""
-
-    pattern: str
-
-
-@value_class
-class Format:
-    """Sets the OpenAPI `format` of a field."""
-
-    name: str
 
 
 @value_class
@@ -141,7 +115,7 @@ class StrictModel(BaseModel):
     """Base class for manifest objects. It rejects unknown fields and does not coerce types.
 
     Declare optional fields as `T | None`. Explicit nulls are removed before validation, as in Kubernetes.
-    Field docstrings become schema descriptions. `atomic` sets `x-kubernetes-map-type: atomic`.
+    Field docstrings become schema descriptions.
     `moved_fields` maps fields of other API versions and pre-releases to a hint that names the replacement.
     """
 
@@ -149,7 +123,6 @@ class StrictModel(BaseModel):
         alias_generator=to_camel, defer_build=True, extra="forbid", frozen=True, strict=True
     )
     rules: ClassVar[tuple[CrossFieldRule, ...]] = ()
-    atomic: ClassVar[bool] = False
     moved_fields: ClassVar[Mapping[str, str]] = {}
 
 
@@ -192,8 +165,6 @@ def exactly_one(*names: str) -> CrossFieldRule:
         reads=(),
         hint=f"keep only one of {choices}",
         alternatives=names,
-        cel=" + ".join(f"(has(self.{name}) ? 1 : 0)" for name in names) + " == 1",
-        schema={"oneOf": [{"required": [name]} for name in names]},
     )
 
 
@@ -204,8 +175,6 @@ def at_most_one(first: str, second: str) -> CrossFieldRule:
         is_valid=lambda block: not (first in block and second in block),
         reads=(),
         hint=f"remove `{first}` or `{second}`",
-        cel=f"!(has(self.{first}) && has(self.{second}))",
-        schema={"not": {"required": [first, second]}},
     )
 
 
@@ -217,8 +186,6 @@ def requires(field: str, other: str) -> CrossFieldRule:
         reads=(),
         field=(field,),
         hint=f"set `{other}`, or remove `{field}`",
-        cel=f"!has(self.{field}) || has(self.{other})",
-        schema={"dependencies": {field: [other]}},
     )
 
 
@@ -230,7 +197,6 @@ def must_be_object(name: str, hint: str) -> CrossFieldRule:
         reads=(),
         field=(name,),
         hint=hint,
-        schema={"dependencies": {name: {"properties": {name: {"type": "object"}}}}},
     )
 
 
@@ -243,23 +209,13 @@ NoUserinfo: Final = StringCheck(
     is_valid=lambda address: not has_userinfo(address),
     hint="remove the part before `@` and reference a Secret instead",
     sensitive=True,
-    cel=_NO_USERINFO_CEL,
-    schema={"not": {"pattern": USERINFO_PATTERN}},
 )
 NoUserinfoInImage: Final = StringCheck(
     message="the image reference must not contain a username or password",
     is_valid=_image_has_no_userinfo,
     hint="remove the part before `@` and configure registry credentials instead",
     sensitive=True,
-    cel=f"self.matches('{_PINNED}') || {_NO_USERINFO_CEL}",
-    schema={"anyOf": [{"pattern": _PINNED}, {"not": {"pattern": USERINFO_PATTERN}}]},
 )
-NoUserinfoInPinnedImage: Final = dataclasses.replace(NoUserinfoInImage, cel=None, schema={})
-"""Rejects `user:password@` in an image reference that is pinned by digest.
-
-Unlike `NoUserinfoInImage`, it adds no rule to CRDs or JSON Schemas, because the pattern for a pinned image
-already allows only the `@` before the digest.
-"""
 
 Url = Annotated[str, NoUserinfo]
 
@@ -283,8 +239,6 @@ class TlsConfig(StrictModel):
             reads=("caCertSecretKey", "caCertSecretRef"),
             field=("caCertSecretRef",),
             hint="set `caCertSecretRef` to the Secret's name",
-            cel="!(has(self.caCertSecretKey) && size(self.caCertSecretKey) > 0"
-            " && (!has(self.caCertSecretRef) || size(self.caCertSecretRef) == 0))",
         ),
         CrossFieldRule(
             "`caCertSecretRef` requires `caCertSecretKey`",
@@ -292,8 +246,6 @@ class TlsConfig(StrictModel):
             reads=("caCertSecretKey", "caCertSecretRef"),
             field=("caCertSecretKey",),
             hint="set `caCertSecretKey` to the key of the certificate",
-            cel="!(has(self.caCertSecretRef) && size(self.caCertSecretRef) > 0"
-            " && (!has(self.caCertSecretKey) || size(self.caCertSecretKey) == 0))",
         ),
         CrossFieldRule(
             "`disableSystemCAs` requires a custom CA or `disableVerify`",
@@ -303,9 +255,6 @@ class TlsConfig(StrictModel):
             reads=("disableSystemCAs", "disableVerify", "caCertSecretRef"),
             field=("disableSystemCAs",),
             hint="set `caCertSecretRef` and `caCertSecretKey`, or remove `disableSystemCAs`",
-            cel="!(has(self.disableSystemCAs) && self.disableSystemCAs"
-            " && (!has(self.disableVerify) || !self.disableVerify)"
-            " && (!has(self.caCertSecretRef) || size(self.caCertSecretRef) == 0))",
         ),
     )
 

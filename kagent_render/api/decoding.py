@@ -45,7 +45,7 @@ _SOPS_VALUE: Final = re.compile(r"ENC\[AES256_GCM,data:\S*\]\s*")
 _TOP_LEVEL_FIELDS: Final = ("apiVersion", "kind", "metadata", "spec", "status")
 
 
-METADATA_FIELDS: Final = (
+_METADATA_FIELDS: Final = (
     *("name", "namespace", "labels", "annotations", "generateName", "finalizers", "ownerReferences"),
     *("uid", "generation", "resourceVersion", "creationTimestamp", "deletionTimestamp"),
     *("deletionGracePeriodSeconds", "managedFields", "selfLink"),
@@ -344,7 +344,7 @@ def _duplicate_error(document: Document, first: Document) -> Diagnostic:
     name: FieldPath = ("metadata", "name")
     ref, here, there = document.ref, document.position(name), first.position(name)
     if first.entrypoint and document.entrypoint and first.entrypoint != document.entrypoint:
-        hint = "use one project root per environment, each with its own `spec.entrypoints`"
+        hint = "use one project per environment, each with its own `spec.entrypoints`"
         # A deployer's label is `FILE (NAME)`, and `spec.entrypoints` can select only whole files.
         file, other = (it.rpartition(" (")[0] for it in (first.entrypoint, document.entrypoint))
         if file == other and file.endswith(MANIFEST_SUFFIXES):
@@ -387,9 +387,9 @@ def _check_metadata(document: Document, *, any_name: bool, annotations: bool) ->
         return
     metadata = metadata or {}
     for key in metadata:
-        if key not in METADATA_FIELDS:
+        if key not in _METADATA_FIELDS:
             message = f"unknown field `{key}`"
-            hint = unknown_field_hint(key, METADATA_FIELDS)
+            hint = unknown_field_hint(key, _METADATA_FIELDS)
             yield document.diagnostic(Reason.UNKNOWN_FIELD, ("metadata", key), message, hint=hint)
     yield from _check_name(document, "name", metadata.get("name"), bool if any_name else is_dns_subdomain)
     yield from _check_name(document, "namespace", metadata.get("namespace"), is_dns_label)

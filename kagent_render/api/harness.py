@@ -9,11 +9,10 @@ from kagent_render.api.base import (
     MAX_URL_LENGTH,
     CrossFieldRule,
     CustomMessage,
-    ListAtomic,
     ListMap,
     Name,
     NoUserinfo,
-    NoUserinfoInPinnedImage,
+    NoUserinfoInImage,
     Reference,
     Sensitive,
     StrictModel,
@@ -51,7 +50,7 @@ LabelValue = Annotated[
 PinnedImage = Annotated[
     str,
     Field(pattern=r"^[^[:space:]@]+@sha256:[a-f0-9]{64}$"),
-    NoUserinfoInPinnedImage,
+    NoUserinfoInImage,
     CustomMessage(
         "the image must be pinned by digest",
         hint="run `kagent-render upgrade` to add the digest of the tag",
@@ -67,7 +66,6 @@ Location = Annotated[
     ),
 ]
 # Kubernetes defaults a missing reference name to "", so the schema has to require a non-empty one.
-_NAME_REQUIRED: Final = {"required": ["name"], "properties": {"name": {"minLength": 1}}}
 
 Operator = Annotated[
     str,
@@ -107,7 +105,7 @@ class AdmissionRequirement(StrictModel):
     """The label's key."""
     operator: Operator
     """How the label relates to `values`."""
-    values: Annotated[list[LabelValue], ListAtomic()] | None = None
+    values: list[LabelValue] | None = None
     """Values for `In` and `NotIn`. Must be empty for the other operators."""
 
     rules = (
@@ -117,11 +115,6 @@ class AdmissionRequirement(StrictModel):
             reads=("operator", "values"),
             field=("values",),
             hint="list the accepted values",
-            cel="!(self.operator in ['In', 'NotIn']) || (has(self.values) && size(self.values) > 0)",
-            schema={
-                "if": {"properties": {"operator": {"enum": ["In", "NotIn"]}}},
-                "then": {"required": ["values"], "properties": {"values": {"minItems": 1}}},
-            },
         ),
         CrossFieldRule(
             "`values` must be empty for the operators `Exists` and `DoesNotExist`",
@@ -131,12 +124,6 @@ class AdmissionRequirement(StrictModel):
             reads=("operator", "values"),
             field=("values",),
             hint="remove `values`",
-            cel="!(self.operator in ['Exists', 'DoesNotExist'])"
-            " || !has(self.values) || size(self.values) == 0",
-            schema={
-                "if": {"properties": {"operator": {"enum": ["Exists", "DoesNotExist"]}}},
-                "then": {"properties": {"values": {"maxItems": 0}}},
-            },
         ),
     )
 
@@ -146,10 +133,8 @@ class AdmissionSelector(StrictModel):
 
     match_labels: dict[LabelKey, LabelValue] | None = None
     """Labels that must all match."""
-    match_expressions: Annotated[list[AdmissionRequirement], ListAtomic()] | None = None
+    match_expressions: list[AdmissionRequirement] | None = None
     """Expressions that must all match."""
-
-    atomic = True
 
 
 class Admission(StrictModel):
@@ -203,8 +188,6 @@ class SecretKey(Reference):
     optional: bool | None = None
     """Whether the key may be missing. Defaults to false."""
 
-    atomic = True
-
 
 class HarnessEnvVar(StrictModel):
     """An environment variable with a literal value or a Secret reference."""
@@ -224,8 +207,6 @@ class HarnessEnvVar(StrictModel):
             reads=("credentialRef",),
             field=("credentialRef", "name"),
             hint="set `name` to the Secret's name",
-            cel="!has(self.credentialRef) || self.credentialRef.name.size() > 0",
-            schema={"properties": {"credentialRef": _NAME_REQUIRED}},
         ),
     )
 
@@ -235,8 +216,6 @@ class WorkerPoolReference(Reference):
 
     name: str = ""
     """The WorkerPool's name."""
-
-    atomic = True
 
 
 class SnapshotPolicy(StrictModel):
@@ -261,8 +240,6 @@ class Substrate(StrictModel):
             reads=("workerPoolRef",),
             field=("workerPoolRef", "name"),
             hint="set `name` to the WorkerPool's name",
-            cel="self.workerPoolRef.name.size() > 0",
-            schema={"properties": {"workerPoolRef": _NAME_REQUIRED}},
         ),
     )
 

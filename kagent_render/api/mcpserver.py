@@ -32,7 +32,6 @@ Duration = Annotated[
         "the value must be a non-negative duration",
         is_duration,
         hint="use a number and a unit, such as `30s` or `1m30s`",
-        cel="duration(self) >= duration('0s')",
     ),
 ]
 
@@ -84,11 +83,6 @@ class AllowedNamespaces(StrictModel):
             reads=("from",),
             field=("selector",),
             hint="set `selector`",
-            cel="!(self.from == 'Selector' && !has(self.selector))",
-            schema={
-                "if": {"required": ["from"], "properties": {"from": {"const": "Selector"}}},
-                "then": {"required": ["selector"]},
-            },
         ),
     )
 
@@ -130,8 +124,6 @@ class RemoteServerSettings(StrictModel):
             reads=("url",),
             field=("tls",),
             hint="remove `tls` or use `https://`",
-            cel="!self.url.startsWith('http://') || !has(self.tls)",
-            schema={"not": {"required": ["tls"], "properties": {"url": {"pattern": "^http://"}}}},
         ),
     )
 
@@ -150,9 +142,6 @@ class RemoteMCPServerSpec(RemoteServerSettings):
             reads=("allowedNamespaces", "tls"),
             field=("allowedNamespaces", "from"),
             hint="set `from: Same` or remove `tls.caCertSecretRef`",
-            cel="!(has(self.allowedNamespaces) && has(self.allowedNamespaces.from)"
-            " && self.allowedNamespaces.from in ['All', 'Selector'] && has(self.tls)"
-            " && has(self.tls.caCertSecretRef) && size(self.tls.caCertSecretRef) > 0)",
         ),
     )
 

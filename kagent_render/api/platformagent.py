@@ -192,8 +192,6 @@ class GoogleChatSpec(OpenModel):
             is_valid=lambda block: not block.get("enabled") or all(name in block for name in _PUBSUB_FIELDS),
             reads=("enabled", *_PUBSUB_FIELDS),
             hint="set the three fields, or remove `enabled`",
-            cel="!has(self.enabled) || !self.enabled"
-            " || (has(self.projectId) && has(self.topicName) && has(self.subscriptionName))",
         ),
     )
 

@@ -19,12 +19,6 @@ _SCHEME: Final = re.compile(r"[A-Za-z][A-Za-z0-9+.-]*:(?=[/\\])")
 _AUTHORITY_END: Final = re.compile(r"[/\\?#]")
 _PORT: Final = re.compile(r"(\[[^]]*\]|[^:]*)(:[0-9]*)?")
 
-_HOST: Final = r"[^/\\?#]*@"
-_BAD_PORT: Final = r"([^:\[/\\?#][^:/\\?#]*)?:[0-9]*[^0-9/\\?#][\s\S]*@"
-
-
-USERINFO_PATTERN: Final = rf"^\s*([A-Za-z][A-Za-z0-9+.-]*:[/\\])?[/\\]*({_HOST}|{_BAD_PORT})"
-"""Schema equivalent of `has_userinfo`, except for malformed IPv6 hosts."""
 
 _DURATION_UNITS: Final = {
     "ns": 1,

@@ -76,7 +76,6 @@ class Compaction(StrictModel):
             is_valid=lambda block: "compactionInterval" in block or "tokenThreshold" in block,
             reads=(),
             hint="set one or both of them",
-            schema={"anyOf": [{"required": ["compactionInterval"]}, {"required": ["tokenThreshold"]}]},
         ),
         requires("tokenThreshold", "eventRetentionSize"),
         requires("eventRetentionSize", "tokenThreshold"),
@@ -108,20 +107,12 @@ class EnvVar(StrictModel):
 
 
 def _byo_requires(name: str) -> CrossFieldRule:
-    not_empty = {"minItems": 1} if name == "command" else {}
     return CrossFieldRule(
         f"a `byo` Harness requires `workload.{name}`",
         is_valid=lambda block: "byo" not in block or bool(block.get("workload", {}).get(name)),
         reads=("workload",),
         field=("workload", name),
         hint=f"set `workload.{name}` to the {name} of your A2A server",
-        schema={
-            "if": {"required": ["byo"]},
-            "then": {
-                "required": ["workload"],
-                "properties": {"workload": {"required": [name], "properties": {name: not_empty}}},
-            },
-        },
     )
 
 
@@ -220,13 +211,6 @@ class AgentTemplateSpec(v1alpha3.TemplateContent):
             reads=("outputSchemaStrict",),
             field=("outputSchemaStrict",),
             hint="add a schema, or remove `outputSchemaStrict`",
-            schema={
-                "anyOf": [
-                    {"properties": {"outputSchemaStrict": {"const": False}}},
-                    {"required": ["outputSchema"]},
-                    {"required": ["outputSchemaFrom"]},
-                ]
-            },
         ),
     )
     moved_fields: ClassVar = {

@@ -129,25 +129,18 @@ class Tls(StrictModel):
     )
 
 
-def _is_enabled(name: str) -> dict[str, Any]:
-    """Build a JSON Schema that matches if a field is set to something other than `false` or `""`."""
-    return {"required": [name], "properties": {name: {"not": {"enum": [False, ""]}}}}
-
-
 def _one_credential(first: str, second: str) -> CrossFieldRule:
     """Build a rule that forbids two fields together, even if one of them is `false`."""
     return dataclasses.replace(at_most_one(first, second), field=(second,))
 
 
 def _not_for_providers(name: str, *providers: str) -> CrossFieldRule:
-    chosen = {"required": ["provider"], "properties": {"provider": {"enum": [*providers]}}}
     return CrossFieldRule(
         f"`{name}` cannot be used with the provider {format_choices(providers)}",
         is_valid=lambda block: not block.get(name) or block["provider"] not in providers,
         reads=("provider", name),
         field=(name,),
         hint=f"remove `{name}`",
-        schema={"not": {"allOf": [_is_enabled(name), chosen]}},
     )
 
 
@@ -190,10 +183,6 @@ class AzureOpenAI(modelconfig.AzureSettings):
             reads=("apiFormat",),
             field=("apiVersion",),
             hint="set `apiVersion`",
-            schema={
-                "if": {"properties": {"apiFormat": {"const": "chatCompletions"}}},
-                "then": {"required": ["apiVersion"]},
-            },
         ),
     )
     moved_fields: ClassVar = {"azureAdToken": "use `apiKeySecret` and `apiKeySecretKey` instead"}
@@ -359,7 +348,6 @@ class RequiredSecretKey(Reference):
             reads=("optional",),
             field=("optional",),
             hint="remove `optional`",
-            schema={"not": _is_enabled("optional")},
         ),
     )
 
@@ -394,7 +382,6 @@ class Destination(StrictModel):
             reads=("origin",),
             field=("authentication",),
             hint="list each host that should receive the credential",
-            schema={"not": {"required": ["authentication"], "properties": {"origin": {"pattern": r"\*"}}}},
         ),
     )
 

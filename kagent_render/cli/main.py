@@ -28,8 +28,8 @@ COMMANDS = {
     "commit": "Render a revision and commit the output to a separate branch",
     "merge": "Merge rendered files, as a Git merge driver",
     "generate": "Verify and print the rendered manifests, for Argo CD",
-    "krm": "Render a ResourceList, as a kustomize or kpt function",
-    "schema": "Print or write JSON Schemas and CustomResourceDefinitions",
+    "schema": "Print or write JSON Schemas for editors",
+    "cache": "Inspect or clean the cache",
     "completion": "Print the tab completion script for a shell",
 }
 """The commands and their one-line help, in display order."""

@@ -1,4 +1,4 @@
-# Written by kagent-render: edits are replaced.
+# Maintained by hand. tests/cluster checks that these CRDs and kagent-render accept the same objects.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -1,4 +1,4 @@
-"""The generated CRDs match upstream, apart from the differences listed here."""
+"""The shipped CRDs match upstream, apart from the differences listed here."""
 
 from __future__ import annotations
 
@@ -9,10 +9,7 @@ from typing import Any, Final
 import pytest
 import yaml
 
-from kagent_render.agentplugin.status import is_valid_name
-from kagent_render.api.crd import CRDS, MAX_PLUGIN_NAME_LENGTH, PLUGIN_NAME, build_crd, list_crd_versions
-from kagent_render.api.decoding import KIND_VERSIONS
-from kagent_render.api.hub import KAGENT_V1
+from tests.cluster.definitions import CRDS, shipped_crd
 from tests.support import upstream_crd
 
 UPSTREAM_FILES: Final = {
@@ -96,11 +93,11 @@ def _keywords(schema: dict[str, Any], path: str = "") -> Iterator[tuple[str, Any
 
 
 def _find_differences(kind: str, part: str) -> set[str]:
-    upstream, generated = _schemas(_load_upstream(kind)), _schemas(build_crd(kind))
+    upstream, shipped = _schemas(_load_upstream(kind)), _schemas(shipped_crd(kind))
     differing = set()
     for version, schema in upstream.items():
         reference = dict(_keywords(schema["properties"][part]))
-        actual = dict(_keywords(generated[version]["properties"][part]))
+        actual = dict(_keywords(shipped[version]["properties"][part]))
         differing |= {
             key for key in reference.keys() | actual.keys() if reference.get(key) != actual.get(key)
         }
@@ -133,11 +130,11 @@ def test_status_matches_upstream(kind: str) -> None:
 @pytest.mark.parametrize("kind", UPSTREAM_FILES)
 @pytest.mark.oracle
 def test_names_and_columns_match_upstream(kind: str) -> None:
-    reference, generated = _load_upstream(kind), build_crd(kind)
-    assert generated["metadata"]["name"] == reference["metadata"]["name"]
+    reference, shipped = _load_upstream(kind), shipped_crd(kind)
+    assert shipped["metadata"]["name"] == reference["metadata"]["name"]
     for key in ("group", "names", "scope"):
-        assert generated["spec"][key] == reference["spec"][key]
-    (upstream,), actual = reference["spec"]["versions"], generated["spec"]["versions"][0]
+        assert shipped["spec"][key] == reference["spec"][key]
+    (upstream,), actual = reference["spec"]["versions"], shipped["spec"]["versions"][0]
     for key in ("name", "served", "storage", "subresources", "additionalPrinterColumns"):
         assert actual[key] == upstream[key]
     expected, given = (version["schema"]["openAPIV3Schema"] for version in (upstream, actual))
@@ -146,17 +143,6 @@ def test_names_and_columns_match_upstream(kind: str) -> None:
         [rule["rule"] for rule in root.get("x-kubernetes-validations", ())] for root in (given, expected)
     ]
     assert rules[0] == rules[1]
-
-
-@pytest.mark.parametrize("kind", ["AgentTemplate", "Harness"])
-@pytest.mark.parametrize(
-    ("requested", "served"), [(None, "v1alpha3"), ("v1alpha3", "v1alpha3"), ("v1alpha2", "v1alpha2")]
-)
-def test_one_version_is_served_and_stored(kind: str, requested: str | None, served: str) -> None:
-    listed = build_crd(kind, requested)["spec"]["versions"]
-    assert [version["name"] for version in listed] == ["v1alpha3", "v1alpha2"]
-    assert [version["name"] for version in listed if version["served"]] == [served]
-    assert [version["name"] for version in listed if version["storage"]] == [served]
 
 
 def _find_undocumented(schema: dict[str, Any], path: str) -> Iterator[str]:
@@ -168,18 +154,6 @@ def _find_undocumented(schema: dict[str, Any], path: str) -> Iterator[str]:
 
 @pytest.mark.parametrize("kind", CRDS)
 def test_every_field_is_described(kind: str) -> None:
-    for version, schema in _schemas(build_crd(kind)).items():
+    for version, schema in _schemas(shipped_crd(kind)).items():
         missing = [field for field in _find_undocumented(schema, version) if not field.endswith(".metadata")]
         assert missing == []
-
-
-def test_every_version_of_a_kind_has_its_schema() -> None:
-    for kind, definition in CRDS.items():
-        known = {version for version, name in KIND_VERSIONS if name == kind} - {KAGENT_V1}
-        assert {f"{definition.group}/{version}" for version in list_crd_versions(kind)} == known
-
-
-@pytest.mark.parametrize("name", ["a", "a1", "my-plugin", "1a", "A", "", "x" * 56, "x" * 57])
-def test_plugin_name_rule_matches_compiler(name: str) -> None:
-    fits = re.search(PLUGIN_NAME, name) is not None and len(name) <= MAX_PLUGIN_NAME_LENGTH
-    assert fits is is_valid_name(name)

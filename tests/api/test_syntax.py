@@ -1,13 +1,11 @@
 """Detection of credentials in URLs, and parsing of Go durations."""
 
-import re
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from kagent_render.api.base import NoUserinfoInImage
-from kagent_render.api.syntax import USERINFO_PATTERN, has_userinfo, is_duration, parse_duration
+from kagent_render.api.syntax import has_userinfo, is_duration, parse_duration
 
 WITH_USERINFO = [
     "https://user@h/x",
@@ -44,9 +42,6 @@ WITHOUT_USERINFO = [
 ]
 
 
-_PARTS = ["https:", "s3:", "/", "//", "\\", ":", "@", "?", "#", "8080", "host", "a.b", " ", "x", "\n"]
-
-
 @pytest.mark.parametrize("address", WITH_USERINFO)
 def test_detects_userinfo(address: str) -> None:
     assert has_userinfo(address)
@@ -69,16 +64,6 @@ def test_accepts_url_without_userinfo(address: str) -> None:
 )
 def test_image_digest_is_not_userinfo(reference: str, clean: bool) -> None:
     assert NoUserinfoInImage.is_valid(reference) is clean
-
-
-@pytest.mark.parametrize("address", [*WITH_USERINFO, *WITHOUT_USERINFO])
-def test_schema_pattern_matches_function(address: str) -> None:
-    assert (re.search(USERINFO_PATTERN, address) is not None) is has_userinfo(address)
-
-
-@given(st.lists(st.sampled_from(_PARTS), max_size=9).map("".join))
-def test_schema_pattern_matches_function_on_random_urls(address: str) -> None:
-    assert (re.search(USERINFO_PATTERN, address) is not None) is has_userinfo(address)
 
 
 @pytest.mark.parametrize(

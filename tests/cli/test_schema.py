@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 import json
+import re
 from pathlib import Path
 
 import pytest
-import yaml
 from syrupy.assertion import SnapshotAssertion
 
-from kagent_render.api.decoding import KIND_VERSIONS
 from tests.running import run
-from tests.support import REPOSITORY
 
 
 @pytest.fixture(scope="module")
@@ -20,29 +18,6 @@ def written(tmp_path_factory: pytest.TempPathFactory) -> Path:
     directory = tmp_path_factory.mktemp("schemas")
     assert run("schema", "--write", "schemas", cwd=directory).status == 0
     return directory / "schemas"
-
-
-def test_lists_every_version_of_every_kind(tmp_path: Path) -> None:
-    result = run("schema", cwd=tmp_path)
-    listed = {tuple(line.split()[:2]) for line in result.out.splitlines()}
-    config_kinds = {("render.kagent.dev/v1alpha1", kind) for kind in ("InUse", "RenderConfig")}
-    assert listed == {(kind, version) for version, kind in {*KIND_VERSIONS, *config_kinds}}
-
-
-def test_lists_schemas_as_json(tmp_path: Path) -> None:
-    listed = run("schema", "-o", "json", cwd=tmp_path).json
-    assert {
-        "kind": "Harness",
-        "apiVersion": "kagent.dev/v1alpha3",
-        "file": "kagent.dev/harness_v1alpha3.json",
-    } in (listed["schemas"])
-    assert "harnesses.kagent.dev" in listed["crds"]
-
-
-def test_every_listed_file_is_written(written: Path) -> None:
-    listed = run("schema", "-o", "json", cwd=written).json["schemas"]
-    on_disk = {str(path.relative_to(written)) for path in written.rglob("*.json")}
-    assert on_disk == {"all.json", *(row["file"] for row in listed)}
 
 
 def test_a_kind_is_printed_with_all_its_versions(tmp_path: Path) -> None:
@@ -54,28 +29,13 @@ def test_a_kind_is_printed_with_all_its_versions(tmp_path: Path) -> None:
     }
 
 
-def test_printed_schema_matches_written_file(written: Path, tmp_path: Path) -> None:
-    printed = run("schema", "RenderConfig", cwd=tmp_path).out
-    assert printed == (written / "render.kagent.dev/renderconfig_v1alpha1.json").read_text()
-
-
-def test_crds_are_printed_as_yaml_or_as_a_list(tmp_path: Path) -> None:
-    text = list(yaml.load_all(run("schema", "crds", cwd=tmp_path).out, yaml.CSafeLoader))
-    listed = run("schema", "crds", "-o", "json", cwd=tmp_path).json
-    assert text == listed["items"]
-    assert {item["kind"] for item in text} == {"CustomResourceDefinition"}
-
-
 @pytest.mark.parametrize(
     "args",
     [
         "Hraness",
-        "Nothing",
         pytest.param("\x1b[31mred", id="escape sequence"),
         "Harness --write x",
         "--write x --check x",
-        "--serve v1alpha2",
-        "crds --serve v1",
         "--write file",
     ],
 )
@@ -89,8 +49,7 @@ def test_rejects_invalid_arguments(args: str, tmp_path: Path, snapshot: Snapshot
 
 
 def test_writing_again_writes_nothing(written: Path) -> None:
-    again = run("schema", "--write", "schemas", "-o", "json", cwd=written.parent)
-    assert again.json["changed"] == []
+    assert "wrote" not in run("schema", "--write", "schemas", cwd=written.parent).err
     assert run("schema", "--check", "schemas", cwd=written.parent).status == 0
 
 
@@ -99,19 +58,17 @@ def test_check_reports_missing_and_outdated_files(tmp_path: Path) -> None:
     (tmp_path / "a b/all.json").write_text("{}")
     (tmp_path / "a b/kagent.dev/harness_v1alpha2.json").unlink()
     (tmp_path / "a b/another.json").write_text("{}")
-    result = run("schema", "--check", "a b", "-o", "json", cwd=tmp_path)
+    result = run("schema", "--check", "a b", cwd=tmp_path)
     assert result.status == 1
-    assert result.json["changed"] == ["a b/kagent.dev/harness_v1alpha2.json", "a b/all.json"]
-    reported = [(item["reason"], item["message"]) for item in result.json["diagnostics"]]
-    assert reported == [
-        ("OutputDrift", "`a b/kagent.dev/harness_v1alpha2.json` is missing"),
-        ("OutputDrift", "`a b/all.json` is out of date"),
+    assert re.findall(r"OutputDrift\]: `(.*?)`", result.err) == [
+        "a b/kagent.dev/harness_v1alpha2.json",
+        "a b/all.json",
     ]
     assert "run `kagent-render schema --write 'a b'`" in result.err
 
 
 def test_check_does_not_create_directory(tmp_path: Path) -> None:
-    assert run("schema", "crds", "--check", "crds", cwd=tmp_path).status == 1
+    assert run("schema", "--check", "schemas", cwd=tmp_path).status == 1
     assert list(tmp_path.iterdir()) == []
 
 
@@ -137,8 +94,3 @@ def test_removes_temporary_file_of_killed_run(tmp_path: Path) -> None:
     assert run("schema", "--write", "schemas", cwd=tmp_path).status == 0
     assert not leftover.exists()
     json.loads((tmp_path / "schemas/all.json").read_text())
-
-
-def test_committed_crds_are_up_to_date() -> None:
-    result = run("schema", "crds", "--check", "kustomize/crds", cwd=REPOSITORY)
-    assert result.status == 0, result.err

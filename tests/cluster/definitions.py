@@ -1,13 +1,13 @@
-"""Load upstream and generated CRDs for tests against a real API server."""
+"""Load upstream and shipped CRDs for tests against a real API server."""
 
 from __future__ import annotations
 
+import subprocess
 from typing import Any, Final
 
 import yaml
 
-from kagent_render.api.crd import CRDS, build_crd
-from tests.support import upstream_crd
+from tests.support import REPOSITORY, find_program, upstream_crd
 
 UPSTREAM: Final = (
     "ate.dev_actortemplates",
@@ -18,7 +18,7 @@ UPSTREAM: Final = (
     "kubeagents.x-k8s.io_agentplugins",
 )
 UPSTREAM_ONLY: Final = ("ate.dev_actortemplates", "kagent.dev_modelconfigs", "kagent.dev_remotemcpservers")
-"""CRDs that the renderer does not generate."""
+"""CRDs that this project does not ship."""
 
 
 def upstream(name: str) -> dict[str, Any]:
@@ -27,6 +27,19 @@ def upstream(name: str) -> dict[str, Any]:
     return found
 
 
-def generated_crds(served: str | None = None) -> list[dict[str, Any]]:
-    """Generate all CRDs, serving the version `served` or else the newest."""
-    return [build_crd(kind, served) for kind in CRDS]
+CRDS: Final = ("AgentPlugin", "AgentTemplate", "Harness")
+"""The kinds in `kustomize/crds`."""
+
+
+def shipped_crd(kind: str) -> dict[str, Any]:
+    """Load the CRD of a kind from `kustomize/crds`."""
+    (path,) = (REPOSITORY / "kustomize/crds").glob(f"*_{kind.lower()}*.yaml")
+    found: dict[str, Any] = yaml.load(path.read_text(), yaml.CSafeLoader)
+    return found
+
+
+def shipped_crds(served: str = "v1alpha3") -> list[dict[str, Any]]:
+    """Build the kustomization of the CRDs that serve the version `served`."""
+    directory = REPOSITORY / "kustomize" / {"v1alpha3": "crds", "v1alpha2": "crds-v1alpha2"}[served]
+    built = subprocess.run([find_program("kubectl"), "kustomize", directory], capture_output=True, check=True)
+    return list(yaml.load_all(built.stdout, yaml.CSafeLoader))

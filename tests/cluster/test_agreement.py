@@ -1,4 +1,4 @@
-"""Compare validation and defaulting of random specs with a real API server that has the generated CRDs."""
+"""Compare validation and defaulting of random specs with a real API server that has the shipped CRDs."""
 
 from __future__ import annotations
 
@@ -11,13 +11,13 @@ from typing import Any, Final
 
 import pytest
 
-from kagent_render.api.crd import build_crd
 from kagent_render.api.decoding import KIND_VERSIONS
 from kagent_render.diagnostics.model import Diagnostic
 from tests.api.generation import mutate, valid_value
 from tests.api.manifests import decode_value, manifest
 from tests.api.test_crd_agreement import hub_spec
 from tests.api_server import ApiResponse, ApiServer
+from tests.cluster.definitions import shipped_crd
 
 pytestmark = pytest.mark.server
 
@@ -37,7 +37,7 @@ STRICTER: Final[dict[str, Callable[[Diagnostic], bool]]] = {
 
 
 def _spec_schema(version: str, kind: str) -> dict[str, Any]:
-    listed = build_crd(kind)["spec"]["versions"]
+    listed = shipped_crd(kind)["spec"]["versions"]
     found = next(item for item in listed if item["name"] == version)
     schema: dict[str, Any] = found["schema"]["openAPIV3Schema"]["properties"]["spec"]
     return schema

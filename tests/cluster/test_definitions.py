@@ -1,4 +1,4 @@
-"""A real API server accepts the generated and upstream CRDs."""
+"""A real API server accepts the shipped and upstream CRDs."""
 
 from __future__ import annotations
 
@@ -6,9 +6,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from kagent_render.api.crd import build_crd
 from tests.api_server import ApiServer
-from tests.cluster.definitions import UPSTREAM, generated_crds, upstream
+from tests.cluster.definitions import UPSTREAM, shipped_crd, shipped_crds, upstream
 from tests.manifests import HARNESS, documents
 
 pytestmark = pytest.mark.server
@@ -22,7 +21,7 @@ def server() -> Iterator[ApiServer]:
 
 @pytest.mark.parametrize("served", ["upstream", "v1alpha3", "v1alpha2"])
 def test_every_definition_is_established_and_structural(server: ApiServer, served: str) -> None:
-    expected = [upstream(name) for name in UPSTREAM] if served == "upstream" else generated_crds(served)
+    expected = [upstream(name) for name in UPSTREAM] if served == "upstream" else shipped_crds(served)
     for definition in expected:
         stored = server.define(definition)
         if served != "upstream":
@@ -36,13 +35,13 @@ def test_every_definition_is_established_and_structural(server: ApiServer, serve
 
 
 def test_unserved_version_returns_not_found(server: ApiServer) -> None:
-    server.define(build_crd("Harness"))
+    server.define(shipped_crd("Harness"))
     response = server.create(documents(HARNESS)[0].value)
     assert response.status == 404
 
 
 def test_serving_both_versions_would_drop_fields(server: ApiServer) -> None:
-    definition = build_crd("Harness", "v1alpha2")
+    definition = shipped_crd("Harness")
     for version in definition["spec"]["versions"]:
         version["served"] = True
         version["storage"] = version["name"] == "v1alpha3"
@@ -53,7 +52,7 @@ def test_serving_both_versions_would_drop_fields(server: ApiServer) -> None:
 
 
 def test_kubectl_shows_columns_categories_and_help(server: ApiServer) -> None:
-    for definition in generated_crds("v1alpha2"):
+    for definition in shipped_crds("v1alpha2"):
         server.define(definition)
     server.create(documents(HARNESS)[0].value, keep=True)
     listed = server.kubectl("get", "kagent", "--namespace", "team").out

@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
-from kagent_render.api.crd import CRDS, build_crd
 from kagent_render.api.decoding import KIND_VERSIONS
 from tests.api.manifests import decode_value, manifest
 from tests.api_server import ApiResponse, ApiServer
+from tests.cluster.definitions import CRDS, shipped_crd
 from tests.cluster.violations import VALID, VIOLATIONS, Violation
 
 pytestmark = pytest.mark.server
@@ -65,7 +65,7 @@ def test_every_cel_rule_has_a_test_case(servers: Servers) -> None:
         for subject, violation in VIOLATIONS
     }
     for kind in CRDS:
-        for listed in build_crd(kind)["spec"]["versions"]:
+        for listed in shipped_crd(kind)["spec"]["versions"]:
             spec = listed["schema"]["openAPIV3Schema"]["properties"]["spec"]
             messages = [message for subject, message in responses if subject == (listed["name"], kind)]
             untested = {rule for rule in _messages(spec) if not any(rule in text for text in messages)}

@@ -4,7 +4,7 @@ import json
 import re
 from pathlib import Path
 
-from kagent_render.api.json_schema import list_schemas
+from kagent_render.api.json_schema import SPEC_MODELS, schema_path
 from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page
 
@@ -23,7 +23,7 @@ def test_commands_create_the_schema_that_the_editor_uses(tmp_path: Path) -> None
 
 def test_kubeconform_template_matches_file_names() -> None:
     (template,) = re.findall(r"'\.kagent/schemas/(.*)' agents", _PAGE)
-    for schema in list_schemas():
-        group, _, version = schema.api_version.partition("/")
-        path = template.replace("{{.Group}}", group).replace("{{.ResourceKind}}", schema.kind.lower())
-        assert path.replace("{{.ResourceAPIVersion}}", version) == schema.path
+    for api_version, kind in SPEC_MODELS:
+        group, _, version = api_version.partition("/")
+        path = template.replace("{{.Group}}", group).replace("{{.ResourceKind}}", kind.lower())
+        assert path.replace("{{.ResourceAPIVersion}}", version) == schema_path(api_version, kind)

@@ -23,7 +23,7 @@ from tests.apply.substrate.fake_v1 import V1Control
 from tests.apply.substrate.fake_v1alpha1 import V1Alpha1Control
 from tests.apply.substrate.serving import serve
 from tests.artifacts.git.backend import git_backend
-from tests.cluster.definitions import generated_crds, upstream
+from tests.cluster.definitions import shipped_crds, upstream
 from tests.running import tree
 from tests.servers import serving
 
@@ -52,7 +52,7 @@ def _start_remotes(root: Path, control: FakeControl, target: str) -> Iterator[Re
         serve(control, credentials) as (substrate, port),
         RestartableApiServer() as cluster,
     ):
-        for definition in (*generated_crds("v1alpha2"), upstream("ate.dev_actortemplates")):
+        for definition in (*shipped_crds("v1alpha2"), upstream("ate.dev_actortemplates")):
             cluster.define(definition)
         settings = (
             *("--repo", f"{git.url}/agents", "--ref", "main", "--poll", "3600"),

@@ -24,7 +24,7 @@ from tests.apply.cli.calling import call
 from tests.apply.controller.api_server import RestartableApiServer, eventually
 from tests.apply.controller.objects import NAMESPACE
 from tests.apply.controller.test_commit_check import commit
-from tests.cluster.definitions import generated_crds, upstream
+from tests.cluster.definitions import shipped_crds, upstream
 from tests.ports import free_port
 from tests.running import Run, copy_example
 from tests.support import REPOSITORY
@@ -44,7 +44,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RestartableApi
         "namespace: kagent\nresources: [base]\ncomponents: [base/cluster]\n"
     )
     with RestartableApiServer() as running:
-        for definition in (*generated_crds("v1alpha2"), upstream("ate.dev_actortemplates")):
+        for definition in (*shipped_crds("v1alpha2"), upstream("ate.dev_actortemplates")):
             running.define(definition)
         assert running.kubectl("create", "namespace", "kagent").status == 0
         running.kubectl("label", "namespace", "kagent", "pod-security.kubernetes.io/warn=restricted")

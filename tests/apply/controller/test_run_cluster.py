@@ -22,14 +22,13 @@ from kagent_apply.controller.leader import LeaseConfig, LeaseElector
 from kagent_apply.controller.run import Controller, ControllerOptions
 from kagent_apply.model.instance import AgentName
 from kagent_apply.store.interface import Store
-from kagent_render.api.crd import build_crd
 from tests.apply.controller.api_server import RestartableApiServer, eventually
 from tests.apply.controller.fakes import MemoryRevisions, MemoryStore, make_revision
 from tests.apply.controller.objects import COORDINATOR, NAMESPACE, actor_template, variant
 from tests.apply.controller.test_commit_check import commit
 from tests.apply.controller.test_informer_cluster import FAST
 from tests.cli.shop import IMAGE, Shop
-from tests.cluster.definitions import generated_crds, upstream
+from tests.cluster.definitions import shipped_crd, shipped_crds, upstream
 from tests.running import copy_example
 from tests.support import REPOSITORY
 
@@ -66,7 +65,7 @@ _WORKER_POOL_CRD: dict[str, Any] = {
 
 def _agent_crd() -> dict[str, Any]:
     """Build a CRD that accepts any Agent spec and has the status fields of kagent 1.0."""
-    definition = build_crd("Harness")
+    definition = shipped_crd("Harness")
     version = definition["spec"]["versions"][0]
     fields = version["schema"]["openAPIV3Schema"]["properties"]
     fields["spec"] = {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
@@ -82,7 +81,7 @@ def _agent_crd() -> dict[str, Any]:
 def cluster() -> Iterator[RestartableApiServer]:
     """Start an API server with the v1alpha2 CRDs that the example uses."""
     with RestartableApiServer() as running:
-        for definition in generated_crds("v1alpha2"):
+        for definition in shipped_crds("v1alpha2"):
             running.define(definition)
         running.define(upstream("ate.dev_actortemplates"))
         running.define(_WORKER_POOL_CRD)
@@ -292,7 +291,7 @@ def test_finds_a_substrate_1_0_worker_pool_by_both_labels(tmp_path: Path) -> Non
     pool = {"apiVersion": "ate.dev/v1", "kind": "WorkerPool", "metadata": metadata}
     (harness,) = (value for value in _manifests(incident) if value["kind"] == "Harness")
     with RestartableApiServer() as server:
-        for definition in (*generated_crds("v1alpha2"), pools):
+        for definition in (*shipped_crds("v1alpha2"), pools):
             server.define(definition)
         server.post("harnesses", harness)
         server.post("workerpools", pool)
