@@ -109,7 +109,7 @@ def split_path(path: str) -> tuple[str, ...]:
     """
     parts = tuple(path.split("/")) if path else ()
     if "\0" in path or not {"", ".", ".."}.isdisjoint(parts):
-        raise ReadError(path, "is not a valid path inside the root")
+        raise ReadError(path, "is not a valid path inside the project")
     return parts
 
 

@@ -62,7 +62,7 @@ _TOO_LARGE: Final = Failure(
 )
 _CHILD_NEEDS_INPUT: Final = Failure(
     "INPUT_UNAVAILABLE",
-    "a Dedicated agent asked for input or approval, but only the root agent can reach the user",
+    "a Dedicated agent asked for input or approval, but only the top agent can reach the user",
     "use a Shared binding for this agent",
 )
 _INTERNAL: Final = Failure("INTERNAL", "internal server error", "ask the server's operator to check its log")

@@ -138,7 +138,7 @@ def begin_creation(agent: AgentName, existing: Reservation | None, *, prepared: 
             StatusCode.FAILED_PRECONDITION,
             Reason.NO_REVISION_SERVES,
             "there is no prepared revision for this Harness and AgentTemplate",
-            "render and commit the pair, then wait for the server to load the commit",
+            "render and commit the agent, then wait for the server to load the commit",
         )
     return Claimed(INITIAL_STATUS)
 

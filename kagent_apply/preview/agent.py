@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import hashlib
 import json
-import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -16,34 +15,16 @@ from kagent_apply.model.errors import DriverRejectedError
 from kagent_apply.model.instance import AgentName, PreparedMember, PreparedRevision
 from kagent_apply.revisions.skills import pack_skills
 from kagent_apply.revisions.verified import prepare_revision
+from kagent_render.api.providers import OPTIONS, PROVIDERS
 from kagent_render.target.ateapi_v1 import PLACEHOLDER
 
 _CONFIG: Final = "KAGENT_CONFIG_JSON"
 
-_PROVIDERS: Final = {
-    "openai": ("api.openai.com", ("OPENAI_API_KEY",)),
-    "anthropic": ("api.anthropic.com", ("ANTHROPIC_API_KEY",)),
-    "mistral": ("api.mistral.ai", ("MISTRAL_API_KEY",)),
-    "gemini": ("generativelanguage.googleapis.com", ("GOOGLE_API_KEY", "GEMINI_API_KEY")),
-}
-"""The host and key variables of each provider with a fixed host. The runtime reads the first variable."""
+_PUBLIC_PROVIDERS: Final = [provider for provider in PROVIDERS.values() if provider.default_endpoint]
 
-_MODEL_CREDENTIALS: Final = re.compile(
-    r"(OPENAI|ANTHROPIC|GOOGLE|AZURE_OPENAI|FOUNDRY|MISTRAL)_API_KEY|AWS_.*"
-)
-_PORTABLE_OPTIONS: Final = frozenset(
-    {
-        "model",
-        "temperature",
-        "top_p",
-        "seed",
-        "frequency_penalty",
-        "presence_penalty",
-        "max_tokens",
-        "max_completion_tokens",
-        "timeout",
-    }
-)
+_KEY_ALIASES: Final = {"GOOGLE_API_KEY": "GEMINI_API_KEY"}
+_KEY_VARIABLES: Final = {provider.key_variable for provider in PROVIDERS.values()}
+_PORTABLE_OPTIONS: Final = {"model", *(option.key for option in OPTIONS if option.portable)}
 """The model settings that still apply when `--base-url` replaces the provider."""
 
 
@@ -93,18 +74,21 @@ class RunOverrides:
         result = {_CONFIG: json.dumps(config, ensure_ascii=False, separators=(",", ":"))}
         if self.base_url:  # The original provider is not called, so its credentials are optional.
             missing = {credential.env for credential in member.credentials} - supplied
-            result |= dict.fromkeys(filter(_MODEL_CREDENTIALS.fullmatch, missing), "")
-        for provider, (host, names) in _PROVIDERS.items():
-            models = [agent["model"] for agent in agents if agent["model"]["type"] == provider]
-            if not models or names[0] in supplied:
+            result |= {name: "" for name in missing if name in _KEY_VARIABLES or name.startswith("AWS_")}
+        for provider in _PUBLIC_PROVIDERS:
+            kind, name = provider.runtime_type, provider.key_variable
+            models = [agent["model"] for agent in agents if agent["model"]["type"] == kind]
+            if not models or name in supplied:
                 continue
             # All agents in a process share the variable, so every one of them must use the provider's host.
+            host = provider.default_endpoint.removeprefix("https://")
             trusted = all(_uses_host(model, host) for model in models)
-            trusted &= f"{provider.upper()}_CUSTOM_HEADERS" not in variables  # It could set Host.
-            if trusted and (key := next(filter(None, map(self.environment.get, names)), None)):
-                result[names[0]] = key
-            elif names[0] not in result:
-                _reject_if_required(member, names[0], host, trusted=trusted)
+            trusted &= f"{kind.upper()}_CUSTOM_HEADERS" not in variables  # It could set Host.
+            key = self.environment.get(name) or self.environment.get(_KEY_ALIASES.get(name, name))
+            if trusted and key:
+                result[name] = key
+            elif name not in result:
+                _reject_if_required(member, name, host, trusted=trusted)
         return result
 
     def _override_model(self, model: dict[str, Any], adapter: str) -> dict[str, Any]:

@@ -124,7 +124,7 @@ class RevisionIndex:
             return NotServed(f"no revision of `{name}` is available: {_REF_NOT_READ}", hint, unknown=True)
         return NotServed(
             f"no revision of `{name}` is committed at the configured Git ref",
-            "check the names, or render the pair and commit its output",
+            "check the names, or render the agent and commit its output",
         )
 
     def pairs(self, namespace: str | None = None) -> Sequence[PairStatus]:

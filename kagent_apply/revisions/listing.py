@@ -209,7 +209,7 @@ class PairLister:
                 for location in self._pairs(output, namespace, tree):
                     count += 1
                     if count > MAX_PAIRS:
-                        raise ValueError(f"the commit lists more than {MAX_PAIRS:,} pairs")
+                        raise ValueError(f"the commit lists more than {MAX_PAIRS:,} agents")
                     listing.locations[location.agent].append(location)
         return listing
 
@@ -359,7 +359,7 @@ def _parse_config(path: str, data: bytes) -> tuple[str, bool]:
     if output is None:
         return _DEFAULT_OUTPUT, locks_only
     if not isinstance(output, str) or not is_valid_output(output):
-        raise ValueError(f"`{path}`: `spec.output` must be a subdirectory of the project root")
+        raise ValueError(f"`{path}`: `spec.output` must be a subdirectory of the project")
     return output.removeprefix("./").rstrip("/"), locks_only
 
 

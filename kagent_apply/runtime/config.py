@@ -36,7 +36,18 @@ class OllamaOptions(_Strict):
     stop: str | None = None
 
 
-class ModelConfig(_Connection):
+class Sampling(_Strict):
+    """The options that are passed to the provider under the same name."""
+
+    temperature: float | None = None
+    top_p: float | None = None
+    top_k: int | None = None
+    seed: int | None = None
+    frequency_penalty: float | None = None
+    presence_penalty: float | None = None
+
+
+class ModelConfig(_Connection, Sampling):
     """A model and its options. `type` names the provider, and each provider uses only some of the fields."""
 
     type: Literal[
@@ -58,12 +69,6 @@ class ModelConfig(_Connection):
     deployment: str = ""
     api_version: str = ""
     region: str = ""
-    temperature: float | None = None
-    top_p: float | None = None
-    top_k: int | None = None
-    seed: int | None = None
-    frequency_penalty: float | None = None
-    presence_penalty: float | None = None
     n: Literal[1] | None = None
     max_tokens: int | None = None
     max_completion_tokens: int | None = None

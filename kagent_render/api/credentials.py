@@ -12,6 +12,7 @@ from typing import Any, Final
 from urllib.parse import parse_qsl
 
 from kagent_render.api.hub import KAGENT_V1
+from kagent_render.api.providers import fields_in_category
 from kagent_render.diagnostics.model import Diagnostic, FieldPath, Severity
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.document import Document
@@ -59,7 +60,7 @@ _SEPARATORS: Final = re.compile(r"[-_.:/@,]+")
 _MIN_RANDOM_LENGTH: Final = 16
 _MIN_ENTROPY_BITS: Final = 3.0
 _MAX_SCAN_LENGTH: Final = 16384
-_URL_FIELDS: Final = ("baseUrl", "azureEndpoint", "host", "endpoint", "authUrl")
+_URL_FIELDS: Final = fields_in_category("url")
 
 
 def looks_like_credential(name: str, value: str) -> bool:

@@ -30,21 +30,6 @@ IMAGE_VOLUMES_ANNOTATION: Final = f"{KUBEAGENTS_GROUP}/enable-image-volumes"
 DEFAULT_HOME: Final = "/opt/data"
 """Default home directory of a PlatformAgent."""
 
-PROVIDER_BLOCKS: Final = {
-    "OpenAI": "openAI",
-    "Anthropic": "anthropic",
-    "AzureOpenAI": "azureOpenAI",
-    "Ollama": "ollama",
-    "Gemini": "gemini",
-    "GeminiVertexAI": "geminiVertexAI",
-    "AnthropicVertexAI": "anthropicVertexAI",
-    "Bedrock": "bedrock",
-    "SAPAICore": "sapAICore",
-    "Foundry": "foundry",
-    "Mistral": "mistral",
-}
-"""The ModelConfig field that contains each provider's settings."""
-
 
 @value_class
 class ManifestObject:

@@ -20,7 +20,7 @@ from kagent_render.api.base import (
     Url,
     at_most_one,
 )
-from kagent_render.api.hub import PROVIDER_BLOCKS
+from kagent_render.api.providers import PROVIDERS
 from kagent_render.formats.document import Document
 
 ProviderName = Literal[
@@ -46,35 +46,19 @@ FOUNDRY_RULES: Final = (
         reads=("endpoint", "endpointFrom"),
         hint="keep only one of `endpoint` or `endpointFrom`",
         alternatives=("endpoint", "endpointFrom"),
-        cel="(has(self.endpoint) && size(self.endpoint) > 0) != has(self.endpointFrom)",
-        schema={
-            "oneOf": [
-                {"required": ["endpoint"], "properties": {"endpoint": {"minLength": 1}}},
-                {"required": ["endpointFrom"]},
-            ]
-        },
     ),
 )
 
 
 def build_provider_rule(provider: str) -> CrossFieldRule:
     """Build the rule that allows a provider's settings only if `provider` selects it."""
-    block = PROVIDER_BLOCKS[provider]
+    block = PROVIDERS[provider].block
     return CrossFieldRule(
         f"`{block}` can only be set if `provider` is `{provider}`",
         is_valid=lambda values: block not in values or values["provider"] == provider,
         reads=("provider",),
         field=(block,),
         hint=f"remove `{block}` or set `provider: {provider}`",
-        cel=f"!(has(self.{block}) && self.provider != '{provider}')",
-        schema={
-            "if": {"required": [block]},
-            "then": {
-                "properties": {"provider": {"const": provider}},
-                # `provider` defaults to OpenAI.
-                "required": [] if provider == "OpenAI" else ["provider"],
-            },
-        },
     )
 
 
@@ -95,8 +79,6 @@ COMMON_RULES: Final = (
         reads=("apiKeySecret", "apiKeySecretKey"),
         field=("apiKeySecret",),
         hint="set `apiKeySecret` to the Secret's name",
-        cel="!(has(self.apiKeySecretKey) && !has(self.apiKeySecret))",
-        schema={"dependencies": {"apiKeySecretKey": ["apiKeySecret"]}},
     ),
     CrossFieldRule(
         "`apiKeySecret` requires `apiKeySecretKey` for this provider",
@@ -106,12 +88,6 @@ COMMON_RULES: Final = (
         reads=("provider", "apiKeySecret", "apiKeySecretKey"),
         field=("apiKeySecretKey",),
         hint="set `apiKeySecretKey` to the Secret key that contains the API key",
-        cel="!(has(self.apiKeySecret) && !has(self.apiKeySecretKey)"
-        " && self.provider != 'Bedrock' && self.provider != 'SAPAICore')",
-        schema={
-            "if": {"required": ["apiKeySecret"], "properties": {"provider": {"not": {"enum": [*_KEYLESS]}}}},
-            "then": {"required": ["apiKeySecretKey"]},
-        },
     ),
 )
 MODEL_CONFIG_RULES: Final = (
@@ -121,14 +97,6 @@ MODEL_CONFIG_RULES: Final = (
         is_valid=lambda values: not (_uses_passthrough(values) and values.get("apiKeySecret")),
         reads=("apiKeyPassthrough", "apiKeySecret"),
         hint="remove `apiKeyPassthrough` or `apiKeySecret`",
-        cel="!(has(self.apiKeyPassthrough) && self.apiKeyPassthrough"
-        " && has(self.apiKeySecret) && size(self.apiKeySecret) > 0)",
-        schema={
-            "not": {
-                "required": ["apiKeyPassthrough", "apiKeySecret"],
-                "properties": {"apiKeyPassthrough": {"const": True}, "apiKeySecret": {"minLength": 1}},
-            }
-        },
     ),
     CrossFieldRule(
         "`apiKeyPassthrough` is not supported by this provider",
@@ -138,8 +106,6 @@ MODEL_CONFIG_RULES: Final = (
         reads=("provider", "apiKeyPassthrough"),
         field=("apiKeyPassthrough",),
         hint="remove `apiKeyPassthrough`",
-        cel="!(has(self.apiKeyPassthrough) && self.apiKeyPassthrough"
-        " && self.provider in ['Gemini', 'GeminiVertexAI', 'AnthropicVertexAI'])",
     ),
     CrossFieldRule(
         "`openAI.tokenExchange` requires `apiKeySecret`",
@@ -149,16 +115,12 @@ MODEL_CONFIG_RULES: Final = (
         reads=("apiKeySecret", "apiKeyPassthrough"),
         field=("apiKeySecret",),
         hint="set `apiKeySecret` to the Secret of the service account",
-        cel="!(has(self.openAI) && has(self.openAI.tokenExchange)"
-        " && (!has(self.apiKeySecret) || size(self.apiKeySecret) == 0))",
     ),
     CrossFieldRule(
         "`openAI.tokenExchange` and `apiKeyPassthrough` are mutually exclusive",
         is_valid=lambda values: not (_uses_token_exchange(values) and _uses_passthrough(values)),
         reads=("apiKeyPassthrough",),
         hint="remove `openAI.tokenExchange` or `apiKeyPassthrough`",
-        cel="!(has(self.openAI) && has(self.openAI.tokenExchange)"
-        " && has(self.apiKeyPassthrough) && self.apiKeyPassthrough)",
     ),
 )
 
@@ -185,8 +147,6 @@ class TokenExchange(StrictModel):
             reads=("type",),
             field=("gdchServiceAccount",),
             hint="set `gdchServiceAccount.audience`",
-            cel="self.type != 'GDCHServiceAccount' || has(self.gdchServiceAccount)",
-            schema={"required": ["gdchServiceAccount"]},
         ),
     )
 

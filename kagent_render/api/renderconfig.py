@@ -15,7 +15,6 @@ from pydantic import AfterValidator, Field
 
 from kagent_render.api.base import (
     CustomMessage,
-    IntOrString,
     NoUserinfo,
     OpenModel,
     StrictModel,
@@ -128,7 +127,6 @@ PinnedImage = Annotated[
 Cpu = Annotated[
     Any,
     AfterValidator(_parse_millicores),
-    IntOrString(_CPU),
     CustomMessage("the CPU limit must be from `1m` to `999999m`", "use a quantity such as `500m` or `2`"),
 ]
 Memory = Annotated[
@@ -166,7 +164,6 @@ Location = Annotated[
         lambda text: "@" not in text.partition("://")[2].partition("/")[0],
         "remove the part before `@`",
         sensitive=True,
-        schema=NoUserinfo.schema,
     ),
 ]
 Url = Annotated[
@@ -182,7 +179,7 @@ Url = Annotated[
 Glob = Annotated[
     str,
     StringCheck(
-        f"a pattern must be a relative path of 1 to {_MAX_GLOB_LENGTH} characters inside the project root",
+        f"a pattern must be a relative path of 1 to {_MAX_GLOB_LENGTH} characters inside the project",
         _is_valid_glob,
         "use a pattern such as `agents/**/*.yaml`, without `..`",
         schema={"minLength": 1, "maxLength": _MAX_GLOB_LENGTH + 1},
@@ -191,7 +188,7 @@ Glob = Annotated[
 OutputPath = Annotated[
     str,
     StringCheck(
-        "`output` must be a subdirectory of the project root, outside `.git` and `.kagent`",
+        "`output` must be a subdirectory of the project, outside `.git` and `.kagent`",
         is_valid_output,
         "use a relative path such as `rendered`",
         schema={"minLength": 1},
@@ -293,9 +290,9 @@ class HelmSpec(StrictModel):
     """A Helm chart in this repository."""
 
     chart: PrintableText
-    """Directory of the chart, relative to the project root."""
+    """Directory of the chart, relative to the project."""
     values: Annotated[list[PrintableText], Field(max_length=_MAX_ENTRIES)] | None = None
-    """Values files, relative to the project root or else to the chart. Later files take precedence."""
+    """Values files, relative to the project or else to the chart. Later files take precedence."""
     namespace: DnsLabel | None = None
     """Namespace of the release. Defaults to `spec.namespace`."""
     release: DnsLabel | None = None
@@ -303,7 +300,7 @@ class HelmSpec(StrictModel):
 
 
 class EntryPointSpec(StrictModel):
-    """Something that the deployer builds. Paths may leave the project root, but not the repository."""
+    """Something that the deployer builds. Paths may leave the project, but not the repository."""
 
     rules = (exactly_one("kustomize", "flux", "argocd", "helm"),)
 
@@ -328,7 +325,7 @@ class RenderConfigSpec(StrictModel):
     entrypoints: Annotated[list[EntryPointSpec], Field(max_length=_MAX_ENTRIES)] | None = None
     """Kustomizations, deployers and charts to build. By default, all but charts are discovered."""
     output: OutputPath = DEFAULT_OUTPUT
-    """Output directory, relative to the project root."""
+    """Output directory, relative to the project."""
     controller: ControllerSpec | None = None
     tools: ToolsSpec | None = None
     substrate: SubstrateSpec | None = None

@@ -39,7 +39,7 @@ from kagent_render.api.harness import (
 )
 from kagent_render.formats.document import Document
 
-_USE_V1: Final = f"set `apiVersion: {hub.KAGENT_V1}`, and create an Agent for each pair"
+_USE_V1: Final = f"set `apiVersion: {hub.KAGENT_V1}`, and create an Agent for each Harness and template"
 
 
 class HarnessSpec(StrictModel):

@@ -31,7 +31,7 @@ from kagent_render.upgrade.run import Update, UpgradeResult, upgrade_projects
     type=click.Path(exists=True, file_okay=False, path_type=Path),
     default=".",
     metavar="PATH",
-    help="Directory in which to look for project roots.",
+    help="Directory in which to look for projects.",
 )
 @click.option("--dry-run", is_flag=True, help="List the outdated pins without changing any file.")
 @shared_options(takes_path=False, hidden=SOURCE_FLAGS | {"--locked", "--offline", "--frozen"})

@@ -215,7 +215,7 @@ def check_harness_env(
 
 
 def check_collisions(models: Iterable[ModelVariable], overridden: frozenset[str]) -> Iterator[Diagnostic]:
-    """Report environment variables for which two agents in one boundary need different values.
+    """Report environment variables for which two agents in one runtime need different values.
 
     `overridden` names the variables that the Harness sets. They are skipped, because the Harness's value
     replaces those of both agents.
@@ -230,7 +230,7 @@ def check_collisions(models: Iterable[ModelVariable], overridden: frozenset[str]
                 chosen_by.field,
                 f"`{variable.name}` has conflicting values in one boundary, from"
                 f" {_describe_origin(variable)} and from {_describe_origin(other)}",
-                hint="use the same ModelConfig settings as the parent, or bind the agent as Dedicated",
+                hint=f"use the same ModelConfig settings as the parent, or {chosen_by.isolation_hint}",
             )
 
 

@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, Final
 
 from kagent_render.api.hub import ActorJwt, McpServer, ModelConfig, SecretKeyRef
+from kagent_render.api.providers import PROVIDERS
 from kagent_render.api.syntax import is_dns_label, is_dns_subdomain
 from kagent_render.compile.adapters.base import Adapter
 from kagent_render.compile.adapters.checks import is_header_name
@@ -28,7 +29,7 @@ from kagent_render.compile.origins import (
     url_origin,
 )
 from kagent_render.compile.policy import Policy
-from kagent_render.compile.providers import Provider, key_variable
+from kagent_render.compile.providers import Provider
 from kagent_render.diagnostics.model import Diagnostic, Severity, deduplicate
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.values import value_class
@@ -314,7 +315,7 @@ def _conflict_error(use: SecretHeader, other: SecretHeader) -> Diagnostic:
         f"conflicting Secrets for header `{use.header}` on `{use.destination.host}`:"
         f" {describe_object(use.origin)} uses {_describe_secret(use)}, but {describe_object(other.origin)}"
         f" uses {_describe_secret(other)}",
-        "use the same Secret, use separate host names, or bind the agent as Dedicated",
+        f"use the same Secret, use separate host names, or {use.origin.isolation_hint}",
     )
 
 
@@ -342,7 +343,7 @@ def _check_literals(
             literal.origin,
             f"{describe_object(literal.origin)} {behavior}, but the egress gateway overwrites header"
             f" `{use.header}` on `{host}` with the Secret from {describe_object(use.origin)}",
-            f"{hint}, use separate host names, or bind the agent as Dedicated",
+            f"{hint}, use separate host names, or {literal.origin.isolation_hint}",
         )
 
 
@@ -463,7 +464,7 @@ def _bundle_servers(bundle: Bundle) -> Iterator[ResolvedServer]:
 
 
 def _api_key_variable(provider: Provider, env: Environment) -> EnvVar | None:
-    return env.get(key_variable(provider.model.provider) or "")
+    return env.get(PROVIDERS[provider.model.provider].key_variable)
 
 
 def _key_headers(provider: Provider, adapter: Adapter, variable: EnvVar) -> Iterable[tuple[str, str]]:

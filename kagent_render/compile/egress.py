@@ -223,8 +223,8 @@ def _check_rule_count(uses: Iterable[EgressUse]) -> Iterator[Diagnostic]:
         if use.destination not in known and len(known) == MAX_RULES and use.field is not None:
             yield _egress_error(
                 use.field,
-                f"the boundary needs more than {MAX_RULES} egress rules (one per host and port)",
-                "bind fewer MCP servers, or change a Shared agent to Dedicated",
+                f"the agent needs more than {MAX_RULES} egress rules (one per host and port)",
+                f"bind fewer MCP servers, or {use.field.isolation_hint}",
             )
             return
         known.add(use.destination)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Iterable
 
-from kagent_render.api.hub import SecretKeyRef
+from kagent_render.api.hub import KAGENT_V1, SecretKeyRef
 from kagent_render.diagnostics.model import FieldPath, SourcePosition
 from kagent_render.formats.document import Document
 from kagent_render.values import value_class
@@ -24,6 +24,13 @@ class Provenance:
     def position(self) -> SourcePosition:
         """The field's position in its source file."""
         return self.document.position(self.field)
+
+    @property
+    def isolation_hint(self) -> str:
+        """How to give a sub-agent its own runtime, in the API version of this document."""
+        if self.document.ref.api_version == KAGENT_V1:
+            return "run the sub-agent as a separate Agent"
+        return "set `isolation: Dedicated` on the sub-agent's binding"
 
 
 @value_class

@@ -6,7 +6,8 @@ import re
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
-from kagent_render.api.hub import PROVIDER_BLOCKS, ConfigMapKeyRef, ModelConfig, Secret, SecretKeyRef
+from kagent_render.api.hub import ConfigMapKeyRef, ModelConfig, Secret, SecretKeyRef
+from kagent_render.api.providers import PROVIDERS
 from kagent_render.api.syntax import has_userinfo, is_dns_label
 from kagent_render.compile.env import EnvVar, Provenance
 from kagent_render.compile.origins import url_origin
@@ -14,64 +15,11 @@ from kagent_render.diagnostics.model import Diagnostic, FieldPath, Severity
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.values import value_class
 
-_OPTIONAL_BLOCKS = frozenset({"OpenAI", "Anthropic", "Gemini", "Mistral"})
-_DEFAULT_ENDPOINTS: Mapping[str, str] = {
-    "OpenAI": "https://api.openai.com",
-    "Anthropic": "https://api.anthropic.com",
-    "Gemini": "https://generativelanguage.googleapis.com",
-    "Mistral": "https://api.mistral.ai",
-}
-_API_KEYS: Mapping[str, str] = {
-    "OpenAI": "OPENAI_API_KEY",
-    "Anthropic": "ANTHROPIC_API_KEY",
-    "AzureOpenAI": "AZURE_OPENAI_API_KEY",
-    "Gemini": "GOOGLE_API_KEY",
-    "Foundry": "FOUNDRY_API_KEY",
-    "Mistral": "MISTRAL_API_KEY",
-    "Ollama": "OLLAMA_API_KEY",
-}
 _OLLAMA_CLOUD = "https://api.ollama.com"
 _OLLAMA_CLOUD_HOST = re.compile(r"(https?://)?(api\.)?ollama\.com([:/?#]|$)", re.IGNORECASE)
-_BEARER = "AWS_BEARER_TOKEN_BEDROCK"
+_BEARER = PROVIDERS["Bedrock"].key_variable
 _SIGV4 = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY")
 
-
-_ENDPOINT_FIELDS: Mapping[str, str] = {
-    "AzureOpenAI": "azureEndpoint",
-    "Ollama": "host",
-    "GeminiVertexAI": "location",
-    "AnthropicVertexAI": "location",
-    "Bedrock": "region",
-    "Foundry": "endpoint",
-}
-_EXAMPLE_REGIONS: Mapping[str, str] = {
-    "Bedrock": "eu-central-1",
-    "GeminiVertexAI": "europe-west1",
-    "AnthropicVertexAI": "europe-west1",
-}
-
-_CONNECTION_FIELDS: Mapping[str, frozenset[str]] = {
-    "OpenAI": frozenset({"baseUrl", "organization", "apiFormat", "tokenExchange"}),
-    "Anthropic": frozenset({"baseUrl"}),
-    "AzureOpenAI": frozenset({"azureEndpoint", "apiVersion", "azureDeployment", "azureAdToken"}),
-    "Ollama": frozenset({"host"}),
-    "Gemini": frozenset({"baseUrl"}),
-    "GeminiVertexAI": frozenset({"projectID", "location"}),
-    "AnthropicVertexAI": frozenset({"projectID", "location"}),
-    "Bedrock": frozenset({"region"}),
-    "SAPAICore": frozenset({"baseUrl", "resourceGroup", "authUrl"}),
-    "Foundry": frozenset({"endpoint", "endpointFrom", "deployment", "apiVersion"}),
-    "Mistral": frozenset({"baseUrl"}),
-}
-"""Provider fields that configure the connection and do not count as model options."""
-
-OPTION_DEFAULTS: Mapping[tuple[str, str], str] = {
-    ("Bedrock", "cacheTTL"): "5m",
-    ("Anthropic", "cacheTTL"): "5m",
-    ("AzureOpenAI", "apiFormat"): "chatCompletions",
-    ("Foundry", "apiFormat"): "OpenAI",
-}
-"""CRD defaults, which are treated as unset."""
 
 _UNSET: tuple[object, ...] = (None, "", 0, False, {}, [])
 
@@ -108,7 +56,7 @@ class Provider:
             return url_origin(_OLLAMA_CLOUD)
         if self.model.provider == "Gemini":
             return None
-        return url_origin(_DEFAULT_ENDPOINTS.get(self.model.provider, ""))
+        return url_origin(PROVIDERS[self.model.provider].default_endpoint)
 
     @property
     def model_name(self) -> tuple[str, FieldPath]:
@@ -120,7 +68,7 @@ class Provider:
 
 def provider_block(model: ModelConfig) -> Mapping[str, Any]:
     """Return the provider-specific settings, such as `spec.openAI`, or an empty mapping."""
-    block = model.spec.get(PROVIDER_BLOCKS[model.provider])
+    block = model.spec.get(PROVIDERS[model.provider].block)
     return block if isinstance(block, dict) else {}
 
 
@@ -173,20 +121,15 @@ def endpoint_field(provider: Provider) -> FieldPath:
         return ("spec", "foundry", "endpointFrom")
     if provider.model.provider == "Gemini" and "baseUrl" not in provider.block:
         return ("spec", "provider")
-    block = PROVIDER_BLOCKS[provider.model.provider]
-    return ("spec", block, _ENDPOINT_FIELDS.get(provider.model.provider, "baseUrl"))
-
-
-def key_variable(provider: str) -> str | None:
-    """Return the name of a provider's API key variable, or None if it has none."""
-    return _BEARER if provider == "Bedrock" else _API_KEYS.get(provider)
+    info = PROVIDERS[provider.model.provider]
+    return ("spec", info.block, info.endpoint_field)
 
 
 def _invalid_endpoint_error(model: ModelConfig, key: ConfigMapKeyRef | None) -> Diagnostic:
-    field = "endpointFrom" if key is not None else _ENDPOINT_FIELDS.get(model.provider, "baseUrl")
+    field = "endpointFrom" if key is not None else PROVIDERS[model.provider].endpoint_field
     return model.document.diagnostic(
         Reason.PROVIDER_UNSUPPORTED,
-        ("spec", PROVIDER_BLOCKS[model.provider], field),
+        ("spec", PROVIDERS[model.provider].block, field),
         f"`{field}` must be an `http` or `https` URL with a valid host and port",
         hint="use a full URL, such as `https://models.example.com`",
     )
@@ -194,17 +137,16 @@ def _invalid_endpoint_error(model: ModelConfig, key: ConfigMapKeyRef | None) -> 
 
 def _check_region(model: ModelConfig) -> list[Diagnostic]:
     """Require the region to be a DNS label, because it becomes part of the endpoint's host name."""
-    if model.provider not in _EXAMPLE_REGIONS:
-        return []
-    field = _ENDPOINT_FIELDS[model.provider]
-    if is_dns_label(provider_block(model)[field].lower()):
+    info = PROVIDERS[model.provider]
+    field = info.endpoint_field
+    if not info.example_region or is_dns_label(provider_block(model)[field].lower()):
         return []
     return [
         model.document.diagnostic(
             Reason.PROVIDER_UNSUPPORTED,
-            ("spec", PROVIDER_BLOCKS[model.provider], field),
+            ("spec", PROVIDERS[model.provider].block, field),
             f"`{field}` is used in a host name and may contain only letters, digits and `-`",
-            hint=f"use a {field} such as `{_EXAMPLE_REGIONS[model.provider]}`",
+            hint=f"use a {field} such as `{info.example_region}`",
         )
     ]
 
@@ -219,8 +161,8 @@ def _userinfo_error(model: ModelConfig) -> Diagnostic:
 
 
 def _check_provider_block(model: ModelConfig) -> list[Diagnostic]:
-    name = PROVIDER_BLOCKS[model.provider]
-    if model.provider in _OPTIONAL_BLOCKS or isinstance(model.spec.get(name), dict):
+    name = PROVIDERS[model.provider].block
+    if PROVIDERS[model.provider].default_endpoint or isinstance(model.spec.get(name), dict):
         return []
     return [
         model.document.diagnostic(
@@ -284,9 +226,9 @@ def _volume_required_error(model: ModelConfig, field: FieldPath, feature: str) -
 def _endpoint_url(model: ModelConfig) -> str | None:
     """Return the endpoint URL, or None if it comes from a ConfigMap."""
     block = provider_block(model)
+    if default := PROVIDERS[model.provider].default_endpoint:
+        return block.get("baseUrl") or default
     match model.provider:
-        case "OpenAI" | "Anthropic" | "Gemini" | "Mistral":
-            return block.get("baseUrl") or _DEFAULT_ENDPOINTS[model.provider]
         case "AzureOpenAI":
             return str(block["azureEndpoint"])
         case "Ollama" if uses_ollama_cloud(model):
@@ -309,7 +251,7 @@ def _endpoint_url(model: ModelConfig) -> str | None:
 
 def _setting_variables(model: ModelConfig, endpoint: str | None) -> list[EnvVar]:
     """Return the environment variables for a provider's non-secret settings, in kagent's order."""
-    block, name = provider_block(model), PROVIDER_BLOCKS[model.provider]
+    block, name = provider_block(model), PROVIDERS[model.provider].block
 
     def variable(env: str, value: object, field: str) -> EnvVar:
         return EnvVar(env, str(value), Provenance(model.document, ("spec", name, field)))
@@ -382,7 +324,7 @@ def _credential_variables(
             None,
             [],
         )
-    env = _API_KEYS.get(model.provider)
+    env = PROVIDERS[model.provider].key_variable
     return ([reference(env, model.spec["apiKeySecretKey"])] if env else []), None, []
 
 
@@ -414,15 +356,12 @@ def model_options(provider: Provider) -> Iterator[tuple[str, FieldPath]]:
 
     The name includes the provider, because a runtime may support an option for only some providers.
     """
-    model, block = provider.model, PROVIDER_BLOCKS[provider.model.provider]
-    connection_fields = _CONNECTION_FIELDS[model.provider]
+    model, info = provider.model, PROVIDERS[provider.model.provider]
+    connection = {option.field for option in info.options if option.category in ("url", "connection")}
+    defaults = {option.field: option.default for option in info.options}
     for name, value in provider.block.items():
-        if (
-            name not in connection_fields
-            and value not in _UNSET
-            and value != OPTION_DEFAULTS.get((model.provider, name))
-        ):
-            yield f"{model.provider}.{name}", ("spec", block, name)
+        if name not in connection and value not in _UNSET and value != defaults.get(name):
+            yield f"{model.provider}.{name}", ("spec", info.block, name)
     for name, field in _common_options(model.spec):
         yield f"{model.provider}.{name}", field
 

@@ -26,19 +26,19 @@ _ALL_TOOLS = "*"
 
 _USE_CONTROLLER = "run the agent with kagent's controller and the target `kagent/v1`"
 _USE_OTHER_HARNESS = "attach the template to another Harness"
-_USE_DEDICATED = "set `isolation: Dedicated` on the agent's binding"
+_ISOLATE = "{isolation_hint}"
 _HINTS: Mapping[str, str] = {
-    "nativeAgentTools": f"{_USE_DEDICATED}, or {_USE_OTHER_HARNESS}",
-    "maxNativeAgentDepth": f"{_USE_DEDICATED}, or {_USE_OTHER_HARNESS}",
+    "nativeAgentTools": f"{_ISOLATE}, or {_USE_OTHER_HARNESS}",
+    "maxNativeAgentDepth": f"{_ISOLATE}, or {_USE_OTHER_HARNESS}",
     "dedicatedAgentTools": f"set `isolation: Shared` on the binding, or {_USE_OTHER_HARNESS}",
     "mcpInjection": _USE_OTHER_HARNESS,
     "inputModalities": f"if supported, add the modality to the capability record, or {_USE_OTHER_HARNESS}",
     "outputModalities": f"if supported, add the modality to the capability record, or {_USE_OTHER_HARNESS}",
     "skills": f"remove the skill, or {_USE_OTHER_HARNESS}",
-    "childSkills": f"remove the skill, {_USE_DEDICATED}, or {_USE_OTHER_HARNESS}",
-    "childTools": f"select the same tools in parent and child, or {_USE_DEDICATED}",
-    "privateDedicatedTools": f"{_USE_DEDICATED}, or {_USE_OTHER_HARNESS}",
-    "childModels": f"choose the parent's ModelConfig, or {_USE_DEDICATED}",
+    "childSkills": f"remove the skill, {_ISOLATE}, or {_USE_OTHER_HARNESS}",
+    "childTools": f"select the same tools in parent and child, or {_ISOLATE}",
+    "privateDedicatedTools": f"{_ISOLATE}, or {_USE_OTHER_HARNESS}",
+    "childModels": f"choose the parent's ModelConfig, or {_ISOLATE}",
     "mcpTransports": f"bind a server with a supported transport, or {_USE_OTHER_HARNESS}",
     "mcpCredentials": f"bind a server that needs no Secret, or {_USE_OTHER_HARNESS}",
     "modelProviders": f"use a different model provider, or {_USE_OTHER_HARNESS}",
@@ -225,7 +225,7 @@ def _unsupported_error(needs: list[Requirement], why: str) -> Diagnostic:
         Reason.CAPABILITY_UNSUPPORTED,
         origin.field,
         f"this field requires {_format_requirements(needs)}, {why}{f': {details}' if details else ''}",
-        hint=capability_hint(needs[0].capability),
+        hint=capability_hint(needs[0].capability, origin),
         sensitive="defaultHeaders" in origin.field,
     )
 
@@ -248,6 +248,7 @@ def _format_requirements(needs: list[Requirement]) -> str:
     return " and ".join(filter(None, (", ".join(names[:-1]), names[-1])))
 
 
-def capability_hint(capability: str) -> str:
+def capability_hint(capability: str, origin: Provenance) -> str:
     """Suggest how to avoid a capability that the runtime lacks."""
-    return _HINTS.get(capability, f"{_USE_OTHER_HARNESS}, or remove the field")
+    hint = _HINTS.get(capability, f"{_USE_OTHER_HARNESS}, or remove the field")
+    return hint.format(isolation_hint=origin.isolation_hint)

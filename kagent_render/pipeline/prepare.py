@@ -8,7 +8,6 @@ plugins are compiled separately (`agentplugin`).
 from __future__ import annotations
 
 import dataclasses
-import re
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
@@ -67,10 +66,6 @@ from kagent_render.values import value_class
 if TYPE_CHECKING:
     from kagent_render.compile.skills import Packages
 
-
-_DEDICATED_ADVICE = re.compile(
-    "(bind the agent as|change a Shared agent to) Dedicated|set `isolation: Dedicated` on the agent's binding"
-)
 
 Fetch = Callable[[Sequence[ArtifactSource]], "Packages"]
 Resolve = Callable[[Sequence[str]], ResolvedImages]
@@ -334,22 +329,12 @@ def compile_pair(
         resolved = {name: r for name in names if (r := used[name].resolved) is not None}
         if len(resolved) == len(names):
             compiled = _build_pair(graph, harness, resolved, context)
-            compile_diagnostics = context.diagnose(compiled, context.digested)
-            only_v1 = all(node.template.is_v1 for node in compiled.nodes)
-            diagnostics += (
-                map(_without_dedicated_advice, compile_diagnostics) if only_v1 else compile_diagnostics
-            )
+            diagnostics += context.diagnose(compiled, context.digested)
     reported = tuple(
         diagnostic.with_pair(pair) for diagnostic in escalate_warnings(diagnostics, strict=context.strict)
     )
     failed = blocked or any(diagnostic.is_error for diagnostic in reported)
     return PairOutcome(pair, graph, None if failed else compiled, reported, blocked, compiled)
-
-
-def _without_dedicated_advice(diagnostic: Diagnostic) -> Diagnostic:
-    """Reword a hint that suggests a Dedicated sub-agent, which the kagent 1.0 API cannot express."""
-    hint = diagnostic.hint and _DEDICATED_ADVICE.sub("run the sub-agent as a separate Agent", diagnostic.hint)
-    return dataclasses.replace(diagnostic, hint=hint)
 
 
 def _check_models(graph: PairGraph) -> Iterator[Diagnostic]:

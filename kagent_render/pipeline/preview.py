@@ -6,7 +6,8 @@ import re
 from dataclasses import replace
 from typing import Final
 
-from kagent_render.api.hub import PROVIDER_BLOCKS, Inventory, ManifestObject, Variant
+from kagent_render.api.hub import Inventory, ManifestObject, Variant
+from kagent_render.api.providers import PROVIDERS, fields_in_category
 from kagent_render.compile.providers import provider_block
 from kagent_render.diagnostics.model import Diagnostic, Severity
 from kagent_render.diagnostics.reasons import Reason
@@ -18,7 +19,7 @@ _IMAGE: Final = f"kagent-runtime@sha256:{'1' * 64}"
 
 _LOOPBACK: Final = re.compile(r"^(http://|)(?:127\.0\.0\.1|\[::1\])(?=(?::\d+)?(?:/|$))")
 """Matches the scheme and host of a loopback URL, except HTTPS: a certificate may not cover `localhost`."""
-_URL_FIELDS: Final = ("baseUrl", "host", "endpoint", "azureEndpoint")
+_URL_FIELDS: Final = fields_in_category("url")
 
 
 def preview_config(config: RenderConfig) -> RenderConfig:
@@ -49,7 +50,7 @@ def use_localhost(inventory: Inventory) -> tuple[Inventory, list[Diagnostic]]:
 
     models, servers = dict(inventory.model_configs), dict(inventory.mcp_servers)
     for name, model in inventory.model_configs.items():
-        section, block = PROVIDER_BLOCKS[model.provider], provider_block(model)
+        section, block = PROVIDERS[model.provider].block, provider_block(model)
         for field in _URL_FIELDS:
             if _LOOPBACK.match(block.get(field) or ""):
                 url = rewrite(block[field], model, section, field)

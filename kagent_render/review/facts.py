@@ -30,6 +30,7 @@ from kagent_render.api.hub import (
     SecretKeyRef,
     Variant,
 )
+from kagent_render.api.providers import fields_in_category
 from kagent_render.api.source_identity import format_source, parse_safe_identity
 from kagent_render.compile.bundle import AgentConfiguration, Bundle, DedicatedTool, McpTool
 from kagent_render.compile.origins import s3_endpoint
@@ -77,17 +78,12 @@ _SERVER_FIELDS_WITH_TOPIC: Final = frozenset(
     {"url", "protocol", "headersFrom", "timeout", "sseReadTimeout", "tls", "terminateOnClose"}
 )
 
-_URL_FIELDS: Final = frozenset({"baseUrl", "azureEndpoint", "host", "endpoint", "authUrl"})
+_URL_FIELDS: Final = fields_in_category("url")
 
-LIMIT_PARAMETERS: Final = frozenset({"maxTokens", "maxCompletionTokens", "maxOutputTokens", "n", "timeout"})
+LIMIT_PARAMETERS: Final = fields_in_category("limit")
 """Model parameters for which a higher value allows more usage."""
 
-TUNING_PARAMETERS: Final = frozenset(
-    {
-        *("temperature", "topP", "topK", "seed", "reasoningEffort"),
-        *("frequencyPenalty", "presencePenalty"),
-    }
-)
+TUNING_PARAMETERS: Final = fields_in_category("tuning")
 """Model parameters that affect responses but not access or limits."""
 
 _PROVIDER_FIELD: Final = re.compile(r"(?!defaultHeaders\.)\w+\.(\w+)")

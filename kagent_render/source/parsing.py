@@ -187,7 +187,7 @@ def _describe_invalid_yaml(path: str, error: YAMLInvalidError, *, primary: bool,
     """Report invalid YAML: an error if it has a kagent or kube-agents API version, else a warning."""
     position = SourcePosition(path, error.line, error.column)
     sensitive = b"Secret" in data
-    if b"{{" in data and "UTF-8" not in error.message:
+    if b"{{" in data and data.decode(errors="ignore").encode() == data:  # a template is valid UTF-8
         chart = path.partition("/templates/")[0]
         pattern = f"!{chart}/**" if chart != path else f"!{path}"
         hint: str | None = f'this looks like a Helm template: add `- "{pattern}"` to `spec.sources`'

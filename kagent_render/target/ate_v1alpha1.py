@@ -63,7 +63,7 @@ _PROTECTION = {
     "kustomize.toolkit.fluxcd.io/prune": "disabled",
 }
 
-_HINT: Final = "render the pair again"
+_HINT: Final = "render the agent again"
 _ENV_NAME: Final = re.compile(r"[ -<>-~]+")
 _PROBE_PATH: Final = re.compile(r"/[!-~]{0,1023}")
 _MOUNT_PATH: Final = re.compile(r"(?:/(?!\.{1,2}(?:/|$))[^/:\x00]+)+")

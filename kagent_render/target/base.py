@@ -241,8 +241,8 @@ def check_env_limits(
         yield _env_error(
             user_env[available],
             Reason.ENV_LIMIT_EXCEEDED,
-            f"the boundary needs {len(env)} environment variables, but `{limits.target}` allows {MAX_ENV}",
-            "remove variables from the Harness, or change a Shared agent to Dedicated",
+            f"the agent needs {len(env)} environment variables, but `{limits.target}` allows {MAX_ENV}",
+            "remove variables from the Harness",
         )
     for variable in (*user_env, *documents):
         size = limits.measure(variable)
@@ -252,7 +252,7 @@ def check_env_limits(
                 _point_at_value(variable),
                 Reason.ENV_VALUE_TOO_LONG,
                 f"`{variable.name}` has {size} {limits.unit}, but {allowed}",
-                "shorten this value, or change a Shared agent to Dedicated",
+                "shorten this value",
             )
     for variable in user_env:
         yield from _check_entry(variable, limits)
@@ -300,6 +300,8 @@ def _point_at_value(variable: EnvVar) -> EnvVar:
 def _env_error(variable: EnvVar, reason: Reason, message: str, hint: str) -> Diagnostic:
     assert variable.origin is not None
     document, field = variable.origin.document, variable.origin.field
+    if reason in (Reason.ENV_LIMIT_EXCEEDED, Reason.ENV_VALUE_TOO_LONG):
+        hint += f", or {variable.origin.isolation_hint}"
     return document.diagnostic(
         reason, field, message, hint=hint, sensitive=not _SENSITIVE_FIELDS.isdisjoint(field)
     )

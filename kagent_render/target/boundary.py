@@ -172,8 +172,8 @@ def _check_skills(bundle: Bundle) -> Iterator[Diagnostic]:
             yield skill.provenance.document.diagnostic(
                 Reason.DUPLICATE_SKILL_NAME,
                 skill.provenance.field,
-                f"{owner.title} has {which} `{skill.name}`{source} in the same runtime boundary",
-                hint="use the same source in both AgentTemplates, or bind the agent as Dedicated",
+                f"{owner.title} has {which} `{skill.name}`{source} in the same runtime",
+                hint=f"use the same source in both AgentTemplates, or {skill.provenance.isolation_hint}",
             )
 
 

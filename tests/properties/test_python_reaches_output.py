@@ -15,9 +15,9 @@ from hypothesis import strategies as st
 
 from kagent_render.api.base import TlsConfig
 from kagent_render.api.decoding import decode_documents
-from kagent_render.api.hub import PROVIDER_BLOCKS
 from kagent_render.api.mcpserver import McpServerSpec, RemoteMCPServerSpec
 from kagent_render.api.modelconfig import ModelConfigSpecV1alpha2
+from kagent_render.api.providers import PROVIDERS
 from tests.compile.boundaries import compile_lead, resolve, template
 from tests.manifests import documents
 
@@ -254,7 +254,7 @@ def assert_has_effect(kind: str, field: str, before: Values, after: Values) -> N
 
 
 def provider_fields(provider: str) -> tuple[Fields, frozenset[str]]:
-    block = PROVIDER_BLOCKS[provider]
+    block = PROVIDERS[provider].block
     fields = {**COMMON, **{f"{block}.{name}": values for name, values in BLOCKS[provider].items()}}
     required = {"projectID", "location", "azureEndpoint", "apiVersion", "region", "deployment"}
     if provider in ("Ollama", "SAPAICore"):
@@ -302,12 +302,12 @@ def names(model: Any) -> set[str]:
 def test_strategies_cover_every_model_field() -> None:
     spec = ModelConfigSpecV1alpha2
     by_alias = {field.alias: field.annotation for field in spec.model_fields.values()}
-    assert names(spec) - set(PROVIDER_BLOCKS.values()) - {"provider", "tls"} == {
+    assert names(spec) - {it.block for it in PROVIDERS.values()} - {"provider", "tls"} == {
         name for name in COMMON if "." not in name
     }
     assert {f"tls.{name}" for name in names(TlsConfig)} == {name for name in COMMON if "." in name}
-    for provider, block in PROVIDER_BLOCKS.items():
-        if block not in by_alias:  # Only kagent 1.0 has this provider.
+    for provider, info in PROVIDERS.items():
+        if (block := info.block) not in by_alias:  # Only kagent 1.0 has this provider.
             continue
         (model,) = (part for part in by_alias[block].__args__ if part is not type(None))  # type: ignore[union-attr]
         assert names(model) == set(BLOCKS[provider])

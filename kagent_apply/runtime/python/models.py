@@ -18,11 +18,10 @@ from pydantic_ai import exceptions
 from pydantic_ai.models import Model
 from pydantic_ai.settings import ModelSettings
 
-from kagent_apply.runtime.config import ModelConfig
+from kagent_apply.runtime.config import ModelConfig, Sampling
 from kagent_apply.runtime.engine import TurnError
 from kagent_apply.runtime.providers import NO_KEY, api_key, model_error
 
-_SAMPLING: Final = {"temperature", "top_p", "top_k", "seed", "frequency_penalty", "presence_penalty"}
 _DEFAULT_TIMEOUT: Final = 600.0
 _UNSTREAMED_MAX_TOKENS: Final = 16_384
 """The default output limit for Claude with `stream: false`. Without a limit, pydantic-ai streams anyway."""
@@ -49,7 +48,7 @@ def _http_client(config: ModelConfig) -> httpx2.AsyncClient:
 
 
 def _sampling(config: ModelConfig) -> dict[str, Any]:
-    return config.model_dump(include=_SAMPLING, exclude_none=True)
+    return config.model_dump(include=set(Sampling.model_fields), exclude_none=True)
 
 
 def _settings(config: ModelConfig, **specific: object) -> ModelSettings:

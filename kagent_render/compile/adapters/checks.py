@@ -6,13 +6,13 @@ import re
 from collections.abc import Callable, Collection, Iterator, Sequence
 
 from kagent_render.api.hub import (
-    PROVIDER_BLOCKS,
     ManifestObject,
     McpProtocol,
     McpServer,
     ModelConfig,
     SecretKeyRef,
 )
+from kagent_render.api.providers import PROVIDERS
 from kagent_render.compile.bundle import AgentConfiguration
 from kagent_render.compile.providers import Provider
 from kagent_render.diagnostics.model import Diagnostic, FieldPath, Severity
@@ -89,7 +89,7 @@ def check_ignored_model_fields(provider: Provider, configured: Collection[str]) 
 
     `configured` lists the provider fields that the adapter writes to the configuration.
     """
-    model, name = provider.model, PROVIDER_BLOCKS[provider.model.provider]
+    model, name = provider.model, PROVIDERS[provider.model.provider].block
     used = {*configured, *_fields_passed_in_env(provider, name)}
     for field, value in provider.block.items():
         if field not in used and not _is_unset(value):

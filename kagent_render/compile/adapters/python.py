@@ -8,7 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
-from kagent_render.api.hub import PROVIDER_BLOCKS, McpProtocol
+from kagent_render.api.hub import McpProtocol
+from kagent_render.api.providers import PROVIDERS
 from kagent_render.compile.adapters.base import (
     CARD_VARIABLE,
     CONFIG_VARIABLE,
@@ -38,7 +39,7 @@ from kagent_render.compile.capabilities import CapabilityRecord
 from kagent_render.compile.env import EnvVar, Provenance
 from kagent_render.compile.mcp import CREDENTIAL_PREFIX, ResolvedServer, credential_env, format_headers
 from kagent_render.compile.policy import Policy
-from kagent_render.compile.providers import OPTION_DEFAULTS, Provider
+from kagent_render.compile.providers import Provider
 from kagent_render.diagnostics.model import Diagnostic
 from kagent_render.diagnostics.reasons import Reason
 
@@ -60,100 +61,7 @@ FORMAT = 1
 _VARIABLE_SYNTAX = "__KAGENT_ENV[{}]__"
 _SESSION_DATABASE = "sqlite+aiosqlite:////data/sessions.db"
 
-KEY_HEADERS: KeyHeaders = {
-    "OPENAI_API_KEY": (("authorization", "Bearer "),),
-    # The Anthropic client sends `authorization` since version 2, and `x-api-key` before that.
-    "ANTHROPIC_API_KEY": (("authorization", "Bearer "), ("x-api-key", "")),
-    "AZURE_OPENAI_API_KEY": (("api-key", ""),),
-    "FOUNDRY_API_KEY": (("api-key", ""),),
-    "MISTRAL_API_KEY": (("authorization", "Bearer "),),
-    "OLLAMA_API_KEY": (("authorization", "Bearer "),),
-    "GOOGLE_API_KEY": (("x-goog-api-key", ""),),
-    "AWS_BEARER_TOKEN_BEDROCK": (("authorization", "Bearer "),),
-}
-
-_MODEL_TYPES = {
-    "OpenAI": "openai",
-    "Anthropic": "anthropic",
-    "AzureOpenAI": "azure_openai",
-    "Ollama": "ollama",
-    "Gemini": "gemini",
-    "GeminiVertexAI": "gemini_vertex_ai",
-    "AnthropicVertexAI": "gemini_anthropic",
-    "Bedrock": "bedrock",
-    "SAPAICore": "sap_ai_core",
-    "Foundry": "foundry",
-    "Mistral": "mistral",
-}
-
-_MODEL_FIELDS: Mapping[str, tuple[tuple[str, str, str], ...]] = {
-    # provider: (AgentConfig key, ModelConfig field, conversion)
-    "OpenAI": (
-        ("base_url", "baseUrl", "always"),
-        ("frequency_penalty", "frequencyPenalty", "number"),
-        ("max_tokens", "maxTokens", "value"),
-        ("max_completion_tokens", "maxCompletionTokens", "value"),
-        ("n", "n", "value"),
-        ("presence_penalty", "presencePenalty", "number"),
-        ("reasoning_effort", "reasoningEffort", "value"),
-        ("seed", "seed", "value"),
-        ("temperature", "temperature", "number"),
-        ("timeout", "timeout", "value"),
-        ("top_p", "topP", "number"),
-        ("api_format", "apiFormat", "value"),
-    ),
-    "Anthropic": (
-        ("base_url", "baseUrl", "value"),
-        ("max_tokens", "maxTokens", "value"),
-        ("temperature", "temperature", "number"),
-        ("top_p", "topP", "number"),
-        ("top_k", "topK", "value"),
-        ("prompt_caching", "promptCaching", "value"),
-        ("cache_ttl", "cacheTTL", "unless default"),
-        ("timeout", "timeout", "value"),
-    ),
-    "AzureOpenAI": (
-        ("endpoint", "azureEndpoint", "value"),
-        ("deployment", "azureDeployment", "value"),
-        ("api_version", "apiVersion", "value"),
-        ("api_format", "apiFormat", "unless default"),
-        ("max_tokens", "maxTokens", "value"),
-        ("temperature", "temperature", "number"),
-        ("top_p", "topP", "number"),
-    ),
-    "Ollama": (("options", "options", "value"),),
-    "Gemini": (("base_url", "baseUrl", "value"), ("max_output_tokens", "maxOutputTokens", "value")),
-    "GeminiVertexAI": (("max_output_tokens", "maxOutputTokens", "value"),),
-    "AnthropicVertexAI": (("max_tokens", "maxTokens", "value"),),
-    "Bedrock": (
-        ("region", "region", "value"),
-        ("additional_model_request_fields", "additionalModelRequestFields", "value"),
-        ("prompt_caching", "promptCaching", "value"),
-        ("cache_ttl", "cacheTTL", "value"),
-        ("guardrail", "guardrail", "guardrail"),
-        ("read_timeout", "readTimeout", "value"),
-        ("connect_timeout", "connectTimeout", "value"),
-    ),
-    "SAPAICore": (
-        ("base_url", "baseUrl", "always"),
-        ("resource_group", "resourceGroup", "value"),
-        ("auth_url", "authUrl", "value"),
-    ),
-    "Foundry": (
-        ("endpoint", "endpoint", "always"),
-        ("deployment", "deployment", "always"),
-        ("api_version", "apiVersion", "always"),
-        ("api_format", "apiFormat", "unless default"),
-    ),
-    "Mistral": (
-        ("base_url", "baseUrl", "value"),
-        ("max_tokens", "maxTokens", "value"),
-        ("temperature", "temperature", "number"),
-        ("top_p", "topP", "number"),
-        ("timeout", "timeout", "value"),
-    ),
-}
-
+KEY_HEADERS: KeyHeaders = {it.key_variable: it.key_headers for it in PROVIDERS.values() if it.key_variable}
 
 _GUARDRAIL_FIELDS = ("identifier", "version", "trace")
 
@@ -328,13 +236,14 @@ def _connection_params(resolved: ResolvedServer) -> dict[str, Any]:
 
 def model_settings(provider: Provider) -> tuple[dict[str, Any], list[Diagnostic]]:
     """Build the `model` object of an AgentConfig, and report invalid numbers and ignored fields."""
-    model, block = provider.model, provider.block
-    settings: dict[str, Any] = {"type": _MODEL_TYPES[model.provider], "model": provider.model_name[0]}
+    model, info = provider.model, PROVIDERS[provider.model.provider]
+    settings: dict[str, Any] = {"type": info.runtime_type, "model": provider.model_name[0]}
     settings.update(_common_settings(model.spec))
-    fields = _MODEL_FIELDS[model.provider]
-    diagnostics = list(check_ignored_model_fields(provider, {field for _, field, _ in fields}))
-    for key, field, kind in fields:
-        value = block.get(field)
+    options = {option.key: option for option in info.options if option.key}
+    diagnostics = list(check_ignored_model_fields(provider, {option.field for option in options.values()}))
+    for key, option in options.items():
+        field, kind = option.field, option.form
+        value = provider.block.get(field)
         if kind == "always":
             settings[key] = value or (provider.endpoint if field == "endpoint" else "") or ""
         elif kind == "number" and value not in (None, ""):
@@ -342,7 +251,7 @@ def model_settings(provider: Provider) -> tuple[dict[str, Any], list[Diagnostic]
             if number is None:
                 diagnostics.append(_invalid_number_error(provider, field))
             settings[key] = number
-        elif kind == "unless default" and value not in (None, OPTION_DEFAULTS[model.provider, field]):
+        elif kind == "unless default" and value not in (None, option.default):
             settings[key] = value
         elif kind == "guardrail" and value:
             settings[key] = {name: value[name] for name in _GUARDRAIL_FIELDS if name in value}
@@ -388,7 +297,7 @@ def _invalid_number_error(provider: Provider, field: str) -> Diagnostic:
     model = provider.model
     return model.document.diagnostic(
         Reason.PROVIDER_UNSUPPORTED,
-        ("spec", PROVIDER_BLOCKS[model.provider], field),
+        ("spec", PROVIDERS[model.provider].block, field),
         f"`{field}` is not a decimal number",
         hint='write it as a quoted number such as `"0.7"`',
     )

@@ -12,7 +12,8 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
-from kagent_render.api.hub import PROVIDER_BLOCKS, Variant
+from kagent_render.api.hub import Variant
+from kagent_render.api.providers import PROVIDERS
 from kagent_render.compile.adapters import python
 from kagent_render.compile.adapters.base import AdapterOutput, ConfigPaths, KeyHeaders, all_tools
 from kagent_render.compile.bundle import AgentConfiguration, Bundle, McpTool, Requirement
@@ -172,7 +173,7 @@ def _check_model(variant: Variant, provider: Provider) -> Iterator[Diagnostic]:
     if not model.spec.get("apiKeySecret") and not model.actor_jwt and not model.passthrough_field:
         yield reject(("apiKeySecret",), "requires a credential for the model", "set `apiKeySecret`")
     if model.provider == "OpenAI":
-        block = PROVIDER_BLOCKS[model.provider]
+        block = PROVIDERS[model.provider].block
         if provider.block.get("apiFormat") != "responses":
             yield reject(
                 (block, "apiFormat"), "requires the Responses API", "set `openAI.apiFormat: responses`"

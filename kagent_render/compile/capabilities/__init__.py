@@ -9,7 +9,7 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
-from kagent_render.api.hub import PROVIDER_BLOCKS
+from kagent_render.api.providers import PROVIDERS
 from kagent_render.values import value_class
 
 if TYPE_CHECKING:
@@ -55,9 +55,9 @@ CAPABILITY_TYPES: Mapping[str, str] = {
 _ALLOWED_MEMBERS: Mapping[str, tuple[str, ...]] = {
     "childTools": ("own", "fewer"),
     "mcpTransports": ("streamable-http", "sse"),
-    "modelProviders": tuple(PROVIDER_BLOCKS),
+    "modelProviders": tuple(PROVIDERS),
 }
-_OPTION = re.compile(rf"(?:{'|'.join(PROVIDER_BLOCKS)})\.[A-Za-z][A-Za-z.]{{0,62}}")
+_OPTION = re.compile(rf"(?:{'|'.join(PROVIDERS)})\.[A-Za-z][A-Za-z.]{{0,62}}")
 _MODALITY = re.compile("[a-z][a-z0-9./+-]{0,62}")
 
 

@@ -17,7 +17,7 @@ import trustme
 from google.oauth2.credentials import Credentials
 
 from kagent_apply.conformance.model import Raw, Reply, ScriptedModel
-from kagent_render.api.hub import PROVIDER_BLOCKS
+from kagent_render.api.providers import PROVIDERS
 from kagent_render.compile.capabilities.loader import load_catalog
 from tests.apply.runtime.actors import running
 from tests.runtimes.environments import UNKNOWN as KEY
@@ -226,7 +226,7 @@ def environment(case: Case, root: Path, *, verify: bool, stream: bool = True) ->
     spec: dict[str, Any] = {
         "provider": case.provider,
         "model": case.model,
-        PROVIDER_BLOCKS[case.provider]: case.block,
+        PROVIDERS[case.provider].block: case.block,
         "defaultHeaders": {"X-Team": "sre"},
         "tls": {"disableVerify": not verify},
     }

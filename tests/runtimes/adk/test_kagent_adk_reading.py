@@ -8,7 +8,8 @@ from typing import Any
 
 import pytest
 
-from kagent_render.api.hub import PROVIDER_BLOCKS, ArtifactSource, S3Source
+from kagent_render.api.hub import ArtifactSource, S3Source
+from kagent_render.api.providers import PROVIDERS
 from tests.compile.boundaries import skill
 from tests.runtimes.adk.environment import run_script
 from tests.runtimes.environments import actor_environments
@@ -99,7 +100,7 @@ def analysis(tmp_path_factory: pytest.TempPathFactory) -> dict[str, dict[str, An
 
 
 def test_covers_every_provider() -> None:
-    assert set(MODELS) == set(PROVIDER_BLOCKS) - {"Mistral"}  # added in kagent 1.0
+    assert set(MODELS) == set(PROVIDERS) - {"Mistral"}  # added in kagent 1.0
 
 
 @pytest.mark.parametrize("provider", [name for name in MODELS if name != "Foundry"])
