@@ -29,7 +29,6 @@ COMMANDS = {
     "merge": "Merge rendered files, as a Git merge driver",
     "generate": "Verify and print the rendered manifests, for Argo CD",
     "schema": "Print or write JSON Schemas for editors",
-    "cache": "Inspect or clean the cache",
     "completion": "Print the tab completion script for a shell",
 }
 """The commands and their one-line help, in display order."""
