@@ -23,7 +23,6 @@ from kagent_render.diagnostics.text import printable
 from kagent_render.diagnostics.wording import plural
 from kagent_render.errors import RenderError
 from kagent_render.fs import CONFIG_FILE
-from kagent_render.git.repository import find_work_tree_root
 from kagent_render.output.plan import attributes_text
 from kagent_render.pipeline.plan import uses_config_maps
 from kagent_render.pipeline.results import RootReport
@@ -60,8 +59,6 @@ def command(path: Path, target: str | None, namespace: str | None) -> None:
         _adopt(path, survey, target or _prompt_for_target(survey.target))
     else:
         _create_example(path, target, namespace or "agent-team")
-    if find_work_tree_root(path) is not None:
-        click.echo("run once in each clone: kagent-render merge --install", err=True)
 
 
 def _create_example(path: Path, target: str | None, namespace: str) -> None:

@@ -1,4 +1,4 @@
-"""Handle SIGTERM in `generate` and `krm` without truncating their output.
+"""Handle SIGTERM in `generate` without truncating its output.
 
 On a timeout, Argo CD sends SIGTERM and then SIGKILL 5 seconds later. The handler exits directly instead of
 raising an exception, because cleanup code could delay the exit.

@@ -72,6 +72,22 @@ class PlatformAgentRef:
         return f"{self.namespace}/{self.name}"
 
 
+class AgentNames:
+    """Names the agents of a project in messages. `pairs` are all the pairs that the reader could mean."""
+
+    def __init__(self, pairs: Iterable[PairRef] = ()) -> None:
+        self._harnesses: dict[tuple[str, str], set[str]] = {}
+        for pair in pairs:
+            self._harnesses.setdefault((pair.namespace, pair.template), set()).add(pair.harness)
+
+    def format(self, agent: PairRef | PlatformAgentRef) -> str:
+        """Return `namespace/name`, or `namespace/harness/name` if the template has another Harness too."""
+        if isinstance(agent, PlatformAgentRef):
+            return str(agent)
+        others = self._harnesses.get((agent.namespace, agent.template), set()) - {agent.harness}
+        return str(agent) if others else f"{agent.namespace}/{agent.template}"
+
+
 @dataclass(frozen=True, slots=True, order=True)
 class SourcePosition:
     """A position in a source file. Line and column are 1-based."""

@@ -1,1 +1,1 @@
-"""Integrations with Git and deployment tools: Argo CD, KRM functions, branches, merges and provenance."""
+"""The Argo CD plugin, and output branches."""

@@ -26,8 +26,6 @@ HEADER: Final = "# Written by kagent-render: edits are replaced.\n"
 It distinguishes them from a user's files of the same name, which must not be deleted.
 """
 
-LOCK_MERGE_DRIVER: Final = "kagent-render"
-"""The name of the Git merge driver for locks. If it is not installed, Git merges locks as text."""
 
 PACKAGED_ATTRIBUTES: Final = f"*/*/*/{KUSTOMIZATION} merge\n"
 """A `.gitattributes` rule that uses Git's normal text merge for each pair's kustomization.
@@ -42,7 +40,7 @@ ATTRIBUTES_TEXT: Final = f"""{HEADER}.gitattributes text eol=lf
 *.yaml text eol=lf
 **/actortemplates/*.yaml linguist-generated
 {KUSTOMIZATION} merge=union
-{LOCK} -linguist-generated merge={LOCK_MERGE_DRIVER}
+{LOCK} -linguist-generated
 """
 
 

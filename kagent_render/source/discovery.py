@@ -120,7 +120,7 @@ def discover_sources(
     missing_paths: list[Diagnostic] = []
     kustomizations = listing.kustomizations.paths
     may_build = config.entrypoints or kustomizations or any(it.mentions_deployer for it in files.values())
-    # Manifests from standard input or from a KRM ResourceList have already been built.
+    # Manifests from standard input have already been built.
     if may_build and not isinstance(reader, ExplicitFiles):
         from kagent_render.source.selection import build_project  # most projects do not need it
 

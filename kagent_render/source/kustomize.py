@@ -24,7 +24,7 @@ from kagent_render.fs import ReadError
 from kagent_render.net import sanitize_text
 from kagent_render.source.built import BuildError, build_diagnostic, split_stream
 from kagent_render.source.checkout import Checkout, is_kustomization, resolve_path
-from kagent_render.source.objects import PRIMARY_KINDS, as_list, get_field, walk_fields, walk_strings
+from kagent_render.source.objects import PRIMARY_KINDS, as_list, walk_fields, walk_strings
 from kagent_render.source.parsing import mentions_compiled_version
 from kagent_render.source.programs import COPY, run_builder
 
@@ -357,9 +357,6 @@ class _Scanner:
 
     def _scan_plugins(self, at: FieldPath, entry: object) -> bool:
         configs = _parse_inline(entry) or self._load_plugins(at, entry)
-        groups = {str(get_field(it, "apiVersion")).partition("/")[0] for it in configs}
-        if groups == {"render.kagent.dev"}:
-            return False  # This is kagent-render's own KRM function, which only adds the output.
         for config in configs:
             kind = " ".join(map(str, _select(config, "kind")))
             if _select(config, "apiversion") == ["builtin"] and _BUILTIN_PLUGIN.fullmatch(kind):

@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import json
 import shutil
 from pathlib import Path
 
 import pytest
-import yaml
 
 from kagent_render.cli.main import COMMANDS
 from tests.cli.team import edit
@@ -53,7 +51,6 @@ CALLS: dict[str, tuple[tuple[str, ...], str]] = {
     "commit": (("commit", "--branch", "output"), "`output` is at"),
     "generate": (("generate",), "kagent-credential-injected"),
     "schema": (("schema",), "AgentTemplate"),
-    "merge": (("merge", "--install"), "merge.kagent-render.driver"),
     "sarif": (("check", "-o", "sarif"), '"results": []'),
 }
 
@@ -66,7 +63,7 @@ def test_command_succeeds(root: Path, call: tuple[str, ...], expected: str) -> N
 
 
 def test_covers_every_project_command() -> None:
-    called = {call[0] for call, _ in CALLS.values()} | {"init", "render", "krm"}
+    called = {call[0] for call, _ in CALLS.values()} | {"init", "render"}
     assert set(COMMANDS) - called == {"watch", "completion"}  # independent of the target
 
 
@@ -88,24 +85,6 @@ def test_secret_key_change_affects_only_lock(root: Path) -> None:
     assert run("render", "--offline", cwd=root).status == 0
     assert {path.name for path in (root / "rendered" / PAIR / "actortemplates").iterdir()} == before
     assert "model-credentials/other" in (root / LOCK).read_text()
-
-
-def test_krm_renders_resource_list(root: Path) -> None:
-    items = [*read_items(root / "agents")]
-    config = read_items(root)[0]
-    wanted = {"apiVersion": "config.kubernetes.io/v1", "kind": "ResourceList", "items": items}
-    text = json.dumps({**wanted, "functionConfig": config}).encode()
-    done = run("krm", cwd=root, stdin=text)
-    assert done.status == 0, done.err
-    assert "kagent-credential-injected" in done.out
-
-
-def read_items(directory: Path) -> list[object]:
-    return [
-        document
-        for path in sorted(directory.glob("*.yaml"))
-        for document in yaml.safe_load_all(path.read_text())
-    ]
 
 
 def test_detects_edited_egress_policy(root: Path) -> None:

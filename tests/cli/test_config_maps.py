@@ -74,28 +74,6 @@ def pair_name(value: dict[str, Any]) -> str:
     return str(value["metadata"]["annotations"]["render.kagent.dev/pair"])
 
 
-def krm(directory: Path, *items: Any) -> Any:
-    function = {"apiVersion": "render.kagent.dev/v1alpha1", "kind": "KagentRender"}
-    resource_list = {
-        "apiVersion": "config.kubernetes.io/v1",
-        "kind": "ResourceList",
-        "functionConfig": {**function, "metadata": {"name": "agents"}, "spec": {"root": "team"}},
-        "items": list(items),
-    }
-    result = run("krm", cwd=directory.parent, stdin=yaml.safe_dump(resource_list).encode())
-    assert result.status == 0, result.err
-    return yaml.load(result.out, yaml.CSafeLoader)["items"]
-
-
-def pop_path(item: Any) -> str:
-    """Remove the KRM annotations from an item and return the path that they contained."""
-    notes = item["metadata"]["annotations"]
-    path = str(notes["internal.config.kubernetes.io/path"])
-    for note in [note for note in notes if "config.kubernetes.io/" in note]:
-        del notes[note]
-    return path
-
-
 def test_renders_one_config_map_per_pair(rendered: Path) -> None:
     locks = [path.relative_to(rendered / "rendered") for path in rendered.rglob("revision.lock.yaml")]
     actual = run_kustomize(rendered)
@@ -112,27 +90,13 @@ def test_config_map_contains_exact_committed_files(rendered: Path) -> None:
         }
 
 
-def test_kustomize_generate_and_krm_agree(team: Path) -> None:
+def test_kustomize_and_generate_agree(team: Path) -> None:
     revise(team, "You lead.", "You decide.")
     expected = run_kustomize(team)
     generated = run("generate", cwd=team)
     assert (generated.status, by_name(generated.out)) == (0, expected)
     as_json = run("generate", "-o", "json", cwd=team).json["items"]
     assert {item["metadata"]["name"]: item for item in as_json} == expected
-    items = krm(team)
-    paths = [pop_path(item) for item in items]
-    assert {item["metadata"]["name"]: item for item in items} == expected
-    assert sorted(paths) == sorted(f"team/configmaps/team/{name}.yaml" for name in expected)
-
-
-def test_krm_replaces_its_earlier_output(team: Path) -> None:
-    written = krm(team)
-    revise(team, "You lead.", "You decide.")
-    again = krm(team, *written)
-    assert len(again) == len(written)
-    assert again != written
-    assert list(map(pop_path, again)) == list(map(pop_path, written))
-    assert {item["metadata"]["name"]: item for item in again} == run_kustomize(team)
 
 
 def test_generated_config_map_in_sources_is_ignored(team: Path) -> None:
@@ -308,30 +272,6 @@ def test_manifests_of_previous_target_are_retained_but_not_applied(team: Path) -
     assert run("render", cwd=team).status == 0
     assert earlier == {name for item in run_kustomize(team).values() for name in item["data"]}
     assert b"\nkind: ActorTemplate\n" in b"".join(tree(team / PAIR_DIRECTORY / "actortemplates").values())
-
-
-def test_krm_builds_config_maps_from_input_items(team: Path) -> None:
-    sources = [item for path in team.glob("*.yaml") for item in yaml.safe_load_all(path.read_text())]
-    (config,) = (item for item in sources if item["kind"] == "RenderConfig")
-    resource_list = {
-        "apiVersion": "config.kubernetes.io/v1",
-        "kind": "ResourceList",
-        "functionConfig": {**config, "metadata": {"name": "agents"}},
-        "items": [item for item in sources if item is not config],
-    }
-    result = run("krm", cwd=team.parent, stdin=yaml.safe_dump(resource_list).encode())
-    assert result.status == 0, result.err
-    config_maps = [
-        item for item in yaml.load(result.out, yaml.CSafeLoader)["items"] if is_pair_config_map(item)
-    ]
-    assert {pop_path(item) for item in config_maps} == {
-        f"configmaps/team/{item['metadata']['name']}.yaml" for item in config_maps
-    }
-    assert {item["metadata"]["name"]: item for item in config_maps} == run_kustomize(team)
-
-
-def is_pair_config_map(value: Any) -> bool:
-    return "render.kagent.dev/carries" in value["metadata"].get("labels", {})
 
 
 def test_generate_rejects_edited_lock(team: Path) -> None:

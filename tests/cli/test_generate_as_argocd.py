@@ -282,22 +282,3 @@ def test_sigterm_interrupts_parsing_of_huge_file(committed: Path, tmp_path: Path
         assert out == full_output if process.returncode == 0 else out in (b"", full_output)
         exit_codes.append(process.returncode)
     assert -signal.SIGTERM in exit_codes
-
-
-def test_sigterm_interrupts_krm_reading_stdin(tmp_path: Path) -> None:
-    process = subprocess.Popen(
-        [*PROGRAM[:-1], "krm"],
-        cwd=tmp_path,
-        env=environment(None),
-        stdin=subprocess.PIPE,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.PIPE,
-    )
-    # This write exceeds the pipe buffer, so it returns only after the command has started reading.
-    assert process.stdin is not None
-    process.stdin.write(b"#" * (1 << 21))
-    process.stdin.flush()
-    process.terminate()
-    out, err = process.communicate(timeout=3 * _GRACE_SECONDS)
-    assert (process.returncode, out) == (-signal.SIGTERM, b"")
-    assert err.startswith(b"terminated: ")

@@ -16,7 +16,6 @@ from kagent_render.cli.init import TARGETS
 from kagent_render.source.config import TARGETS as KNOWN
 from kagent_render.target.registry import get_target
 from tests.running import run, tree
-from tests.source.git_repositories import git
 from tests.support import skip_or_fail
 
 FILES = {
@@ -54,13 +53,6 @@ def test_explicit_target_omits_hint_about_other_targets(tmp_path: Path) -> None:
         f"target: ateapi/v1 ({TARGETS['ateapi/v1']})",
         "next: kagent-render render .",
     ]
-
-
-def test_suggests_merge_driver_inside_git(tmp_path: Path) -> None:
-    git(tmp_path, "init", "--quiet", "--template=", ".")
-    before = tree(tmp_path)
-    assert run("init", cwd=tmp_path).err.endswith("kagent-render merge --install\n")
-    assert {path: data for path, data in tree(tmp_path).items() if path not in FILES} == before
 
 
 @pytest.mark.parametrize("existing", sorted(FILES))

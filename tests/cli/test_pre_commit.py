@@ -6,7 +6,7 @@ import os
 import shlex
 import subprocess
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
@@ -246,30 +246,6 @@ def test_hook_runs_on_merge(hooks: Hooks, render_repo: Path) -> None:
     assert merged.returncode == 0, merged.stdout
     assert "kagent-render" in merged.stdout
     assert is_current(hooks, render_repo)
-
-
-@pytest.mark.parametrize("driver_first", [True, False])
-def test_merge_driver_works_with_pre_commit_hooks(hooks: Hooks, committed: Path, driver_first: bool) -> None:
-    path = f"{Path(hooks.program).parent}{os.pathsep}{os.environ['PATH']}"
-    hooks = replace(hooks, environment={**hooks.environment, "PATH": path})
-    if not driver_first:
-        hooks.install(committed, "kagent-render")
-    hooks.call(committed, hooks.program, "merge", "--install")
-    if driver_first:
-        hooks.install(committed, "kagent-render")
-    for branch, old, new in (("theirs", "Leads.", "Leads all."), ("main", "You lead.", "You decide.")):
-        if branch != "main":
-            git(committed, "branch", branch)
-        git(committed, "checkout", "--quiet", branch)
-        edit(committed / "lead.yaml", old, new)
-        assert hooks.render(committed).returncode == 0
-        git(committed, "add", ".")
-        assert hooks.commit(committed)[0]
-    merged = hooks.call(committed, "git", "merge", "--no-edit", "theirs")
-    assert merged.returncode
-    assert "git commit --no-edit" in merged.stdout
-    assert hooks.call(committed, "git", "commit", "--no-edit").returncode == 0
-    assert is_current(hooks, committed)
 
 
 def test_linked_worktree_is_rendered_separately(hooks: Hooks, render_repo: Path, tmp_path: Path) -> None:

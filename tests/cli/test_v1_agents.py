@@ -9,12 +9,11 @@ from typing import Any
 from unittest.mock import patch
 
 import pytest
-import yaml
 from syrupy.assertion import SnapshotAssertion
 
 from kagent_render import Project
 from tests.cli.shop import IMAGE, SECRET_HEADER, SERVER, SUBSTRATE, Shop, sub_agent
-from tests.running import run, tree
+from tests.running import tree
 from tests.source.git_repositories import git
 
 OLD = "kagent.dev/v1alpha3"
@@ -318,16 +317,9 @@ def test_graph_finds_the_affected_agents(full: Shop, query: str, agents: list[st
     assert [line.rpartition("/")[2] for line in lines if line.startswith("shop/runtime/")] == agents
 
 
-def test_staged_files_and_the_krm_function_give_the_same_revision(full: Shop) -> None:
+def test_staged_files_give_the_same_revision(full: Shop) -> None:
     revision = full.lock()["revision"]
     git(full.root, "init", "-q")
     git(full.root, "add", ".")
     staged = full.run("check", "--staged", "--frozen", "-o", "json")
     assert (staged.status, staged.json["pairs"][0]["revision"]) == (0, revision)
-    resources = {
-        "apiVersion": "config.kubernetes.io/v1",
-        "kind": "ResourceList",
-        "functionConfig": yaml.safe_load((full.root / "kagent-render.yaml").read_text()),
-        "items": list(full.objects.values()),
-    }
-    assert revision in run("krm", cwd=full.root, stdin=json.dumps(resources).encode()).out

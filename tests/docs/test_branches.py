@@ -1,4 +1,4 @@
-"""The `commit` and `merge` examples in the branches guide."""
+"""The examples in the branches guide."""
 
 from __future__ import annotations
 
@@ -82,8 +82,6 @@ def test_merge_example(tmp_path: Path, environment: dict[str, str]) -> None:
     shell(
         "kagent-render init . && kagent-render render && git init -q -b main && git add . && git commit -qm 1"
     )
-    ((install, expected),) = console_commands(_PAGE, "install")
-    assert shell(install) == expected
     for branch, edit in (("topic", "s/gpt-6.1-terra/gpt-6.2-sol/"), ("main", "s/Say so/Say it/")):
         shell(f"git checkout -q -B {branch} && sed -i '{edit}' agents/assistant.yaml")
         shell(f"kagent-render render && git add . && git commit -qm {branch}")

@@ -1,8 +1,7 @@
-"""The hooks, CI jobs, report formats and provenance example in the CI guide."""
+"""The hooks, CI jobs, report formats and `verify` example in the CI guide."""
 
 from __future__ import annotations
 
-import json
 import re
 import subprocess
 from pathlib import Path
@@ -13,7 +12,6 @@ import yaml
 
 from kagent_render.cli.options import CI_FORMATS, FORMATS
 from kagent_render.diagnostics import ci, markdown
-from kagent_render.gitops.provenance import BUILD_TYPE, TREE_DIGEST
 from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page, sections
 from tests.running import copy_example, run
@@ -168,12 +166,9 @@ def test_lists_formats_with_limits() -> None:
     assert f"{markdown.MAX_COMMENT_BYTES:,} bytes" in rows["markdown"]
 
 
-def test_provenance_example(tmp_path: Path) -> None:
+def test_verify_example(tmp_path: Path) -> None:
     copy_example(tmp_path / "examples/incident")
-    ((command, expected),) = console_commands(_PAGE, "statement")
+    ((command, expected),) = console_commands(_PAGE, "verify")
     status, output = run_command(command, tmp_path)
     assert status == 0
     assert matches_output(expected, output), output
-    definition = json.loads((tmp_path / "provenance.json").read_text())["predicate"]["buildDefinition"]
-    assert all(f"| `buildDefinition.{name}" in _PAGE for name in definition)
-    assert all(f"`{name}`" in _PAGE for name in (BUILD_TYPE, TREE_DIGEST))

@@ -1,25 +1,20 @@
-"""The Argo CD, Flux and KRM examples in the GitOps guide."""
+"""The Argo CD and Flux examples in the GitOps guide."""
 
 from __future__ import annotations
 
-import os
 import re
 import shutil
-import subprocess
-import sys
 from pathlib import Path
 
 import pytest
 import yaml
 
-from kagent_render.gitops.krm import read_function_config
-from kagent_render.gitops.resource_list import make_item
 from tests.apply.cli.calling import call
 from tests.bases.kustomize import REPO_SERVER, SETTINGS, build
 from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page, sections
 from tests.running import run
-from tests.support import REPOSITORY, go_tool
+from tests.support import REPOSITORY
 
 _PAGE = read_page("docs/guides/gitops.md")
 _FLUX_EXAMPLE = REPOSITORY / "examples" / "flux"
@@ -113,35 +108,3 @@ def test_flux_path_builds(tmp_path: Path) -> None:
     assert run("render", cwd=tmp_path).status == 0
     path = yaml.safe_load((_FLUX_EXAMPLE / "agents.yaml").read_text())["spec"]["path"]
     assert [item["kind"] for item in build(tmp_path / path)] == ["ConfigMap"]
-
-
-def test_function_config_shows_defaults() -> None:
-    config = yaml.safe_load(_BLOCKS["function.yaml"])
-    parsed = read_function_config(make_item(config))
-    del config["spec"]["strict"]
-    assert read_function_config(make_item(config)) == parsed
-    assert parsed.root == "."
-
-
-@pytest.mark.oracle
-@pytest.mark.parametrize("role", ["generator", "transformer"])
-def test_kustomize_runs_function(role: str, root: Path) -> None:
-    (root / "function.yaml").write_text(_BLOCKS["function.yaml"])
-    (root / "kustomization.yaml").write_text(_BLOCKS[role])
-    program = root / "kagent-render-krm"
-    script = _BLOCKS["kagent-render-krm"]
-    assert "kagent-render krm" in script
-    program.write_text(script.replace("kagent-render krm", f"{sys.executable} -m kagent_render krm"))
-    program.chmod(0o755)
-    kustomize = go_tool("sigs.k8s.io/kustomize/kustomize/v5", "v5.8.1")
-    done = subprocess.run(
-        [str(kustomize), "build", "--enable-alpha-plugins", "--enable-exec", "."],
-        cwd=root,
-        capture_output=True,
-        text=True,
-        env={**os.environ, "PYTHONPATH": str(REPOSITORY)},
-    )
-    assert done.returncode == 0, done.stderr
-    kinds = [value["kind"] for value in yaml.safe_load_all(done.stdout)]
-    assert kinds.count("ConfigMap") == 1
-    assert ("Harness" in kinds) is (role == "transformer")

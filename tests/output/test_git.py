@@ -162,7 +162,7 @@ def test_autocrlf_does_not_change_output(repository: Path, tmp_path: Path) -> No
         ("a/py/one/actortemplates/x.yaml", {"linguist-generated": "set", "eol": "lf"}),
         (
             "a/py/one/revision.lock.yaml",
-            {"linguist-generated": "unset", "merge": "kagent-render", "eol": "lf"},
+            {"linguist-generated": "unset", "merge": "unspecified", "eol": "lf"},
         ),
         ("a/kustomization.yaml", {"linguist-generated": "unspecified", "merge": "union", "eol": "lf"}),
     ],

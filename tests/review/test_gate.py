@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from kagent_render.api.paths import BRANCH_CONFIG
-from tests.cli.team import CONFIG, LOCK, actor_templates
+from tests.cli.team import CONFIG
 from tests.review.pull_requests import BYPASSES, ROOT, PullRequest, write_workspace
 from tests.running import Run, run
 from tests.source.git_repositories import git
@@ -117,19 +117,6 @@ def test_error_in_head_fails_even_if_base_has_it(pull: PullRequest, file: str, s
     assert (result.status, result.json["widens"]) == (status, True)
     pull.replace(file, "spec: [", "spec:")
     assert diff(pull).status == 0
-
-
-@pytest.mark.parametrize("bypass", ["forged retention", "InUse without a pair"])
-def test_statement_lists_retained_templates_only_as_inputs(pull: PullRequest, bypass: str) -> None:
-    derived = actor_templates(pull.root)
-    pull.apply(*BYPASSES[bypass])
-    statement = run("verify", "--offline", "--statement", "-", cwd=pull.root).json
-    subjects = [item["name"] for item in statement["subject"]]
-    assert {Path(name).stem for name in subjects if "/actortemplates/" in name} == derived
-    assert f"{ROOT}/{LOCK}" in subjects
-    inputs = statement["predicate"]["buildDefinition"]["resolvedDependencies"]
-    (retained,) = (item["name"] for item in inputs if "retained" in item.get("annotations", {}))
-    assert retained not in subjects
 
 
 @pytest.fixture

@@ -67,7 +67,7 @@ def test_commands_work_without_actor_templates(tmp_path: Path, layer: Overrides)
         "explain clerk capabilities",
         "graph -o html",
         "prune --keep 1",
-        "verify --statement -",
+        "verify",
         "commit --branch output",
     ):
         done = run(*command.split(), cwd=tmp_path, env=ENVIRONMENT)
