@@ -27,6 +27,7 @@ COMMANDS = {
     "prune": "Remove old ActorTemplates that are no longer in use",
     "commit": "Render a revision and commit the output to a separate branch",
     "generate": "Verify and print the rendered manifests, for Argo CD",
+    "schema": "Print or write JSON Schemas for editors",
     "completion": "Print the tab completion script for a shell",
 }
 """The commands and their one-line help, in display order."""
