@@ -7,6 +7,7 @@ redirect policy. `ssl` is imported on demand because most runs never use the net
 from __future__ import annotations
 
 import random
+import re
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -28,6 +29,8 @@ MAX_REDIRECTS: Final = 5
 REDIRECT_STATUSES: Final = frozenset({301, 302, 303, 307, 308})
 
 _MAX_TEXT_LENGTH: Final = 120
+_SSH_HOST: Final = r"([\w.][\w.+-]*@)?(\w[\w.-]*|\[[0-9a-f:]+\])"
+_SSH_ADDRESS: Final = rf"ssh://{_SSH_HOST}(:\d+)?/\S+|{_SSH_HOST}:(?!//|:)[^\s@]+"
 
 
 @value_class
@@ -301,6 +304,11 @@ def sanitize_text(text: str) -> str:
         char if char.isprintable() and char != "`" else "�" for char in text[: _MAX_TEXT_LENGTH + 1]
     )
     return shown if len(shown) <= _MAX_TEXT_LENGTH else f"{shown[:_MAX_TEXT_LENGTH]}…"
+
+
+def is_ssh_address(address: str) -> bool:
+    """Return whether Git reads `address` as `ssh://[USER@]HOST[:PORT]/PATH` or `[USER@]HOST:PATH`."""
+    return re.fullmatch(_SSH_ADDRESS, address) is not None
 
 
 def redact_url(url: str) -> str:

@@ -6,6 +6,7 @@ Substrate to look up a revision.
 
 from __future__ import annotations
 
+import os
 import re
 import threading
 import time
@@ -15,7 +16,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 from typing import Final, Protocol
-from urllib.parse import SplitResult, unquote, urlsplit
+from urllib.parse import unquote
 
 from kagent_apply.model.errors import (
     DriverDeniedError,
@@ -36,11 +37,12 @@ from kagent_apply.revisions.status import (
     unready_templates_hint,
 )
 from kagent_apply.revisions.verified import RevisionCache, ServedRevision, VerifiedRevision
+from kagent_render.git.access import is_http_url
 from kagent_render.git.errors import RefError
 from kagent_render.git.local import LocalRepository
 from kagent_render.git.objects import Repository
 from kagent_render.git.remote import RemoteRepository
-from kagent_render.net import Backoff, redact_url
+from kagent_render.net import Backoff, is_ssh_address
 
 PREPARE_SECONDS: Final = 30.0
 """Timeout for one attempt to prepare a revision."""
@@ -58,11 +60,8 @@ MAX_RETRY_SECONDS: Final = 60.0
 OUTAGE_THRESHOLD: Final = 3
 """After this many consecutive failures to reach Substrate, attempts for all pairs are delayed."""
 
-_HTTP_SCHEMES: Final = ("http", "https")
-_SSH_OR_HELPER_URL: Final = re.compile(r"[^/:]+:(?!//)")
-"""Matches `user@host:path` and `helper::address`, which need external programs."""
-
-_LOCATION_HINT: Final = "use an `https://` URL or a local clone"
+_URL_OR_ADDRESS: Final = re.compile(r"[^/:]+:")
+_FILE_URL: Final = re.compile(r"file://(?:localhost)?(/.*)")
 
 
 class RevisionIndex:
@@ -438,21 +437,19 @@ def _describe_error(error: DriverError) -> str:
     return f"Substrate {verb}: {error.message}; {error.hint}"
 
 
-def open_repository(location: str, ref: str) -> Repository:
-    """Open a repository from a path or URL. Raise ValueError if the location is unsupported."""
-    if _SSH_OR_HELPER_URL.match(location) and not Path(location).is_dir():
-        raise ValueError(f"the repository is neither a local directory nor a URL: {_LOCATION_HINT}")
-    if "://" not in location:
-        return LocalRepository(Path(location), ref)
-    try:
-        parts = urlsplit(location)
-    except ValueError:  # The original message may quote a password.
-        raise ValueError(f"the repository URL is invalid: {_LOCATION_HINT}") from None
-    if _is_file_url(parts):
-        return LocalRepository(Path(unquote(parts.path)), ref)
-    if parts.scheme not in _HTTP_SCHEMES:
-        raise ValueError(f"`{redact_url(location)}` has an unsupported URL scheme: {_LOCATION_HINT}")
-    return RemoteRepository(location, ref)
+def open_repository(location: str, ref: str, clones: Path) -> Repository:
+    """Open a repository from a path, URL or SSH address. A remote one is fetched into `clones`.
+
+    Raises:
+        ValueError: The location or ref is invalid.
+    """
+    if path := local_path(location):
+        return LocalRepository(path, ref)
+    if not is_http_url(location) and not is_ssh_address(location):
+        raise ValueError(  # The location is not quoted, because it may contain a password.
+            "the repository must be a directory, an HTTP or HTTPS URL without credentials, or an SSH address"
+        )
+    return RemoteRepository(location, ref, clones)
 
 
 def is_local(location: str) -> bool:
@@ -461,12 +458,8 @@ def is_local(location: str) -> bool:
 
 
 def local_path(location: str) -> Path | None:
-    """Return the directory for a path or local `file:` URL, or None for any other URL."""
-    if "://" not in location:
-        return Path(location)
-    parts = urlsplit(location)
-    return Path(unquote(parts.path)) if _is_file_url(parts) else None
-
-
-def _is_file_url(parts: SplitResult) -> bool:
-    return parts.scheme == "file" and parts.netloc in ("", "localhost")
+    """Return the directory for a path or local `file:` URL, or None for any other URL or address."""
+    if match := _FILE_URL.fullmatch(location):
+        return Path(unquote(match[1]))
+    is_path = not _URL_OR_ADDRESS.match(location) or os.path.isdir(location)  # noqa: PTH112  (never raises)
+    return Path(location) if is_path else None

@@ -392,7 +392,7 @@ def _open_index(
     cluster: Cluster | None,
 ) -> RevisionIndex:
     return RevisionIndex(
-        open_repository(settings.repo, settings.ref),
+        open_repository(settings.repo, settings.ref, directory / "clones"),
         _TemplatePreparer(drivers if cluster is None else cluster.wrap_drivers(drivers)),
         RevisionCache(directory / "served"),
         reporter.on_revision if cluster is None else cluster.wrap_revision_handler(reporter.on_revision),

@@ -13,6 +13,7 @@ from typing import Annotated, Any, Final, Literal
 from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field
 
 from kagent_render.fs import CONFIG_FILE
+from kagent_render.net import is_ssh_address
 
 DEFAULT_LISTEN: Final = "127.0.0.1:8084"
 """The port that kagent uses, on the loopback interface."""
@@ -290,7 +291,7 @@ def state_directory(settings: Settings, environment: Mapping[str, str], home: Pa
         return cwd / settings.state
     repository = (
         settings.repo
-        if "://" in settings.repo
+        if "://" in settings.repo or is_ssh_address(settings.repo)
         else str(_find_repository_root((cwd / settings.repo).resolve()))
     )
     identity = "\0".join(filter(None, (repository, settings.ref, settings.root)))

@@ -23,6 +23,7 @@ from kagent_render.api.base import (
     exactly_one,
 )
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.net import is_ssh_address
 
 ToolNames = Annotated[list[Name], Field(min_length=1, max_length=50), ListSet()]
 SkillNames = Annotated[list[Name], Field(max_length=50), ListSet()]
@@ -37,18 +38,24 @@ OciReference = Annotated[
         reason=Reason.SOURCE_NOT_IMMUTABLE,
     ),
 ]
-HttpUrl = Annotated[
-    str,
+_HTTP_URL: Final = (
     Field(max_length=MAX_URL_LENGTH, pattern=r"^https?://[^[:space:]]+$"),
     dataclasses.replace(
-        NoUserinfo,
-        hint="use `https://HOST/PATH` and configure Git or AWS credentials instead; SSH is not supported",
+        NoUserinfo, hint="use `https://HOST/PATH` and configure Git or AWS credentials instead"
     ),
     CustomMessage(
         "the value must be an `http://` or `https://` URL without whitespace",
         hint="use a full URL that starts with `https://`",
     ),
-]
+)
+_NOT_SSH: Final = StringCheck(
+    message="the value is an SSH address, which kagent's CRD does not allow",
+    is_valid=lambda address: not is_ssh_address(address),
+    hint="use the repository's `https://` URL; to fetch it over SSH, run"
+    " `git config --global url.git@HOST:.insteadOf https://HOST/`",
+)
+HttpUrl = Annotated[str, *_HTTP_URL]
+GitUrl = Annotated[str, _NOT_SSH, *_HTTP_URL]
 Commit = Annotated[
     str,
     Field(pattern=r"^([0-9a-fA-F]{40}|[0-9a-fA-F]{64})$"),
@@ -112,7 +119,7 @@ Region = Annotated[
 class GitArtifact(StrictModel):
     """A Git repository at a specific commit."""
 
-    url: HttpUrl
+    url: GitUrl
     """HTTP or HTTPS URL of the repository."""
     commit: Commit
     """Full commit hash of 40 or 64 hex digits. Branches and tags are not allowed."""

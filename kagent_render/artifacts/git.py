@@ -7,8 +7,12 @@ The files must follow the same safety rules as archive entries.
 from __future__ import annotations
 
 import stat
+import tempfile
 import unicodedata
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import closing
+from functools import cache
+from pathlib import Path
 from typing import Final
 
 from kagent_render.api.hub import GitSource, Origin
@@ -23,26 +27,14 @@ from kagent_render.artifacts.archive.tree import (
 from kagent_render.artifacts.errors import ArchiveError, ArtifactError, Violation
 from kagent_render.artifacts.package import Package, PackageFile
 from kagent_render.diagnostics.reasons import Reason
-from kagent_render.git.errors import (
-    FSCK_HINT,
-    GitFetchError,
-    ObjectError,
-    UploadPackError,
-    fetch_error,
-    malformed_error,
-    mismatch_error,
-    not_found_error,
-    too_large_error,
-)
-from kagent_render.git.objects import MAX_TREE_BYTES, ObjectFormat, TreeEntry, format_of_id, iter_tree
-from kagent_render.git.pack import GitObject, Pack
-from kagent_render.git.protocol import FetchRequest
-from kagent_render.git.remote import UploadPackClient, fetch_commit
-from kagent_render.git.transport import ConnectionPools
+from kagent_render.git.access import Access, read_user_settings
+from kagent_render.git.errors import GitFetchError, ObjectError
+from kagent_render.git.fetch import Clone
+from kagent_render.git.local import Objects
+from kagent_render.git.objects import TreeEntry, is_object_id, iter_tree, parse_commit
 from kagent_render.net import FetchContext, SizeLimits, sanitize_text
 
 _MAX_BLOB_REQUESTS: Final = 10  # each level of symbolic links needs another request
-_MAX_TOTAL_TREE_BYTES: Final = 32 << 20  # parsed trees use about ten times as much memory
 _MAX_LOOKUPS: Final = 1_000_000
 _SUPPORTED_MODES: Final = frozenset({stat.S_IFDIR, stat.S_IFLNK, 0o100644, 0o100664, 0o100755})
 _SUMMARIES: Final = {
@@ -57,12 +49,12 @@ _PathParts = tuple[str, ...]
 
 
 class GitFetcher:
-    """A `Fetcher` for Git commits over HTTP."""
+    """A `Fetcher` for Git commits. It needs the `git` program."""
 
     reads_paths = True
 
     def __init__(self) -> None:
-        self._connections = ConnectionPools()
+        self._user_settings = cache(read_user_settings)
 
     def settings(self, origin: Origin) -> dict[str, str]:  # noqa: ARG002
         """Return no download settings for the cache key, because the commit ID alone determines the files."""
@@ -72,8 +64,20 @@ class GitFetcher:
         """Download the files under `paths` and their link targets. Raises ArtifactError on failure."""
         assert isinstance(origin, GitSource)
         try:
-            server = UploadPackClient(origin.url, self._connections, context, format_of_id(origin.commit))
-            return _fetch_package(origin.commit, server, paths, context.limits)
+            if not is_object_id(origin.commit):
+                raise GitFetchError("the commit is not a full commit ID")
+            access = Access(origin.url, self._user_settings())
+            with tempfile.TemporaryDirectory(prefix="kagent-git-") as directory:
+                clone = Clone(Path(directory), origin.commit, access, context)
+                return _fetch_package(clone, paths, context.limits)
+        except ObjectError as error:
+            message = f"{format_origin(origin)} could not be fetched: {error.message}"
+            hint = "check that `commit` is the ID of a commit, and run `git fsck` on the server"
+            raise ArtifactError(Reason.ARTIFACT_FETCH_FAILED, message, hint) from None
+        except OSError as error:
+            message = f"{format_origin(origin)} could not be saved: {error.strerror}"
+            hint = "set `TMPDIR` to a writable directory with free space"
+            raise ArtifactError(Reason.ARTIFACT_FETCH_FAILED, message, hint) from None
         except GitFetchError as error:
             message = f"{format_origin(origin)} {_SUMMARIES[error.reason]}: {error.message}"
             raise ArtifactError(error.reason, message, error.hint) from None
@@ -81,169 +85,47 @@ class GitFetcher:
             raise _unsafe_commit_error(error, origin) from None
 
 
-def _fetch_package(
-    commit: str, server: UploadPackClient, paths: Sequence[str], limits: SizeLimits
-) -> Package:
+def _fetch_package(clone: Clone, paths: Sequence[str], limits: SizeLimits) -> Package:
     """Download the files under `paths` in a Git commit, along with the targets of their symlinks.
 
     If the server allows it, directory listings are fetched first and then only the necessary files. Each
     symlink can require another request. After too many requests, the whole commit is fetched instead.
     """
-    blobless = server.advertisement.supports_filter and "" not in paths
-    objects = _CommitObjects(format_of_id(commit), commit)
-    objects.add(fetch_commit(commit, server, blobless=blobless))
-    entries = _TreeWalker(objects, limits).collect(paths)
-    rounds = _MAX_BLOB_REQUESTS
-    while blobless and (missing := _missing_blobs(entries, objects)):
-        rounds -= 1
-        objects.add(
-            _fetch_blobs(missing, commit, server) if rounds else fetch_commit(commit, server, blobless=False)
-        )
-        # Stop if the server omitted a requested blob. Requesting it again would not help.
-        blobless = rounds > 0 and not _missing_ids(objects, missing)
-        entries = _TreeWalker(objects, limits).collect(paths)
-    return _checkout(entries, objects, limits)
+    clone.fetch(blobs="" in paths)
+    with closing(Objects(clone.directory)) as objects:
+        root = parse_commit(clone.target, objects.read(clone.target, "commit")[1]).tree
+        for _ in range(_MAX_BLOB_REQUESTS):
+            entries = _TreeWalker(objects, root, limits).collect(paths)
+            missing = {it.id for it in entries.values() if not it.is_directory and it.id not in objects}
+            if not missing:
+                return _checkout(entries, objects, limits)
+            clone.fetch_blobs(missing)
+        clone.fetch_all_blobs()
+        return _checkout(_TreeWalker(objects, root, limits).collect(paths), objects, limits)
 
 
-def _missing_blobs(entries: Mapping[str, TreeEntry], objects: _CommitObjects) -> list[str]:
-    return _missing_ids(objects, (entry.id for entry in entries.values() if not entry.is_directory))
-
-
-def _fetch_blobs(names: Sequence[str], commit: str, server: UploadPackClient) -> Pack:
-    """Download specific blobs, or the whole commit if the server refuses requests by blob ID."""
-    try:
-        return server.fetch(FetchRequest(names))[0]
-    except UploadPackError:
-        return fetch_commit(commit, server, blobless=False)
-
-
-def _checkout(entries: Mapping[str, TreeEntry], objects: _CommitObjects, limits: SizeLimits) -> Package:
+def _checkout(entries: Mapping[str, TreeEntry], objects: Objects, limits: SizeLimits) -> Package:
     tree, meter = FileTree(limits), SizeMeter(limits, limits.archive)
     for path, entry in entries.items():
         if entry.is_directory:
             tree.add_directory(path)
         elif entry.is_link:
-            tree.add_symbolic_link(path, objects.blob(entry.id))
+            tree.add_symbolic_link(path, objects.read(entry.id, "blob")[1])
         else:
-            data = objects.blob(entry.id)
+            data = objects.read(entry.id, "blob")[1]
             meter.count_content(len(data))
             tree.add_file(path, PackageFile(data, bool(entry.mode & stat.S_IXUSR)))
     return tree.to_package()
 
 
-def _read_tree(tree: GitObject) -> Mapping[str, TreeEntry]:
-    """Return a Git tree's entries, keyed by their Unicode-normalized (NFC) names.
-
-    Empty names, duplicates and names containing `/` are rejected here. Other unsafe names cause an error only
-    if the artifact uses that entry.
-    """
-    if len(tree.data) > MAX_TREE_BYTES:
-        raise too_large_error(f"a tree object is larger than {MAX_TREE_BYTES >> 20} MiB")
-    entries: dict[str, TreeEntry] = {}
-    seen: set[bytes] = set()
-    try:
-        for raw, entry in iter_tree(tree.id, tree.data):
-            name = unicodedata.normalize("NFC", raw.decode(errors="surrogateescape"))
-            if b"/" in raw or not raw:
-                raise malformed_error("a tree entry with an invalid name")
-            if name in entries:
-                raise ArchiveError(Violation.DUPLICATE if raw in seen else Violation.NAME_COLLISION, name)
-            seen.add(raw)
-            entries[name] = entry
-    except ObjectError:
-        raise malformed_error("a malformed tree") from None
-    return entries
-
-
-class _CommitObjects:
-    """The objects received for one commit, possibly in several packs."""
-
-    def __init__(self, object_format: ObjectFormat, commit: str) -> None:
-        self._format = object_format
-        self._commit = commit
-        self._packs: list[Pack] = []
-        self._trees: dict[str, Mapping[str, TreeEntry]] = {}
-        self._trees_bytes = 0
-
-    def __contains__(self, object_id: str) -> bool:
-        return any(object_id in pack for pack in self._packs)
-
-    def add(self, pack: Pack) -> None:
-        self._packs.append(pack)
-
-    def root(self) -> str:
-        """Return the ID of the commit's root tree."""
-        found = self._read(self._commit, "commit")
-        if found.kind != "commit":
-            raise not_found_error(
-                f"the ID refers to a {found.kind}, not a commit",
-                "set `commit` to the output of `git rev-parse NAME^{commit}`",
-            )
-        return self._parse_tree_id(found.data)
-
-    def tree(self, object_id: str) -> Mapping[str, TreeEntry]:
-        if object_id not in self._trees:
-            found = self._read(object_id, "tree")
-            if found.kind != "tree":
-                raise malformed_error(f"a {found.kind} instead of a tree")
-            self._trees_bytes += len(found.data)
-            if self._trees_bytes > _MAX_TOTAL_TREE_BYTES:
-                raise too_large_error(f"the tree objects exceed {_MAX_TOTAL_TREE_BYTES >> 20} MiB in total")
-            self._trees[object_id] = _read_tree(found)
-        return self._trees[object_id]
-
-    def blob(self, object_id: str) -> bytes:
-        found = self._read(object_id, "blob")
-        if found.kind != "blob":
-            raise malformed_error(f"a {found.kind} instead of a blob")
-        return found.data
-
-    def _read(self, object_id: str, kind: str) -> GitObject:
-        for pack in self._packs:
-            if object_id in pack:
-                return pack.read(object_id)
-        raise self._missing_object_error(object_id, kind)
-
-    def _missing_object_error(self, object_id: str, kind: str) -> GitFetchError:
-        """Build the error for a Git object that the server did not send.
-
-        If the server sent an unrequested object of the same type, that is probably an altered copy of the
-        missing one, so the error reports a digest mismatch.
-        """
-        unexpected = {found for pack in self._packs for found, object_kind in pack if object_kind == kind}
-        unexpected.difference_update(self._referenced_ids(kind))
-        if unexpected:
-            return mismatch_error(f"the server sent a different {kind}", object_id, min(unexpected))
-        return fetch_error(f"the server did not send the {kind} `{object_id}`", FSCK_HINT)
-
-    def _referenced_ids(self, kind: str) -> Iterator[str]:
-        """Yield the IDs that the received commits and trees refer to."""
-        for pack in self._packs if kind != "commit" else ():
-            for object_id, object_kind in pack:
-                if object_kind == "commit":
-                    yield self._parse_tree_id(pack.read(object_id).data)
-                elif object_kind == "tree":
-                    yield from (entry.id for entry in self.tree(object_id).values())
-
-    def _parse_tree_id(self, commit: bytes) -> str:
-        word, _, object_id = commit.partition(b"\n")[0].partition(b" ")
-        tree = object_id.decode(errors="replace")
-        if word != b"tree" or not self._format.is_id(tree):
-            raise malformed_error("a commit without a tree")
-        return tree
-
-
-def _missing_ids(objects: _CommitObjects, object_ids: Iterable[str]) -> list[str]:
-    return [object_id for object_id in dict.fromkeys(object_ids) if object_id not in objects]
-
-
 class _TreeWalker:
     """Collects the tree entries under a set of paths, following symbolic links."""
 
-    def __init__(self, objects: _CommitObjects, limits: SizeLimits) -> None:
+    def __init__(self, objects: Objects, root: str, limits: SizeLimits) -> None:
         self._objects = objects
         self._limits = limits
-        self._root = objects.root()
+        self._root = root
+        self._trees: dict[str, dict[str, TreeEntry]] = {}
         self._entries: dict[str, TreeEntry] = {}
         self._visited: set[_PathParts] = set()
         self._steps = 0
@@ -296,7 +178,7 @@ class _TreeWalker:
             entry = self._lookup(current) if current else None
             if entry is None or entry.is_directory:
                 name = self._root if entry is None else entry.id
-                for child, child_entry in self._objects.tree(name).items():
+                for child, child_entry in self._read_tree(name).items():
                     self._count(1)
                     self._add((*current, child), child_entry)
                     if child_entry.is_directory or child_entry.is_link:
@@ -314,15 +196,31 @@ class _TreeWalker:
         for depth, segment in enumerate(parts):
             if depth and (entry is None or not entry.is_directory):
                 return None
-            entry = self._objects.tree(name).get(segment)
+            entry = self._read_tree(name).get(segment)
             if entry is not None:
                 name = entry.id
         return entry
 
+    def _read_tree(self, tree: str) -> Mapping[str, TreeEntry]:
+        """Return a tree's entries by Unicode-normalized (NFC) name.
+
+        Most unsafe names cause an error only in `_add`, if the artifact uses that entry.
+        """
+        if tree not in self._trees:
+            entries = self._trees[tree] = {}
+            for raw, entry in iter_tree(tree, self._objects.tree(tree)):
+                self._count(1)
+                name = unicodedata.normalize("NFC", raw.decode(errors="surrogateescape"))
+                if not name or "/" in name:
+                    raise ObjectError(f"the tree `{tree}` has an entry with an invalid name")
+                if entries.setdefault(name, entry) is not entry:
+                    raise ArchiveError(Violation.NAME_COLLISION, name)
+        return self._trees[tree]
+
     def _read_link(self, link: TreeEntry, path: str) -> list[str] | None:
         if link.id not in self._objects:
             return None
-        return parse_link_target(self._objects.blob(link.id), path)
+        return parse_link_target(self._objects.read(link.id, "blob")[1], path)
 
     def _add(self, parts: _PathParts, entry: TreeEntry) -> None:
         if "/".join(parts) in self._entries:
@@ -332,9 +230,9 @@ class _TreeWalker:
         path = parse_entry_path("/".join(parts).encode(errors="surrogateescape"))
         if entry.is_submodule:
             raise GitFetchError(
-                Reason.ARTIFACT_UNSAFE,
                 f"`{sanitize_text(path)}` is a submodule, which is not supported",
                 "use the submodule's repository as the source, or choose a `source.path` that excludes it",
+                Reason.ARTIFACT_UNSAFE,
             )
         if entry.mode not in _SUPPORTED_MODES:
             raise ArchiveError(Violation.UNSUPPORTED_KIND, path)

@@ -8,10 +8,10 @@ from kagent_render.artifacts.oci.errors import OciError
 from kagent_render.artifacts.oci.fetcher import OciFetcher, OciSettings
 from kagent_render.artifacts.s3 import S3Fetcher, S3Settings
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.git.access import Access, is_http_url, read_user_settings
 from kagent_render.git.errors import GitFetchError
+from kagent_render.git.fetch import list_refs
 from kagent_render.git.objects import expand_ref
-from kagent_render.git.remote import UploadPackClient
-from kagent_render.git.transport import ConnectionPools, is_repository_url
 from kagent_render.net import FetchContext, redact_url, sanitize_text
 from kagent_render.source.config import RenderConfig
 
@@ -25,7 +25,6 @@ class PinResolver:
     def __init__(self, config: RenderConfig) -> None:
         self._oci = OciFetcher(OciSettings(config.oci.platform, config.oci.mirrors, config.oci.insecure))
         self._s3 = S3Fetcher(S3Settings(config.s3.endpoint, config.s3.region))
-        self._connections = ConnectionPools()
 
     def image_digest(self, reference: str) -> str:
         """Return the `sha256:...` digest of an image, such as `registry.example.com/runtime:1.2`."""
@@ -36,18 +35,18 @@ class PinResolver:
 
     def git_commit(self, url: str, ref: str) -> str:
         """Return the full commit ID of a branch or tag. A branch wins over a tag of the same name."""
-        if not is_repository_url(url):
+        if not is_http_url(url):
             raise ArtifactError(
                 Reason.INVALID_SPEC,
                 "the Git URL must be an HTTP or HTTPS URL without credentials",
-                "use `https://HOST/PATH`; SSH is not supported",
+                "use `https://HOST/PATH`; to fetch over SSH, add an `insteadOf` rule to your Git settings",
             )
         try:
             names = expand_ref(ref)
         except ValueError as error:
             raise ArtifactError(Reason.INVALID_SPEC, str(error), "use a name such as `main`") from None
         try:
-            refs = UploadPackClient(url, self._connections, FetchContext()).list_refs(names)
+            refs = list_refs(Access(url, read_user_settings()), names, FetchContext())
         except GitFetchError as error:
             message = f"cannot list the refs of `{redact_url(url)}`: {error.message}"
             raise ArtifactError(error.reason, message, error.hint) from None

@@ -1,6 +1,6 @@
-"""Read and write Git repositories, locally and over HTTP.
+"""Fetch Git repositories with `git`, and read and write them with dulwich.
 
-The `local` and `remote` modules read the latest commit of a branch or tag, with size limits because its
-content is untrusted. `repository`, `writer` and `command` work on the user's own repository. dulwich and
-urllib3 are imported on demand to keep startup fast.
+`fetch` downloads from a server with the settings and credentials that `access` allows. `local` and `remote`
+follow a branch or tag. `repository`, `writer` and `command` work on the user's own repository. dulwich is
+imported on demand to keep startup fast.
 """

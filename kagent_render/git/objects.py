@@ -7,13 +7,9 @@ import re
 import stat
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import Final, Protocol
 
 from kagent_render.git.errors import ObjectError
-
-if TYPE_CHECKING:
-    from hashlib import _Hash
-
 
 MAX_HISTORY_DEPTH: Final = 32
 """Number of first-parent ancestors to search for a pair's last good revision."""
@@ -26,46 +22,9 @@ MAX_TREE_BYTES: Final = 8 << 20
 
 _REF: Final = re.compile(r"[^\x00-\x20\x7f~^:?*\[\\/.@-][^\x00-\x20\x7f~^:?*\[\\]{0,250}")
 
+_OBJECT_ID: Final = re.compile(r"[0-9a-f]{40}|[0-9a-f]{64}")
 _UNSAFE_NAMES: Final = frozenset(("", ".", ".."))
 _SUBMODULE_MODE: Final = 0o160000
-
-
-@dataclass(frozen=True, slots=True)
-class ObjectFormat:
-    """A Git hash algorithm: its name and its digest size in bytes."""
-
-    name: str
-    size: int
-
-    def hash(self, *parts: bytes | memoryview) -> _Hash:
-        """Hash the concatenation of `parts`."""
-        # SHA-1 only addresses objects. Locks pin the content with a separate SHA-256 tree digest.
-        digest = hashlib.new(self.name, usedforsecurity=False)
-        for part in parts:
-            digest.update(part)
-        return digest
-
-    def object_id(self, kind: str, data: bytes) -> str:
-        """Compute the hexadecimal ID of an object."""
-        return self.hash(f"{kind} {len(data)}\0".encode(), data).hexdigest()
-
-    def is_id(self, text: str) -> bool:
-        """Return whether `text` is a full, lowercase object ID in this format."""
-        return len(text) == 2 * self.size and not text.strip("0123456789abcdef")
-
-
-SHA1: Final = ObjectFormat("sha1", 20)
-SHA256: Final = ObjectFormat("sha256", 32)
-
-
-def format_of_id(object_id: str) -> ObjectFormat:
-    """Infer the object format from the length of a full ID."""
-    return SHA256 if len(object_id) == 2 * SHA256.size else SHA1
-
-
-def format_by_name(name: str) -> ObjectFormat | None:
-    """Return the object format with this name, or None if it is unknown."""
-    return next((known for known in (SHA1, SHA256) if known.name == name), None)
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,10 +39,8 @@ class Commit:
 class Repository(Protocol):
     """Read access to one ref of a repository. Not thread-safe."""
 
-    @property
-    def description(self) -> str:
-        """The ref and repository location, for use in messages."""
-        ...
+    description: str
+    """The ref and repository location, for use in messages."""
 
     def tip(self) -> Commit:
         """Return the commit that the ref points to now. Raises RefError if it cannot be read."""
@@ -143,23 +100,25 @@ def parse_commit(object_id: str, data: bytes) -> Commit:
 
 def is_object_id(text: str) -> bool:
     """Return whether `text` is a full SHA-1 or SHA-256 object ID."""
-    return format_of_id(text).is_id(text)
+    return _OBJECT_ID.fullmatch(text) is not None
 
 
-def check_object_kind(object_id: str, actual: str, expected: str) -> None:
-    """Raise ObjectError if an object has the wrong type."""
-    if actual != expected:
-        raise ObjectError(f"the object `{object_id}` is a {actual}, not a {expected}")
+def hash_name(object_id: str) -> str:
+    """Return the hash algorithm of a full object ID: `sha1` or `sha256`."""
+    return "sha256" if len(object_id) == 64 else "sha1"
+
+
+def compute_object_id(kind: str, data: bytes, algorithm: str) -> str:
+    """Compute the hexadecimal ID of an object."""
+    # SHA-1 only addresses objects. Locks pin the content with a separate SHA-256 tree digest.
+    digest = hashlib.new(algorithm, f"{kind} {len(data)}\0".encode(), usedforsecurity=False)
+    digest.update(data)
+    return digest.hexdigest()
 
 
 def blob_too_large_error(object_id: str) -> ValueError:
     """Create the error for a blob that exceeds `MAX_BLOB_BYTES`."""
     return ValueError(f"the file `{object_id}` is larger than {MAX_BLOB_BYTES >> 20} MiB")
-
-
-def tree_too_large_error(object_id: str) -> ObjectError:
-    """Create the error for a tree that exceeds `MAX_TREE_BYTES`."""
-    return ObjectError(f"the tree `{object_id}` is larger than {MAX_TREE_BYTES >> 20} MiB")
 
 
 @dataclass(frozen=True, slots=True)
@@ -196,7 +155,7 @@ def iter_tree(tree: str, data: bytes) -> Iterator[tuple[bytes, TreeEntry]]:
     from dulwich.objects import parse_tree
 
     try:
-        for name, mode, target in parse_tree(data, format_of_id(tree).size):
+        for name, mode, target in parse_tree(data, len(tree) // 2):
             yield name, TreeEntry(mode, target.decode())
     except (ObjectFormatException, ValueError, OverflowError, AssertionError):
         raise ObjectError(f"the tree `{tree}` is malformed") from None

@@ -44,7 +44,7 @@ spec:
       protocol: UDP
     - port: 53
       protocol: TCP
-  # The Git server and the OIDC issuer. Narrow this if their addresses are fixed.
+  # The Git server and the OIDC issuer. Narrow this if their addresses are fixed. Add port 22 for SSH.
   - to:
     - ipBlock:
         cidr: 0.0.0.0/0

@@ -267,7 +267,9 @@ def test_image_installs_locked_packages_and_runs_as_the_pod_user(pod: Any) -> No
     last = steps[steps.index("FROM ${PYTHON_IMAGE}") :]
     user, group = (pod["spec"]["securityContext"][name] for name in ("runAsUser", "runAsGroup"))
     assert f"USER {user}:{group}" in last
-    assert not [line for line in last if line.startswith(("RUN", "ADD"))]
+    (install,) = (line for line in last if line.startswith(("RUN", "ADD")))
+    assert "git openssh-client" in install
+    assert f"useradd --uid {user} " in install
     for command in re.findall(r"pip (?:install|wheel|download)[^&\n]*", "\n".join(steps)):
         assert "--no-index" in command or "--require-hashes" in command
     copied = [

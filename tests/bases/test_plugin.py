@@ -105,7 +105,8 @@ def test_image_runs_the_program_as_the_argo_cd_user(steps: list[str]) -> None:
     last = steps[steps.index("FROM ${PYTHON_IMAGE}") :]
     assert "USER 999:999" in last
     assert 'ENTRYPOINT ["kagent-render"]' in last
-    assert not [line for line in last if line.startswith(("RUN", "ADD"))]
+    (install,) = (line for line in last if line.startswith(("RUN", "ADD")))
+    assert "git openssh-client" in install
 
 
 def test_image_installs_only_locked_packages(steps: list[str]) -> None:

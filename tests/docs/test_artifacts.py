@@ -14,7 +14,6 @@ from kagent_render.api.hub import ArtifactSource, GitSource, OciSource, S3Source
 from kagent_render.api.source_identity import identity_key, source_identity
 from kagent_render.artifacts.package import Package, PackageFile, tree_digest
 from kagent_render.artifacts.store import INDEX_PATH, IndexEntry, dump_index, open_store
-from kagent_render.git.remote import SEARCH_DEPTHS
 from kagent_render.net import MIB, SizeLimits, Timeouts
 from kagent_render.source.readers import WorkTree
 from tests.docs.markdown import code_blocks, read_page
@@ -137,4 +136,3 @@ def test_documented_limits_match_defaults() -> None:
         f"{limits.ratio}:1",
         *(f"{value} seconds" for value in seconds),
     ]
-    assert f"{SEARCH_DEPTHS[-1]:,} commits" in _PAGE

@@ -212,7 +212,7 @@ SOURCES = {
     ),
     "no Git commit": _source(".git.commit", "git:", "      git: {url: 'https://git.example.com/p'}\n"),
     "an SSH Git URL": _source(
-        ".git.url", "url:", f"      git: {{url: 'ssh://git.example.com/p', commit: {_COMMIT}}}\n",
+        ".git.url", "url:", f"      git: {{url: 'git@git.example.com:p', commit: {_COMMIT}}}\n",
         "InvalidSpec",
     ),
     "a Git URL with a password": _source(

@@ -287,7 +287,7 @@ def test_missing_remote_commit_does_not_delay_next_commit(
 def test_oversized_remote_commit_is_discarded(served: tuple[ScriptedServer, Path], tmp_path: Path) -> None:
     server, directory = served
     commit_id = git(directory, "rev-parse", "HEAD")
-    small = FetchContext(SizeLimits(content=20_000), CONTEXT.timeouts)
+    small = FetchContext(SizeLimits(archive=2_000), CONTEXT.timeouts)
     check = RemoteCommitCheck(f"{server.url}/r/.git", lambda: commit_id, tmp_path / "state", small)
     with pytest.raises(CommitUnreadableError, match="MiB"):
         check()

@@ -8,7 +8,13 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from kagent_render.git.errors import ObjectError, RefError
-from kagent_render.git.objects import MAX_BLOB_BYTES, SHA1, Commit, blob_too_large_error, parse_commit
+from kagent_render.git.objects import (
+    MAX_BLOB_BYTES,
+    Commit,
+    blob_too_large_error,
+    compute_object_id,
+    parse_commit,
+)
 from tests.artifacts.git.repositories import Files, Node
 
 _MODES = {"file": b"100644", "program": b"100755", "link": b"120000", "submodule": b"160000"}
@@ -24,9 +30,7 @@ class MemoryRepository:
     lost: set[str] = field(default_factory=set)
     read: list[str] = field(default_factory=list)
 
-    @property
-    def description(self) -> str:
-        return "`main` of a test"
+    description = "`main` of a test"
 
     def commit(self, files: Files, parent: str | None = "") -> str:
         """Commit exactly `files`. The parent defaults to the tip; None creates a root commit."""
@@ -81,7 +85,7 @@ class MemoryRepository:
         return self._add("tree", b"".join(head + bytes.fromhex(target) for _, head, target in sorted(lines)))
 
     def _add(self, kind: str, data: bytes) -> str:
-        name = SHA1.object_id(kind, data)
+        name = compute_object_id(kind, data, "sha1")
         self.objects[name] = kind, data
         return name
 

@@ -74,21 +74,21 @@ def test_rejects_invalid_ref_name(ref: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("location", "expected_text"),
+    "location",
     [
-        ("ssh://git@example.com/x", "unsupported URL scheme"),
-        ("git://example.com/x", "unsupported URL scheme"),
-        ("ext::sh -c 'touch x'://", "neither a local directory"),
-        ("file://elsewhere/x", "unsupported URL scheme"),
-        ("git@example.com:x/y", "neither a local directory"),
-        ("example.com:x", "neither a local directory"),
-        ("https://reader:secret@example.com/x", "without credentials"),
-        ("https://", "HTTPS URL"),
+        "git://example.com/x",
+        "ext::sh -c 'touch x'://",
+        "file://elsewhere/x",
+        "-oProxyCommand=x:y",
+        "https://reader:secret@example.com/x",
+        "ssh://reader:secret@example.com/x",
+        "reader:secret@example.com:x",
+        "https://",
     ],
 )
-def test_rejects_unsupported_location(location: str, expected_text: str) -> None:
-    with pytest.raises(ValueError, match=expected_text) as raised:
-        open_repository(location, "main")
+def test_rejects_unsupported_location(location: str, tmp_path: Path) -> None:
+    with pytest.raises(ValueError, match="the repository must be") as raised:
+        open_repository(location, "main", tmp_path)
     assert "secret" not in str(raised.value)
 
 
@@ -97,7 +97,9 @@ def test_opens_file_url(tmp_path: Path) -> None:
     upstream.commit(edition(1))
     location = f"file://{str(upstream.directory).replace(' ', '%20')}"
     assert (
-        IndexHarness(open_repository(location, "main"), tmp_path / "cache").refresh().serving(edition(1))
+        IndexHarness(open_repository(location, "main", tmp_path), tmp_path / "cache")
+        .refresh()
+        .serving(edition(1))
         == EVERY
     )
 
@@ -204,19 +206,11 @@ def wrong_content(location: Path) -> None:
     location.write_bytes(zlib.compress(b"blob 3\0abc"))
 
 
-def oversized(location: Path) -> None:
-    location.write_bytes(zlib.compress(b"blob 99999999999\0" + b"\0" * (64 << 20)))
-
-
-def wrong_type(location: Path) -> None:
-    location.write_bytes(zlib.compress(b"tree 0\0"))
-
-
 @pytest.mark.parametrize(
     ("what", "damage"),
     [
-        *((lock_of("researcher"), each) for each in (missing, garbage, wrong_content, oversized, wrong_type)),
-        *((directory("researcher"), each) for each in (missing, wrong_content, oversized)),
+        *((lock_of("researcher"), each) for each in (missing, garbage, wrong_content)),
+        *((directory("researcher"), each) for each in (missing, wrong_content)),
     ],
 )
 def test_corrupt_object_affects_only_its_pair(
@@ -235,8 +229,6 @@ def test_corrupt_object_affects_only_its_pair(
     assert running.refresh().serving(first, second) == {"coordinator": 1, "researcher": 0, "reviewer": 1}
     location.unlink(missing_ok=True)
     location.write_bytes(whole)
-    if damage is oversized and what != directory("researcher"):
-        return  # A blob that declares an excessive size is not read again.
     assert running.refresh().serving(first, second) == dict.fromkeys(PAIRS, 1)
 
 

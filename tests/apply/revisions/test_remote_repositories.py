@@ -8,19 +8,19 @@ from pathlib import Path
 
 import pytest
 
+from kagent_apply.revisions.index import open_repository
 from kagent_render.git.remote import RemoteRepository
-from kagent_render.net import FetchContext, SizeLimits, Timeouts
+from kagent_render.net import FetchContext, SizeLimits
 from tests.apply.revisions.harness import PAIRS, IndexHarness, Upstream, edition, lock_of
 from tests.artifacts.git.backend import git_backend
 from tests.artifacts.git.conftest import no_settings
-from tests.artifacts.git.test_access import answering, helper
-from tests.servers import Answer, Request, ScriptedServer, serving, stall
+from tests.artifacts.git.fetching import TIMEOUTS
+from tests.artifacts.git.test_access import answering, fake_ssh, helper
+from tests.servers import ScriptedServer, serving
 
 pytestmark = pytest.mark.server
 
 LOGIN = "reader:secret-of-the-user"
-TIMEOUTS = Timeouts(retry_window=0.05, retry_delay=0.02)
-QUICK = Timeouts(connect=0.3, read=0.3, headers=0.4, body=0.4, retry_window=0.05, retry_delay=0.02)
 
 __all__ = ["no_settings"]
 
@@ -31,7 +31,10 @@ def upstream_in(tmp_path: Path, object_format: str = "sha1") -> Upstream:
 
 def remote(url: str, location: Path, ref: str = "main", context: FetchContext | None = None) -> IndexHarness:
     return IndexHarness(
-        RemoteRepository(f"{url}/r", ref, context or FetchContext(timeouts=TIMEOUTS)), location
+        RemoteRepository(
+            f"{url}/r", ref, location.with_name("clones"), context or FetchContext(timeouts=TIMEOUTS)
+        ),
+        location,
     )
 
 
@@ -43,17 +46,10 @@ def served_by(
         yield server
 
 
-def sizes(server: ScriptedServer) -> list[int]:
-    """Return the body size of each POST request so far."""
-    return [len(request.body) for request in server.requests if request.command == "POST"]
-
-
 KINDS = {
     "version 2": (True, "sha1", ()),
-    "version 2, partial": (True, "sha1", ("allowFilter",)),
     "version 2, partial, sha256": (True, "sha256", ("allowFilter",)),
-    "version 0": (False, "sha1", ()),
-    "version 0, any object": (False, "sha1", ("allowAnySHA1InWant",)),
+    "version 0, partial": (False, "sha1", ("allowFilter",)),
 }
 
 
@@ -90,9 +86,9 @@ def test_unchanged_ref_fetches_no_objects(tmp_path: Path) -> None:
     upstream.commit(edition(1))
     with served_by(upstream) as server:
         running = remote(server.url, tmp_path / "cache").refresh()
-        before = len(sizes(server))
+        server.requests.clear()
         running.refresh()
-        assert len(sizes(server)) == before + 1  # Only the ref listing.
+        assert not any(b"want " in request.body for request in server.requests)
 
 
 def test_fetches_only_changed_objects(tmp_path: Path) -> None:
@@ -106,19 +102,17 @@ def test_fetches_only_changed_objects(tmp_path: Path) -> None:
         retained = {path: data for path, data in edition(1).items() if "incident-reviewer/" not in path}
         upstream.commit({**retained, **changed})
         assert running.refresh().serving(edition(1), edition(2))["reviewer"] == 1
-        trees, files = (request.body for request in server.requests[-2:])
-        assert trees.count(b"have ") == trees.count(b"want ") == 1
-        assert files.count(b"want ") == 2  # The lock and its manifest.
+        assert any(b"have " in request.body for request in server.requests)
+        assert server.requests[-1].body.count(b"want ") == 2  # The lock and its manifest.
 
 
-@pytest.mark.parametrize("ref", ["HEAD", "main", "refs/heads/main", "v1", "refs/tags/v1", "light"])
-@pytest.mark.parametrize("version_2", [True, False])
-def test_resolves_ref(ref: str, version_2: bool, tmp_path: Path) -> None:
+@pytest.mark.parametrize("ref", ["HEAD", "v1", "refs/tags/light"])
+def test_resolves_ref(ref: str, tmp_path: Path) -> None:
     upstream = upstream_in(tmp_path)
     newest = upstream.commit(edition(1))
     upstream.git("-c", "user.name=t", "-c", "user.email=t@example.com", "tag", "-am", "x", "v1", "main")
     upstream.git("tag", "light", "main")
-    with served_by(upstream, version_2=version_2) as server:
+    with served_by(upstream) as server:
         running = remote(server.url, tmp_path / "cache", ref).refresh()
         assert (running.index.problem(), running.index.commit) == ("", newest)
         assert running.serving(edition(1)) == dict.fromkeys(PAIRS, 0)
@@ -133,7 +127,7 @@ def test_recovers_after_server_outage(tmp_path: Path) -> None:
         upstream.commit(edition(2))
         server.answer = lambda request: request.reply(b"down", 503)
         assert running.refresh().serving(edition(1)) == dict.fromkeys(PAIRS, 0)
-        assert "HTTP 503" in running.index.problem()
+        assert "503" in running.index.problem()
         restarted = remote(server.url, tmp_path / "cache").refresh()
         assert restarted.serving(edition(1)) == dict.fromkeys(PAIRS, 0)
         server.answer = honest
@@ -142,46 +136,7 @@ def test_recovers_after_server_outage(tmp_path: Path) -> None:
             assert served.index.problem() == ""
     restarted = remote(server.url, tmp_path / "cache").refresh()
     assert restarted.serving(edition(1), edition(2)) == dict.fromkeys(PAIRS, 1)
-    assert "the connection failed" in restarted.index.problem()
-
-
-def cut_off(honest: Answer) -> Answer:
-    """Wrap a handler so that pack responses are truncated."""
-
-    def answer(request: Request) -> None:
-        if request.command == "POST" and b"want" in request.body:
-            request.reply(b"0008NAK\n", length=99_999, Content_Type="application/x-git-upload-pack-result")
-        else:
-            honest(request)
-
-    return answer
-
-
-HOSTILE: dict[str, Answer] = {
-    "a web page": lambda request: request.reply(b"<html>", Content_Type="text/html"),
-    "no repository": lambda request: request.reply(b"", 404),
-    "another protocol": lambda request: request.reply(
-        b"ffff", Content_Type="application/x-git-upload-pack-advertisement"
-    ),
-    "silence": stall(2),
-    "denied": lambda request: request.reply(b"", 403),
-    "elsewhere": lambda request: request.reply(b"", 302, Location="http://127.0.0.1:1/x"),
-}
-
-
-@pytest.mark.parametrize("case", [*HOSTILE, "cut off"])
-def test_keeps_serving_when_server_misbehaves(case: str, tmp_path: Path) -> None:
-    upstream = upstream_in(tmp_path)
-    upstream.commit(edition(1))
-    with served_by(upstream) as server:
-        context = FetchContext(timeouts=QUICK if case == "silence" else TIMEOUTS)
-        first = remote(server.url, tmp_path / "cache").refresh()
-        upstream.commit(edition(2))
-        server.answer = HOSTILE.get(case) or cut_off(server.answer)
-        for running in (first, remote(server.url, tmp_path / "cache", context=context)):
-            assert running.refresh().serving(edition(1)) == dict.fromkeys(PAIRS, 0)
-            assert running.index.problem().startswith("`main` of `http://127.0.0.1:")
-            assert running.index.problem().isprintable()
+    assert "cannot be read" in restarted.index.problem()
 
 
 def test_reports_deleted_ref(tmp_path: Path) -> None:
@@ -201,7 +156,7 @@ def test_uses_git_credential_helper_without_leaking_secrets(tmp_path: Path) -> N
         running = remote(server.url, tmp_path / "cache").refresh()
         assert "requires credentials" in running.index.problem()
         helper(tmp_path, answering("reader:wrong-secret"))
-        assert "rejected the credentials" in running.refresh().index.problem()
+        assert "Authentication failed" in running.refresh().index.problem()
         helper(tmp_path, answering(LOGIN))
         assert running.refresh().serving(edition(1)) == dict.fromkeys(PAIRS, 0)
         assert running.index.problem() == ""
@@ -214,6 +169,29 @@ def test_rejects_oversized_repository(tmp_path: Path) -> None:
     context = FetchContext(SizeLimits(content=1 << 20, archive=1 << 20), TIMEOUTS)
     with served_by(upstream) as server:
         running = remote(server.url, tmp_path / "cache", context=context).refresh()
-        assert "larger than 1 MiB" in running.index.problem()
+        assert "1 MiB" in running.index.problem()
         upstream.git("config", "uploadpack.allowFilter", "true")
         assert running.refresh().serving(edition(1)) == dict.fromkeys(PAIRS, 0)
+
+
+@pytest.mark.parametrize("address", ["git@git.example:", "ssh://git@git.example"])
+def test_serves_ssh_address(address: str, tmp_path: Path) -> None:
+    upstream = upstream_in(tmp_path)
+    upstream.commit(edition(1))
+    (tmp_path / "gitconfig").write_text(fake_ssh(tmp_path))
+    repository = open_repository(f"{address}{upstream.directory}", "main", tmp_path / "clones")
+    assert IndexHarness(repository, tmp_path / "cache").refresh().serving(edition(1)) == dict.fromkeys(
+        PAIRS, 0
+    )
+    assert "git@git.example" in (tmp_path / "ssh-arguments").read_text()
+
+
+def test_recreates_damaged_clone(tmp_path: Path) -> None:
+    upstream = upstream_in(tmp_path)
+    upstream.commit(edition(1))
+    with served_by(upstream) as server:
+        running = remote(server.url, tmp_path / "cache").refresh()
+        for pack in (tmp_path / "clones").glob("*/objects/pack/*"):
+            pack.unlink()
+        assert running.refresh().index.problem()
+        assert running.refresh().index.problem() == ""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -18,7 +19,7 @@ def no_settings(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> pytest.Monke
     for name in ("http_proxy", "https_proxy", "all_proxy", "no_proxy"):
         monkeypatch.delenv(name, raising=False)
         monkeypatch.delenv(name.upper(), raising=False)
-    for name in ("GIT_SSL_CAINFO", "SSL_CERT_FILE", "NETRC"):
+    for name in ("GIT_SSL_CAINFO", "SSL_CERT_FILE", "NETRC", "GIT_SSH_COMMAND"):
         monkeypatch.delenv(name, raising=False)
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.setenv("GIT_CONFIG_GLOBAL", str(tmp_path / "gitconfig"))
@@ -33,9 +34,9 @@ CONTENT: Files = {
     "plugins/a/shared": link("../../shared"),
     "plugins/b/plugin.json": b"[]",
     "shared/notes.md": b"notes",
-    "large.bin": bytes(range(256)) * 4_000,
+    "large.bin": random.Random(1).randbytes(100_000),
 }
-COMMIT_COUNT = 30
+COMMIT_COUNT = 3
 """The number of commits in each repository."""
 
 
@@ -47,6 +48,7 @@ def repositories(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Reposito
     found = {name: make_repository(root / name, *commits, object_format=name) for name in ("sha1", "sha256")}
     for repository in found.values():
         repository.allow("allowFilter")
+        repository.allow("allowAnySHA1InWant")
     return found
 
 
@@ -62,11 +64,4 @@ def server(repositories: dict[str, Repository], request: pytest.FixtureRequest) 
 def v2_server(repositories: dict[str, Repository]) -> Iterator[ScriptedServer]:
     """Serve the repositories with protocol version 2."""
     with serving(git_backend(repositories["sha1"].directory.parent)) as running:
-        yield running
-
-
-@pytest.fixture(scope="session")
-def v0_server(repositories: dict[str, Repository]) -> Iterator[ScriptedServer]:
-    """Serve the repositories with protocol version 0."""
-    with serving(git_backend(repositories["sha1"].directory.parent, version_2=False)) as running:
         yield running

@@ -10,19 +10,14 @@ from kagent_render.artifacts.git import GitFetcher
 from kagent_render.artifacts.package import Package
 from kagent_render.net import FetchContext, SizeLimits, Timeouts
 
-QUICK = Timeouts(connect=0.3, read=0.3, headers=0.4, body=0.4, retry_window=0.05, retry_delay=0.02)
-"""For servers that never respond."""
-SHORT_RETRY = Timeouts(retry_window=0.05, retry_delay=0.02)
-"""For servers that always fail."""
-FAST_RETRY = Timeouts(retry_delay=0.02)
-"""For servers that succeed after a retry."""
+TIMEOUTS = Timeouts(read=60, headers=60, retry_delay=0.01)
 
 
 def fetch(
     url: str, commit: str, *paths: str, limits: SizeLimits | None = None, timeouts: Timeouts | None = None
 ) -> Package:
     """Fetch `paths` from a commit, or the whole commit by default."""
-    context = FetchContext(limits or SizeLimits(), timeouts or Timeouts())
+    context = FetchContext(limits or SizeLimits(), timeouts or TIMEOUTS)
     return GitFetcher().fetch(GitSource(url, commit), paths or ("",), context)
 
 
@@ -37,7 +32,3 @@ def fetch_error(
     assert "secret" not in error.message + (error.hint or "")
     assert commit in error.message
     return error
-
-
-def contents(package: Package) -> dict[str, tuple[bytes, int]]:
-    return {path: (file.data, file.mode) for path, file in package.files.items()}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import random
 import zlib
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
@@ -10,17 +11,18 @@ from dataclasses import dataclass, field
 from tests.artifacts.git.repositories import Files, Node
 from tests.servers import Answer, Request
 
-COMMIT, TREE, BLOB, TAG, OFFSET_DELTA, ID_DELTA = 1, 2, 3, 4, 6, 7
-_NAMES = {COMMIT: "commit", TREE: "tree", BLOB: "blob", TAG: "tag"}
+COMMIT, TREE, BLOB = 1, 2, 3
+_NAMES = {COMMIT: "commit", TREE: "tree", BLOB: "blob"}
+_RESULT = "application/x-git-upload-pack-result"
 _MODES = {"file": b"100644", "program": b"100755", "link": b"120000", "submodule": b"160000"}
 
 
-def object_id(kind: int, data: bytes, algorithm: str = "sha1") -> str:
-    return hashlib.new(algorithm, b"%b %d\0%b" % (_NAMES[kind].encode(), len(data), data)).hexdigest()
+def object_id(kind: int, data: bytes) -> str:
+    return hashlib.sha1(b"%b %d\0%b" % (_NAMES[kind].encode(), len(data), data)).hexdigest()
 
 
-def entry(kind: int, data: bytes, *, base: bytes = b"", size: int | None = None) -> bytes:
-    """Encode a pack entry. `base` is an encoded delta base, and `size` overrides the declared size."""
+def entry(kind: int, data: bytes, *, size: int | None = None) -> bytes:
+    """Encode a pack entry. `size` overrides the declared size."""
     left = len(data) if size is None else size
     head = bytearray([kind << 4 | left & 0x0F])
     left >>= 4
@@ -28,52 +30,22 @@ def entry(kind: int, data: bytes, *, base: bytes = b"", size: int | None = None)
         head[-1] |= 0x80
         head.append(left & 0x7F)
         left >>= 7
-    return bytes(head) + base + zlib.compress(data)
+    return bytes(head) + zlib.compress(data)
 
 
-def number(value: int) -> bytes:
-    """Encode a little-endian varint, as used in delta headers."""
-    output = bytearray()
-    while value > 0x7F:
-        output.append(value & 0x7F | 0x80)
-        value >>= 7
-    return bytes((*output, value))
-
-
-def distance(value: int) -> bytes:
-    """Encode the distance from an offset delta to its base."""
-    output = [value & 0x7F]
-    while value := value >> 7:
-        value -= 1
-        output.insert(0, value & 0x7F | 0x80)
-    return bytes(output)
-
-
-def delta(base: bytes, added: bytes, *, base_size: int | None = None, size: int | None = None) -> bytes:
-    """Build a delta that copies `base` (under 64 KiB) and appends `added` (up to 127 bytes)."""
-    sizes = number(len(base) if base_size is None else base_size)
-    sizes += number(len(base) + len(added) if size is None else size)
-    return sizes + b"\xb0" + len(base).to_bytes(2, "little") + bytes([len(added)]) + added
-
-
-def pack_of(
-    *entries: bytes, count: int | None = None, trailer: bytes | None = None, algorithm: str = "sha1"
-) -> bytes:
-    """Build a pack. `count` and `trailer` override the entry count and the checksum."""
-    number_of = len(entries) if count is None else count
-    body = b"PACK" + (2).to_bytes(4, "big") + number_of.to_bytes(4, "big") + b"".join(entries)
-    return body + (hashlib.new(algorithm, body).digest() if trailer is None else trailer)
+def pack_of(*entries: bytes) -> bytes:
+    body = b"PACK" + (2).to_bytes(4, "big") + len(entries).to_bytes(4, "big") + b"".join(entries)
+    return body + hashlib.sha1(body).digest()
 
 
 @dataclass
 class Objects:
     """A collection of Git objects that can be encoded as a pack."""
 
-    algorithm: str = "sha1"
     held: dict[str, tuple[int, bytes]] = field(default_factory=dict)
 
     def add(self, kind: int, data: bytes) -> str:
-        name = object_id(kind, data, self.algorithm)
+        name = object_id(kind, data)
         self.held[name] = kind, data
         return name
 
@@ -107,27 +79,16 @@ class Objects:
 
     @property
     def pack(self) -> bytes:
-        return pack_of(*self.entries, algorithm=self.algorithm)
+        return pack_of(*self.entries)
 
 
 def pkt(*lines: bytes) -> bytes:
     return b"".join(b"%04x%b" % (len(line) + 4, line) for line in lines)
 
 
-def banded(pack: bytes, band: bytes = b"\1", size: int = 60_000) -> bytes:
-    """Split data into pkt-lines on one side-band channel."""
-    return pkt(*(band + pack[at : at + size] for at in range(0, len(pack), size)))
-
-
-def capabilities(*features: bytes, algorithm: str = "sha1") -> bytes:
-    """Build a version 2 advertisement."""
-    return (
-        pkt(b"# service=git-upload-pack\n")
-        + b"0000"
-        + pkt(b"version 2\n", b"fetch=shallow %b\n" % b" ".join(features))
-        + pkt(f"object-format={algorithm}\n".encode())
-        + b"0000"
-    )
+def banded(data: bytes) -> bytes:
+    """Split data into pkt-lines on the side-band channel for packs."""
+    return pkt(*(b"\1" + data[at : at + 60_000] for at in range(0, len(data), 60_000)))
 
 
 def packfile(pack: bytes) -> bytes:
@@ -135,17 +96,40 @@ def packfile(pack: bytes) -> bytes:
     return pkt(b"packfile\n") + banded(pack) + b"0000"
 
 
-def speaking(
-    answer: bytes | Callable[[bytes], bytes], advertisement: bytes | None = None, algorithm: str = "sha1"
-) -> Answer:
-    """Return a handler that replies to each fetch with fixed bytes, or with a function of the request."""
-    advertised = capabilities(algorithm=algorithm) if advertisement is None else advertisement
+def _version_2(fetch: Answer) -> Answer:
+    """Return a handler that advertises filters and the branch `main`, and passes fetches to `fetch`."""
 
-    def speak(request: Request) -> None:
+    def answer(request: Request) -> None:
         if request.command == "GET":
+            advertised = pkt(b"version 2\n", b"ls-refs\n", b"fetch=shallow filter\n") + b"0000"
             request.reply(advertised, Content_Type="application/x-git-upload-pack-advertisement")
+        elif b"ls-refs" in request.body:
+            request.reply(pkt(b"1" * 40 + b" refs/heads/main\n") + b"0000", Content_Type=_RESULT)
         else:
-            body = answer if isinstance(answer, bytes) else answer(request.body)
-            request.reply(body, Content_Type="application/x-git-upload-pack-result")
+            fetch(request)
 
-    return speak
+    return answer
+
+
+def speaking(answer: bytes | Callable[[bytes], bytes]) -> Answer:
+    """Return a handler that replies to each fetch with fixed bytes, or with a function of the request."""
+    return _version_2(
+        lambda request: request.reply(
+            answer if isinstance(answer, bytes) else answer(request.body), Content_Type=_RESULT
+        )
+    )
+
+
+def endless_pack() -> Answer:
+    """Return a handler that sends valid objects until the client disconnects."""
+    piece = banded(entry(BLOB, random.Random(1).randbytes(1 << 20)))
+
+    def fetch(request: Request) -> None:
+        head = pkt(b"packfile\n") + banded(b"PACK\0\0\0\2" + (10_000).to_bytes(4, "big"))
+        if b"done\n" not in request.body:
+            head = pkt(b"acknowledgments\n", b"ready\n") + b"0001" + head
+        request.reply(head, length=1 << 40, Content_Type=_RESULT)
+        while True:
+            request.wfile.write(piece)
+
+    return _version_2(fetch)

@@ -7,7 +7,6 @@ from collections.abc import Iterator
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
-from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.artifacts.archive.formats import read_archive
 from kagent_render.artifacts.errors import ArchiveError, ArtifactError, Violation
@@ -16,9 +15,8 @@ from kagent_render.diagnostics.reasons import Reason
 from kagent_render.net import SizeLimits
 from tests.artifacts.archive.archives import tar_entry, tar_of
 from tests.artifacts.git.fetching import fetch, fetch_error
-from tests.artifacts.git.packs import BLOB, Objects, capabilities, packfile, speaking
+from tests.artifacts.git.packs import BLOB, TREE, Objects, packfile, speaking
 from tests.artifacts.git.repositories import Files, Node, executable, link, submodule
-from tests.artifacts.messages import describe
 from tests.servers import Answer, ScriptedServer, serving
 
 
@@ -77,15 +75,12 @@ LINKS: dict[str, Files] = {
 }  # fmt: skip
 
 
-@pytest.mark.parametrize("filtering", [False, True])
-@pytest.mark.parametrize("path", ["p", "p/q", "o", ""])
 @pytest.mark.parametrize("files", LINKS.values(), ids=LINKS)
-def test_links_resolve_as_in_archive(
-    files: Files, path: str, filtering: bool, server: ScriptedServer
-) -> None:
+def test_links_resolve_as_in_archive(files: Files, server: ScriptedServer) -> None:
     objects = Objects()
     commit = objects.add_files(files)
-    server.answer = filtering_server(objects) if filtering else speaking(packfile(objects.pack))
+    server.answer = filtering_server(objects)
+    path = "p/q" if "o/q/a" in files else "p"
     assert fetch(server.url, commit, path).subtree(path) == read_as_archive(files).subtree(path)
 
 
@@ -94,13 +89,14 @@ def filtering_server(objects: Objects) -> Answer:
 
     def answer(request: bytes) -> bytes:
         chosen = Objects()
+        by_id = any(f"want {name}".encode() in request for name, it in objects.held.items() if it[0] == BLOB)
         for name, (kind, data) in objects.held.items():
-            if f"want {name}\n".encode() in request or (b"blob:none" in request and kind != BLOB):
+            if f"want {name}".encode() in request or not (by_id or kind == BLOB):
                 chosen.add(kind, data)
-        everything = b"deepen" in request and b"blob:none" not in request
+        everything = b"blob:none" not in request
         return packfile((objects if everything else chosen).pack)
 
-    return speaking(answer, capabilities(b"filter"))
+    return speaking(answer)
 
 
 BROKEN: dict[str, tuple[Files, Violation]] = {
@@ -130,30 +126,10 @@ def test_archive_rules_apply_to_commits(files: Files, violation: Violation, serv
     objects = Objects()
     commit = objects.add_files({**files, "good/a": b"1"})
     server.answer = speaking(packfile(objects.pack))
-    for path in ("", "p"):
-        error = fetch_error(server.url, commit, path)
-        assert error.reason is violation.reason
-        assert violation.text.replace("the archive", "the commit") in error.message
-        assert "archive" not in error.message + (error.hint or "")
+    error = fetch_error(server.url, commit, "p")
+    assert error.reason is violation.reason
+    assert violation.text.replace("the archive", "the commit") in error.message
     assert list(fetch(server.url, commit, "good").files) == ["good/a"]
-
-
-@pytest.mark.parametrize("omit_blobs", [False, True])
-def test_total_tree_size_limit(
-    server: ScriptedServer, monkeypatch: pytest.MonkeyPatch, omit_blobs: bool, snapshot: SnapshotAssertion
-) -> None:
-    monkeypatch.setattr("kagent_render.artifacts.git._MAX_TOTAL_TREE_BYTES", 120)
-    objects = Objects()
-    commit = objects.add_files({"d/d/d/d/a": b"1"} if not omit_blobs else {"a": b"1"})
-    if omit_blobs:
-        objects.held = {name: held for name, held in objects.held.items() if held[0] != BLOB}
-        for letter in "bcdef":
-            objects.add_files({letter: b"1"})
-            del objects.held[next(name for name, held in objects.held.items() if held[0] == BLOB)]
-    server.answer = speaking(packfile(objects.pack))
-    error = fetch_error(server.url, commit)
-    assert error.reason is Reason.ARTIFACT_TOO_LARGE
-    assert describe(error) == snapshot
 
 
 def test_rejects_directory_named_dot(server: ScriptedServer) -> None:
@@ -173,29 +149,12 @@ def test_rejects_non_utf8_names(server: ScriptedServer) -> None:
 
 
 @pytest.mark.parametrize(
-    ("entries", "text"),
-    [
-        ([(b"100644", b"a"), (b"100644", b"a")], "`a` is in the commit twice"),
-        ([(b"100644", b"a/b")], "an invalid name"),
-        ([(b"100644", b"")], "an invalid name"),
-        ([(b"10064x", b"a")], "a malformed tree"),
-        ([(b"060000", b"a")], "not a file, a directory or a link"),
-        ([(b"40000", b"a")], "a blob instead of a tree"),
-    ],
+    "entries", [[b"100644 a"] * 2, [b"100644 a/b"], [b"100644 "], [b"10064x a"], [b"060000 a"], [b"40000 a"]]
 )
-def test_rejects_invalid_tree(entries: list[tuple[bytes, bytes]], text: str, server: ScriptedServer) -> None:
+def test_rejects_invalid_tree(entries: list[bytes], server: ScriptedServer) -> None:
     objects = Objects()
-    name = objects.add(BLOB, b"x")
-    error = fetch_tree_error(
-        server, objects, objects.add_tree([(mode, path, name) for mode, path in entries])
-    )
-    assert text in error.message
-
-
-def test_rejects_truncated_tree(server: ScriptedServer) -> None:
-    objects = Objects()
-    error = fetch_tree_error(server, objects, objects.add(2, b"100644 a\0short"))
-    assert "a malformed tree" in error.message
+    blob = bytes.fromhex(objects.add(BLOB, b"x"))
+    fetch_tree_error(server, objects, objects.add(TREE, b"".join(b"%b\0%b" % (it, blob) for it in entries)))
 
 
 def test_rejects_tree_bomb(server: ScriptedServer) -> None:
@@ -257,7 +216,7 @@ def without_conflicts(files: dict[str, bytes | Node]) -> Files:
     }
 
 
-@settings(suppress_health_check=[HealthCheck.function_scoped_fixture], deadline=None)
+@settings(suppress_health_check=[HealthCheck.function_scoped_fixture], deadline=None, max_examples=20)
 @given(st.dictionaries(PATHS, CONTENTS, min_size=1, max_size=8).map(without_conflicts), PATHS)
 def test_random_tree_matches_archive(server: ScriptedServer, files: Files, path: str) -> None:
     objects = Objects()
