@@ -9,11 +9,10 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from kagent_render.diagnostics.model import Diagnostic
     from kagent_render.errors import RenderError
-    from kagent_render.pipeline.check import CheckResult
     from kagent_render.pipeline.options import Options
     from kagent_render.pipeline.revision import InvalidRevisionError, Revision, load_revision
     from kagent_render.pipeline.skills import load_skill_directory, load_skills
-    from kagent_render.project import Plan, Project
+    from kagent_render.project import CheckResult, Plan, Project
     from kagent_render.review.model import Review
 
 
@@ -34,7 +33,7 @@ __all__ = [
 ]
 
 _MODULES = {
-    "CheckResult": "pipeline.check",
+    "CheckResult": "project",
     "Diagnostic": "diagnostics.model",
     "InvalidRevisionError": "pipeline.revision",
     "Options": "pipeline.options",

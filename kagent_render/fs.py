@@ -211,57 +211,6 @@ class Subdirectory:
 
 
 @value_class
-class MovedDirectory:
-    """A `Reader` that makes the files in the `old` directories of `base` appear under `new`.
-
-    Used to read earlier output after the output directory was moved. If a file exists in several `old`
-    directories, the first directory's copy is used.
-    """
-
-    base: Reader
-    old: tuple[str, ...]
-    new: str
-
-    def files(self, directory: str = "", *, hidden: bool = False, without: Collection[str] = ()) -> Listing:
-        """List the files under `directory`, merging the listings of the moved directories."""
-        if not self._is_moved(directory):
-            return self.base.files(directory, hidden=hidden, without=without)
-        paths: set[str] = set()
-        unreadable: list[ReadError] = []
-        for old in self.old:
-            start, excluded = self._old_path(old, directory), [self._old_path(old, path) for path in without]
-            listing = self.base.files(start, hidden=hidden, without=excluded)
-            paths.update(directory + path[len(start) :] for path in listing.paths)
-            unreadable += listing.unreadable
-        return Listing(tuple(sorted(paths)), tuple(unreadable))
-
-    def read(self, path: str, limit: int = MAX_READ_BYTES) -> bytes:
-        """Return the content of a file."""
-        return self.base.read(self._path(path), limit)
-
-    def exists(self, path: str) -> bool:
-        """Return whether the file exists."""
-        return self.base.exists(self._path(path))
-
-    def mode(self, path: str) -> int | None:
-        """Return the file mode, or None if the file is missing."""
-        return self.base.mode(self._path(path))
-
-    def _path(self, path: str) -> str:
-        """Return the real path in `base` of a file that this reader shows at `path`."""
-        if not self._is_moved(path):
-            return path
-        candidates = [self._old_path(old, path) for old in self.old]
-        return next((candidate for candidate in candidates if self.base.exists(candidate)), candidates[0])
-
-    def _is_moved(self, path: str) -> bool:
-        return path == self.new or path.startswith(f"{self.new}/")
-
-    def _old_path(self, old: str, path: str) -> str:
-        return old + path[len(self.new) :] if self._is_moved(path) else path
-
-
-@value_class
 class ExplicitFiles:
     """A `Reader` that adds the in-memory files in `contents` to another reader, `base`.
 

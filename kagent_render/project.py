@@ -7,14 +7,13 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from kagent_render.api.paths import LOCK
 from kagent_render.diagnostics.model import Diagnostic
 from kagent_render.errors import RenderError
-from kagent_render.pipeline.check import CheckResult, check_root
+from kagent_render.pipeline.check import check_root
 from kagent_render.pipeline.options import Options, Progress, RunOptions, no_progress
 from kagent_render.pipeline.preview import preview_config
-from kagent_render.pipeline.render import PlannedRoot, plan_root, write_root
-from kagent_render.pipeline.results import RootReport
+from kagent_render.pipeline.render import plan_root, write_root
+from kagent_render.pipeline.results import AgentResult, RootReport
 from kagent_render.pipeline.roots import (
     Root,
     list_nested_roots,
@@ -27,11 +26,12 @@ from kagent_render.pipeline.roots import (
 
 if TYPE_CHECKING:
     from kagent_render.pipeline.revision import Revision
+    from kagent_render.pipeline.summary import ProjectSummary
     from kagent_render.review.model import Review
 
 
 class Project:
-    """A directory with a `kagent-render.yaml`, its manifests and its rendered output. Also called a root.
+    """A directory with a `kagent-render.yaml`, its manifests and its rendered output.
 
     Create one with `open` or `discover`. A project reads its configuration once, so open it again after
     changing `kagent-render.yaml` or the Git index.
@@ -99,7 +99,7 @@ class Project:
             RenderError: The repository or the output directory cannot be read.
         """
         with translate_output_errors(self._root):
-            return check_root(self._root, self._run_options(options), progress)
+            return CheckResult(check_root(self._root, self._run_options(options), progress))
 
     def plan(
         self,
@@ -113,7 +113,7 @@ class Project:
 
         Args:
             options: How to fetch and compile. Defaults to `Options()`.
-            keep_going: Plan the valid pairs even if others fail. Failed pairs keep their current files.
+            keep_going: Plan the valid agents even if others fail. Failed agents keep their current files.
             allow_empty: Allow removing every rendered agent.
             progress: Called with a description of each step.
 
@@ -171,21 +171,63 @@ def open_projects(source: RunOptions) -> list[Project]:
     return [Project(root, source) for root in open_roots(source, nested=True)]
 
 
+@dataclasses.dataclass(frozen=True, slots=True)
+class CheckResult:
+    """The result of `Project.check`.
+
+    Attributes:
+        report: The full report that the command line prints. Its structure may change between releases.
+    """
+
+    report: RootReport
+
+    @property
+    def ok(self) -> bool:
+        """True if the manifests are valid and the rendered files are up to date."""
+        return not any(diagnostic.is_error for diagnostic in self.diagnostics)
+
+    @property
+    def diagnostics(self) -> Sequence[Diagnostic]:
+        """All errors, warnings and notes."""
+        return self.report.diagnostics
+
+    @property
+    def pairs(self) -> Sequence[AgentResult]:
+        """The revision and status conditions of each pair."""
+        return self.report.pairs
+
+    @property
+    def agents(self) -> Sequence[AgentResult]:
+        """The revision and status conditions of each PlatformAgent."""
+        return self.report.platform_agents
+
+    @property
+    def changed(self) -> Sequence[str]:
+        """The files that rendering would write or delete, relative to the project directory."""
+        return self.report.changed
+
+    def summarize(self) -> ProjectSummary:
+        """Return the data that kagent-apply needs to publish status and delete unused ActorTemplates."""
+        from kagent_render.pipeline.summary import summarize_root  # Imports pydantic, which is slow.
+
+        return summarize_root(self.report)
+
+
 class Plan:
     """The result of `Project.plan`. All paths are relative to the project directory."""
 
-    def __init__(self, planned: PlannedRoot) -> None:
-        self._planned = planned
+    def __init__(self, report: RootReport) -> None:
+        self._report = report
 
     @property
     def writable(self) -> bool:
         """False if errors prevent the plan from being written."""
-        return self._planned.plan is not None
+        return self._report.plan is not None
 
     @property
     def report(self) -> RootReport:
         """The full report that the command line prints. Its structure may change between releases."""
-        return self._planned.report
+        return self._report
 
     @property
     def diagnostics(self) -> Sequence[Diagnostic]:
@@ -195,7 +237,7 @@ class Plan:
     @property
     def files(self) -> dict[str, bytes]:
         """The content of every rendered file, changed or not. Empty if the plan is not writable."""
-        plan, config = self._planned.plan, self.report.root.config
+        plan, config = self._report.plan, self.report.root.config
         if plan is None or config is None:
             return {}
         return {f"{config.output}/{path}": content for path, content in plan.files.items()}
@@ -203,8 +245,7 @@ class Plan:
     @property
     def pairs(self) -> list[str]:
         """The `namespace/harness/template` of each pair that has a lock in the plan."""
-        plan, names = self._planned.plan, (str(report.pair) for report in self.report.pairs)
-        return [name for name in names if plan and f"{name}/{LOCK}" in plan.files]
+        return [str(it.owner) for it in self.report.pairs if self.writable and it.revision is not None]
 
     def revision(self, pair: str) -> Revision:
         """Return the planned lock and ActorTemplates of a pair, given as `namespace/harness/template`.
@@ -214,13 +255,16 @@ class Plan:
         """
         from kagent_render.pipeline.revision import load_revision  # imported here to keep `check` fast
 
-        plan = self._planned.plan
+        plan = self._report.plan
         return load_revision(lambda path: plan.files.get(path) if plan else None, pair)
 
     @property
     def removed(self) -> Sequence[str]:
         """The obsolete files that `write` will delete."""
-        return self._planned.removed
+        run = self.report.run
+        if run is None or not self.writable:
+            return []
+        return [f"{run.config.output}/{path}" for path in run.drift.comparison.orphaned]
 
     def write(self, *, progress: Progress = no_progress) -> RootReport:
         """Update the output directory in the working tree. Files that are up to date are not touched.
@@ -235,4 +279,4 @@ class Plan:
             raise RenderError("cannot write a plan that has errors", "fix the errors in `Plan.diagnostics`")
         if (config := self.report.root.config) and config.preview:
             raise RenderError("cannot write a preview", "use `Project.plan` instead")
-        return write_root(self._planned, progress)
+        return write_root(self._report, progress)

@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING
 from kagent_render.agentplugin.status import is_valid_name
 from kagent_render.api.decoding import decode_documents
 from kagent_render.formats.yaml_reader import YAMLInvalidError
-from kagent_render.pipeline.usage import check_in_use
 from kagent_render.source.objects import read_objects
 from tests.docs.markdown import code_blocks, read_page
 from tests.support import REPOSITORY
@@ -32,10 +31,7 @@ def valid_manifests() -> list[Document]:
     return [
         document
         for document in committed_manifests()
-        if not any(
-            diagnostic.is_error
-            for diagnostic in (*decode_documents([document])[1], *check_in_use([document]))
-        )
+        if not any(diagnostic.is_error for diagnostic in decode_documents([document])[1])
         and (document.ref.kind != "AgentPlugin" or is_valid_name(document.ref.name or ""))
     ]
 

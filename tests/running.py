@@ -17,6 +17,7 @@ from click.testing import CliRunner
 
 from kagent_render.cli.main import program
 from kagent_render.output.disk import DiskOutput
+from tests.offline import network_guard
 from tests.support import REPOSITORY
 
 EXAMPLE = REPOSITORY / "examples" / "incident"
@@ -46,7 +47,7 @@ class Run:
 
 def run(*args: str, cwd: Path, stdin: bytes | None = None, env: Mapping[str, str] | None = None) -> Run:
     """Run a command in `cwd`. Unexpected exceptions propagate to the test."""
-    with _chdir(cwd), _collect_actor_templates():
+    with _chdir(cwd), _collect_actor_templates(), network_guard(args):
         result = CliRunner().invoke(program, args, input=stdin, env=env, prog_name="kagent-render")
     if result.exception is not None and not isinstance(result.exception, SystemExit):
         raise result.exception

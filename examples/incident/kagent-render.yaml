@@ -10,5 +10,3 @@ spec:
   artifacts:
     s3:
       region: eu-central-1
-  retention:
-    revisions: 1

@@ -29,7 +29,6 @@ COMMANDS: Final = {
     "fork": "Create an instance from a checkpoint",
     "share": "Manage shared access to an instance's conversation",
     "revisions": "List agents and their revisions",
-    "in-use": "Record the ActorTemplates that instances still use",
     "conformance": "Test which capabilities a runtime has",
     "completion": "Print the tab completion script for a shell",
 }
@@ -49,7 +48,6 @@ _LOCATIONS: Final = {
     "fork": "checkpoints:fork",
     "share": "instances:share",
     "revisions": "revisions:revisions",
-    "in-use": "revisions:in_use",
     "completion": "main:completion",
 }
 

@@ -60,7 +60,7 @@ class CommitStatus:
 
     Attributes:
         spec_digests: The spec digest of each object that has a status, or empty for an invalid object.
-        actor_templates: The ActorTemplates named in the rendered output or `.kagent/in-use/`, by namespace.
+        actor_templates: The ActorTemplates named in the rendered output, by namespace.
         rendered_agents: The pairs that have a lock or an ActorTemplate in the rendered output.
         problem: Why these results may be incomplete, or empty if they are complete.
         agent_images: The runtime image of each pair that a kagent 1.0 Agent declares.

@@ -174,10 +174,7 @@ class CommitReader:
         return state
 
     def _read(self, location: PairLocation, tree: str) -> VerifiedRevision | InvalidPair | None:
-        """Verify a pair's files, or return None if it has no lock.
-
-        A deleted pair can still have a directory with retained ActorTemplates, but no lock.
-        """
+        """Verify a pair's files, or return None if it has no lock."""
         try:
             lock = self._trees.file(tree, LOCK)
             if lock is None:

@@ -3,20 +3,18 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from collections.abc import Mapping
 from typing import Any, Final
 
 from kagent_render.agentplugin.configmap import CONFIG_HASH_ANNOTATION
 from kagent_render.agentplugin.lock import AgentLock, dump_agent_lock, pin_agent
-from kagent_render.agentplugin.model import UPSTREAM, AgentOutcome, CompiledAgent, PluginStatus, PluginVolume
+from kagent_render.agentplugin.model import UPSTREAM, CompiledAgent, PluginStatus, PluginVolume
 from kagent_render.api.hub import PluginEnvVar
 from kagent_render.api.paths import KUSTOMIZATION, LOCK
-from kagent_render.diagnostics.model import PlatformAgentRef
 from kagent_render.formats.yaml_writer import dump_yaml
 from kagent_render.lock.inputs import SpecDigests
 from kagent_render.lock.io import API_VERSION
-from kagent_render.output.plan import HEADER, AgentOutput
+from kagent_render.output.plan import HEADER
 from kagent_render.source.config import RenderConfig
 from kagent_render.target.base import flux_annotations
 
@@ -32,32 +30,13 @@ CONTAINER: Final = "platform-agent"
 STATUS_REPORT_KIND: Final = "AgentPluginStatusReport"
 
 
-@dataclass(frozen=True, slots=True)
-class LockedPlatformAgent:
-    """A compiled PlatformAgent with its lock and rendered files."""
-
-    outcome: AgentOutcome
-    lock: AgentLock
-    output: AgentOutput
-
-
-def lock_agents(
-    outcomes: Iterable[AgentOutcome], config: RenderConfig, digests: SpecDigests
-) -> dict[PlatformAgentRef, LockedPlatformAgent]:
-    """Render the files and lock of every PlatformAgent that compiled."""
-    return {
-        outcome.ref: _lock_agent(outcome, config, digests)
-        for outcome in outcomes
-        if outcome.compiled is not None
-    }
-
-
-def _lock_agent(outcome: AgentOutcome, config: RenderConfig, digests: SpecDigests) -> LockedPlatformAgent:
-    compiled = outcome.compiled
-    assert compiled is not None
+def render_platform_agent(
+    compiled: CompiledAgent, config: RenderConfig, digests: SpecDigests
+) -> tuple[AgentLock, dict[str, bytes]]:
+    """Return a PlatformAgent's lock, and all the files in its output directory by name."""
     files = component_files(compiled)
     lock = pin_agent(compiled, digests, config.kube_version, files)
-    return LockedPlatformAgent(outcome, lock, AgentOutput(outcome.ref, agent_files(compiled, files, lock)))
+    return lock, agent_files(compiled, files, lock)
 
 
 def component_files(compiled: CompiledAgent) -> dict[str, bytes]:

@@ -1,8 +1,4 @@
-"""Validate `kagent-render.yaml` and convert it to a `RenderConfig`.
-
-This module also defines the schema of the InUse files in `.kagent/in-use/`, which list the ActorTemplates
-that running instances still need.
-"""
+"""Validate `kagent-render.yaml` and convert it to a `RenderConfig`."""
 
 from __future__ import annotations
 
@@ -16,7 +12,6 @@ from pydantic import AfterValidator, Field
 from kagent_render.api.base import (
     CustomMessage,
     NoUserinfo,
-    OpenModel,
     StrictModel,
     StringCheck,
     exactly_one,
@@ -278,10 +273,8 @@ class ArtifactsSpec(StrictModel):
 
 
 class RetentionSpec(StrictModel):
-    """Retention of ActorTemplates from earlier revisions."""
+    """Protection of ActorTemplates that have left Git but that instances may still use."""
 
-    revisions: Annotated[int, Field(ge=1, le=1000)] = RetentionConfig().revisions
-    """Number of revisions to keep, including the current one."""
     protect: bool = RetentionConfig().protect
     """Whether to add annotations that stop Argo CD and Flux from pruning ActorTemplates."""
 
@@ -336,13 +329,6 @@ class RenderConfigSpec(StrictModel):
     """Kubernetes version of the cluster, in quotes. Determines whether plugins can use image volumes."""
     capabilities: Annotated[list[Glob], Field(max_length=_MAX_ENTRIES)] | None = None
     """Glob patterns that select capability records."""
-
-
-class InUseSpec(OpenModel):
-    """The ActorTemplates that running instances still need."""
-
-    actor_templates: list[str]
-    """Names of the ActorTemplates. May be empty."""
 
 
 class _ConfigFile(StrictModel):

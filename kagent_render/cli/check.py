@@ -22,10 +22,8 @@ from kagent_render.console import ExitCode
 from kagent_render.pipeline.results import exit_code_for
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from kagent_render.pipeline.check import CheckResult
     from kagent_render.pipeline.results import RootReport
+    from kagent_render.project import CheckResult
 
 
 @click.command()
@@ -42,11 +40,7 @@ def command(options: CliOptions) -> None:
 
 def run_check(options: CliOptions) -> ExitCode:
     """Check the projects at the PATH argument, print the results and return the exit code."""
-    return print_check_results([checked.report for checked in check_roots(options)], options)
-
-
-def print_check_results(reports: Sequence[RootReport], options: CliOptions) -> ExitCode:
-    """Print the results of a check and return the exit code."""
+    reports = [checked.report for checked in check_roots(options)]
     print_reports(reports, options, partial(format_check_summary, verified=options.refresh))
     return exit_code_for(diagnostic for report in reports for diagnostic in report.diagnostics)
 
@@ -60,14 +54,14 @@ def check_roots(options: CliOptions) -> list[CheckResult]:
 
 
 def format_check_summary(report: RootReport, *, verified: bool) -> str:
-    """Summarize the check of one root, for example "3 pairs current"."""
+    """Summarize the check of one project, for example "3 agents current"."""
     if report.root.config is None:
         return "nothing was checked"
 
-    subjects = format_subject_counts(len(report.pairs), len(report.agents))
-    stale = sum(not all(condition.status for condition in item.conditions) for item in report.subjects)
-    if not report.subjects:
-        return "no pairs"
+    subjects = format_subject_counts(len(report.pairs), len(report.platform_agents))
+    stale = sum(not all(condition.status for condition in item.conditions) for item in report.agents)
+    if not report.agents:
+        return "no agents"
     if stale:
         return f"{stale} of {subjects} not current"
     if any(diagnostic.is_error for diagnostic in report.diagnostics):

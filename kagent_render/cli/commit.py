@@ -11,10 +11,9 @@ from kagent_render.cli.options import SOURCE_FLAGS, CliOptions, shared_options, 
 from kagent_render.cli.progress import show_progress
 from kagent_render.cli.report import (
     build_document,
-    format_subject_counts,
+    format_prepared,
     print_agents,
     print_diagnostics,
-    print_pairs,
     print_removals,
     print_summary,
     subjects_to_json,
@@ -26,7 +25,7 @@ from kagent_render.pipeline.results import exit_code_for
 
 
 @click.command()
-@shared_options(guard_network=False, hidden=SOURCE_FLAGS - {"--rev"})
+@shared_options(hidden=SOURCE_FLAGS - {"--rev"})
 @update_images_option
 @click.option("--branch", required=True, metavar="NAME", help="Branch to commit to. Created if missing.")
 @click.option(
@@ -38,7 +37,7 @@ from kagent_render.pipeline.results import exit_code_for
     help="Push the branch. Defaults to its configured push remote, or `origin`.",
 )
 @click.option("-m", "--message", help="Commit message. A trailer with the source commit is appended.")
-@click.option("--keep-going", is_flag=True, help="Commit the valid pairs even if others fail.")
+@click.option("--keep-going", is_flag=True, help="Commit the valid agents even if others fail.")
 @click.option("--allow-empty", is_flag=True, help="Allow removing every agent of a project.")
 @click.option("--forward", is_flag=True, help="Do nothing if the branch was rendered from a newer commit.")
 @click.option("--dry-run", is_flag=True, help="Show what would change without committing.")
@@ -83,16 +82,9 @@ def _print_result(result: CommitResult, options: CliOptions) -> None:
     for report in reports:
         print_diagnostics(report, options)
         if not result.update.blocked:
-            print_pairs(report, options)
             print_agents(report, options)
             print_removals(report, options)
-        pairs = sum(pair.revision is not None for pair in report.pairs)
-        agents = sum(agent.revision is not None for agent in report.agents)
-        text = (
-            "nothing was committed"
-            if result.update.blocked
-            else f"{format_subject_counts(pairs, agents)} prepared"
-        )
+        text = "nothing was committed" if result.update.blocked else format_prepared(report)
         print_summary(text, report, options, named=len(reports) > 1, stopped=result.update.blocked)
     if not result.update.blocked:
         click.echo(f"  {_describe_result(result)}", err=True)

@@ -34,9 +34,9 @@ from kagent_render.explain.pair import (
 )
 from kagent_render.explain.platform_agent import explain_agent
 from kagent_render.lock.inputs import CompiledPair
-from kagent_render.pipeline.check import prepare_root, report_agents, report_pairs
+from kagent_render.pipeline.check import prepare_root
 from kagent_render.pipeline.prepare import PairOutcome, Preparation
-from kagent_render.pipeline.results import RootReport, exit_code_for
+from kagent_render.pipeline.results import AgentResult, RootReport, exit_code_for
 from kagent_render.pipeline.roots import Root, open_roots
 
 CAPABILITIES = "capabilities"
@@ -81,7 +81,7 @@ def explain(options: CliOptions, name: str, field: str) -> ExitCode:
         # An error that several pairs share is attributed to only one of them, so add this pair's own.
         general = [diagnostic for diagnostic in preparation.diagnostics if diagnostic.pair is None]
         diagnostics = deduplicate([*general, *outcome.diagnostics])
-        pairs = [pair for pair in report_pairs(preparation) if pair.pair == outcome.pair]
+        pairs = [AgentResult(outcome.pair, outcome, outcome.diagnostics)]
         print_errors([RootReport(root, pairs, diagnostics, ())], options)
         return exit_code_for(diagnostics)
     assert root.config is not None
@@ -98,8 +98,8 @@ def _explain_agent(
     assert root.config is not None
     if outcome.compiled is None:
         diagnostics = [diagnostic for diagnostic in preparation.all_diagnostics if diagnostic.pair is None]
-        agents = [agent for agent in report_agents(preparation) if agent.agent == outcome.ref]
-        print_errors([RootReport(root, (), diagnostics, (), agents=agents)], options)
+        agents = [AgentResult(outcome.ref, outcome, outcome.errors)]
+        print_errors([RootReport(root, agents, diagnostics, ())], options)
         return exit_code_for(diagnostics)
     explanations = explain_agent(outcome.compiled, root.config)
     wanted = filter_explanations(explanations, {None: field}) if field else explanations

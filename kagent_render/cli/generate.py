@@ -24,7 +24,6 @@ from kagent_render.gitops.argocd import (
     resolve_directory,
 )
 from kagent_render.gitops.generate import GenerateResult, generate_objects
-from kagent_render.pipeline.options import network_guard
 
 if TYPE_CHECKING:
     from kagent_render.pipeline.results import RootReport
@@ -37,7 +36,7 @@ FORMATS = ("yaml", "json")
 @shared_options(FORMATS, hidden=frozenset(("--locked", "--offline", "--frozen")))
 @click.option("--allow-empty", is_flag=True, help="Succeed even if there are no objects.")
 @click.option("--argocd", is_flag=True, help="Read plugin parameters from ARGOCD_APP_PARAMETERS.")
-@click.option("--discover", is_flag=True, help="List the project roots for Argo CD plugin discovery.")
+@click.option("--discover", is_flag=True, help="List the projects for Argo CD plugin discovery.")
 @click.option("--parameters", is_flag=True, help="Describe the plugin's parameters for Argo CD, as JSON.")
 def command(options: CliOptions, allow_empty: bool, argocd: bool, discover: bool, parameters: bool) -> None:
     """Verify the committed output and print its Kubernetes objects.
@@ -47,7 +46,7 @@ def command(options: CliOptions, allow_empty: bool, argocd: bool, discover: bool
     """
     if discover + parameters + argocd > 1:
         raise click.UsageError("`--argocd`, `--discover` and `--parameters` are mutually exclusive")
-    with handle_sigterm() as termination, network_guard(enabled=True):
+    with handle_sigterm() as termination:
         if discover or parameters:
             lines = (
                 map(printable, discover_roots(options.path))
@@ -93,5 +92,5 @@ def _format_summary(report: RootReport, generated: GenerateResult) -> str:
     if generated.status is not ExitCode.CLEAN:
         return "no objects generated"
     count = sum(item.root is report.root for item in generated.objects)
-    subjects = format_subject_counts(len(report.pairs), len(report.agents))
+    subjects = format_subject_counts(len(report.pairs), len(report.platform_agents))
     return f"{plural(count, 'object')} from {subjects}"

@@ -23,8 +23,7 @@ from kagent_render.diagnostics.text import printable
 from kagent_render.diagnostics.wording import plural
 from kagent_render.errors import RenderError
 from kagent_render.fs import CONFIG_FILE
-from kagent_render.output.plan import attributes_text
-from kagent_render.pipeline.plan import uses_config_maps
+from kagent_render.output.plan import ATTRIBUTES_TEXT
 from kagent_render.pipeline.results import RootReport
 
 TARGETS = {
@@ -64,7 +63,7 @@ def command(path: Path, target: str | None, namespace: str | None) -> None:
 def _create_example(path: Path, target: str | None, namespace: str) -> None:
     chosen = target or _prompt_for_target(next(iter(TARGETS)))
     texts = example_files(chosen, namespace)
-    texts[_ATTRIBUTES] = attributes_text(packaged=uses_config_maps(chosen)).decode()
+    texts[_ATTRIBUTES] = ATTRIBUTES_TEXT
     _create_project(path, texts, chosen)
     if target is None and not sys.stdin.isatty():
         click.echo("if kagent's controller runs your agents, use --target kagent/v1 instead", err=True)

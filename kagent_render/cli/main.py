@@ -24,7 +24,6 @@ COMMANDS = {
     "verify": "Download every artifact again and compare it with the locks",
     "upgrade": "Pin images and skills to their current versions",
     "vendor": "Copy the referenced artifacts into the repository",
-    "prune": "Remove old ActorTemplates that are no longer in use",
     "commit": "Render a revision and commit the output to a separate branch",
     "generate": "Verify and print the rendered manifests, for Argo CD",
     "schema": "Print or write JSON Schemas for editors",

@@ -13,7 +13,7 @@ import click
 
 from kagent_render.api.paths import NAMESPACE_PATTERN
 from kagent_render.console import use_color
-from kagent_render.pipeline.options import RunOptions, network_guard
+from kagent_render.pipeline.options import RunOptions
 
 FORMATS = ("text", "json")
 """The output formats that most commands support."""
@@ -53,7 +53,6 @@ def shared_options(
     formats: Sequence[str] = FORMATS,
     *,
     takes_path: bool = True,
-    guard_network: bool = True,
     hidden: frozenset[str] = frozenset(),
 ) -> Callable[[Callable[..., Any]], Callable[..., Any]]:
     """Add PATH and the shared flags to a command, which receives `CliOptions` as its first argument.
@@ -61,8 +60,6 @@ def shared_options(
     Args:
         formats: The values of `--output`. The first is the default.
         takes_path: Add the PATH argument. If False, the path is the current directory.
-        guard_network: Enable the network guard for `--offline`. A command that runs `git` passes False and
-            enables the guard itself.
         hidden: Flags to omit from the help text because the command rejects them.
     """
     parameters = [
@@ -75,8 +72,7 @@ def shared_options(
         @functools.wraps(function)
         def call(**values: Any) -> Any:
             options = _parse_options(values)
-            with network_guard(enabled=guard_network and options.offline):
-                return function(options, **values)
+            return function(options, **values)
 
         decorated: Callable[..., Any] = call
         for parameter in reversed(parameters):

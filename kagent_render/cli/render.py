@@ -22,9 +22,8 @@ from kagent_render.cli.options import (
 )
 from kagent_render.cli.progress import show_progress
 from kagent_render.cli.report import (
-    format_subject_counts,
+    format_prepared,
     print_agents,
-    print_pairs,
     print_removals,
     print_reports,
 )
@@ -50,13 +49,13 @@ _PARTIAL_INDEX_PREFIX: Final = "next-index-"
 @shared_options((*FORMATS, *CI_FORMATS))
 @max_size_option
 @update_images_option
-@click.option("--keep-going", is_flag=True, help="Write the valid pairs even if others fail.")
+@click.option("--keep-going", is_flag=True, help="Write the valid agents even if others fail.")
 @click.option("--exit-code", is_flag=True, help="Exit with 1 if files changed or need to be staged.")
 @click.option("--allow-empty", is_flag=True, help="Allow removing every agent of a project.")
 def command(options: CliOptions, keep_going: bool, exit_code: bool, allow_empty: bool) -> None:
     """Compile the agents in PATH and write their locks, manifests and kustomizations.
 
-    If any pair fails, nothing is written unless you pass `--keep-going`. With `--staged`, the command reads
+    If any agent fails, nothing is written unless you pass `--keep-going`. With `--staged`, the command reads
     the Git index, writes to the working tree and lists the files that you still need to stage.
     """
     if options.locked:
@@ -97,11 +96,10 @@ def render_roots(
 def _print_results(reports: list[RootReport], options: CliOptions, *, stopped: bool, exit_code: bool) -> None:
     def show(report: RootReport) -> None:
         if not _is_untouched(report, stopped=stopped):
-            if report.subjects and (options.verbose or not options.staged):  # The hook lists only files.
+            if report.agents and (options.verbose or not options.staged):  # The hook lists only files.
                 if len(reports) > 1:
                     heading = Style(options.color).bold(f"# {_display_path(report, '.')}")
                     click.echo(heading, err=True, color=options.color)
-                print_pairs(report, options)
                 print_agents(report, options)
             print_removals(report, options)
             _print_unstaged(report, options)
@@ -118,26 +116,24 @@ def _print_results(reports: list[RootReport], options: CliOptions, *, stopped: b
 
 
 def _is_untouched(report: RootReport, *, stopped: bool) -> bool:
-    """Return True if an error prevented the root from being written."""
+    """Return True if an error prevented the project from being written."""
     return stopped or (_has_failed(report) and not report.changed and not report.unstaged)
 
 
 def _has_failed(report: RootReport) -> bool:
-    return report.aborted or any(subject.revision is None for subject in report.subjects)
+    return report.aborted or any(subject.revision is None for subject in report.agents)
 
 
 def format_render_summary(report: RootReport, *, stopped: bool) -> str:
-    """Summarize the rendering of one project, for example "1 pair prepared, wrote 5 files".
+    """Summarize the rendering of one project, for example "1 agent prepared, wrote 5 files".
 
     `stopped` means that nothing was written, because this or another project failed.
     """
     if _is_untouched(report, stopped=stopped):
         return "nothing was written" + ("" if _has_failed(report) else ", because another project failed")
     written = _format_changes(len(report.changed) - report.removed, report.removed)
-    pairs = sum(pair.revision is not None for pair in report.pairs)
-    agents = sum(agent.revision is not None for agent in report.agents)
     changes = _format_staging_summary(report) if report.unstaged else written
-    return f"{format_subject_counts(pairs, agents)} prepared, {changes}"
+    return f"{format_prepared(report)}, {changes}"
 
 
 def _format_changes(count: int, removed: int) -> str:

@@ -5,21 +5,23 @@ The CI formatters are imported on demand, which keeps `check` fast in commit hoo
 
 from __future__ import annotations
 
+import dataclasses
 import json
 import os
 import posixpath
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 import click
 
 from kagent_render import __version__
-from kagent_render.agentplugin.model import DEFAULT_PROFILE
+from kagent_render.agentplugin.model import DEFAULT_PROFILE, CompiledAgent
 from kagent_render.api.credentials import SourceExcerpts
 from kagent_render.api.hub import Isolation
 from kagent_render.api.source_identity import abbreviate_hashes
 from kagent_render.cli.options import CliOptions
-from kagent_render.diagnostics.model import Diagnostic, Severity, serialize_diagnostic
+from kagent_render.diagnostics.model import AgentNames, Diagnostic, Severity, serialize_diagnostic
 from kagent_render.diagnostics.text import (
     Style,
     escape_log_commands,
@@ -28,16 +30,16 @@ from kagent_render.diagnostics.text import (
     printable,
 )
 from kagent_render.diagnostics.wording import plural
-from kagent_render.pipeline.results import AgentReport, PairReport, RootReport
+from kagent_render.lock.inputs import CompiledPair
+from kagent_render.pipeline.results import AgentResult, RootReport
 from kagent_render.source.config import config_path
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
 
-    from kagent_render.agentplugin.model import CompiledAgent, PluginStatus
+    from kagent_render.agentplugin.model import PluginStatus
     from kagent_render.diagnostics.ci import Finding
     from kagent_render.graph.tree import AgentNode
-    from kagent_render.pipeline.results import StatusCondition
     from kagent_render.pipeline.roots import Root
 
 
@@ -45,7 +47,7 @@ _DISTRIBUTION: Final = "kagent-gitops"
 
 _ISOLATION_WIDTH = max(map(len, Isolation))
 _MAX_TREES = 12
-"""If a root has more pairs or agents than this, they are listed only with `--verbose`."""
+"""If a project has more agents than this, they are listed only with `--verbose`."""
 
 
 def print_reports(
@@ -175,12 +177,11 @@ def print_json(reports: Sequence[RootReport]) -> None:
 
 def subjects_to_json(reports: Sequence[RootReport]) -> dict[str, Any]:
     """Return the part of a command's JSON output that lists pairs, PlatformAgents and AgentPlugins."""
-    subject: dict[str, Any] = {"pairs": [_pair_to_json(pair) for report in reports for pair in report.pairs]}
-    if any(report.agents or report.orphans for report in reports):
-        subject["platformAgents"] = [_agent_to_json(agent) for report in reports for agent in report.agents]
-        subject["agentPlugins"] = [
-            _plugin_to_json(*entry) for report in reports for entry in _plugin_statuses(report)
-        ]
+    subject: dict[str, Any] = {"pairs": [_agent_to_json(it) for report in reports for it in report.pairs]}
+    agents = [_agent_to_json(it) for report in reports for it in report.platform_agents]
+    plugins = [_plugin_to_json(*entry) for report in reports for entry in _plugin_statuses(report)]
+    if agents or plugins:
+        subject |= {"platformAgents": agents, "agentPlugins": plugins}
     if removed := [str(owner) for report in reports for owner in report.removed_agents]:
         subject["removed"] = removed
     return subject
@@ -214,42 +215,23 @@ def build_document(subject: Mapping[str, Any], reports: Sequence[RootReport]) ->
     return document
 
 
-def _pair_to_json(report: PairReport) -> dict[str, Any]:
-    return {
-        "namespace": report.pair.namespace,
-        "harness": report.pair.harness,
-        "template": report.pair.template,
-        "revision": report.revision,
-        "conditions": _conditions_to_json(report.conditions),
-    }
-
-
-def _conditions_to_json(conditions: Sequence[StatusCondition]) -> list[dict[str, str]]:
-    return [
-        {
-            "type": condition.type.value,
-            "status": "True" if condition.status else "False",
-            "reason": condition.reason,
-            "message": condition.message,
-        }
-        for condition in conditions
+def _agent_to_json(agent: AgentResult) -> dict[str, Any]:
+    conditions = [
+        {"type": it.type.value, "status": str(it.status), "reason": it.reason, "message": it.message}
+        for it in agent.conditions
     ]
-
-
-def _agent_to_json(report: AgentReport) -> dict[str, Any]:
-    return {
-        "namespace": report.agent.namespace,
-        "name": report.agent.name,
-        "revision": report.revision,
-        "conditions": _conditions_to_json(report.conditions),
-    }
+    return {**dataclasses.asdict(agent.owner), "revision": agent.revision, "conditions": conditions}
 
 
 def _plugin_statuses(report: RootReport) -> list[tuple[PluginStatus, CompiledAgent | None]]:
     """Return each plugin status with its PlatformAgent, sorted by namespace and name."""
-    statuses: list[tuple[PluginStatus, CompiledAgent | None]] = [(status, None) for status in report.orphans]
-    compiled = (agent.compiled for agent in report.agents if agent.compiled is not None)
-    statuses += [(status, agent) for agent in compiled for status in agent.statuses]
+    if report.run is None:
+        return []
+    agents = report.run.preparation.agents
+    statuses: list[tuple[PluginStatus, CompiledAgent | None]] = [(status, None) for status in agents.orphans]
+    statuses += [
+        (status, it.compiled) for it in agents.outcomes if it.compiled for status in it.compiled.statuses
+    ]
     return sorted(statuses, key=lambda item: (item[0].plugin.namespace, item[0].plugin.name))
 
 
@@ -317,8 +299,8 @@ def print_diagnostics(report: RootReport, options: CliOptions, *, excerpts: bool
         line = (
             SourceExcerpts(report.root.checkout.read_source).line if excerpts else lambda _path, _number: None
         )
-        style = Style(options.color)
-        text = format_diagnostics(shown, style, line, lambda path: _relative_to_cwd(path, report.root))
+        display_path = partial(_relative_to_cwd, root=report.root)
+        text = format_diagnostics(shown, Style(options.color), line, display_path, report.names)
         click.echo(text + "\n", err=True, color=options.color)
 
 
@@ -327,9 +309,16 @@ def _relative_to_cwd(path: str, root: Root) -> str:
 
 
 def format_subject_counts(pairs: int, agents: int) -> str:
-    """Format counts such as "2 pairs and 1 platform agent", omitting a count of zero."""
-    parts = [plural(count, noun) for count, noun in ((pairs, "pair"), (agents, "platform agent")) if count]
-    return " and ".join(parts) or "no pairs"
+    """Format counts such as "2 agents and 1 platform agent", omitting a count of zero."""
+    parts = [plural(count, noun) for count, noun in ((pairs, "agent"), (agents, "platform agent")) if count]
+    return " and ".join(parts) or "no agents"
+
+
+def format_prepared(report: RootReport) -> str:
+    """Count the agents that were rendered, for example as "2 agents prepared"."""
+    groups = (report.pairs, report.platform_agents)
+    pairs, agents = (sum(it.revision is not None for it in group) for group in groups)
+    return f"{format_subject_counts(pairs, agents)} prepared"
 
 
 def print_summary(
@@ -356,30 +345,24 @@ def format_summary_line(
     return f"{mark} {prefix}{text}{f' ({totals})' if totals else ''}"
 
 
-def print_pairs(report: RootReport, options: CliOptions) -> None:
-    """Print the agent tree of each compiled pair to stderr."""
-    prepared = [pair for pair in report.pairs if pair.revision is not None]
-    if len(prepared) > _MAX_TREES and not options.verbose:
-        return
-    _print_columns([line for pair in prepared for line in _pair_lines(pair)], options)
-
-
 def print_agents(report: RootReport, options: CliOptions) -> None:
-    """Print each compiled PlatformAgent and its plugins to stderr."""
-    prepared = [agent for agent in report.agents if agent.compiled is not None]
+    """Print each rendered agent with its sub-agents or plugins to stderr."""
+    prepared = [agent for agent in report.agents if agent.revision is not None]
     if len(prepared) > _MAX_TREES and not options.verbose:
         return
-    style = Style(options.color)
+    names, style = report.names, Style(options.color)
+    _print_columns([line for agent in prepared for line in _pair_lines(agent, names)], options)
     for agent in prepared:
-        heading = f"{agent.agent}  {style.dim(abbreviate_hashes(agent.revision or ''))}".rstrip()
-        for line in (heading, *_plugin_lines(agent, style)):
-            click.echo(line, err=True, color=options.color)
+        if isinstance(compiled := agent.outcome.compiled, CompiledAgent):
+            heading = f"{agent.owner}  {style.dim(abbreviate_hashes(agent.revision or ''))}"
+            click.echo("\n".join((heading, *_plugin_lines(compiled, style))), err=True, color=options.color)
 
 
 def print_removals(report: RootReport, options: CliOptions) -> None:
     """Name every removed pair and PlatformAgent on stderr."""
+    names, label = report.names, Style(options.color).bad("removed")
     for owner in report.removed_agents:
-        click.echo(f"{Style(options.color).bad('removed')} {owner}", err=True, color=options.color)
+        click.echo(f"{label} {names.format(owner)}", err=True, color=options.color)
 
 
 def describe_binding(isolation: Isolation, template: str) -> str:
@@ -388,16 +371,15 @@ def describe_binding(isolation: Isolation, template: str) -> str:
     return f"{isolation:<{_ISOLATION_WIDTH}}  {template}, {runtime}"
 
 
-def _plugin_lines(report: AgentReport, style: Style) -> Iterator[str]:
+def _plugin_lines(agent: CompiledAgent, style: Style) -> Iterator[str]:
     """Yield one row per plugin with its name, status, profile and image digest."""
-    assert report.compiled is not None
-    statuses = report.compiled.statuses
+    statuses = agent.statuses
     name_width = max((len(printable(status.plugin.name)) for status in statuses), default=0)
     reason_width = max((len(status.reason) for status in statuses), default=0)
     profile_width = max((len(status.plugin.profile or DEFAULT_PROFILE) for status in statuses), default=0)
     for index, status in enumerate(statuses):
         branch = "└─" if index == len(statuses) - 1 else "├─"
-        image = report.compiled.image_of(status.plugin)
+        image = agent.image_of(status.plugin)
         digest = abbreviate_hashes(image.digest) if image is not None else ""
         reason = (style.dim if status.is_ready else style.bad)(f"{status.reason:<{reason_width}}")
         rest = f"{status.plugin.profile or DEFAULT_PROFILE:<{profile_width}}  {digest}".rstrip()
@@ -413,10 +395,10 @@ def _print_columns(lines: Sequence[tuple[str, str]], options: CliOptions) -> Non
         click.echo(text, err=True, color=options.color)
 
 
-def _pair_lines(pair: PairReport) -> Iterator[tuple[str, str]]:
-    yield str(pair.pair), abbreviate_hashes(pair.revision or "")
-    if pair.root is not None:
-        yield from _child_lines(pair.root, "")
+def _pair_lines(agent: AgentResult, names: AgentNames) -> Iterator[tuple[str, str]]:
+    if isinstance(compiled := agent.outcome.compiled, CompiledPair):
+        yield names.format(agent.owner), abbreviate_hashes(agent.revision or "")
+        yield from _child_lines(compiled.nodes[0], "")
 
 
 def _child_lines(node: AgentNode, indent: str) -> Iterator[tuple[str, str]]:

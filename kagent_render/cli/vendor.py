@@ -17,7 +17,6 @@ from kagent_render.cli.progress import show_progress
 from kagent_render.cli.report import print_diagnostics, print_document, print_summary
 from kagent_render.diagnostics.text import Style, printable
 from kagent_render.diagnostics.wording import format_size, plural
-from kagent_render.pipeline.options import network_guard
 from kagent_render.pipeline.results import RootReport, exit_code_for
 from kagent_render.pipeline.roots import open_roots
 from kagent_render.pipeline.vendor import (
@@ -54,7 +53,7 @@ def command(options: CliOptions, check: bool, repair: bool) -> None:
         raise click.UsageError("`--repair` cannot be used with `--check` or `--locked`")
     if not check and (options.staged or options.revision is not None):
         raise click.UsageError("`--staged` and `--rev` require `--check`")
-    with show_progress(options) as progress, network_guard(enabled=check):
+    with show_progress(options) as progress:
         roots = open_roots(options, nested=True)
         if check:
             results = check_vendored_roots(roots, options, progress)

@@ -202,7 +202,7 @@ class _WatchSession:
         self._build_inputs = {
             Path(os.path.normpath(report.root.directory / path))
             for report in reports
-            for entry in report.entrypoints
+            for entry in (report.run.preparation.entrypoints if report.run else ())
             for path in entry.inputs
         }
         self._build_directories = {path.parent for path in self._build_inputs}

@@ -7,7 +7,7 @@ import unicodedata
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Final
 
-from kagent_render.diagnostics.model import Diagnostic, Severity
+from kagent_render.diagnostics.model import AgentNames, Diagnostic, Severity
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import plural
 from kagent_render.values import value_class
@@ -71,18 +71,21 @@ def format_diagnostics(
     style: Style,
     source_line: Callable[[str, int], str | None],
     display_path: Callable[[str], str],
+    names: AgentNames | None = None,
 ) -> str:
     """Format warnings and notes grouped by reason, followed by each error with its source line.
 
     `source_line` returns the text at a path and line number. `display_path` converts a path for display.
+    `names` defaults to the names of the agents that the diagnostics mention.
     """
+    names = names or AgentNames(it.pair for it in diagnostics if it.pair)
     others: dict[tuple[Severity, Reason], list[Diagnostic]] = {}
     for diagnostic in diagnostics:
         if not diagnostic.is_error:
             others.setdefault((diagnostic.severity, diagnostic.reason), []).append(diagnostic)
     blocks = [_format_group(group, style, display_path) for group in others.values()]
     errors = (diagnostic for diagnostic in diagnostics if diagnostic.is_error)
-    blocks += [_format_error(error, style, source_line, display_path) for error in errors]
+    blocks += [_format_error(error, style, source_line, display_path, names) for error in errors]
     return escape_log_commands("\n\n".join("\n".join(block) for block in blocks))
 
 
@@ -127,13 +130,14 @@ def _format_error(
     style: Style,
     source_line: Callable[[str, int], str | None],
     display_path: Callable[[str], str],
+    names: AgentNames,
 ) -> Iterator[str]:
     yield from _format_heading(error, style)
     if error.source is not None:
         yield f"  {style.frame('-->')} {_format_location(error, display_path)}"
         yield from _format_excerpt(error, style, source_line)
     if error.pair is not None:
-        yield f"  {style.frame('=')} while preparing {printable(str(error.pair))}"
+        yield f"  {style.frame('=')} while preparing {printable(names.format(error.pair))}"
     if error.hint:
         yield f"  {style.hint('hint')}: {printable(error.hint)}"
 

@@ -245,7 +245,7 @@ def _pair_view(outcome: PairOutcome, preparation: Preparation) -> PairView:
     nodes = outcome.graph.tree.nodes if outcome.graph.tree is not None else ()
     return PairView(
         outcome.pair,
-        "" if outcome.is_prepared else _failure_reason(outcome.diagnostics, blocked=outcome.blocked),
+        "" if outcome.compiled is not None else _failure_reason(outcome.diagnostics, blocked=outcome.blocked),
         _harness_view(outcome, preparation),
         tuple(
             AgentView(

@@ -16,15 +16,13 @@ from typing import Final
 
 from kagent_render.diagnostics.text import printable
 from kagent_render.errors import RenderError
-from kagent_render.fs import OutputError
+from kagent_render.fs import MemoryFiles, OutputError
 from kagent_render.git.command import GitCommandError, GitRunner, strip_url_credentials
 from kagent_render.git.repository import RepositoryError, find_work_tree_root, open_repository, resolve_commit
 from kagent_render.git.writer import write_tree
 from kagent_render.gitops.branch_output import (
-    BranchTip,
     BranchUpdate,
     SourceCommit,
-    open_tip,
     plan_branch_update,
 )
 from kagent_render.net import Backoff
@@ -60,7 +58,7 @@ class CommitRequest:
 
     Attributes:
         remote: The remote to push to, "" for the configured remote, or None to skip pushing.
-        keep_going: Commit the valid pairs even if others fail.
+        keep_going: Commit the valid agents even if others fail.
         forward: Do nothing if the branch was rendered from a descendant of the source commit.
     """
 
@@ -382,7 +380,7 @@ class _BranchPublisher:
     """Renders and commits the output for one `CommitRequest`.
 
     If another process updates the branch first, the output is rendered again before retrying, because the
-    branch's latest commit determines which old ActorTemplates must be retained.
+    locks on the branch pin artifacts and plugin images.
     """
 
     def __init__(
@@ -441,9 +439,8 @@ class _BranchPublisher:
             return CommitResult(
                 self._local.name, self._source.commit, parent, parent, nothing, superseded=True
             )
-        tip = open_tip(self._repository, parent)
         update = plan_branch_update(
-            tip,
+            GitRevision(self._repository, parent) if parent is not None else MemoryFiles({}),
             self._source,
             self._options,
             self._progress,
@@ -455,7 +452,7 @@ class _BranchPublisher:
         )
         if update.blocked or self._request.dry_run:
             return result
-        new = self._create_commit(update, tip) if update.changes else parent
+        new = self._create_commit(update, parent) if update.changes else parent
         return replace(result, new=new, pushed=self._publish(new, local, remote))
 
     def _choose_parent(self, local: str | None, remote: str | None) -> str | None:
@@ -491,12 +488,13 @@ class _BranchPublisher:
     def _is_ancestor(self, ancestor: str, descendant: str) -> bool:
         return not self._git.run("merge-base", "--is-ancestor", ancestor, descendant, accept=(0, 1)).status
 
-    def _create_commit(self, update: BranchUpdate, parent: BranchTip) -> str:
+    def _create_commit(self, update: BranchUpdate, parent: str | None) -> str:
         self._progress("Writing the commit")
         opened = open_repository(self._repository)
-        tree = write_tree(opened, parent.read_tree_id(opened), update.changes)
+        base = resolve_commit(opened, parent).tree if parent is not None else None
+        tree = write_tree(opened, base, update.changes)
         message = format_commit_message(self._source.commit, update.subjects, self._request.message)
-        return write_commit(self._git, tree.decode("ascii"), parent.commit, message)
+        return write_commit(self._git, tree.decode("ascii"), parent, message)
 
     def _publish(self, new: str | None, local: str | None, remote: str | None) -> str | None:
         """Push if requested, then update the local branch. Return the remote that was updated, if any.

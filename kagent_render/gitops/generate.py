@@ -10,16 +10,19 @@ import dataclasses
 import json
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
+from pathlib import PurePosixPath
 from typing import Final
 
+from kagent_render.api.paths import KUSTOMIZATION, LOCK
 from kagent_render.console import ExitCode
-from kagent_render.diagnostics.model import Diagnostic, SourcePosition
+from kagent_render.diagnostics.model import Diagnostic, PairRef, SourcePosition
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.errors import RenderError
 from kagent_render.formats.yaml_reader import read_yaml
-from kagent_render.output.plan import AppliedObject
+from kagent_render.output.configmap import PairConfigMap
 from kagent_render.pipeline.check import RootRun, check_root
 from kagent_render.pipeline.options import RunOptions, no_progress
+from kagent_render.pipeline.plan import uses_config_maps
 from kagent_render.pipeline.results import RootReport, exit_code_for
 from kagent_render.pipeline.roots import Root, open_roots, translate_output_errors
 
@@ -30,16 +33,19 @@ _AGENTS_HINT: Final = "apply PlatformAgent output as a kustomize Component inste
 
 @dataclass(frozen=True, slots=True)
 class CommittedObject:
-    """An object to apply. `path` is the file that defines it, relative to the root."""
+    """An object to apply, as YAML in `text`. `path` is the file that defines it, relative to the project."""
 
     root: Root
     path: str
-    applied: AppliedObject
+    namespace: str
+    name: str
+    kind: str
+    text: bytes
 
     @property
     def identity(self) -> tuple[str, str, str]:
         """The object's (namespace, name, kind), used for sorting and for finding duplicates."""
-        return self.applied.pair.namespace, self.applied.name, self.applied.kind
+        return self.namespace, self.name, self.kind
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,24 +73,25 @@ class GenerateResult:
                 )
             raise RenderError(
                 "no objects to apply; empty output would make Argo CD prune the application",
-                _EMPTY_HINT if not any(report.agents for report in self.reports) else _AGENTS_HINT,
+                _EMPTY_HINT if not any(report.platform_agents for report in self.reports) else _AGENTS_HINT,
             )
         if output_format == "json":
             return _to_json_list(self.objects)
-        return _SEPARATOR.join(item.applied.text for item in self.objects)
+        return _SEPARATOR.join(item.text for item in self.objects)
 
 
 def generate_objects(options: RunOptions) -> GenerateResult:
     """Verify the output of the projects at `options.path`, and return the objects to deploy."""
     reports: list[RootReport] = []
     objects: list[CommittedObject] = []
-    for opened in open_roots(options):
-        root = _as_committed(opened, options)
+    for root in open_roots(options):
+        if options.revision is None and not options.staged:
+            # Argo CD may give the plugin an incomplete `.git` directory.
+            root = dataclasses.replace(root, repository=None)  # noqa: PLW2901
         with translate_output_errors(root):
-            checked = check_root(root, options, no_progress)
-            if checked.run is not None:
-                objects += _committed_objects(checked.run)
-        reports.append(checked.report)
+            report = check_root(root, options, no_progress)
+        reports.append(report)
+        objects += _committed_objects(report.run) if report.run is not None else ()
     objects.sort(key=lambda entry: entry.identity)
     duplicates = list(_find_duplicates(objects))
     if duplicates:
@@ -93,19 +100,20 @@ def generate_objects(options: RunOptions) -> GenerateResult:
     return GenerateResult(reports, objects if status is ExitCode.CLEAN else (), status)
 
 
-def _as_committed(root: Root, options: RunOptions) -> Root:
-    """Make a project on disk read its earlier revisions from its output directory instead of Git.
-
-    Argo CD may give the plugin an incomplete `.git` directory, or none. With `--rev` or `--staged`, the
-    project is returned unchanged.
-    """
-    on_disk = options.revision is None and not options.staged
-    return dataclasses.replace(root, repository=None) if on_disk else root
-
-
 def _committed_objects(run: RootRun) -> Iterator[CommittedObject]:
-    for item in run.planned.plan.applied:
-        yield CommittedObject(run.root, f"{run.config.output}/{item.path}", item)
+    for agent in run.agents:
+        pair = agent.owner
+        if not isinstance(pair, PairRef) or agent.revision is None:
+            continue
+        directory = f"{run.config.output}/{pair}"
+        files = {path: content for path, content in agent.files.items() if path != KUSTOMIZATION}
+        if uses_config_maps(run.config.target):
+            config_map = PairConfigMap(pair, files)
+            objects = [(KUSTOMIZATION, config_map.name, "ConfigMap", config_map.text)]
+        else:
+            objects = [(it, PurePosixPath(it).stem, "ActorTemplate", files[it]) for it in files if it != LOCK]
+        for path, name, kind, text in objects:
+            yield CommittedObject(run.root, f"{directory}/{path}", pair.namespace, name, kind, text)
 
 
 def _find_duplicates(objects: Iterable[CommittedObject]) -> Iterator[Diagnostic]:
@@ -119,13 +127,13 @@ def _find_duplicates(objects: Iterable[CommittedObject]) -> Iterator[Diagnostic]
                 Reason.DUPLICATE_OBJECT,
                 f"two projects produce the {kind} `{name}` in `{namespace}`:"
                 f" `{first.root.prefix or '.'}` and `{item.root.prefix or '.'}`",
-                hint="generate each project separately, or remove the pair from one of them",
+                hint="generate each project separately, or remove the agent from one of them",
                 source=SourcePosition(item.path, 1, 1),
                 sensitive=True,
             )
 
 
 def _to_json_list(objects: Iterable[CommittedObject]) -> bytes:
-    items = [read_yaml(item.applied.text)[0].value for item in objects]
+    items = [read_yaml(item.text)[0].value for item in objects]
     document = {"apiVersion": "v1", "kind": "List", "items": items}
     return json.dumps(document, ensure_ascii=False, indent=2).encode() + b"\n"

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import dataclasses
 import re
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from enum import StrEnum
 from typing import Annotated, Any, Final, Generic, Protocol, Self, TypeVar
 
@@ -45,7 +45,6 @@ from kagent_render.lock.model import (
     LockSchema,
     sorted_by,
 )
-from kagent_render.lock.retention import RetainedRevision
 from kagent_render.source.config import CONTROLLER_TARGET
 from kagent_render.target.base import manifest_path
 from kagent_render.values import value_class
@@ -362,7 +361,6 @@ class _PairSpec(LockSection):
     egress: Annotated[tuple[LockedEgress, ...], sorted_by("boundary")]
     capabilities: LockedCapabilities
     boundaries: Annotated[tuple[LockedBoundary, ...], sorted_by("path")]
-    retained: tuple[RetainedRevision, ...]
 
 
 def read_lock(text: bytes, path: str) -> Lock | LockProblem[Lock]:
@@ -383,17 +381,7 @@ def to_document(lock: Lock) -> dict[str, Any]:
         if "actorTemplate" in boundary:
             boundary["manifest"] = manifest_path(boundary["actorTemplate"])
     pair = lock.pair
-    document = build_document(KIND, pair.namespace, f"{pair.template}-{pair.harness}", lock, spec)
-    set_retained(document, lock.retained)
-    return document
-
-
-def set_retained(document: dict[str, Any], retained: Iterable[RetainedRevision]) -> None:
-    """Replace the list of retained revisions in a lock document. Its revision digest stays valid."""
-    document["spec"]["retained"] = [
-        {"revision": earlier.revision, "actorTemplates": sorted(earlier.actor_templates)}
-        for earlier in retained
-    ]
+    return build_document(KIND, pair.namespace, f"{pair.template}-{pair.harness}", lock, spec)
 
 
 def seal_lock(lock: Lock) -> Lock:
@@ -451,9 +439,6 @@ def _check_manifest_names(spec: _PairSpec, raw_spec: Mapping[str, Any]) -> None:
         check_object_name(boundary.actor_template, (*path, "actorTemplate"))
         if raw_spec["boundaries"][index].get("manifest") != boundary.manifest:
             raise LockSchemaError((*path, "manifest"), f"must be `{boundary.manifest}`")
-    for index, earlier in enumerate(spec.retained):
-        for position, name in enumerate(earlier.actor_templates):
-            check_object_name(name, ("spec", "retained", index, "actorTemplates", position))
 
 
 _PAIR_CODEC: Final = LockCodec(

@@ -16,7 +16,6 @@ from typing import Annotated, Any, Final
 from pydantic import PlainSerializer, SerializerFunctionWrapHandler, StrictBool, WrapSerializer
 
 from kagent_render.diagnostics.model import PairRef
-from kagent_render.lock.retention import RetainedRevision
 from kagent_render.target.base import manifest_path
 from kagent_render.values import value_class
 
@@ -254,8 +253,8 @@ class LockedBoundary:
 class Lock:
     """A pair's prepared revision.
 
-    `revision` is empty until `seal_lock` computes it. `retained` is ordered newest first. The other tuples
-    may be in any order, because they are sorted when the lock is written.
+    `revision` is empty until `seal_lock` computes it. The tuples may be in any order, because they are
+    sorted when the lock is written.
     """
 
     pair: PairRef
@@ -270,7 +269,6 @@ class Lock:
     credentials: tuple[LockedCredential, ...] = ()
     egress: tuple[LockedEgress, ...] = ()
     boundaries: tuple[LockedBoundary, ...] = ()
-    retained: tuple[RetainedRevision, ...] = ()
     schema: LockSchema = LockSchema()
     revision: str = ""
     agent: LockedAgent | None = None

@@ -47,7 +47,7 @@ CONFIG_NAME = "kagent-render"
 
 
 def pin_pair(compiled: CompiledPair, digests: SpecDigests, policy: Policy) -> Lock:
-    """Build the lock for a compiled pair. The caller adds the revision digest and retained revisions."""
+    """Build the lock for a compiled pair. The caller adds the revision digest."""
     harness, agent = compiled.harness, compiled.nodes[0].agent
     return Lock(
         pair=compiled.pair,

@@ -51,7 +51,7 @@ def only_renderer_changed(old: Lock, new: Lock, custom_records: Collection[str] 
     user's own capability records, named in `custom_records`, does not.
     """
     same_record = old.capabilities == new.capabilities or new.capabilities.record not in custom_records
-    return same_record and old.retained == new.retained and not list(_source_causes(old, new))
+    return same_record and not list(_source_causes(old, new))
 
 
 def _source_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
@@ -263,8 +263,6 @@ def _renderer_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
 
 
 def _bookkeeping_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
-    """Yield changes to the list of retained revisions and to the version of the lock file format."""
-    if old.retained != new.retained:
-        yield StaleCause("the list of retained revisions is out of date")
+    """Yield a change to the version of the lock file format."""
     if old.schema != new.schema:
         yield StaleCause("the lock was written in a different version of the lock format")

@@ -8,14 +8,13 @@ from __future__ import annotations
 
 import functools
 import hashlib
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
-from kagent_render.api.paths import LOCK
 from kagent_render.diagnostics.model import PairRef
 from kagent_render.formats.json import canonical_json
 from kagent_render.formats.yaml_writer import dump_yaml
-from kagent_render.target.base import NO_SUBSTITUTION, flux_annotations, manifest_path
+from kagent_render.target.base import NO_SUBSTITUTION, flux_annotations
 from kagent_render.values import value_class
 
 MAX_CONFIG_MAP_BYTES: Final = 1_048_576
@@ -31,7 +30,6 @@ PAIR_ANNOTATION: Final = "render.kagent.dev/pair"
 _ARGOCD_ANNOTATIONS: Final = {"argocd.argoproj.io/sync-options": "ServerSideApply=true"}
 _MAX_PREFIX_LENGTH: Final = 50
 _MAX_LABEL_LENGTH: Final = 63
-_MAX_KEY_LENGTH: Final = 253
 
 
 @value_class
@@ -128,44 +126,3 @@ def _annotations(pair: PairRef, substitution: bool) -> dict[str, str]:
 def _data_key(path: str) -> str:
     """Return the file's base name, which kustomize uses as its ConfigMap key."""
     return path.rpartition("/")[2]
-
-
-def package_pair(
-    pair: PairRef,
-    lock: bytes | None,
-    manifests: Mapping[str, bytes],
-    retained: Mapping[str, bytes],
-    other_target: Collection[str] = frozenset(),
-) -> PairConfigMap:
-    """Build a ConfigMap with a pair's lock, its current manifests and as many retained ones as fit.
-
-    Retained manifests are added in the given order, within the ConfigMap size limit. One is skipped if
-    it is not valid UTF-8, or if `other_target` lists it as rendered for a different Substrate API
-    version.
-    """
-    files = {LOCK: lock} if lock is not None else {}
-    files |= {manifest_path(name): content for name, content in manifests.items()}
-    earlier = {name: content for name, content in retained.items() if name not in {*other_target, *manifests}}
-    files |= _select_fitting(earlier, MAX_CONFIG_MAP_BYTES - packaged_size(lock, manifests))
-    return PairConfigMap(pair, dict(sorted(files.items())))
-
-
-def packaged_size(lock: bytes | None, manifests: Mapping[str, bytes]) -> int:
-    """Return the number of bytes that the current revision needs in a ConfigMap."""
-    return len(lock or b"") + sum(map(len, manifests.values()))
-
-
-def _select_fitting(retained: Mapping[str, bytes], free_bytes: int) -> Iterator[tuple[str, bytes]]:
-    for name, content in retained.items():
-        path = manifest_path(name)
-        if len(content) <= free_bytes and len(_data_key(path)) <= _MAX_KEY_LENGTH and _is_utf8(content):
-            free_bytes -= len(content)
-            yield path, content
-
-
-def _is_utf8(content: bytes) -> bool:
-    try:
-        content.decode()
-    except UnicodeDecodeError:
-        return False
-    return True

@@ -37,6 +37,8 @@ from kagent_render.values import value_class
 
 BLOCKING: Final = "blocks a path that kagent-render needs to write"
 
+_WRITE_ORDER: Final = (FileRole.MANIFEST, FileRole.LOCK, FileRole.KUSTOMIZATION, FileRole.ATTRIBUTES)
+
 # Manifests are removed after locks, so that an interrupted run still recognizes the directory as managed.
 _REMOVAL_ORDER: Final = (FileRole.LOCK, FileRole.KUSTOMIZATION, FileRole.MANIFEST, FileRole.ATTRIBUTES)
 
@@ -86,7 +88,7 @@ def compare_output(plan: OutputPlan, output: OutputReader) -> Comparison:
     unchanged |= {
         path for path in present if path not in unchanged and _has_content(output, path, planned[path])
     }
-    blocking = set(_find_blocking(plan, planned, entries))
+    blocking = set(_find_blocking(plan, entries))
     unplanned = _classify_unplanned(plan, output, sorted(existing - planned.keys() - blocking))
     others = {entry.path for entry in entries if entry.kind is OutputEntryKind.OTHER} - blocking
     return Comparison(
@@ -109,14 +111,12 @@ def keep_kustomization(plan: OutputPlan, output: OutputReader) -> OutputPlan:
     Otherwise the generated `kustomization.yaml` would be deleted, and `kustomize build` would fail.
     """
     if (
-        KUSTOMIZATION in plan.kustomizations
+        KUSTOMIZATION in plan.files
         or OutputEntry(KUSTOMIZATION) not in output.entries()
         or not _has_content(output, KUSTOMIZATION, HEADER.encode(), prefix_only=True)
     ):
         return plan
-    return replace(
-        plan, kustomizations={**plan.kustomizations, KUSTOMIZATION: kustomization_text(()).encode()}
-    )
+    return replace(plan, files={**plan.files, KUSTOMIZATION: kustomization_text(()).encode()})
 
 
 def report_unmanaged(
@@ -186,17 +186,18 @@ def _managed_owners(plan: OutputPlan, paths: Iterable[str]) -> set[Owner]:
     A directory qualifies if `plan` puts a lock in it, or if the existing files in `paths` include a lock
     or rendered manifest in it.
     """
-    infos = [classify_path(path) for path in (*plan.locks, *paths)]
+    infos = [classify_path(path) for path in paths]
     owning = (FileRole.LOCK, FileRole.MANIFEST)
-    return {info.owner for info in infos if info and info.owner and info.role in owning}
+    return set(plan.owners) | {info.owner for info in infos if info and info.owner and info.role in owning}
 
 
 def _has_content(output: OutputReader, path: str, content: bytes, *, prefix_only: bool = False) -> bool:
     return output.read(path, len(content) + (not prefix_only)) == content
 
 
-def _find_blocking(plan: OutputPlan, planned: dict[str, bytes], entries: list[OutputEntry]) -> Iterator[str]:
+def _find_blocking(plan: OutputPlan, entries: list[OutputEntry]) -> Iterator[str]:
     """Yield existing paths that prevent writing the output, such as a file in place of a directory."""
+    planned = plan.files
     unexpected = [it for it in entries if it.kind is not OutputEntryKind.FILE or it.path not in planned]
     if not unexpected:
         return
@@ -245,17 +246,20 @@ def write_plan(plan: OutputPlan, output: OutputDirectory) -> WriteResult:
 
 
 def _write_files(plan: OutputPlan, comparison: Comparison, output: OutputDirectory) -> None:
-    differing = {*comparison.missing, *comparison.changed}
-    for files in (plan.manifests, plan.locks, plan.kustomizations, plan.attributes):
-        for path in sorted(differing & files.keys(), key=_deepest_first):
-            temporary = temporary_path(path)
-            try:
-                output.create(temporary, files[path])
-                output.replace(temporary, path)
-            except KeyboardInterrupt:
-                with suppress(OutputError):  # the file may not exist yet, or may already be renamed
-                    output.remove(temporary)
-                raise
+    for path in sorted((*comparison.missing, *comparison.changed), key=_write_order):
+        temporary = temporary_path(path)
+        try:
+            output.create(temporary, plan.files[path])
+            output.replace(temporary, path)
+        except KeyboardInterrupt:
+            with suppress(OutputError):  # the file may not exist yet, or may already be renamed
+                output.remove(temporary)
+            raise
+
+
+def _write_order(path: str) -> tuple[int, int, str]:
+    info = classify_path(path)
+    return _WRITE_ORDER.index(info.role) if info else 0, *_deepest_first(path)
 
 
 def _deepest_first(path: str) -> tuple[int, str]:

@@ -1,9 +1,9 @@
-"""Run the steps that turn the manifests of a root into rendered files.
+"""Run the steps that turn the manifests of a project into rendered files.
 
 1. `roots` finds and opens each directory that has a `kagent-render.yaml`.
 2. `prepare` compiles the manifests. It receives artifacts from `fetch` and plugin images from `images`.
-3. `plan` builds the files to write, including the earlier revisions that `history` provides.
-4. `drift` compares the plan with the existing output.
+3. `plan` builds the files of each agent, as an `AgentResult`.
+4. `drift` compares them with the existing output.
 
 `check` runs these steps and is the best place to start reading. `render` also writes the result.
 """

@@ -33,12 +33,10 @@ from kagent_render.diagnostics.model import Diagnostic
 from kagent_render.formats.document import Document
 from kagent_render.fs import Reader
 from kagent_render.lock.inputs import CompiledPair, DigestedInventory
-from kagent_render.lock.retention import RetainedRevision
 from kagent_render.pipeline.roots import Root
 from kagent_render.source.config import RenderConfig
 from kagent_render.source.discovery import Sources, discover_sources
 from kagent_render.source.objects import CachedFile, CachedLocator
-from kagent_render.values import value_class
 
 ARTIFACT_CACHE_DIRECTORY = "artifacts"
 """The subdirectory of the cache directory that contains downloaded artifacts."""
@@ -221,59 +219,23 @@ def program_fingerprint() -> str:
     return digest.hexdigest()
 
 
-@value_class
-class CachedPair:
-    """A pair's rendered files, as stored in the render cache.
-
-    `manifests` maps the names of the current ActorTemplates to their YAML. `retained` has the earlier
-    revisions that `lock` lists. `kustomization` is valid only if `retained` is empty.
-    """
-
-    revision: str
-    lock: bytes
-    manifests: Mapping[str, bytes]
-    retained: tuple[RetainedRevision, ...]
-    kustomization: str = ""
-
-    @property
-    def actor_templates(self) -> tuple[str, ...]:
-        """The names of the current ActorTemplates."""
-        return tuple(self.manifests)
+def encode_pair(revision: str, files: Mapping[str, bytes]) -> bytes:
+    """Serialize a pair as a JSON line with its revision and file sizes, followed by the file contents."""
+    head = json.dumps([revision, {path: len(content) for path, content in files.items()}])
+    return b"\n".join([head.encode(), b"".join(files.values())])
 
 
-def encode_pair(pair: CachedPair) -> bytes:
-    """Serialize a pair as a JSON header line with the file sizes, followed by the file contents."""
-    sizes = {name: len(text) for name, text in pair.manifests.items()}
-    retained = [[earlier.revision, earlier.actor_templates] for earlier in pair.retained]
-    head = json.dumps([pair.revision, len(pair.lock), sizes, retained, pair.kustomization])
-    return b"\n".join([head.encode(), pair.lock + b"".join(pair.manifests.values())])
-
-
-def decode_pair(content: bytes) -> CachedPair:
+def decode_pair(content: bytes) -> tuple[str, dict[str, bytes]]:
     """Parse the output of `encode_pair`."""
     stream = io.BytesIO(content)
-    revision, lock_size, sizes, retained, kustomization = json.loads(stream.readline().decode())
-    return CachedPair(
-        revision,
-        stream.read(lock_size),
-        {name: stream.read(size) for name, size in sizes.items()},
-        tuple(RetainedRevision(earlier, tuple(names)) for earlier, names in retained),
-        kustomization,
-    )
+    revision, sizes = json.loads(stream.readline().decode())
+    return revision, {path: stream.read(size) for path, size in sizes.items()}
 
 
 def root_cache_key(policy: Policy, config: RenderConfig) -> str:
     """Return the part of the cache key that all pairs share: the installed code and the RenderConfig."""
-    retention = config.retention
-    return cache_key(
-        [
-            program_fingerprint(),
-            dataclasses.asdict(policy),
-            retention.revisions,
-            retention.protect,
-            config.replaces_runtimes,
-        ]
-    )
+    settings = [dataclasses.asdict(policy), config.retention.protect, config.replaces_runtimes]
+    return cache_key([program_fingerprint(), *settings])
 
 
 class CompileCache:

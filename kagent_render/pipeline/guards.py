@@ -50,7 +50,7 @@ def escalate_unread_sources(
         config,
         sources,
         lambda output: set(find_rendered_owners(output)).difference(declared),
-        lambda it: find_declared_owners(it.documents).owners,
+        lambda it: find_declared_owners(it.documents),
     )
 
 
@@ -135,7 +135,7 @@ def find_removed_owners(comparison: Comparison) -> list[Owner]:
 
 def removes_everything(plan: OutputPlan, comparison: Comparison) -> bool:
     """Return whether a write would delete the last lock in the output directory."""
-    return not plan.locks and not plan.kept and bool(find_removed_owners(comparison))
+    return not plan.owners and not plan.kept and bool(find_removed_owners(comparison))
 
 
 def empty_output_error(directory: str, command: str = "render") -> RenderError:

@@ -1,16 +1,10 @@
-"""Rendering options, the progress callback, and the network block that enforces `--offline`."""
+"""Rendering options and the progress callback."""
 
 from __future__ import annotations
 
-import functools
-import sys
-from collections.abc import Iterator
-from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol
-
-from kagent_render.source.offline import STARTING_OFFLINE_PROGRAM
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -83,65 +77,3 @@ class Progress(Protocol):
 
 def no_progress(_text: str, _fraction: float | None = None, /) -> None:
     """Ignore a progress update."""
-
-
-_FORBIDDEN_EVENTS = frozenset(
-    {
-        "socket.__new__",
-        "socket.getaddrinfo",
-        "socket.gethostbyaddr",
-        "socket.gethostbyname",
-        "socket.getnameinfo",
-        "subprocess.Popen",
-        "os.exec",
-        "os.fork",
-        "os.forkpty",
-        "os.posix_spawn",
-        "os.system",
-    }
-)
-
-
-class NetworkForbiddenError(Exception):
-    """Code tried to open a socket or start a process inside `network_guard`.
-
-    This is always a bug. It does not derive from `RenderError`, so that error handlers cannot hide it.
-    """
-
-
-class _AuditHook:
-    """A Python audit hook that rejects sockets and subprocesses while a `network_guard` is active."""
-
-    active_guards = 0
-
-    @staticmethod  # Python calls the hook for every event, and a bound method is several times slower.
-    def audit(event: str, _: object) -> None:
-        if _AuditHook.active_guards and event in _FORBIDDEN_EVENTS and not STARTING_OFFLINE_PROGRAM.get():
-            raise NetworkForbiddenError(event)
-
-
-@functools.cache
-def _install_audit_hook() -> None:
-    """Install the network-blocking audit hook only once, because Python cannot remove audit hooks."""
-    sys.addaudithook(_AuditHook.audit)
-
-
-@contextmanager
-def network_guard(*, enabled: bool) -> Iterator[None]:
-    """If `enabled`, forbid sockets, DNS lookups and subprocesses inside the `with` block.
-
-    This enforces `--offline` with an audit hook (PEP 578). The hook affects every thread in the process,
-    so enable it only from CLI commands, never in a program that uses this package as a library.
-
-    Raises:
-        NetworkForbiddenError: Code inside the block attempted a forbidden operation.
-    """
-    if not enabled:
-        yield
-        return
-    _install_audit_hook()
-    _AuditHook.active_guards += 1
-    try:
-        yield
-    finally:
-        _AuditHook.active_guards -= 1

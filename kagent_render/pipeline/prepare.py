@@ -51,7 +51,6 @@ from kagent_render.pipeline.policy import (
 from kagent_render.pipeline.preview import replace_stock_runtimes, use_localhost
 from kagent_render.pipeline.records import RecordSet, check_records_used
 from kagent_render.pipeline.usage import (
-    check_in_use,
     collect_templates,
     find_invalid_harnesses,
     find_invalid_templates,
@@ -88,11 +87,6 @@ class PairOutcome:
     diagnostics: tuple[Diagnostic, ...]
     blocked: bool
     attempted: CompiledPair | None = None
-
-    @property
-    def is_prepared(self) -> bool:
-        """True if the pair compiled without errors."""
-        return self.compiled is not None
 
 
 @value_class
@@ -165,7 +159,7 @@ def prepare(
     graphs = resolve_pairs(
         inventory, find_invalid_templates(documents, inventory), find_invalid_harnesses(documents, inventory)
     )
-    diagnostics += [*errors, *check_in_use(documents), *records.errors]
+    diagnostics += [*errors, *records.errors]
     diagnostics += check_records_used(records, inventory.harnesses.values(), documents, policy)
     diagnostics += _check_required_settings(graphs, inventory, config, policy)
     diagnostics = escalate_warnings(diagnostics, strict=strict)

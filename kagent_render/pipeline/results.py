@@ -1,21 +1,25 @@
-"""The reports that the pipeline returns, and the status conditions and exit code derived from them."""
+"""The results that the pipeline returns, and the status conditions and exit code derived from them."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
 from kagent_render.console import ExitCode
-from kagent_render.diagnostics.model import Diagnostic, PairRef, PlatformAgentRef
+from kagent_render.diagnostics.model import AgentNames, Diagnostic, PairRef, PlatformAgentRef
 from kagent_render.diagnostics.reasons import SUCCESS_REASONS, Condition, Reason
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Callable, Iterable, Mapping, Sequence
 
-    from kagent_render.agentplugin.model import CompiledAgent, PluginStatus
-    from kagent_render.graph.tree import AgentNode
+    from kagent_render.agentplugin.lock import AgentLock
+    from kagent_render.agentplugin.model import AgentOutcome
+    from kagent_render.lock.model import Lock
+    from kagent_render.output.layout import Owner
+    from kagent_render.output.plan import OutputPlan
+    from kagent_render.pipeline.check import RootRun
+    from kagent_render.pipeline.prepare import PairOutcome
     from kagent_render.pipeline.roots import Root
-    from kagent_render.source.built import EntryPoint
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,57 +36,91 @@ _ALL_TRUE = tuple(StatusCondition(condition, True, SUCCESS_REASONS[condition]) f
 
 
 @dataclass(frozen=True, slots=True)
-class PairReport:
-    """The status of a pair. `revision` is None if it failed to compile. `root` is its top-level agent."""
+class AgentResult:
+    """The result of rendering a pair or a PlatformAgent.
 
-    pair: PairRef
-    revision: str | None
-    conditions: tuple[StatusCondition, ...]
-    root: AgentNode | None = None
+    Attributes:
+        outcome: What its compiler produced.
+        diagnostics: The problems that determine its status conditions.
+        revision: The revision digest, or None if it could not be rendered.
+        files: The files in its output directory, keyed by relative path.
+        build_lock: Returns its lock as an object. This is slow, so it is called only to explain a change.
+    """
 
+    owner: Owner
+    outcome: PairOutcome | AgentOutcome
+    diagnostics: tuple[Diagnostic, ...]
+    revision: str | None = None
+    files: Mapping[str, bytes] = field(default_factory=dict, repr=False)
+    build_lock: Callable[[], Lock | AgentLock] | None = None
 
-@dataclass(frozen=True, slots=True)
-class AgentReport:
-    """The status of a PlatformAgent. `revision` and `compiled` are None if it failed to compile."""
+    @property
+    def pair(self) -> PairRef:
+        """`owner`, for callers that know that it is a pair."""
+        assert isinstance(self.owner, PairRef)
+        return self.owner
 
-    agent: PlatformAgentRef
-    revision: str | None
-    conditions: tuple[StatusCondition, ...]
-    compiled: CompiledAgent | None = None
+    @property
+    def conditions(self) -> tuple[StatusCondition, ...]:
+        """The Kubernetes-style status conditions."""
+        return derive_conditions(self.diagnostics, blocked=self.outcome.blocked)
+
+    def with_diagnostics(self, diagnostics: Iterable[Diagnostic]) -> AgentResult:
+        """Return a copy with more diagnostics, such as those about a stale lock."""
+        return replace(self, diagnostics=(*self.diagnostics, *diagnostics))
+
+    def reject(self, errors: Iterable[Diagnostic]) -> AgentResult:
+        """Return a copy that failed with `errors`, so that its existing files are left unchanged."""
+        return AgentResult(self.owner, self.outcome, (*self.diagnostics, *errors))
 
 
 @dataclass(frozen=True, slots=True)
 class RootReport:
-    """The result of running a command on one root. Paths are relative to the root.
+    """The result of running a command on one project. Paths are relative to the project.
 
     Attributes:
+        agents: The pairs, followed by the PlatformAgents.
         changed: The files that were written or deleted. For a check, the files that are out of date.
+        run: The intermediate results, or None if nothing was compiled.
+        aborted: True if an error prevents writing.
         removed: How many of the changed files were deleted.
-        orphans: The statuses of plugins that do not belong to any PlatformAgent.
-        aborted: True if an error prevented writing.
+        removed_agents: The pairs and PlatformAgents that rendering removes.
         unstaged: For `render --staged`, the files that still have to be staged. Otherwise None.
         has_untracked_output: True if the output directory has files that are neither staged nor planned.
-        removed_agents: The pairs and PlatformAgents that rendering removes.
-        entrypoints: The kustomizations, deployers and charts that were built.
     """
 
     root: Root
-    pairs: Sequence[PairReport]
+    agents: Sequence[AgentResult]
     diagnostics: Sequence[Diagnostic]
     changed: Sequence[str]
-    removed: int = 0
-    agents: Sequence[AgentReport] = ()
-    orphans: Sequence[PluginStatus] = ()
+    run: RootRun | None = None
     aborted: bool = False
+    removed: int = 0
+    removed_agents: Sequence[Owner] = ()
     unstaged: Sequence[str] | None = None
     has_untracked_output: bool = False
-    removed_agents: Sequence[PairRef | PlatformAgentRef] = ()
-    entrypoints: Sequence[EntryPoint] = ()
 
     @property
-    def subjects(self) -> Sequence[PairReport | AgentReport]:
-        """The reports of all pairs and PlatformAgents."""
-        return [*self.pairs, *self.agents]
+    def pairs(self) -> list[AgentResult]:
+        """The results of the pairs."""
+        return [agent for agent in self.agents if isinstance(agent.owner, PairRef)]
+
+    @property
+    def platform_agents(self) -> list[AgentResult]:
+        """The results of the PlatformAgents."""
+        return [agent for agent in self.agents if isinstance(agent.owner, PlatformAgentRef)]
+
+    @property
+    def plan(self) -> OutputPlan | None:
+        """The files that the output directory should contain, or None if they must not be written."""
+        return None if self.run is None or self.aborted else self.run.plan
+
+    @property
+    def names(self) -> AgentNames:
+        """The names to print for the agents in this report."""
+        owners = [*(it.owner for it in self.agents), *self.removed_agents]
+        mentioned = (*owners, *(it.pair for it in self.diagnostics))
+        return AgentNames(it for it in mentioned if isinstance(it, PairRef))
 
 
 def derive_conditions(diagnostics: Iterable[Diagnostic], *, blocked: bool) -> tuple[StatusCondition, ...]:

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import os
 import posixpath
-import re
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
@@ -53,8 +52,7 @@ _MAX_NAMED_PROJECTS: Final = 5
 
 _CONFLICT_MARKER: Final = b"<<<<<<< "
 
-_MERGE_HEAD_VARIABLE: Final = re.compile(r"GITHEAD_([0-9a-f]{40}|[0-9a-f]{64})")
-_SEQUENCER_HEADS: Final = ("CHERRY_PICK_HEAD", "REVERT_HEAD", "REBASE_HEAD")
+_MERGE_HEADS: Final = ("MERGE_HEAD", "CHERRY_PICK_HEAD", "REVERT_HEAD", "REBASE_HEAD")
 
 
 @value_class
@@ -335,21 +333,9 @@ def translate_output_errors(root: Root) -> Iterator[None]:
         raise RenderError(f"`{path}` {error.problem}", error.hint) from None
 
 
-def find_merge_heads(repository: Path) -> tuple[str, ...]:
-    """Return the IDs of the commits that are being merged into HEAD.
-
-    They are read from the `MERGE_HEAD` file and from Git's `GITHEAD_<id>` environment variables. The
-    variables are needed inside a merge driver, which runs before Git writes that file.
-    """
-    from_environment = (match[1] for name in os.environ if (match := _MERGE_HEAD_VARIABLE.fullmatch(name)))
-    return tuple(dict.fromkeys((*from_environment, *read_commit_ids(repository, "MERGE_HEAD"))))
-
-
 def _find_merge_sides(repository: Path) -> tuple[str, ...]:
     """Return HEAD and the other commits of an unfinished merge, cherry-pick, revert or rebase, if any."""
-    others = list(find_merge_heads(repository))
-    for file in _SEQUENCER_HEADS:
-        others += read_commit_ids(repository, file)
+    others = [commit for file in _MERGE_HEADS for commit in read_commit_ids(repository, file)]
     head = head_commit(repository)
     return tuple(dict.fromkeys((head, *others))) if others and head is not None else ()
 

@@ -20,7 +20,6 @@ from kagent_render.pipeline.check import RootRun
 from kagent_render.pipeline.policy import effective_image, effective_worker_pool
 from kagent_render.pipeline.results import RootReport
 from kagent_render.pipeline.roots import GitOutputReader
-from kagent_render.pipeline.usage import in_use_documents_valid, names_in_use
 from kagent_render.target import ate_v1alpha1, ateapi_v1
 
 _MAX_LOCK_BYTES: Final = 64 * 1024 * 1024
@@ -67,7 +66,7 @@ class ProjectSummary:
         agent_images: The runtime image of each pair that a kagent 1.0 Agent declares, or "" if it has none.
         spec_digests: The spec digest of each object that has a status, by kind, namespace and name.
             Invalid objects have an empty digest.
-        actor_templates: The ActorTemplates named by locks, manifests and InUse documents, by namespace.
+        actor_templates: The ActorTemplates named by locks and manifests, by namespace.
         rendered_pairs: The pairs that have a lock or a manifest in the output directory.
         problems: Reasons why the summary may be incomplete. Garbage collection is unsafe if there are any.
     """
@@ -80,9 +79,9 @@ class ProjectSummary:
     agent_images: dict[PairRef, str] = field(default_factory=dict)
 
 
-def summarize_root(report: RootReport, run: RootRun | None) -> ProjectSummary:
+def summarize_root(report: RootReport) -> ProjectSummary:
     """Summarize the result of checking one project."""
-    location = report.root.repo_path or "."
+    location, run = report.root.repo_path or ".", report.run
     if run is None:
         return ProjectSummary(problems=[f"the configuration of `{location}` is not valid"])
     inventory, digests = run.preparation.inventory, run.preparation.digested.digests.by_ref
@@ -106,16 +105,12 @@ def summarize_root(report: RootReport, run: RootRun | None) -> ProjectSummary:
     build_reasons = (Reason.BUILD_FAILED, Reason.BUILD_TOOL_MISSING, Reason.BUILD_UNSUPPORTED)
     failures = (it for it in run.diagnostics if it.is_error and it.reason in build_reasons)
     summary.problems.extend(f"`{location}` cannot be built: {it.message}" for it in failures)
-    if not in_use_documents_valid(report.diagnostics):
-        summary.problems.append(f"an InUse document of `{location}` cannot be read")
-    for namespace, names in names_in_use(run.preparation.documents).items():
-        summary.actor_templates[namespace] |= names
     _add_output(summary, GitOutputReader(report.root.output_files, run.config.output))
     return summary
 
 
 def _add_output(summary: ProjectSummary, output: GitOutputReader) -> None:
-    """Add the ActorTemplates in the output directory, including those retained for removed pairs."""
+    """Add the ActorTemplates in the output directory."""
     for entry in output.entries():
         location = classify_path(entry.path)
         if location is None or location.pair is None or entry.kind is not OutputEntryKind.FILE:
@@ -126,8 +121,7 @@ def _add_output(summary: ProjectSummary, output: GitOutputReader) -> None:
         elif location.role is FileRole.LOCK:
             lock = read_lock(output.read(entry.path, _MAX_LOCK_BYTES), entry.path)
             if isinstance(lock, Lock):
-                retained = [name for revision in lock.retained for name in revision.actor_templates]
-                names = [*lock.actor_templates, *retained]
+                names = list(lock.actor_templates)
             else:
                 summary.problems.append(f"the lock of `{location.pair}` cannot be read")
         if names:

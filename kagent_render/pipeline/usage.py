@@ -1,7 +1,6 @@
-"""Find out which pairs, artifacts and ActorTemplates are still needed, without compiling anything.
+"""Find out which pairs and artifacts are still needed, without compiling anything.
 
 The results decide which files may be deleted, so invalid documents are taken into account as far as possible.
-InUse documents, written by `kagent-apply in-use`, list the ActorTemplates that running instances need.
 """
 
 from __future__ import annotations
@@ -14,7 +13,6 @@ from kagent_render.api.hub import KAGENT_V1, AgentTemplate, ArtifactSource, Inve
 from kagent_render.artifacts.errors import ArtifactError
 from kagent_render.compile.skills import artifact_fields
 from kagent_render.diagnostics.model import Diagnostic, FieldPath, PlatformAgentRef
-from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.document import Document
 from kagent_render.graph.attachment import (
     BrokenHarness,
@@ -26,107 +24,14 @@ from kagent_render.graph.attachment import (
 from kagent_render.lock.inputs import digest_specs
 from kagent_render.output.layout import Owner
 from kagent_render.source.objects import PRIMARY_KINDS
-from kagent_render.source.parsing import holds_in_use
 from kagent_render.values import value_class
-
-IN_USE_KIND: Final = "InUse"
-_IN_USE_GROUP: Final = "render.kagent.dev"
 
 _PAIR_KINDS: Final = ("Agent", "AgentTemplate", "Harness")
 
 
-def names_in_use(documents: Sequence[Document]) -> dict[str, frozenset[str]]:
-    """Return the names of the ActorTemplates that running instances need, keyed by namespace.
-
-    The names come from the valid InUse documents, which `kagent-apply in-use` writes.
-    """
-    by_namespace: dict[str, frozenset[str]] = {}
-    for document in _in_use_documents(documents):
-        namespace, names = document.ref.namespace, _read_in_use_names(document)
-        if namespace and names is not None:
-            by_namespace[namespace] = by_namespace.get(namespace, frozenset()) | frozenset(names)
-    return by_namespace
-
-
-def find_in_use_files(documents: Sequence[Document]) -> dict[tuple[str, str], tuple[str, ...]]:
-    """Map each (namespace, ActorTemplate name) to the paths of the InUse documents that list it."""
-    files: dict[tuple[str, str], tuple[str, ...]] = {}
-    for document in _in_use_documents(documents):
-        for name in _read_in_use_names(document) or ():
-            key = (document.ref.namespace or "", name)
-            files[key] = tuple(dict.fromkeys((*files.get(key, ()), document.path)))
-    return files
-
-
-def check_in_use(documents: Sequence[Document]) -> Iterator[Diagnostic]:
-    """Validate the InUse documents, which list the ActorTemplates that running instances need."""
-    for document in _in_use_documents(documents):
-        if not document.ref.namespace:
-            yield document.diagnostic(
-                Reason.INVALID_SPEC,
-                ("metadata", "namespace"),
-                "an InUse document must have a namespace",
-                hint="set `metadata.namespace`",
-            )
-        if _read_in_use_names(document) is None:
-            yield document.diagnostic(
-                Reason.INVALID_SPEC,
-                ("spec", "actorTemplates"),
-                "`actorTemplates` is not a list of names",
-                hint="list the names of the ActorTemplates in use, or use `[]` if there are none",
-            )
-
-
-def in_use_documents_valid(diagnostics: Iterable[Diagnostic]) -> bool:
-    """Return True if no InUse document has an error.
-
-    These documents list the ActorTemplates that running instances need. If one is invalid, there is no
-    way to tell which ActorTemplates are safe to delete.
-    """
-    return not any(
-        diagnostic.is_error
-        and (
-            (diagnostic.object is not None and diagnostic.object.kind == IN_USE_KIND)
-            or (diagnostic.source is not None and holds_in_use(diagnostic.source.path))
-        )
-        for diagnostic in diagnostics
-    )
-
-
-def _in_use_documents(documents: Sequence[Document]) -> Iterator[Document]:
-    return (
-        document
-        for document in documents
-        if document.ref.kind == IN_USE_KIND and document.ref.group == _IN_USE_GROUP
-    )
-
-
-def _read_in_use_names(document: Document) -> list[str] | None:
-    spec = document.value.get("spec")
-    names = spec.get("actorTemplates") if isinstance(spec, dict) else None
-    if not isinstance(names, list) or not all(isinstance(name, str) for name in names):
-        return None
-    return names
-
-
-@value_class
-class DeclaredOwners:
-    """The pairs and PlatformAgents that a project's manifests define.
-
-    `source_errors` lists errors in the manifests. If there are any, `owners` may be incomplete.
-    """
-
-    owners: frozenset[Owner]
-    source_errors: tuple[Diagnostic, ...]
-
-
-def find_declared_owners(
-    documents: Sequence[Document], decode_one: Callable[[Document], DecodedDocument] = decode_document
-) -> DeclaredOwners:
+def find_declared_owners(documents: Sequence[Document]) -> set[Owner]:
     """Find the pairs and PlatformAgents that the documents define, including invalid ones."""
-    decoded, diagnostics = decode_documents(documents, decode_one)
-    digested, digest_errors = digest_specs(decoded)
-    inventory = digested.inventory
+    inventory, _ = decode_documents(documents)
     candidates = find_candidates(
         inventory, find_invalid_templates(documents, inventory), find_invalid_harnesses(documents, inventory)
     )
@@ -137,12 +42,7 @@ def find_declared_owners(
         for kind, namespace, name in inventory.broken
         if kind == "PlatformAgent"
     }
-    errors = (
-        diagnostic
-        for diagnostic in (*diagnostics, *digest_errors, *check_in_use(documents))
-        if diagnostic.is_error
-    )
-    return DeclaredOwners(frozenset(owners), tuple(errors))
+    return owners
 
 
 @value_class

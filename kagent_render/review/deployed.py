@@ -13,10 +13,10 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from functools import cached_property
 
-from kagent_render.api.paths import BRANCH_CONFIG, KUSTOMIZATION
+from kagent_render.api.paths import BRANCH_CONFIG
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.fs import Listing, Reader, ReadError, SkippedEntry
-from kagent_render.output.layout import Owner, classify_path, pair_directory
+from kagent_render.output.layout import Owner, classify_path
 from kagent_render.pipeline.check import RootRun
 from kagent_render.pipeline.guards import index_objects
 from kagent_render.pipeline.roots import Root
@@ -169,26 +169,13 @@ def find_sourceless_roots(head: DeployedFiles) -> Iterator[Subject]:
 def _check_files(
     base: DeployedFiles, head: DeployedFiles, directory: str, run: RootRun
 ) -> Iterator[tuple[Owner | None, Change]]:
-    retained = run.planned.plan.retained
-    derived = set(run.drift.comparison.unchanged) - retained
+    derived = {f"{directory}/{path}" for path in run.drift.comparison.unchanged}
     for path in head.entries(directory):
-        relative = path[len(directory) + 1 :]
-        if relative in derived:
+        if path in derived:
             continue
-        info, old, new = classify_path(relative), base.read(path), head.read(path)
-        same = new is not None and old == new
-        kind = ChangeKind.ADDED if old is None else ChangeKind.CHANGED
-        if info and info.pair and relative in retained:
-            # A retained file is not always applied, for example if it was rendered for another target.
-            name = path.rpartition("/")[2].removesuffix(".yaml")
-            kustomization = f"{directory}/{pair_directory(info.pair)}/{KUSTOMIZATION}"
-            was_applied, is_applied = (
-                name.encode() in (side.read(kustomization) or b"") for side in (base, head)
-            )
-            if not same or (is_applied and not was_applied):
-                note = "if this branch rendered it, remove it with: kagent-render prune --base TARGET_BRANCH"
-                yield info.pair, _widening(topics.EARLIER, name, kind, note if old is None else "")
-        elif not same:
+        info, old, new = classify_path(path[len(directory) + 1 :]), base.read(path), head.read(path)
+        if new is None or old != new:
+            kind = ChangeKind.ADDED if old is None else ChangeKind.CHANGED
             yield info.owner if info else None, _widening(topics.UNEXPLAINED, path, kind)
 
 

@@ -229,8 +229,6 @@ def lock_facts(lock: Lock) -> Iterator[Fact]:
             # The runtime gets the whole package, including any MCP servers and scripts outside its skills.
             yield Fact(topics.PLUGIN_FILES, "", artifact.manifest.name, artifact.tree_digest)
     yield from _boundary_facts(lock)
-    for earlier in lock.retained:
-        yield Fact(topics.RETAINED, "", earlier.revision, " ".join(sorted(earlier.actor_templates)))
 
 
 def _tree_facts(lock: Lock) -> Iterator[Fact]:
@@ -616,7 +614,6 @@ def _plugin_scope(plugin: str) -> str:
 def config_facts(config: RenderConfig) -> Iterator[Fact]:
     """Yield the settings in `kagent-render.yaml` that the review compares."""
     yield Fact(topics.OUTPUT, "", "output", config.output)
-    yield Fact(topics.LIMIT, "", "retention.revisions", str(config.retention.revisions))
     yield Fact(topics.PROTECTION, "", "retention.protect", "true" if config.retention.protect else "false")
     spec = config.document.value.get("spec")
     if config.locks_only and isinstance(spec, dict):

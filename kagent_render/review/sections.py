@@ -18,7 +18,7 @@ from kagent_render.review.model import Review, Subject, SubjectType
 from kagent_render.review.topics import Effect
 
 _MIN_GROUP_SIZE: Final = 3
-_ROUTINE_TOPICS: Final = (topics.REQUIREMENT, topics.RETAINED)
+_ROUTINE_TOPICS: Final = (topics.REQUIREMENT,)
 """Categories of change that are side effects of other edits. Those not affecting access are only counted."""
 
 _Places = tuple[tuple[int, str], ...]
@@ -108,7 +108,7 @@ def _is_routine(change: Change) -> bool:
 def _arrange(changes: Iterable[Change]) -> tuple[Change, ...]:
     """Sort changes for display, with skills, tools and credentials first.
 
-    Side effects that do not affect access, such as newly retained ActorTemplates, come last and are shown
+    Side effects that do not affect access, such as new runtime requirements, come last and are shown
     only as counts.
     """
     ordered = sorted(

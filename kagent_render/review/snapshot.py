@@ -5,26 +5,26 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from functools import cached_property, partial
+from functools import cache, cached_property, partial
+from typing import Any
 
 from kagent_render.agentplugin.lock import AgentLock, agent_inputs_unchanged, read_agent_lock
-from kagent_render.agentplugin.model import AgentOutcome
 from kagent_render.api.hub import AgentTemplate, ArtifactSource
 from kagent_render.artifacts.package import Package, tree_digest
 from kagent_render.artifacts.skills.plugin import skill_directory
 from kagent_render.diagnostics.model import Diagnostic, PairRef, deduplicate
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.fs import MemoryFiles, OutputEntryKind, OutputReader, Reader
+from kagent_render.lock.inputs import CompiledPair
 from kagent_render.lock.io import LockProblem, read_lock
 from kagent_render.lock.model import Lock
 from kagent_render.lock.staleness import only_renderer_changed
 from kagent_render.output.layout import FileRole, Owner, classify_path, lock_path
-from kagent_render.pipeline.check import RootRun, compare_plan, plan_and_compare, prepare_root
+from kagent_render.pipeline.check import RootRun, compile_root, plan_and_compare
 from kagent_render.pipeline.fetch import fetch_artifacts
-from kagent_render.pipeline.history import MergedHistory
 from kagent_render.pipeline.options import Progress, RunOptions
-from kagent_render.pipeline.plan import LockedPair
-from kagent_render.pipeline.prepare import PairOutcome, Preparation
+from kagent_render.pipeline.prepare import Preparation
+from kagent_render.pipeline.results import AgentResult
 from kagent_render.pipeline.roots import GitOutputReader, Root, open_output, translate_output_errors
 from kagent_render.review import topics
 from kagent_render.review.changes import (
@@ -46,7 +46,6 @@ from kagent_render.review.facts import (
     target_facts,
 )
 from kagent_render.review.model import FactLoader, LockState, Subject, SubjectSnapshot, classify_lock
-from kagent_render.source.config import RenderConfig
 
 _MAX_LOCK_BYTES = 64 * 1024 * 1024
 
@@ -145,26 +144,22 @@ def load_snapshot(
         )
         return RootSnapshot(root, root_subject, diagnostics=root.diagnostics)
     with translate_output_errors(root), open_output(root, root.config.output) as output:
-        preparation = prepare_root(root, root.config, dataclasses.replace(options, offline=True), progress)
+        offline = dataclasses.replace(options, offline=True)
+        preparation, agents = compile_root(root, root.config, offline, progress)
         if not options.offline and _needs_download(preparation):
-            preparation = prepare_root(root, root.config, options, progress)
+            preparation, agents = compile_root(root, root.config, options, progress)
         if sources_only:
-            run = _render_in_memory(root, root.config, options, preparation)
+            run = plan_and_compare(root, options, preparation, agents, _open_files({}))
+            run = run.compare_with(_open_files(run.plan.files), options)
         else:
-            run = plan_and_compare(root, root.config, options, preparation, output)
+            run = plan_and_compare(root, options, preparation, agents, output)
         subjects = _SubjectLoader(run, output).load_all()
     diagnostics = deduplicate([*root.diagnostics, *run.diagnostics])
     return RootSnapshot(root, _snapshot_root_subject(root, run, subjects), subjects, diagnostics, run)
 
 
-def _render_in_memory(
-    root: Root, config: RenderConfig, options: RunOptions, preparation: Preparation
-) -> RootRun:
-    """Render a project in memory and check that result, so that the output always counts as current."""
-    empty, history = GitOutputReader(MemoryFiles({}), config.output), MergedHistory((), config.output)
-    run = plan_and_compare(root, config, options, preparation, empty, history=history)
-    files = {f"{config.output}/{path}": content for path, content in run.planned.plan.files.items()}
-    return compare_plan(run, GitOutputReader(MemoryFiles(files), config.output), options)
+def _open_files(files: Mapping[str, bytes]) -> OutputReader:
+    return GitOutputReader(MemoryFiles({f"output/{path}": data for path, data in files.items()}), "output")
 
 
 def find_orphaned_locks(side: RootSnapshot, files: Reader) -> dict[Owner, SubjectSnapshot]:
@@ -202,7 +197,7 @@ def _snapshot_root_subject(
             for item in group
             if item.is_error and item.pair not in uncertain and item.message not in reported
         ]
-        for group in ((*root.diagnostics, *run.diagnostics), (*run.drift.general, *run.agent_drift.orphans))
+        for group in ((*root.diagnostics, *run.diagnostics), run.drift.general)
     )
     state, description = LockState.CURRENT, ""
     if output_errors:
@@ -230,13 +225,8 @@ class _SubjectLoader:
     def load_all(self) -> dict[Owner, SubjectSnapshot]:
         """Return every pair and PlatformAgent, even if it failed to compile or only its lock remains."""
         run = self._run
-        declared: dict[Owner, SubjectSnapshot] = {
-            outcome.pair: self._load_pair(outcome) for outcome in run.preparation.pairs
-        }
-        declared.update(
-            {outcome.ref: self._load_agent(outcome) for outcome in run.preparation.agents.outcomes}
-        )
-        kept = {owner: self._load_failed(owner) for owner in run.planned.plan.kept if owner not in declared}
+        declared = {agent.owner: self._load_agent(agent) for agent in run.agents}
+        kept = {owner: self._load_failed(owner) for owner in run.plan.kept if owner not in declared}
         return {**declared, **kept, **{owner: self._load_orphan(owner) for owner in self._orphans()}}
 
     def _orphans(self) -> Iterator[Owner]:
@@ -245,52 +235,37 @@ class _SubjectLoader:
             if location is not None and location.role is FileRole.LOCK and location.owner is not None:
                 yield location.owner
 
-    def _load_pair(self, outcome: PairOutcome) -> SubjectSnapshot:
-        run, pair, compiled = self._run, outcome.pair, outcome.compiled
-        locked = run.planned.pairs.get(pair)
-        if compiled is None or locked is None:
-            return self._load_failed(pair, outcome.diagnostics, blocked=outcome.blocked)
-        diagnostics = [*run.drift.by_pair[pair], *self._retention_diagnostics(pair)]
-        policy = run.preparation.policy
-        output = locked.output
-        side = SubjectSnapshot(
-            classify_lock(diagnostics),
-            _error_messages(diagnostics),
-            {"lock": output.lock or b"", **output.manifests, **output.retained},
-            lambda: (*lock_facts(locked.lock), *pair_facts(compiled, policy)),
-            lambda: tuple(lock_facts(locked.lock)),
-            locked.revision,
-            fields=lambda: lock_fields(locked.lock),
+    def _load_agent(self, agent: AgentResult) -> SubjectSnapshot:
+        if agent.build_lock is None:
+            return self._load_failed(agent.owner, agent.diagnostics, blocked=agent.outcome.blocked)
+        compiled, preparation = agent.outcome.compiled, self._run.preparation
+        lock: Callable[[], Any] = cache(agent.build_lock)
+        diagnostics = self._run.drift.by_owner[agent.owner]
+        describe = partial(
+            SubjectSnapshot, classify_lock(diagnostics), _error_messages(diagnostics), agent.files
         )
-        return self._with_committed_lock(side, pair, partial(self._is_from_other_release, locked))
-
-    def _retention_diagnostics(self, pair: PairRef) -> Iterator[Diagnostic]:
-        return (diagnostic for diagnostic in self._run.planned.diagnostics if diagnostic.pair == pair)
-
-    def _is_from_other_release(self, locked: LockedPair, committed: CommittedLock) -> bool:
-        """Check whether the renderer's version is the only reason that the lock is stale."""
-        custom = self._run.preparation.records.custom
-        return isinstance(committed.lock, Lock) and only_renderer_changed(committed.lock, locked.lock, custom)
-
-    def _load_agent(self, outcome: AgentOutcome) -> SubjectSnapshot:
-        locked, compiled = self._run.agents.get(outcome.ref), outcome.compiled
-        if compiled is None or locked is None:
-            return self._load_failed(outcome.ref, outcome.errors, blocked=outcome.blocked)
-        lock, diagnostics = locked.lock, self._run.agent_drift.by_agent[outcome.ref]
-        side = SubjectSnapshot(
-            classify_lock(diagnostics),
-            _error_messages(diagnostics),
-            locked.output.files,
-            lambda: (*agent_lock_facts(lock), *agent_facts(compiled)),
-            lambda: tuple(agent_lock_facts(lock)),
-            lock.revision,
-            fields=lambda: agent_fields(lock),
-        )
+        if isinstance(compiled, CompiledPair):
+            side = describe(
+                lambda: (*lock_facts(lock()), *pair_facts(compiled, preparation.policy)),
+                lambda: tuple(lock_facts(lock())),
+                agent.revision,
+                fields=lambda: lock_fields(lock()),
+            )
+        else:
+            assert compiled is not None
+            side = describe(
+                lambda: (*agent_lock_facts(lock()), *agent_facts(compiled)),
+                lambda: tuple(agent_lock_facts(lock())),
+                agent.revision,
+                fields=lambda: agent_fields(lock()),
+            )
 
         def same_inputs(committed: CommittedLock) -> bool:
-            return isinstance(committed.lock, AgentLock) and agent_inputs_unchanged(committed.lock, lock)
+            if isinstance(committed.lock, Lock):
+                return only_renderer_changed(committed.lock, lock(), preparation.records.custom)
+            return committed.lock is not None and agent_inputs_unchanged(committed.lock, lock())
 
-        return self._with_committed_lock(side, outcome.ref, same_inputs)
+        return self._with_committed_lock(side, agent.owner, same_inputs)
 
     def _with_committed_lock(
         self, side: SubjectSnapshot, owner: Owner, same_inputs: Callable[[CommittedLock], bool]

@@ -249,9 +249,6 @@ OUTPUT: Final = Topic("output", "output", "the output directory", ALWAYS_WIDENS)
 COVERAGE: Final = Topic(
     "coverage", "reviewed files", "which deployed manifests a `kagent/v1` project reads", ALWAYS_WIDENS
 )
-EARLIER: Final = Topic(
-    "earlier", "earlier ActorTemplate", "an ActorTemplate listed as retained but not deployed before", GRANT
-)
 UNEXPLAINED: Final = Topic(
     "unexplained", "unexplained output", "output that the manifests do not produce", GRANT
 )
@@ -298,7 +295,6 @@ SHAPE: Final = Topic(
     implied_by_scope=True,
 )
 EDIT: Final = Topic("edit", "edit", "an edit with no effect, such as reordering", ALWAYS_NEUTRAL)
-RETAINED: Final = Topic("retained", "retained", "a retained revision", ALWAYS_NEUTRAL)
 
 TOPICS: Final = tuple(topic for topic in tuple(globals().values()) if isinstance(topic, Topic))
 """All categories of change, most important first."""

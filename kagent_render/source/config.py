@@ -177,12 +177,8 @@ class OciConfig:
 
 @value_class
 class RetentionConfig:
-    """How many revisions of each pair to retain, including the current one.
+    """`protect` adds annotations that stop Argo CD and Flux from pruning the ActorTemplates."""
 
-    `protect` adds annotations that stop Argo CD and Flux from pruning the ActorTemplates.
-    """
-
-    revisions: int = 3
     protect: bool = True
 
 
@@ -260,20 +256,6 @@ def config_path(root: str) -> str:
 def output_path(root: str, output: str) -> str:
     """Return the path of a root's output directory."""
     return f"{root}/{output}" if root else output
-
-
-def rank_previous_outputs(root: str, abandoned: Iterable[tuple[str, str]]) -> tuple[str, ...]:
-    """Guess where the project at `root` kept its output before a move. Return the likeliest paths first.
-
-    `abandoned` lists the (project directory, output directory) combinations that are no longer in use. If
-    `root` is among them, the project itself did not move, so only its own old output paths are returned.
-    Otherwise, projects whose paths end like `root` come first: for `new/team-a`, the output of `old/team-a`
-    comes before that of `old/team-b`.
-    """
-    known = sorted(abandoned)
-    own = [output_path(*each) for each in known if each[0] == root]
-    ranked = sorted(known, key=lambda each: -_common_suffix_length(root.split("/"), each[0].split("/")))
-    return tuple(own or (output_path(*each) for each in ranked))
 
 
 def _common_suffix_length(one: Sequence[str], other: Sequence[str]) -> int:

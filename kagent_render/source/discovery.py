@@ -28,12 +28,10 @@ from kagent_render.source.external import EXTERNAL_DIRECTORY, check_not_deployed
 from kagent_render.source.objects import SUPPORTING_KINDS, is_foreign_agent, read_objects
 from kagent_render.source.overlays import Kustomizations
 from kagent_render.source.parsing import (
-    IN_USE_DIRECTORY,
     MANIFEST_SUFFIXES,
     ParsedFile,
     describe_read_error,
     describe_unreadable,
-    holds_in_use,
     may_contain_input,
     mentions_agent,
     mentions_compiled_version,
@@ -221,9 +219,8 @@ def list_source_files(reader: Reader, config: RenderConfig) -> SourceFiles:
             and not is_kustomization(path)
         )
     ]
-    in_use = reader.files(IN_USE_DIRECTORY)
     external = reader.files(EXTERNAL_DIRECTORY)
-    paths += [path for path in (*in_use.paths, *external.paths) if path.endswith(MANIFEST_SUFFIXES)]
+    paths += [path for path in external.paths if path.endswith(MANIFEST_SUFFIXES)]
 
     def is_searched(path: str) -> bool:
         if f"{path}/".startswith(f"{EXTERNAL_DIRECTORY}/"):
@@ -232,10 +229,11 @@ def list_source_files(reader: Reader, config: RenderConfig) -> SourceFiles:
 
     diagnostics = [
         describe_unreadable(error.path, error.problem)
-        for error in (*listing.unreadable, *in_use.unreadable, *external.unreadable)
-        if holds_in_use(error.path) or (is_searched(error.path) and path_filter.may_match_below(error.path))
+        for error in (*listing.unreadable, *external.unreadable)
+        if error.path in ("", ".kagent")
+        or (is_searched(error.path) and path_filter.may_match_below(error.path))
     ]
-    # Listing `.kagent` shows whether the InUse directory itself is a link.
+    # Listing `.kagent` shows whether the directory of external objects is a link.
     skipped = [*listing.skipped, *reader.files(".kagent", without=(".kagent/artifacts",)).skipped]
     skipped += reader.absent() if isinstance(reader, WorkTree) else ()
     diagnostics += [
@@ -243,7 +241,7 @@ def list_source_files(reader: Reader, config: RenderConfig) -> SourceFiles:
             it.path, it.reason.value, _SKIP_HINTS[it.reason], fatal=it.reason is SkipReason.SPARSE
         )
         for it in skipped
-        if holds_in_use(it.path) or _may_hide_sources(it, path_filter, is_searched, paths)
+        if it.path == ".kagent" or _may_hide_sources(it, path_filter, is_searched, paths)
     ]
     if any(map(path_filter.excludes, found := list(filter(is_kustomization, in_root)))):
         kustomizations = Kustomizations(reader, (path for path in found if not path_filter.excludes(path)))

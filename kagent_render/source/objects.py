@@ -35,7 +35,6 @@ PRIMARY_KINDS: Final = frozenset(
         ),
         *(("kubeagents.x-k8s.io", kind) for kind in ("AgentPlugin", "PlatformAgent")),
         ("render.kagent.dev", "CapabilityRecord"),
-        ("render.kagent.dev", "InUse"),
     )
 )
 """The group and kind of objects that are always validated."""

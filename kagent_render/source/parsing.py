@@ -19,8 +19,6 @@ from kagent_render.values import value_class
 
 MANIFEST_SUFFIXES: Final = (".yaml", ".yml", ".json")
 
-IN_USE_DIRECTORY: Final = ".kagent/in-use"
-"""Directory in which `kagent-apply` lists the ActorTemplates that instances still need."""
 
 _PRIMARY_GROUPS: Final = (b"kagent.dev", b"kubeagents.x-k8s.io")  # also matches `render.kagent.dev`
 _COMPILED_VERSION: Final = re.compile(
@@ -147,11 +145,6 @@ def may_contain_input(data: bytes) -> bool:
     return _mentions(data, (*_PRIMARY_GROUPS, *_SUPPORTING_WORDS, b"!!binary"))
 
 
-def holds_in_use(path: str) -> bool:
-    """Return whether a path is `.kagent/in-use`, one of its parents, or inside it."""
-    return path.rstrip("/") in ("", ".kagent") or f"{path}/".startswith(f"{IN_USE_DIRECTORY}/")
-
-
 def _find_opaque_content(data: bytes) -> str | None:
     """Return why a file's content cannot be parsed, "is encrypted" or "is a Git LFS pointer", or None."""
     if data.startswith(b"version https://git-lfs."):
@@ -168,11 +161,10 @@ def describe_unreadable(
 ) -> Diagnostic:
     """Build the diagnostic for a file or directory that may contain manifests but was not read.
 
-    It is an error if `fatal` is set, or if the path contains or is inside `.kagent/in-use/`, whose files
-    protect ActorTemplates from removal. Otherwise it is a warning. `escalate_unread_sources` later makes
-    the warning an error if a previously rendered agent's manifest is missing.
+    It is an error if `fatal` is set, or for the project directory or `.kagent`. Otherwise it is a warning.
+    `escalate_unread_sources` later makes the warning an error if a rendered agent's manifest is missing.
     """
-    required = holds_in_use(path)
+    required = path in ("", ".kagent")
     return Diagnostic(
         Reason.SOURCE_UNREADABLE,
         f"`{path}` {problem}",

@@ -15,7 +15,6 @@ from typing import IO, Final
 from kagent_render.diagnostics.model import SourcePosition
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.source.built import BuildError, build_diagnostic
-from kagent_render.source.offline import STARTING_OFFLINE_PROGRAM
 
 COPY: Final = "repository"
 """The directory that holds the copied files, relative to the program's working directory."""
@@ -89,18 +88,14 @@ def _find_command(program: str, position: SourcePosition) -> list[str]:
 
 
 def _run(command: Sequence[str], directory: Path, output: IO[bytes]) -> tuple[int, str]:
-    token = STARTING_OFFLINE_PROGRAM.set(True)
-    try:
-        process = subprocess.Popen(  # noqa: S603
-            command,
-            cwd=directory,
-            env=_environment(directory),
-            stdin=subprocess.DEVNULL,
-            stdout=output,
-            stderr=subprocess.PIPE,
-        )
-    finally:
-        STARTING_OFFLINE_PROGRAM.reset(token)
+    process = subprocess.Popen(  # noqa: S603
+        command,
+        cwd=directory,
+        env=_environment(directory),
+        stdin=subprocess.DEVNULL,
+        stdout=output,
+        stderr=subprocess.PIPE,
+    )
     with process:
         try:
             _limit_resources(process.pid)

@@ -25,7 +25,7 @@ from kagent_render.formats.document import Document
 from kagent_render.fs import CONFIG_FILE, MemoryFiles
 from kagent_render.pipeline.images import read_locked_digests
 from kagent_render.pipeline.options import Progress, RunOptions
-from kagent_render.pipeline.render import PlannedRoot, plan_root, write_root
+from kagent_render.pipeline.render import plan_root, write_root
 from kagent_render.pipeline.results import RootReport
 from kagent_render.pipeline.roots import Root, open_roots, require_work_tree, translate_output_errors
 from kagent_render.pipeline.vendor import vendor_roots
@@ -92,7 +92,7 @@ def upgrade_projects(
         roots = open_roots(options, nested=True)
         plans = [_plan(root, options, progress) for root in roots]
         if any(planned.plan is None for planned in plans):
-            return replace(found, reports=[planned.report for planned in plans])
+            return replace(found, reports=plans)
         stores = vendor_roots([it for it in roots if it.files.exists(INDEX_PATH)], options, progress)
         if not all(store.written for store in stores):
             return replace(found, reports=[RootReport(it.root, (), it.diagnostics, ()) for it in stores])
@@ -106,7 +106,7 @@ def upgrade_projects(
     return UpgradeResult(found.updates, reports, written=True)
 
 
-def _plan(root: Root, options: RunOptions, progress: Progress) -> PlannedRoot:
+def _plan(root: Root, options: RunOptions, progress: Progress) -> RootReport:
     with translate_output_errors(root):
         return plan_root(root, options, progress, keep_going=False, allow_empty=False)
 

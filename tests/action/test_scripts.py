@@ -52,7 +52,7 @@ def test_clean_check_writes_summary_and_sarif(job: Job) -> None:
     result = job.run("check")
     assert result.returncode == 0
     assert "::error" not in result.stdout
-    assert "3 pairs current" in job.summary
+    assert "3 agents current" in job.summary
     assert json.loads(Path(job.outputs["sarif"]).read_text())["version"] == "2.1.0"
 
 

@@ -51,7 +51,7 @@ def test_defaults(text: str) -> None:
     assert config.images == {}
     assert config.s3 == S3Config(None, None)
     assert config.oci == OciConfig("linux/amd64", {}, ())
-    assert config.retention == RetentionConfig(3, protect=True)
+    assert config.retention == RetentionConfig(protect=True)
     assert config.kube_version is None
     assert config.capabilities == ()
 
@@ -72,7 +72,7 @@ def test_reads_every_field() -> None:
                 platform: linux/arm64
                 mirrors: {{docker.io: "mirror:5000/hub"}}
                 insecure: ["localhost:5000"]
-            retention: {{revisions: 1, protect: false}}
+            retention: {{protect: false}}
             kubeVersion: "1.35"
             capabilities: [.kagent/capabilities/*.yaml]
             """)
@@ -86,7 +86,7 @@ def test_reads_every_field() -> None:
     assert config.images == {"python": f"r/python:1@sha256:{ZEROS}"}
     assert config.s3 == S3Config("https://s3.example.com", "eu-west-1")
     assert config.oci == OciConfig("linux/arm64", {"docker.io": "mirror:5000/hub"}, ("localhost:5000",))
-    assert config.retention == RetentionConfig(1, protect=False)
+    assert config.retention == RetentionConfig(protect=False)
     assert config.kube_version == "1.35"
     assert config.capabilities == (".kagent/capabilities/*.yaml",)
     assert config.document.position(("spec", "target")).line == 4
@@ -140,8 +140,6 @@ def test_reads_every_field() -> None:
             "artifacts: {oci: {insecure: ['http://a']}}",
             "spec.artifacts.oci.insecure[0]",
         ),
-        ("retention: {revisions: 0}", "spec.retention.revisions"),
-        ("retention: {revisions: true}", "spec.retention.revisions"),
         ("retention: {protect: 'no'}", "spec.retention.protect"),
         ("kubeVersion: 1.35", "spec.kubeVersion"),
         ('kubeVersion: ""', "spec.kubeVersion"),

@@ -62,7 +62,7 @@ def test_fetched_plugin_matches_vendored_plugin(s3_server: S3Server, tmp_path: P
     assert run("check", "--offline", cwd=root).status == 0
     verified = run("verify", cwd=root)
     assert verified.status == 0, verified.err
-    assert "3 pairs verified" in verified.err
+    assert "3 agents verified" in verified.err
 
 
 def test_new_object_version_makes_lock_stale(s3_server: S3Server, tmp_path: Path) -> None:

@@ -1,4 +1,4 @@
-"""Helpers for testing the `commit` and `merge` commands."""
+"""Helpers for testing the `commit` command."""
 
 from __future__ import annotations
 
@@ -12,7 +12,6 @@ from tests.running import Run, run
 from tests.source.git_repositories import ENVIRONMENT, git
 
 BRANCH = "deploy"
-RECORD = ".kagent/rendered-from/team/runtime/lead.yaml"
 LOCK = f"{PAIR_DIRECTORY}/revision.lock.yaml"
 
 

@@ -25,7 +25,6 @@ spec:
     snapshotLocation: s3://snapshots/team
     pauseImage: registry.example.com/pause@sha256:{ZEROS}
   retention:
-    revisions: 3
     protect: true
 """
 

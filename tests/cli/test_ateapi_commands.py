@@ -36,7 +36,7 @@ def root(initialized: Path, tmp_path: Path) -> Path:
 
 CALLS: dict[str, tuple[tuple[str, ...], str]] = {
     # (arguments, expected output)
-    "check": (("check", "--frozen"), "1 pair current"),
+    "check": (("check", "--frozen"), "1 agent current"),
     "migrate": (("migrate",), "to migrate"),
     "upgrade": (("upgrade", "--dry-run"), "nothing to upgrade"),
     "diff": (("diff",), "No agent changed"),
@@ -45,9 +45,8 @@ CALLS: dict[str, tuple[tuple[str, ...], str]] = {
     "graph": (("graph",), "credentials    authorization of api.openai.com"),
     "a drawing": (("graph", "-o", "svg"), "assistant"),
     "impact": (("graph", "--impact", "Secret/model-credentials"), PAIR),
-    "verify": (("verify", "--offline"), "1 pair verified"),
+    "verify": (("verify", "--offline"), "1 agent verified"),
     "vendor": (("vendor",), "no artifacts"),
-    "prune": (("prune",), "nothing to prune"),
     "commit": (("commit", "--branch", "output"), "`output` is at"),
     "generate": (("generate",), "kagent-credential-injected"),
     "schema": (("schema",), "AgentTemplate"),
@@ -73,7 +72,7 @@ def test_edit_check_render_and_diff(root: Path) -> None:
     assert [diagnostic["reason"] for diagnostic in stale.errors] == ["LockStale"]
     assert run("render", "--offline", cwd=root).status == 0
     found = run("diff", "-o", "json", cwd=root).json["pairs"][0]["changes"]
-    assert {(it["topic"], it["name"], it["effect"]) for it in found if it["topic"] != "retained"} == {
+    assert {(it["topic"], it["name"], it["effect"]) for it in found} == {
         ("credential", "OPENAI_API_KEY", "widens"),
         ("binding", "authorization of api.openai.com", "widens"),
     }

@@ -15,7 +15,6 @@ from tests.cli.team import (
     INPUTS,
     PAIR,
     PAIR_DIRECTORY,
-    actor_templates,
     edit,
     lock_spec,
     write_team,
@@ -165,22 +164,6 @@ def test_detects_edited_manifest(root: Path, old: str, new: str) -> None:
     path.write_text(path.read_text().replace(old, new, 1))
     done = run("check", "--frozen", "-o", "json", cwd=root)
     assert [diagnostic["reason"] for diagnostic in done.errors] == ["OutputDrift"]
-
-
-def test_detects_edited_retained_manifest(root: Path) -> None:
-    run("render", "--offline", cwd=root)
-    earlier = actor_templates(root)
-    edit(root / "lead.yaml", "You lead.", "You lead them.")
-    assert run("render", "--offline", cwd=root).status == 0
-    kept = actor_templates(root)
-    assert earlier < kept
-    (gone,) = earlier - {found["actorTemplate"] for found in lock_spec(root)["boundaries"]}
-    path = root / PAIR_DIRECTORY / "actortemplates" / f"{gone}.yaml"
-    path.write_text(path.read_text().replace("port: 8081", "port: 1"))
-    done = run("check", "--frozen", "-o", "json", cwd=root)
-    assert [(diagnostic["reason"], diagnostic["severity"]) for diagnostic in done.errors] == [
-        ("OutputDrift", "error")
-    ]
 
 
 AWS = ("CredentialUnsupported", "ModelConfig/aws", "spec.apiKeySecret")

@@ -246,15 +246,6 @@ def test_reports_changed_capability_record(team: Path, monkeypatch: pytest.Monke
     assert all("capability record `kagent-runtime`" in error["message"] for error in result.errors)
 
 
-def test_reports_reduced_retention(team: Path) -> None:
-    edit(team / "lead.yaml", "You lead.", "You decide.")
-    run("render", cwd=team)
-    edit(team / "kagent-render.yaml", "revisions: 3", "revisions: 1")
-    result = check(team)
-    assert stale(result) == [LEAD]
-    assert "retained revisions" in result.errors[0]["message"]
-
-
 def test_reports_changed_retention_protect(team: Path) -> None:
     edit(team / "kagent-render.yaml", "protect: true", "protect: false")
     result = check(team)
@@ -492,7 +483,7 @@ def test_json_revision_matches_lock(team: Path) -> None:
 
 
 def test_text_groups_stale_locks_by_cause(team: Path, snapshot: SnapshotAssertion) -> None:
-    assert "✓ 3 pairs current" in run("check", cwd=team).err
+    assert "✓ 3 agents current" in run("check", cwd=team).err
     edit(team / "helper.yaml", "You are", "You may be")
     result = run("check", cwd=team)
     assert result.out == ""

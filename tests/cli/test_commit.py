@@ -7,14 +7,12 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
-import yaml
 from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.api.paths import BRANCH_CONFIG
 from tests.cli.branches import (
     BRANCH,
     LOCK,
-    RECORD,
     add_files,
     commit,
     commit_ok,
@@ -24,7 +22,7 @@ from tests.cli.branches import (
     read_file,
 )
 from tests.cli.platform import write_platform
-from tests.cli.team import PAIR_DIRECTORY, edit, write_team
+from tests.cli.team import edit, write_team
 from tests.running import run, tree
 from tests.source.git_repositories import git
 
@@ -52,18 +50,10 @@ def repository(base_repository: Path, tmp_path: Path) -> Path:
     return shutil.copytree(base_repository, tmp_path / "team")
 
 
-def test_branch_contains_rendered_output_and_records(repository: Path, rendered_team: Path) -> None:
+def test_branch_contains_rendered_output(repository: Path, rendered_team: Path) -> None:
     written = {f"rendered/{path}" for path in tree(rendered_team / "rendered")}
-    records = {f".kagent/rendered-from/team/runtime/{name}.yaml" for name in ("lead", "helper", "critic")}
-    assert set(list_files(repository)) == written | records | {BRANCH_CONFIG}
+    assert set(list_files(repository)) == written | {BRANCH_CONFIG}
     assert read_file(repository, LOCK) == (rendered_team / LOCK).read_text().strip()
-
-
-def test_record_names_source_revision_and_output(repository: Path) -> None:
-    spec = yaml.safe_load(read_file(repository, RECORD))["spec"]
-    revision = yaml.safe_load(read_file(repository, LOCK))["spec"]["revision"]
-    source = git(repository, "rev-parse", "main")
-    assert spec == {"commit": source, "output": "rendered", "revision": revision}
 
 
 def test_working_tree_index_and_head_are_untouched(repository: Path) -> None:
@@ -86,18 +76,17 @@ def test_unchanged_output_makes_no_commit(repository: Path) -> None:
     assert git(repository, "rev-parse", BRANCH) == tip
 
 
-def test_only_changed_pairs_get_new_records(repository: Path) -> None:
+def test_only_changed_agents_are_rewritten(repository: Path) -> None:
     source = edit_and_commit(repository, "You are the critic.", "You are a critic.", "critic.yaml")
     tip = git(repository, "rev-parse", BRANCH)
     result = commit_ok(repository)
-    records = [path for path in result["changed"] if path.startswith(".kagent/")]
-    assert sorted(records) == [
-        ".kagent/rendered-from/team/runtime/critic.yaml",
-        ".kagent/rendered-from/team/runtime/lead.yaml",  # the lead agent uses the critic
-    ]
+    assert {path.split("/")[3] for path in result["changed"]} == {"critic", "lead"}  # lead uses critic
     assert result["source"] == source
     assert git(repository, "rev-parse", f"{BRANCH}^") == tip == result["old"]
-    assert git(repository, "diff", "--name-only", f"{BRANCH}^", BRANCH).splitlines() == result["changed"]
+    assert (
+        git(repository, "diff", "--no-renames", "--name-only", f"{BRANCH}^", BRANCH).splitlines()
+        == result["changed"]
+    )
 
 
 def test_commit_has_source_trailer_and_git_identity(repository: Path) -> None:
@@ -106,17 +95,6 @@ def test_commit_has_source_trailer_and_git_identity(repository: Path) -> None:
     assert trailer == source
     written = git(repository, "log", "-1", "--format=%an <%ae> %at", BRANCH)
     assert written == f"A <a@example.com> {int(datetime(2026, 1, 1, tzinfo=UTC).timestamp())}"
-
-
-def test_retention_follows_output_branch_history(repository: Path) -> None:
-    before = yaml.safe_load(read_file(repository, LOCK))["spec"]
-    edit_and_commit(repository, "You lead.", "You lead them.")
-    edit_and_commit(repository, "You lead them.", "You lead all.")
-    commit_ok(repository)
-    after = yaml.safe_load(read_file(repository, LOCK))["spec"]
-    assert [entry["revision"] for entry in after["retained"]] == [before["revision"]]
-    for name in after["retained"][0]["actorTemplates"]:
-        assert f"{PAIR_DIRECTORY}/actortemplates/{name}.yaml" in list_files(repository)
 
 
 def test_tree_is_deterministic(repository: Path, tmp_path: Path) -> None:
@@ -132,7 +110,7 @@ def test_tree_is_deterministic(repository: Path, tmp_path: Path) -> None:
     assert git(repository, "rev-parse", BRANCH) != git(other, "rev-parse", BRANCH)
 
 
-def test_removed_pair_loses_output_and_record(repository: Path) -> None:
+def test_removed_pair_loses_output(repository: Path) -> None:
     git(repository, "rm", "--quiet", "lead.yaml")
     git(repository, "commit", "--quiet", "--message", "without lead")
     commit_ok(repository)
@@ -140,67 +118,22 @@ def test_removed_pair_loses_output_and_record(repository: Path) -> None:
     assert "- team/runtime/lead removed" in git(repository, "log", "-1", "--format=%b", BRANCH)
 
 
-def test_removed_pair_keeps_actor_templates_in_use(repository: Path) -> None:
-    names = [path for path in list_files(repository) if path.startswith(f"{PAIR_DIRECTORY}/actortemplates/")]
-    kept = names[0].rpartition("/")[2].removesuffix(".yaml")
-    (repository / ".kagent" / "in-use").mkdir(parents=True)
-    (repository / ".kagent" / "in-use" / "team.yaml").write_text(
-        "apiVersion: render.kagent.dev/v1alpha1\nkind: InUse\nmetadata: {namespace: team, name: in-use}\n"
-        f"spec:\n  actorTemplates: [{kept}]\n"
-    )
-    git(repository, "rm", "--quiet", "lead.yaml")
-    git(repository, "add", ".")
-    git(repository, "commit", "--quiet", "--message", "without lead")
+def test_renamed_output_directory_is_moved(repository: Path) -> None:
+    before = list_files(repository)
+    edit_and_commit(repository, "spec:\n", "spec:\n  output: manifests\n", "kagent-render.yaml")
     commit_ok(repository)
-    remaining = [path for path in list_files(repository) if "/lead" in path]
-    assert remaining == [RECORD, names[0], f"{PAIR_DIRECTORY}/kustomization.yaml"]
-    assert "revision" not in yaml.safe_load(read_file(repository, RECORD))["spec"]
-
-
-def test_renamed_output_directory_keeps_retained_revisions(
-    repository: Path,
-) -> None:
-    before = yaml.safe_load(read_file(repository, LOCK))["spec"]["revision"]
-    edit(repository / "kagent-render.yaml", "spec:\n", "spec:\n  output: manifests\n")
-    edit_and_commit(repository, "You lead.", "You lead them.")
-    commit_ok(repository)
-    assert {path.partition("/")[0] for path in list_files(repository)} == {".kagent", "manifests"}
-    spec = yaml.safe_load(read_file(repository, LOCK.replace("rendered", "manifests")))["spec"]
-    (retained,) = spec["retained"]
-    assert retained["revision"] == before
-    assert all(any(name in path for path in list_files(repository)) for name in retained["actorTemplates"])
+    assert list_files(repository) == [path.replace("rendered/", "manifests/") for path in before]
     assert commit_ok(repository)["changed"] == []
 
 
-def test_moved_root_keeps_retained_and_in_use_templates(tmp_path: Path) -> None:
-    root = write_team(tmp_path / "a" / "team")
-    edit(root / "kagent-render.yaml", "revisions: 3", "revisions: 2")
-    git(tmp_path, "init", "--quiet", "--template=", "--initial-branch=main", ".")
-    git(tmp_path, "add", ".")
-    git(tmp_path, "commit", "--quiet", "--message", "start")
-    commit_ok(tmp_path)
-    oldest = {
-        Path(path).stem for path in list_files(tmp_path) if "/lead/actortemplates/lead-runtime-" in path
-    }
-    in_use = root / ".kagent" / "in-use" / "team.yaml"
-    in_use.parent.mkdir(parents=True)
-    in_use.write_text(
-        "apiVersion: render.kagent.dev/v1alpha1\nkind: InUse\nmetadata: {namespace: team, name: all}\n"
-        f"spec: {{actorTemplates: [{', '.join(sorted(oldest))}]}}\n"
-    )
-    git(tmp_path, "add", ".")
-    for old, new in (("You lead.", "You rule."), ("You rule.", "You reign.")):
-        edit_and_commit(tmp_path, old, new, "a/team/lead.yaml")
-        commit_ok(tmp_path)
-    before = {path.partition("/rendered/")[2] for path in list_files(tmp_path) if "/actortemplates/" in path}
-    assert sum(f"/{name}.yaml" in path for name in oldest for path in before) == len(oldest)
-    git(tmp_path, "mv", "a", "b")
-    git(tmp_path, "commit", "--quiet", "--message", "move the root")
-    commit_ok(tmp_path)
-    assert {path.partition("/")[0] for path in list_files(tmp_path)} == {"b"}
-    after = {path.partition("/rendered/")[2] for path in list_files(tmp_path) if "/actortemplates/" in path}
-    assert after == before
-    assert commit_ok(tmp_path)["changed"] == []
+def test_moved_project_leaves_only_unmanaged_files_behind(repository: Path) -> None:
+    before = list_files(repository)
+    add_files(repository, {"rendered/notes.txt": b"mine\n"})
+    (repository / "team").mkdir()
+    git(repository, "mv", *(path.name for path in repository.glob("*.yaml")), "team")
+    git(repository, "commit", "--quiet", "--message", "move the project")
+    commit_ok(repository)
+    assert list_files(repository) == ["rendered/notes.txt", *(f"team/{path}" for path in before)]
 
 
 def test_moved_root_with_same_output_directory_loses_no_files(tmp_path: Path) -> None:
@@ -221,30 +154,8 @@ def test_moved_root_with_same_output_directory_loses_no_files(tmp_path: Path) ->
     edit_and_commit(tmp_path, "You lead.", "You lead them.", "a/lead.yaml")
     commit_ok(tmp_path)
     paths = list_files(tmp_path)
-    assert {path for path in paths if path.startswith("a/rendered/")} > before
+    assert {path for path in paths if path.startswith("a/rendered/")} - before
     assert not [path for path in paths if not path.startswith("a/")]
-    assert f"a/{RECORD}" in paths
-
-
-def test_pair_removed_during_move_keeps_templates_in_use(tmp_path: Path) -> None:
-    root = write_team(tmp_path / "a")
-    git(tmp_path, "init", "--quiet", "--template=", "--initial-branch=main", ".")
-    git(tmp_path, "add", ".")
-    git(tmp_path, "commit", "--quiet", "--message", "start")
-    commit_ok(tmp_path)
-    needed = [path for path in list_files(tmp_path) if "/lead/actortemplates/" in path]
-    in_use = root / ".kagent" / "in-use" / "team.yaml"
-    in_use.parent.mkdir(parents=True)
-    in_use.write_text(
-        "apiVersion: render.kagent.dev/v1alpha1\nkind: InUse\nmetadata: {namespace: team, name: all}\n"
-        f"spec: {{actorTemplates: [{', '.join(Path(path).stem for path in needed)}]}}\n"
-    )
-    (root / "lead.yaml").unlink()
-    root.rename(tmp_path / "b")
-    git(tmp_path, "add", "--all")
-    git(tmp_path, "commit", "--quiet", "--message", "move the root")
-    commit_ok(tmp_path)
-    assert [path for path in list_files(tmp_path) if "/lead/actortemplates/" in path] == needed
 
 
 def test_unmanaged_files_are_kept(
@@ -324,7 +235,7 @@ def test_failed_pair_blocks_commit_without_keep_going(repository: Path) -> None:
     assert LOCK in list_files(repository)
 
 
-def test_multiple_roots_have_separate_output_and_records(tmp_path: Path) -> None:
+def test_multiple_roots_have_separate_output(tmp_path: Path) -> None:
     write_team(tmp_path / "teams" / "a")
     write_platform(tmp_path / "teams" / "b")
     git(tmp_path, "init", "--quiet", "--template=", "--initial-branch=main", ".")
@@ -334,11 +245,8 @@ def test_multiple_roots_have_separate_output_and_records(tmp_path: Path) -> None
     paths = list_files(tmp_path)
     assert {"/".join(path.split("/")[:4]) for path in paths if "/lead" in path} == {
         "teams/a/rendered/team",
-        "teams/a/.kagent/rendered-from",
     }
-    agent = "teams/b/.kagent/rendered-from/ops/_agentplugins/platform-agent.yaml"
-    assert {agent, "teams/b/rendered/ops/_agentplugins/platform-agent/revision.lock.yaml"} <= set(paths)
-    assert yaml.safe_load(read_file(tmp_path, agent))["spec"]["revision"].startswith("sha256:")
+    assert {"teams/b/rendered/ops/_agentplugins/platform-agent/revision.lock.yaml"} <= set(paths)
     assert run("check", "--offline", "--rev", "main", cwd=tmp_path).status == 1  # main has no output
 
     edit(tmp_path / "teams" / "b" / "agent.yaml", "maxTurns: 3", "maxTurns: 4")

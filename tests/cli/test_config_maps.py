@@ -11,10 +11,7 @@ from unittest.mock import patch
 import pytest
 import yaml
 
-from kagent_render.output import configmap
-from kagent_render.output.configmap import MAX_CONFIG_MAP_BYTES
-from tests.cli.team import LOCK, PAIR, PAIR_DIRECTORY, edit, lock_spec, switch_to_ateapi, write_team
-from tests.cli.test_retention import write_in_use
+from tests.cli.team import LOCK, PAIR_DIRECTORY, edit, switch_to_ateapi, write_team
 from tests.running import Run, run, tree
 from tests.source.git_repositories import git
 from tests.support import find_program
@@ -63,13 +60,6 @@ def by_name(text: str | bytes) -> dict[str, Any]:
     return named
 
 
-def config_map_data(directory: Path) -> dict[str, str]:
-    """Return the data of the lead pair's ConfigMap."""
-    actual = by_name(run("generate", cwd=directory).out)
-    (data,) = (item["data"] for item in actual.values() if pair_name(item) == PAIR)
-    return dict(data)
-
-
 def pair_name(value: dict[str, Any]) -> str:
     return str(value["metadata"]["annotations"]["render.kagent.dev/pair"])
 
@@ -107,15 +97,6 @@ def test_generated_config_map_in_sources_is_ignored(team: Path) -> None:
     assert before.status == 0
 
 
-def test_rendered_output_passes_check_and_verify(team: Path) -> None:
-    for command in ("check", "verify"):
-        result = run(command, cwd=team)
-        assert result.status == 0, result.err
-    before = tree(team / "rendered")
-    assert run("render", cwd=team).status == 0
-    assert tree(team / "rendered") == before
-
-
 def test_edit_changes_only_one_config_map(team: Path) -> None:
     before = run_kustomize(team)
     revise(team, "You lead.", "You decide.")
@@ -123,33 +104,6 @@ def test_edit_changes_only_one_config_map(team: Path) -> None:
     assert after.keys() == before.keys()
     (changed,) = (name for name in after if after[name] != before[name])
     assert after[changed]["metadata"] == before[changed]["metadata"]
-    retained = [name for item in lock_spec(team)["retained"] for name in item["actorTemplates"]]
-    assert {f"{name}.yaml" for name in retained} < after[changed]["data"].keys()
-
-
-def test_pruned_output_passes_check(team: Path) -> None:
-    for number in range(2):
-        revise(team, ("You lead.", "You decide.")[number], ("You decide.", "You judge.")[number])
-    three = config_map_data(team)
-    result = run("prune", "--keep", "1", cwd=team)
-    assert result.status == 0, result.err
-    commit(team)
-    assert config_map_data(team).keys() < three.keys()
-    assert run("prune", "--keep", "1", cwd=team).err.count("nothing to prune") == 1
-    assert run("check", cwd=team).status == 0
-
-
-@pytest.mark.parametrize("prune", [False, True])
-def test_deleted_pair_keeps_in_use_manifests_in_config_map(team: Path, prune: bool) -> None:
-    name = next(iter(sorted((team / PAIR_DIRECTORY / "actortemplates").iterdir()))).stem
-    write_in_use(team, name)
-    (team / "lead.yaml").unlink()
-    result = run(*(["prune"] if prune else ["render"]), cwd=team)
-    assert result.status == 0, result.err
-    assert list(config_map_data(team)) == [f"{name}.yaml"]
-    assert config_map_data(team) == next(
-        item["data"] for item in run_kustomize(team).values() if pair_name(item) == PAIR
-    )
 
 
 def test_rejects_revision_over_size_limit(team: Path) -> None:
@@ -190,11 +144,10 @@ def find_size_error(result: Run) -> dict[str, Any]:
 
 def test_keep_going_skips_oversized_new_pair(tmp_path: Path) -> None:
     directory = switch_to_ateapi(write_team(tmp_path / "team"))
-
-    def size_of(lock: bytes | None, _: object) -> int:
-        return MAX_CONFIG_MAP_BYTES + (b"name: lead-runtime" in (lock or b""))
-
-    with patch("kagent_render.pipeline.plan.packaged_size", size_of):
+    assert run("render", cwd=directory).status == 0
+    size = sum(len(data) for path, data in tree(directory / PAIR_DIRECTORY).items() if "kustom" not in path)
+    shutil.rmtree(directory / "rendered")
+    with patch("kagent_render.pipeline.plan.MAX_CONFIG_MAP_BYTES", size - 1):
         result = run("render", cwd=directory)
         assert result.status == 1
         assert not (directory / "rendered").exists()
@@ -202,40 +155,6 @@ def test_keep_going_skips_oversized_new_pair(tmp_path: Path) -> None:
     assert result.status == 1
     locks = list((directory / "rendered").rglob("revision.lock.yaml"))
     assert len(run_kustomize(directory)) == len(locks) == 2
-
-
-def test_retained_manifests_are_omitted_if_they_do_not_fit(team: Path) -> None:
-    current = config_map_data(team)
-    size = sum(len(text.encode()) for text in current.values())
-    with patch.object(configmap, "MAX_CONFIG_MAP_BYTES", size + 2_000):
-        revise(team, "You lead.", "You decide.")
-        assert run("check", cwd=team).status == 0
-        left = config_map_data(team)
-        expected = run_kustomize(team)
-    assert by_name(run("generate", cwd=team).out) != expected  # they fit within the real limit
-    retained = [name for item in lock_spec(team)["retained"] for name in item["actorTemplates"]]
-    assert not {f"{name}.yaml" for name in retained} <= left.keys()
-    assert all((team / PAIR_DIRECTORY / "actortemplates" / f"{name}.yaml").exists() for name in retained)
-
-
-def test_reports_binary_retained_manifest(team: Path) -> None:
-    revise(team, "You lead.", "You decide.")
-    name = lock_spec(team)["retained"][0]["actorTemplates"][0]
-    (team / PAIR_DIRECTORY / "actortemplates" / f"{name}.yaml").write_bytes(b"\xff\0")
-    commit(team)
-    for command in ("check", "render", "generate", "verify"):
-        result = run(command, cwd=team)
-        assert (result.status, result.out) == (1, "")
-        assert f"the manifest of the retained ActorTemplate `{name}` was edited by hand" in result.err
-
-
-def test_commit_writes_same_output_to_branch(team: Path) -> None:
-    result = run("commit", "--branch", "output", cwd=team)
-    assert result.status == 0, result.err
-    assert git(team, "show", f"output:{KUSTOMIZATION}") == (team / KUSTOMIZATION).read_text().rstrip("\n")
-    tip = git(team, "rev-parse", "output")
-    assert run("commit", "--branch", "output", cwd=team).status == 0
-    assert git(team, "rev-parse", "output") == tip
 
 
 def test_generate_rejects_same_pair_in_two_roots(team: Path, tmp_path: Path) -> None:
@@ -257,21 +176,6 @@ def test_switching_target_and_back_restores_output(team: Path) -> None:
     edit(config, "ate.dev/v1alpha1", "ateapi/v1")
     assert run("render", cwd=team).status == 0
     assert tree(team) == before
-
-
-def test_manifests_of_previous_target_are_retained_but_not_applied(team: Path) -> None:
-    earlier = {name for item in run_kustomize(team).values() for name in item["data"]}
-    edit(team / "kagent-render.yaml", "ateapi/v1", "ate.dev/v1alpha1")
-    assert run("render", cwd=team).status == 0
-    commit(team)
-    written = {path.name for path in (team / "rendered").rglob("*.yaml")}
-    assert earlier <= written
-    assert {value["kind"] for value in run_kustomize(team).values()} == {"ActorTemplate"}
-    assert run("check", cwd=team).status == 0
-    edit(team / "kagent-render.yaml", "ate.dev/v1alpha1", "ateapi/v1")
-    assert run("render", cwd=team).status == 0
-    assert earlier == {name for item in run_kustomize(team).values() for name in item["data"]}
-    assert b"\nkind: ActorTemplate\n" in b"".join(tree(team / PAIR_DIRECTORY / "actortemplates").values())
 
 
 def test_generate_rejects_edited_lock(team: Path) -> None:

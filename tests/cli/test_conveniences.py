@@ -31,7 +31,7 @@ def test_short_name_selects_pair(command: str) -> None:
 
 def test_graph_reports_empty_project(tmp_path: Path) -> None:
     shutil.copy(EXAMPLE / "kagent-render.yaml", tmp_path)
-    assert "no pairs" in run("graph", cwd=tmp_path).err
+    assert "no agents" in run("graph", cwd=tmp_path).err
 
 
 def test_render_names_each_project_before_its_pairs(environments: Path) -> None:

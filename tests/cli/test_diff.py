@@ -131,7 +131,6 @@ def test_swapping_sides_swaps_additions_and_removals(edited: Path) -> None:
             (pair["template"], change["topic"], change["place"], change["name"], change["change"])
             for pair in result.json["pairs"]
             for change in pair["changes"]
-            if change["topic"] != "retained"
         }
         for result in (forward, backward)
     )
@@ -190,7 +189,7 @@ def test_unrendered_edit_is_uncertain(repository: Path) -> None:
     changed = pairs(result)["critic"]
     assert (result.status, changed["effect"]) == (1, "widens")
     assert states(changed) == [("head", "stale")]
-    assert topics(changed) == {("prompt", "changed"), ("retained", "added")}
+    assert topics(changed) == {("prompt", "changed")}
     assert "`spec.systemPrompt`" in changed["doubts"][0]["messages"][0]
 
 
@@ -266,40 +265,6 @@ def test_output_that_differs_from_manifests_widens(repository: Path, damage: str
     assert result.status == 1
     assert ("head", state) in states(changed)
     assert "No agent changed" not in result.json["verdict"]
-
-
-def test_retained_revision_missing_from_base_widens(repository: Path) -> None:
-    git(repository, "switch", "--quiet", "--create", "branch")
-    edit(repository / "lead.yaml", "[find, open]", "[find, open, write]")
-    render(repository)
-    commit(repository, "more")
-    edit(repository / "lead.yaml", "[find, open, write]", "[find, open]")
-    edit(repository / "lead.yaml", "You lead.", "You may lead.")
-    render(repository)
-    commit(repository, "less")
-    result = diff(repository, "main...", "--fail-on", "widening")
-    (earlier,) = (change for change in pairs(result)[LEAD]["changes"] if change["effect"] == "widens")
-    assert (result.status, earlier["topic"]) == (1, "earlier")
-    assert run("prune", "--keep", "1", cwd=repository).status == 0
-    commit(repository, "pruned")
-    assert diff(repository, "main...", "--fail-on", "widening").status == 0
-
-
-def test_forged_retained_manifest_is_uncertain(repository: Path) -> None:
-    git(repository, "switch", "--quiet", "--create", "branch")
-    name = "lead-runtime-000000000000"
-    directory = repository / PAIR_DIRECTORY / "actortemplates"
-    (original,) = directory.glob("lead-runtime-[!c]*")
-    (directory / f"{name}.yaml").write_text(
-        original.read_text().replace("search.example.com", "evil.example.com")
-    )
-    listed = f"  retained:\n  - revision: sha256:{'1' * 64}\n    actorTemplates:\n    - {name}"
-    edit(repository / LOCK, "  retained: []", listed)
-    kustomization = repository / PAIR_DIRECTORY / "kustomization.yaml"
-    edit(kustomization, "resources:\n", f"resources:\n- actortemplates/{name}.yaml\n")
-    commit(repository, "put there")
-    result = diff(repository, "main...", "--fail-on", "widening")
-    assert (result.status, states(pairs(result)[LEAD])) == (1, [("head", "damaged")])
 
 
 def test_unmanaged_output_file_is_uncertain(repository: Path) -> None:

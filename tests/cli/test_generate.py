@@ -14,7 +14,6 @@ import yaml
 from tests.cli.platform import render as render_platform
 from tests.cli.team import CONFIG, LOCK, PAIR_DIRECTORY, add_warning, edit
 from tests.running import Run, run, tree
-from tests.source.git_repositories import git
 
 
 def generate(directory: Path, *args: str, env: dict[str, str] | None = None) -> Run:
@@ -61,21 +60,7 @@ def test_json_output_is_a_list_of_the_same_objects(rendered_team: Path, generate
 
 
 def test_summary_counts_objects(generated: Run) -> None:
-    assert re.search(r"✓ \d objects from 3 pairs", generated.err)
-
-
-def test_retained_manifests_are_generated_with_and_without_git(committed: Path, generated: Run) -> None:
-    edit(committed / "lead.yaml", "You lead.", "You decide.")
-    assert run("render", cwd=committed).status == 0
-    git(committed, "add", "--all", "--force", ".")
-    git(committed, "commit", "--quiet", "--message", "edit")
-    with_git = generate(committed)
-    assert with_git.status == 0, with_git.err
-    shutil.rmtree(committed / ".git")
-    without = generate(committed)
-    assert (without.status, without.out) == (0, with_git.out)
-    assert without.out == "---\n".join(committed_manifests(committed))
-    assert len(without.out.split("\n---\n")) == len(generated.out.split("\n---\n")) + 1
+    assert re.search(r"✓ \d objects from 3 agents", generated.err)
 
 
 BROKEN_GIT_DIRECTORIES: dict[str, Callable[[Path], object]] = {
@@ -206,16 +191,6 @@ def test_duplicate_object_across_roots_is_rejected(rendered_team: Path, tmp_path
     result = generate(tmp_path)
     assert (result.status, result.out) == (1, "")
     assert re.search(r"DuplicateObject.*`one` and `two`", result.err)
-
-
-def test_retained_manifest_cannot_inject_yaml_document(team: Path) -> None:
-    kept = next((team / PAIR_DIRECTORY).glob("actortemplates/lead-runtime-*.yaml"))
-    edit(team / "lead.yaml", "You lead.", "You decide.")
-    assert run("render", cwd=team).status == 0
-    kept.write_text(f"%YAML 1.1\n---\n{kept.read_text()}...\n")
-    result = generate(team)
-    assert (result.status, result.out) == (1, "")
-    assert f"{PAIR_DIRECTORY}/actortemplates/{kept.name}" in result.err
 
 
 def test_reset_file_modes_are_tolerated(incident: Path) -> None:

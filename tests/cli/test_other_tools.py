@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.cli.team import LOCK, PAIR_DIRECTORY, actor_templates, edit
+from tests.cli.team import LOCK, edit
 from tests.running import run, tree
 from tests.source.git_repositories import git
 
@@ -30,7 +30,7 @@ def commit(directory: Path) -> None:
 
 @pytest.fixture
 def revised(committed: Path) -> Path:
-    """Return the team with one retained revision."""
+    """Return the team with a second commit."""
     edit(committed / "inputs.yaml", "some-model", "other-model")
     assert run("render", cwd=committed).status == 0
     commit(committed)
@@ -54,21 +54,6 @@ def test_render_undoes_committed_formatting(revised: Path, formatter: str) -> No
     assert run("render", cwd=revised).status == 0
     assert tree(revised / "rendered") == before
     assert run("check", cwd=revised).status == 0
-
-
-def test_destroyed_lock_warns_about_retention(revised: Path) -> None:
-    (revised / LOCK).write_text("[")
-    commit(revised)
-    assert "warning[LockInvalid]" in run("render", cwd=revised).err
-
-
-def test_restoring_manifests_that_a_bot_edited_satisfies_the_hook(revised: Path) -> None:
-    for name in actor_templates(revised):
-        edit(revised / PAIR_DIRECTORY / f"actortemplates/{name}.yaml", "runtime@sha256:0", "runtime@sha256:1")
-    commit(revised)
-    assert run("render", cwd=revised).status == 1
-    git(revised, "checkout", "HEAD~1", "--", "rendered")
-    assert run("render", "--staged", "--exit-code", cwd=revised).status == 0
 
 
 def test_hint_completes_a_partial_clone(revised: Path, tmp_path: Path) -> None:

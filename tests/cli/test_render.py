@@ -52,7 +52,10 @@ def test_edit_rewrites_only_affected_pair(team: Path) -> None:
     assert changed
     assert all(path.startswith(f"{PAIR_DIRECTORY}/") for path in changed)
     after = tree(team)
-    assert {path for path in after if before.get(path) != after[path]} == {*changed, "lead.yaml"}
+    assert {path for path in {*before, *after} if before.get(path) != after.get(path)} == {
+        *changed,
+        "lead.yaml",
+    }
 
 
 def test_uid_and_generation_do_not_affect_the_lock(team: Path) -> None:
@@ -97,7 +100,7 @@ def test_keep_going_writes_only_valid_pairs(team: Path) -> None:
     result = run("render", "--keep-going", "-o", "json", cwd=team)
     assert result.status == 1
     after = tree(team)
-    changed = {path for path in after if before.get(path) != after[path]}
+    changed = {path for path in {*before, *after} if before.get(path) != after.get(path)}
     assert changed == set(result.json["changed"])
     assert {path.split("/")[3] for path in changed} == {"critic", "helper"}
     assert "runtime/lead" in after["rendered/team/kustomization.yaml"].decode()
@@ -281,12 +284,12 @@ def test_prints_agent_trees_and_summary(tmp_path: Path) -> None:
     drawing = result.err.splitlines()[-6:]
     revision = lock_spec(directory)["revision"][:19]
     assert drawing[-4:] == [
-        f"team/runtime/lead    {revision}",
-        "├─ helper            Shared     helper, in its parent's runtime",
-        "└─ critic            Dedicated  critic, in a separate runtime",
-        "✓ 3 pairs prepared, wrote 13 files",
+        f"team/lead    {revision}",
+        "├─ helper    Shared     helper, in its parent's runtime",
+        "└─ critic    Dedicated  critic, in a separate runtime",
+        "✓ 3 agents prepared, wrote 13 files",
     ]
-    assert run("render", cwd=directory).err.splitlines()[-1] == ("✓ 3 pairs prepared, nothing to write")
+    assert run("render", cwd=directory).err.splitlines()[-1] == ("✓ 3 agents prepared, nothing to write")
 
 
 def test_indents_nested_sub_agents(tmp_path: Path) -> None:
@@ -307,9 +310,9 @@ def test_many_pairs_are_listed_only_with_verbose(tmp_path: Path) -> None:
     for number in range(12):
         (directory / f"m{number}.yaml").write_text(member.replace("helper", f"m{number}"))
     text = run("render", cwd=directory).err
-    assert "team/runtime/m1 " not in text
-    assert "15 pairs prepared" in text
-    assert "team/runtime/m1 " in run("render", "-v", cwd=directory).err
+    assert "team/m1 " not in text
+    assert "15 agents prepared" in text
+    assert "team/m1 " in run("render", "-v", cwd=directory).err
 
 
 def test_root_without_pairs_succeeds(tmp_path: Path) -> None:
@@ -318,8 +321,8 @@ def test_root_without_pairs_succeeds(tmp_path: Path) -> None:
         (directory / f"{name}.yaml").unlink()
     result = run("render", cwd=directory)
     assert result.status == 0
-    assert result.err == "✓ no pairs prepared, nothing to write\n"
-    assert run("check", cwd=directory).err == "✓ no pairs\n"
+    assert result.err == "✓ no agents prepared, nothing to write\n"
+    assert run("check", cwd=directory).err == "✓ no agents\n"
 
 
 def test_color_always_forces_color(team: Path) -> None:
@@ -411,3 +414,14 @@ def test_unprintable_characters_are_escaped_or_rejected(tmp_path: Path) -> None:
     )
     [error] = run("check", "-o", "json", cwd=tmp_path).errors
     assert (error["reason"], error["object"]["kind"]) == ("InvalidSpec", "Harness")
+
+
+def test_harness_is_named_only_if_a_template_has_several(team: Path) -> None:
+    harness = (team / "harness.yaml").read_text()
+    (team / "second.yaml").write_text(harness.replace("name: runtime", "name: second"))
+    edit(team / "helper.yaml", "    - name: runtime\n", "    - name: runtime\n    - name: second\n")
+    stale = run("check", cwd=team).err
+    assert "`team/second/helper` has no lock" in stale
+    assert "while preparing team/second/helper" in stale
+    listed = {line.split()[0] for line in run("render", cwd=team).err.splitlines() if "sha256:" in line}
+    assert listed == {"team/critic", "team/lead", "team/runtime/helper", "team/second/helper"}

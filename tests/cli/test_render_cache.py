@@ -83,11 +83,6 @@ EDITS: dict[str, Callable[[Path], object]] = {
     "a plugin with a profile that is empty": lambda root: (root / "a.yaml").write_text(
         f"{_PLUGIN}  targetProfile: ''\n---\n{_AGENT}"
     ),
-    "an InUse that is not valid": lambda root: _write(
-        root / ".kagent/in-use/team.yaml",
-        "apiVersion: render.kagent.dev/v1alpha1\nkind: InUse\nmetadata: {namespace: team, name: x}\n"
-        "spec: {actorTemplates: 1}\n",
-    ),
 }
 
 
@@ -180,17 +175,6 @@ def test_check_after_commit_reads_only_changed_locks_and_builds_none(
     monkeypatch.delattr("kagent_render.pipeline.history.read_history")
     monkeypatch.setattr("kagent_render.pipeline.history.CommittedHistory.working_copy", lambda *_: None)
     assert check(committed) == expected
-
-
-def test_cached_lock_is_rebuilt_if_it_must_retain_other_revisions(committed: Path, cache: Path) -> None:
-    check(committed)
-    for old, new in (("You lead.", "You follow."), ("You follow.", "You lead.")):
-        edit(committed / "lead.yaml", old, new)
-        run("render", "--offline", cwd=committed)
-        assert check(committed, "--no-cache")[0] == 0
-        git(committed, "add", "--all")
-        git(committed, "commit", "--message", new)
-        assert_cache_is_transparent(committed)
 
 
 def _damage(change: Callable[[bytes], bytes]) -> Callable[[Path], object]:

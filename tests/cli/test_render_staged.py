@@ -65,15 +65,15 @@ def test_lists_files_to_stage(committed: Path) -> None:
     stage_edit(committed)
     rewritten = run("render", "--staged", "--exit-code", cwd=committed).err.splitlines()
     assert f"  modified    {LOCK}" in rewritten
-    assert [line[:12].strip() for line in rewritten[:-2]] == ["new file", "modified", "modified"]
+    assert [line[:12].strip() for line in rewritten[:-2]] == ["new file", "deleted", "modified", "modified"]
     assert rewritten[-2:] == [
-        "✗ 3 pairs prepared, 3 files changed: git add them",
+        "✗ 3 agents prepared, 4 files changed: git add them",
         "  hint: run `git add rendered`",
     ]
     git(committed, "add", LOCK)
     waiting = run("render", "--staged", "--exit-code", cwd=committed).err.splitlines()
     assert f"  not staged  {PAIR_DIRECTORY}/kustomization.yaml" in waiting
-    assert "✗ 3 pairs prepared, 2 files not staged: git add them" in waiting
+    assert "✗ 3 agents prepared, 3 files not staged: git add them" in waiting
 
 
 def test_git_add_hint_excludes_unrelated_files(committed: Path) -> None:
@@ -93,9 +93,9 @@ def test_long_file_list_is_truncated(committed: Path) -> None:
         (committed / f"more-{number}.yaml").write_text(MEMBER.format(f"more-{number}"))
     git(committed, "add", ".")
     text = run("render", "--staged", cwd=committed).err
-    assert text.count("  modified  ") + text.count("  new file  ") == 20
-    assert "  and 6 more;" in text
-    assert run("render", "--staged", "-v", cwd=committed).err.count("  not staged  ") == 26
+    assert sum(text.count(f"  {verb}  ") for verb in ("modified", "new file", "deleted")) == 20
+    assert "  and 10 more;" in text
+    assert run("render", "--staged", "-v", cwd=committed).err.count("  not staged  ") == 30
 
 
 def test_split_index_error_has_hint(committed: Path) -> None:
@@ -220,7 +220,7 @@ def test_renders_every_root(rendered_team: Path, tmp_path: Path) -> None:
     assert result.status == 1
     assert {path.partition("/rendered/")[0] for path in result.json["unstaged"]} == {"teams/b"}
     text = run("render", "--staged", cwd=tmp_path).err
-    assert "✓ a: 3 pairs prepared, nothing to write" in text
+    assert "✓ a: 3 agents prepared, nothing to write" in text
     assert "  hint: run `git add teams/b/rendered`" in text
 
 
@@ -239,7 +239,7 @@ def test_uses_temporary_index_of_partial_commit(committed: Path) -> None:
     git(committed, "add", "rendered")
     result = run("render", "--staged", "--exit-code", cwd=committed, env={"GIT_INDEX_FILE": str(partial)})
     assert result.status == 1
-    assert "3 files not staged" in result.err
+    assert "4 files not staged" in result.err
     assert "commit without paths" in result.err
     assert render(committed).status == 0
 
@@ -276,19 +276,6 @@ def test_invalid_manifest_fails_only_once_staged(committed: Path) -> None:
     assert [error["reason"] for error in result.errors] == ["MCPServerNotFound"]
     assert "unstaged" not in result.json
     assert tree(committed) == before
-
-
-def test_uncommitted_revisions_are_not_retained(committed: Path) -> None:
-    stage_edit(committed)
-    render(committed)
-    git(committed, "add", "rendered")
-    edit(committed / "lead.yaml", "You decide.", "You rule.")
-    git(committed, "add", "lead.yaml")
-    render(committed)
-    git(committed, "add", "rendered")
-    manifests = git(committed, "ls-files", f"{PAIR_DIRECTORY}/actortemplates").split()
-    # Two revisions of the lead and one of the critic. The uncommitted edit is not retained.
-    assert len(manifests) == 3
 
 
 @pytest.fixture

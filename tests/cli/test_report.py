@@ -65,8 +65,8 @@ def test_paths_are_relative_to_repository(stale: Path, directory: str, output_fo
 def test_stderr_contains_only_summaries(stale: Path, output_format: str) -> None:
     result = run("check", "-o", output_format, cwd=stale)
     assert result.err.splitlines() == [
-        "✗ apps/search: 1 of 3 pairs not current (1 error)",
-        "✓ ops: 3 pairs current",
+        "✗ apps/search: 1 of 3 agents not current (1 error)",
+        "✓ ops: 3 agents current",
     ]
 
 
@@ -96,7 +96,7 @@ def test_render_check_and_verify_support_ci_formats(broken: Path, command: str, 
 def test_clean_root_exits_0(team: Path, output_format: str) -> None:
     result = run("check", "-o", output_format, cwd=team)
     assert result.status == 0
-    assert result.err == "✓ 3 pairs current\n"
+    assert result.err == "✓ 3 agents current\n"
 
 
 @pytest.mark.parametrize("output_format", CI_FORMATS)

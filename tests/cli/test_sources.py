@@ -200,9 +200,9 @@ def test_prints_one_summary_per_root(roots: Path) -> None:
     lines = run("check", cwd=roots).err.splitlines()
     summaries = [line for line in lines if line.startswith(("✓", "✗"))]
     assert [line.partition(" (")[0] for line in summaries] == [
-        "✓ a: 3 pairs current",
-        "✓ a/inner: 3 pairs current",
-        "✗ b: 1 of 3 pairs not current",
+        "✓ a: 3 agents current",
+        "✓ a/inner: 3 agents current",
+        "✗ b: 1 of 3 agents not current",
     ]
 
 
@@ -226,7 +226,7 @@ def test_missing_config_exits_2(tmp_path: Path, command: str) -> None:
 BROKEN_CONFIG: dict[str, tuple[Any, int | None]] = {
     "not YAML": (lambda text: text.replace("spec:", "spec: {"), None),
     "an unknown field": (lambda text: text.replace("  retention:", "  retain: {}\n  retention:"), 11),
-    "a wrong type": (lambda text: text.replace("revisions: 3", "revisions: many"), 12),
+    "a wrong type": (lambda text: text.replace("protect: true", "protect: many"), 12),
     "an unknown target": (lambda text: text.replace("ate.dev/v1alpha1", "ate.dev/v9"), 4),
     "another kind": (lambda text: text.replace("kind: RenderConfig", "kind: Config"), 2),
     "empty": (lambda text: "", 1),

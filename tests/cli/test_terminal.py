@@ -86,7 +86,7 @@ def test_progress_is_shown_and_then_erased(team: Path) -> None:
     assert hidden == restored == 1
     after = shown.rpartition("Reading manifests")[2]
     assert "\033[2K" in after
-    assert "3 pairs current" in after
+    assert "3 agents current" in after
 
 
 def test_fast_command_shows_no_progress(team: Path) -> None:

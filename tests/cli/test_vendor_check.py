@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import shutil
-import socket
 from collections.abc import Callable
 from pathlib import Path
 
@@ -11,8 +10,6 @@ import pytest
 
 from kagent_render.artifacts.package import tree_digest
 from kagent_render.artifacts.s3 import S3Fetcher
-from kagent_render.pipeline import vendor as vendor_check
-from kagent_render.pipeline.options import NetworkForbiddenError
 from tests.cli.skills import ATTRIBUTES, INDEX, STORE, serve, skill, source, write_root
 from tests.cli.team import edit
 from tests.running import EXAMPLE, Run, run, tree
@@ -174,12 +171,6 @@ def test_locked_and_frozen_imply_check(root: Path, flags: list[str], monkeypatch
     before = tree(root)
     assert run("vendor", *flags, cwd=root).status == 1
     assert tree(root) == before
-
-
-def test_enables_network_guard(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(vendor_check, "_read_uses", lambda *_: socket.socket())
-    with pytest.raises(NetworkForbiddenError):
-        check(root)
 
 
 def test_staged_and_rev_see_only_tracked_files(root: Path) -> None:

@@ -36,7 +36,7 @@ def test_vendored_artifact_is_downloaded_again(incident: Path, monkeypatch: pyte
     before = tree(incident)
     result = run("verify", cwd=incident)
     assert (result.status, len(requests)) == (0, 1), result.err
-    assert "3 pairs verified" in result.err
+    assert "3 agents verified" in result.err
     assert tree(incident) == before
 
 

@@ -122,7 +122,7 @@ def save_atomically(path: Path, text: str) -> None:
 
 def test_renders_valid_edits_and_keeps_output_on_errors(directory: Path, start: Start) -> None:
     watch = start(directory)
-    assert watch.summaries[0].startswith("✓ 3 pairs prepared, wrote ")
+    assert watch.summaries[0].startswith("✓ 3 agents prepared, wrote ")
     first = tree(directory / "rendered")
     assert watch.drain() == []
     watch.edit(directory / "lead.yaml", "You lead.", "You rule.")
@@ -135,7 +135,7 @@ def test_renders_valid_edits_and_keeps_output_on_errors(directory: Path, start: 
     assert lines[0].startswith("error[YAMLInvalid]")
     assert tree(directory / "rendered") == second
     save_atomically(directory / "lead.yaml", good)
-    watch.wait_for("✓ 3 pairs prepared, nothing to write")
+    watch.wait_for("✓ 3 agents prepared, nothing to write")
     (directory / "notes.md").write_text("no source")
     (directory / "lead.yaml~").write_text("of an editor")
     (directory / "rendered/kustomization.yaml").touch()
@@ -167,13 +167,13 @@ def test_waits_for_deleted_root_to_reappear(directory: Path, start: Start) -> No
     watch.wait_for("to reappear")
     with watch.paused():
         shutil.copytree(directory.with_name("away"), directory)
-    watch.wait_for("✓ 3 pairs prepared, nothing to write")
+    watch.wait_for("✓ 3 agents prepared, nothing to write")
     watch.edit(directory / "lead.yaml", "You lead.", "You rule.")
     watch.wait_for("← lead.yaml")
     (directory / "kagent-render.yaml").rename(directory / "aside")
     watch.wait_for("waiting for `kagent-render.yaml` to reappear")
     (directory / "aside").rename(directory / "kagent-render.yaml")
-    watch.wait_for("✓ 3 pairs prepared")
+    watch.wait_for("✓ 3 agents prepared")
 
 
 def test_git_checkout_triggers_one_run(directory: Path, start: Start) -> None:
@@ -200,12 +200,12 @@ def test_several_roots_and_new_ones_are_watched(tmp_path: Path, start: Start) ->
     watch = start(tmp_path)
     assert [line.partition(":")[0] for line in watch.summaries] == ["✓ one", "✓ two"]
     watch.edit(tmp_path / "two/lead.yaml", "You lead.", "You rule.")
-    watch.wait_for("✓ two: 3 pairs prepared, wrote")
+    watch.wait_for("✓ two: 3 agents prepared, wrote")
     (tmp_path / "one/critic.yaml").touch()
     watch.wait_for("✓ 2 projects, nothing to do")
     with watch.paused():
         write_team(tmp_path / "three")
-    watch.wait_for("✓ three: 3 pairs prepared, wrote")
+    watch.wait_for("✓ three: 3 agents prepared, wrote")
     assert [line for line in watch.drain() if "wrote" in line] == []
 
 
@@ -215,7 +215,7 @@ def test_check_mode_reports_drift_without_writing(directory: Path, start: Start)
     watch.process.kill()
     start(directory).process.kill()
     watch = start(directory, "--check")
-    assert watch.summaries == ["✓ 3 pairs current"]
+    assert watch.summaries == ["✓ 3 agents current"]
     watch.edit(directory / "rendered/kustomization.yaml", "- team", "- other")
     lines = watch.wait_for("✗ ")
     assert lines[0].startswith("error[OutputDrift]")
@@ -242,7 +242,7 @@ def test_signal_during_run_leaves_no_partial_file(directory: Path, start: Start)
         assert watch.end(signal.SIGTERM) == 0
         assert [path for path in tree(directory / "rendered") if path.endswith("~")] == []
         watch = start(directory)
-        assert watch.summaries[0].startswith("✓ 3 pairs prepared")
+        assert watch.summaries[0].startswith("✓ 3 agents prepared")
 
 
 def test_warning_is_not_repeated(directory: Path, start: Start) -> None:

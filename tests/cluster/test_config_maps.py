@@ -11,9 +11,9 @@ from typing import Any
 import pytest
 
 from kagent_render.diagnostics.model import PairRef
-from kagent_render.output.configmap import MAX_CONFIG_MAP_BYTES
+from kagent_render.output.configmap import MAX_CONFIG_MAP_BYTES, config_map_name
 from kagent_render.output.disk import DiskOutput
-from kagent_render.output.plan import OutputPlan, PairOutput, plan_output
+from kagent_render.output.plan import Files, OutputPlan, pair_files, plan_output
 from kagent_render.output.sync import write_plan
 from tests.api_server import ApiServer
 from tests.output.outputs import packaged_output
@@ -59,9 +59,7 @@ def apply_directory(server: ApiServer, directory: str) -> dict[str, dict[str, An
 
 
 def test_applying_twice_changes_nothing(server: ApiServer, tmp_path: Path) -> None:
-    plan = plan_output(
-        [packaged_output("a", "py", "one", "v2 ${X}", "v1"), packaged_output("b", "c", "a-b", "v1")]
-    )
+    plan = plan_output([packaged_output("a", "py", "one", "v2 ${X}"), packaged_output("b", "c", "a-b", "v1")])
     directory = write_output(tmp_path, plan)
     first = apply_directory(server, directory)
     assert apply_directory(server, directory) == first
@@ -113,17 +111,16 @@ def test_flux_apply_is_idempotent(server: ApiServer, tmp_path: Path) -> None:
     built = subprocess.run(
         [find_program("kubectl"), "kustomize", directory], capture_output=True, text=True, check=True
     )
-    name = f"ConfigMap/team/{next(iter(plan_output([make_sized_output(1)]).applied)).name}"
+    name = f"ConfigMap/team/{config_map_name(PAIR)}"
     for action in ("created", "unchanged"):
         result = server.flux(built.stdout)
         assert (result.status, result.out) == (0, f"{name} {action}\n"), result.err
 
 
-def make_sized_output(size: int, retained: int = 0) -> PairOutput:
-    """Build a pair with `size` bytes of current files and `retained` bytes of retained ones."""
+def make_sized_output(size: int) -> tuple[PairRef, Files]:
+    """Build a pair with `size` bytes of files."""
     lock, manifest = b"l" * (size // 2), b"m" * (size - size // 2)
-    earlier = {f"planner-py-{'1' * 12}": b"r" * retained} if retained else {}
-    return PairOutput(PAIR, lock, {f"planner-py-{'0' * 12}": manifest}, earlier, packaged=True)
+    return PAIR, pair_files(PAIR, lock, {f"planner-py-{'0' * 12}": manifest}, packaged=True)
 
 
 @pytest.mark.parametrize("size", [MAX_CONFIG_MAP_BYTES - 1, MAX_CONFIG_MAP_BYTES])
@@ -141,15 +138,6 @@ def test_server_rejects_config_map_over_size_limit(server: ApiServer, tmp_path: 
     assert f"Too long: may not be more than {MAX_CONFIG_MAP_BYTES} bytes" in result.err
 
 
-@pytest.mark.parametrize(("retained", "carried"), [(24, True), (25, False)])
-def test_retained_manifest_is_included_only_if_it_fits(
-    server: ApiServer, tmp_path: Path, retained: int, carried: bool
-) -> None:
-    plan = plan_output([make_sized_output(MAX_CONFIG_MAP_BYTES - 24, retained)])
-    (created,) = apply_directory(server, write_output(tmp_path, plan)).values()
-    assert (f"planner-py-{'1' * 12}.yaml" in created["data"]) is carried
-
-
 def test_large_config_map_requires_server_side_apply(server: ApiServer, tmp_path: Path) -> None:
     directory = write_output(tmp_path, plan_output([make_sized_output(270_000)]))
     result = server.kubectl("apply", "-k", directory)
@@ -160,7 +148,7 @@ def test_large_config_map_requires_server_side_apply(server: ApiServer, tmp_path
 
 def test_longest_names_produce_a_valid_object(server: ApiServer, tmp_path: Path) -> None:
     pair = PairRef("n" * 63, "h" * 245, "t" * 250)
-    output = PairOutput(pair, b"l", {"m" * 60: b"m"}, {"r" * 230: b"r"}, packaged=True)
+    output = pair, pair_files(pair, b"l", {"m" * 60: b"m"}, packaged=True)
     (created,) = apply_directory(server, write_output(tmp_path, plan_output([output]))).values()
     assert created["metadata"]["annotations"]["render.kagent.dev/pair"] == str(pair)
-    assert len(created["data"]) == 3
+    assert len(created["data"]) == 2

@@ -44,10 +44,10 @@ def parse_table(text: str) -> list[list[str]]:
 
 
 def test_formats_summary_and_table() -> None:
-    text = format_markdown_report([finding(hint="write `y`")], ["✗ 1 of 2 pairs not current (1 error)"])
+    text = format_markdown_report([finding(hint="write `y`")], ["✗ 1 of 2 agents not current (1 error)"])
     assert text == (
         "### kagent-render\n\n"
-        "- ✗ 1 of 2 pairs not current (1 error)\n\n"
+        "- ✗ 1 of 2 agents not current (1 error)\n\n"
         "| file | reason | finding |\n|---|---|---|\n"
         "| `team/lead.yaml:7` | error `UnknownField` | the field `x` is unknown<br>hint: write `y` |\n"
     )
@@ -63,7 +63,7 @@ def test_rows_are_sorted_by_position() -> None:
 
 
 def test_without_findings_there_is_no_table() -> None:
-    assert format_markdown_report([], ["✓ 3 pairs current"]) == "### kagent-render\n\n- ✓ 3 pairs current\n"
+    assert format_markdown_report([], ["✓ 3 agents current"]) == "### kagent-render\n\n- ✓ 3 agents current\n"
 
 
 @pytest.mark.parametrize(

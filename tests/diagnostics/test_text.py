@@ -38,7 +38,7 @@ def test_error_shows_message_location_excerpt_pair_and_hint() -> None:
         "   |\n"
         " 7 |   x: 1\n"
         "   |   ^\n"
-        "  = while preparing team/runtime/lead\n"
+        "  = while preparing team/lead\n"
         "  hint: write `y`"
     )
 

@@ -21,10 +21,9 @@ from kagent_render.artifacts.errors import ArchiveError, ArtifactError, Violatio
 from kagent_render.artifacts.package import Package, PackageFile
 from kagent_render.artifacts.s3 import _RequestInfo, _timeout_error, _translate_error
 from kagent_render.diagnostics.ci import EXPLANATIONS_FILE
-from kagent_render.diagnostics.model import Diagnostic, PairRef
+from kagent_render.diagnostics.model import Diagnostic
 from kagent_render.diagnostics.reasons import Reason
-from kagent_render.output.plan import PairOutput
-from kagent_render.pipeline.plan import _check_config_map_size
+from kagent_render.pipeline.plan import check_config_map_size
 from kagent_render.source.objects import read_objects
 from tests.artifacts.archive.archives import ordinary_tar
 from tests.artifacts.oci.documents import Json, Library
@@ -169,8 +168,7 @@ def _long_revision() -> Diagnostic:
     text = b"apiVersion: kagent.dev/v1alpha2\nkind: AgentTemplate\nmetadata: {namespace: team, name: a}\n"
     (document,) = read_objects("agents/a.yaml", text)
     manifests = {str(number): b" " * 131_000 for number in range(5)}
-    output = PairOutput(PairRef("team", "h", "a"), b" " * 655_360, manifests, packaged=True)
-    return next(_check_config_map_size(output, document))
+    return next(check_config_map_size({**manifests, "lock": b" " * 655_360}, document))
 
 
 _DIRECT_ERRORS: Mapping[Reason, Callable[[], ArtifactError | Diagnostic]] = {

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import subprocess
 import sys
 from pathlib import Path
@@ -12,7 +11,6 @@ import pytest
 import yaml
 
 from kagent_render.gitops.branch import SOURCE_TRAILER
-from kagent_render.gitops.branch_output import parse_record_path
 from tests.cli.branches import isolate_git
 from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page
@@ -23,26 +21,13 @@ from tests.support import REPOSITORY
 _PAGE = read_page("docs/guides/branches.md")
 
 
-@pytest.fixture(scope="module")
-def repository(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Run the `commit` example, check its output, and return the repository."""
-    directory = tmp_path_factory.mktemp("branches")
+def test_commit_example(tmp_path: Path) -> None:
     with pytest.MonkeyPatch.context() as patch:
         isolate_git(patch)
         for command, output in console_commands(_PAGE, "branches"):
-            status, real = run_command(command, directory)
+            status, real = run_command(command, tmp_path)
             assert status == 0, real
             assert matches_output(output, real), real
-    return directory
-
-
-def test_commit_example_writes_documented_record(repository: Path) -> None:
-    shown = next(block for block in code_blocks(_PAGE, "yaml") if block.path.startswith(".kagent/"))
-    assert parse_record_path(shown.path) is not None
-    _, real = run_command(f"git show deploy:{shown.path}", repository)
-    # YAML quotes a commit ID that looks like a number.
-    written, expected = (re.sub(r'commit: "?[0-9a-f]{40}"?', "commit", text) for text in (real, shown.text))
-    assert written == expected
 
 
 def test_deploy_job_has_valid_flags(tmp_path: Path) -> None:

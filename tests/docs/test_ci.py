@@ -73,7 +73,7 @@ def test_hooks_run_once_on_every_commit() -> None:
         ("agents/lead.yml", True),
         ("agents/lead.json", True),
         (".kagent/artifacts/abc/plugin.json", True),
-        ("teams/a/.kagent/in-use/team.yaml", True),
+        ("teams/a/.kagent/external/team.yaml", True),
         ("rendered/.gitattributes", True),
         ("rendered/team/runtime/lead/revision.lock.yaml", True),
         ("src/main.py", False),

@@ -9,7 +9,6 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.apply.cli.calling import call
 from tests.bases.kustomize import REPO_SERVER, SETTINGS, build
 from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page, sections
@@ -47,16 +46,6 @@ def test_lists_plugin_parameters(root: Path) -> None:
     ]
     listed = re.findall(r"^\| `([a-z-]+)` \|", sections(_PAGE, 3)["Use the plugin"], re.MULTILINE)
     assert sorted(listed) == sorted(parameter["name"] for parameter in announced)
-
-
-def test_in_use_job_has_valid_flags() -> None:
-    (job,) = re.findall(
-        r"^kagent-apply (in-use .*)$", sections(_PAGE, 2)["Record which revisions are in use"], re.MULTILINE
-    )
-    usage = call("in-use", "--help").out
-    flags = re.findall(r"(?<!\S)--?[a-z-]+", job)
-    assert len(flags) == 4
-    assert [flag for flag in flags if not re.search(rf"{flag}\b", usage)] == []
 
 
 @pytest.mark.server

@@ -21,7 +21,6 @@ from kagent_render.formats.document import Document
 from kagent_render.gotemplate.errors import TemplateLimits
 from kagent_render.graph.tree import MAX_NODES
 from kagent_render.net import SizeLimits
-from kagent_render.pipeline.usage import check_in_use
 from kagent_render.source.config import RenderConfig
 from kagent_render.target import ateapi_v1
 from kagent_render.target.ate_v1alpha1 import MAX_ENV_BYTES, MAX_LABEL
@@ -79,7 +78,7 @@ def _vendor_artifacts(root: Path, template: AgentTemplate) -> None:
 @pytest.mark.parametrize("title", _SECTIONS)
 def test_examples_are_valid(title: str) -> None:
     examples = _parse_examples(_SECTIONS[title])
-    assert [*decode_documents(examples)[1], *check_in_use(examples)] == []
+    assert decode_documents(examples)[1] == []
 
 
 def test_example_project_renders(tmp_path: Path) -> None:

@@ -95,12 +95,11 @@ SETTINGS = {
         "spec.substrate.pauseImage", "pauseImage:", _PAUSE, "    pauseImage: registry.k8s.io/pause:3.10.2\n"
     ),
     "an unknown field": _config(
-        "spec.retnetion", "retnetion:", "retention:", "retnetion:"
+        "spec.retnetion", "retnetion:", "  substrate:", "  retnetion: {}\n  substrate:"
     ),
     "an output outside of the root": _config(
         "spec.output", "output:", "spec:\n", "spec:\n  output: ../elsewhere\n"
     ),
-    "no revision kept": _config("spec.retention.revisions", "revisions:", "revisions: 1", "revisions: 0"),
     "a URL with a password": _config(
         "spec.tools.url", "url:", "spec:\n", "spec:\n  tools: {url: 'https://u:hunter2@tools.example.com'}\n"
     ),

@@ -9,9 +9,8 @@ import pytest
 from dulwich.objects import Commit, ObjectID
 from dulwich.repo import Repo
 
-from kagent_render.fs import OutputBlockedError, OutputEntry, OutputEntryKind, OutputError
+from kagent_render.fs import OutputBlockedError, OutputError
 from kagent_render.git.writer import write_tree
-from kagent_render.gitops.branch_output import TreeOutputReader
 from tests.source.git_repositories import commit_files, git, stage_files
 
 _FILES = {"a/b/one": b"1", "a/b/two": b"2", "a/b.txt": b"3", "z": b"4"}
@@ -77,27 +76,6 @@ def test_tree_without_base(repository: Repo) -> None:
 def test_conflicting_entry_is_not_replaced(repository: Repo, path: str, blocking: str) -> None:
     with pytest.raises(OutputBlockedError, match=f"`{blocking}`"):
         write_tree(repository, _base(repository), {path: b"x"})
-
-
-def test_reader_lists_symlinks_without_following_them(repository: Repo) -> None:
-    assert TreeOutputReader(repository, _base(repository), "a").entries() == [
-        OutputEntry("b.txt"),
-        OutputEntry("b/one"),
-        OutputEntry("b/two"),
-        OutputEntry("link", OutputEntryKind.OTHER),
-    ]
-    assert TreeOutputReader(repository, _base(repository), "a/b", max_depth=1).entries() == [
-        OutputEntry("one"),
-        OutputEntry("two"),
-    ]
-    assert TreeOutputReader(repository, _base(repository), "missing/at/all").entries() == []
-    assert TreeOutputReader(repository, None, "a").entries() == []
-
-
-@pytest.mark.parametrize("directory", ["z", "z/below", "a/link"])
-def test_reader_rejects_path_that_is_not_a_directory(repository: Repo, directory: str) -> None:
-    with pytest.raises(OutputBlockedError, match="is not a directory on the branch"):
-        TreeOutputReader(repository, _base(repository), directory)
 
 
 def test_leftovers_of_killed_run_do_not_block_writes(repository: Repo, tmp_path: Path) -> None:

@@ -29,7 +29,7 @@ def assert_blocked(repo: Repository, edit: dict[str, Any], path: str, root: str 
     repo.commit()
     before = tree(repo.path / root / "rendered")
     repo.write(edit)
-    for command in (["render", "--allow-empty"], ["prune", "--allow-empty"], ["check"]):
+    for command in (["render", "--allow-empty"], ["check"]):
         errors = [it for it in repo.run(*command).errors if it["reason"].startswith("Build")]
         assert [it["source"]["path"].rpartition("../")[2].removeprefix("prod/") for it in errors] == [
             path.removeprefix("prod/")

@@ -185,7 +185,7 @@ def test_broken_overlay_keeps_the_output(repo: Repository, content: object) -> N
     (repo.path / "passwd").symlink_to("/etc/passwd")
     repo.write({OVERLAY: content})
     assert ("BuildFailed", OVERLAY) in repo.findings()
-    for command in (["render", "--keep-going"], ["prune"]):
+    for command in (["render", "--keep-going"], ["render"]):
         result = run(*command, "--allow-empty", cwd=repo.path)
         assert result.status == 1
         assert "hunter2" not in result.err

@@ -22,7 +22,6 @@ from kagent_render.lock.model import (
     LockedSkill,
     LockedTemplate,
 )
-from kagent_render.lock.retention import RetainedRevision
 
 HARNESS_SPEC = {"python": {}, "env": [{"name": "A", "value": "1"}]}
 TEMPLATE_SPEC = {"modelConfig": {"name": "gpt"}, "systemPrompt": "You plan.\n"}
@@ -85,12 +84,6 @@ def full_lock() -> Lock:
             boundaries=(
                 boundary("critic", "planner-py-critic-" + "1" * 12),
                 boundary("", "planner-py-" + "0" * 12),
-            ),
-            retained=(
-                RetainedRevision(
-                    json_digest("earlier"), ("planner-py-" + "9" * 12, "planner-py-" + "8" * 12)
-                ),
-                RetainedRevision(json_digest("first"), ("planner-py-" + "7" * 12,)),
             ),
         )
     )

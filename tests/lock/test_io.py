@@ -53,7 +53,7 @@ def test_top_level_key_order() -> None:
     assert document["metadata"] == {"namespace": "team", "name": "planner-py"}
     assert list(document["spec"]) == [
         *("schema", "revision", "target", "harness", "templates", "bindings", "prompts", "inputs"),
-        *("artifacts", "credentials", "egress", "capabilities", "boundaries", "retained"),
+        *("artifacts", "credentials", "egress", "capabilities", "boundaries"),
     ]
 
 
@@ -68,7 +68,6 @@ def test_top_level_key_order() -> None:
         ("credentials", ["boundary", "env", "name", "key", "optional"]),
         ("egress", ["boundary", "origins"]),
         ("boundaries", ["path", "adapter", "requirements", "actorTemplate", "specDigest", "manifest"]),
-        ("retained", ["revision", "actorTemplates"]),
     ],
 )
 def test_list_item_key_order(field: str, keys: list[str]) -> None:
@@ -95,9 +94,9 @@ def test_lists_start_with_the_root_and_are_sorted() -> None:
 
 
 def test_defaults_are_omitted_but_empty_lists_are_kept() -> None:
-    lock = dataclasses.replace(full_lock(), retained=(), artifacts=())
+    lock = dataclasses.replace(full_lock(), artifacts=())
     spec = to_document(lock)["spec"]
-    assert (spec["retained"], spec["artifacts"]) == ([], [])
+    assert spec["artifacts"] == []
     assert "labels" not in spec["templates"][1]
     assert "description" not in spec["templates"][1]
     assert "key" not in spec["inputs"][3]
@@ -110,7 +109,7 @@ def test_input_order_does_not_affect_text() -> None:
     rng = random.Random(5)
     for field in dataclasses.fields(Lock):
         value = getattr(lock, field.name)
-        if isinstance(value, tuple) and field.name != "retained":
+        if isinstance(value, tuple):
             shuffled[field.name] = tuple(rng.sample(value, len(value)))
     assert dump_lock(seal_lock(dataclasses.replace(lock, **shuffled))) == dump_lock(lock)
 
@@ -143,7 +142,6 @@ SAME_REVISION = {
     "labels": {"templates": with_first(LOCK.templates, labels={"a": "b"})},
     "template description": {"templates": with_first(LOCK.templates, description="other")},
     "capabilities": {"capabilities": LockedCapabilities("python", "2", json_digest("r"))},
-    "retained": {"retained": ()},
     "requirements": {"boundaries": with_first(LOCK.boundaries, requirements=())},
 }
 OTHER_REVISION = {
@@ -297,7 +295,7 @@ def put(value: Any, *path: Any) -> Any:
         (put(0, "spec", "schema", "version"), "spec.schema.version"),
         (put("1", "spec", "schema", "version"), "spec.schema.version"),
         (put(1, "spec", "target"), "spec.target"),
-        (drop("spec", "retained"), "spec.retained"),
+        (drop("spec", "egress"), "spec.egress"),
         (put("x", "spec", "templates", 0, "path"), "spec.templates"),
         (put(1, "spec", "templates", 1, "labels"), "spec.templates[1].labels"),
         (put(1, "spec", "harness", "fields", "env"), "spec.harness.fields.env"),
@@ -308,7 +306,6 @@ def put(value: Any, *path: Any) -> Any:
         (put(2**60, "spec", "artifacts", 0, "source", "x"), "spec.artifacts[0].source.x"),
         (put("../../x", "spec", "boundaries", 0, "actorTemplate"), "spec.boundaries[0].actorTemplate"),
         (put("/etc/passwd", "spec", "boundaries", 0, "manifest"), "spec.boundaries[0].manifest"),
-        (put("..", "spec", "retained", 0, "actorTemplates", 0), "spec.retained[0].actorTemplates[0]"),
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )
@@ -367,7 +364,7 @@ def test_unknown_field_in_current_schema_is_rejected() -> None:
         ("  - path: coder\n    name: coder\n", "  - name: coder\n    path: coder\n"),
         ("apiVersion:", "\n\napiVersion:"),
         ("apiVersion:", "---\napiVersion:"),
-        ("  retained:\n", "  retained: \n"),
+        ("  egress:\n", "  egress: \n"),
     ],
 )
 def test_reformatting_is_reported_at_first_difference(before: str, after: str) -> None:

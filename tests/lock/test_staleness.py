@@ -20,7 +20,6 @@ from kagent_render.lock.model import (
     LockedSkill,
     LockSchema,
 )
-from kagent_render.lock.retention import RetainedRevision
 from kagent_render.lock.staleness import changed_artifacts, find_causes, only_renderer_changed
 from tests.lock.locks import HARNESS_SPEC, TEMPLATE_SPEC, full_lock
 
@@ -181,13 +180,8 @@ CAUSES: dict[str, tuple[Change, list[tuple[str, str, tuple[str, ...]]]]] = {
         replace(capabilities=LockedCapabilities("ours", "1", json_digest("r"))),
         [("CapabilityRecord", "ours", ())],
     ),
-    "retained revisions": (replace(retained=(RetainedRevision(json_digest("x"), ("a",)),)), [("", "", ())]),
     "the schema's revision": (replace(schema=LockSchema(revision=99)), [("", "", ())]),
     "no known cause": (replace(egress=()), [("", "", ())]),
-    "edit also changes retention": (
-        lambda lock: replace(retained=())(entry("ModelConfig", "gpt")(lock)),
-        [("ModelConfig", "gpt", ("spec",))],
-    ),
 }
 
 

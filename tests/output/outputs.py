@@ -16,9 +16,8 @@ from kagent_render.formats.json import json_digest
 from kagent_render.formats.yaml_writer import dump_yaml
 from kagent_render.fs import OutputEntry, OutputEntryKind, OutputError
 from kagent_render.lock.io import dump_lock, seal_lock
-from kagent_render.lock.retention import RetainedRevision
 from kagent_render.output.layout import FileRole, classify_path
-from kagent_render.output.plan import AgentOutput, OutputPlan, PairOutput, plan_output
+from kagent_render.output.plan import Files, OutputPlan, pair_files, plan_output
 from tests.agentplugin.builders import agent_plugin, compiled_agent, platform_agent, spec_digests
 from tests.lock.locks import boundary, full_lock, template
 
@@ -27,11 +26,12 @@ if TYPE_CHECKING:
 
 
 @functools.cache
-def pair_output(namespace: str, harness: str, name: str, content: str, retained: str = "") -> PairOutput:
-    """Build a pair with two ActorTemplates derived from `content`, retaining those from `retained`."""
+def pair_output(
+    namespace: str, harness: str, name: str, content: str, packaged: bool = False
+) -> tuple[PairRef, Files]:
+    """Build a pair with two ActorTemplates derived from `content`."""
     pair = PairRef(namespace, harness, name)
     manifests = actor_templates(pair, content)
-    earlier = actor_templates(pair, retained) if retained else {}
     lock = dataclasses.replace(
         full_lock(),
         pair=pair,
@@ -41,20 +41,16 @@ def pair_output(namespace: str, harness: str, name: str, content: str, retained:
             dataclasses.replace(boundary(path, actor), spec_digest=json_digest(manifests[actor]["spec"]))
             for path, actor in zip(("", "critic"), manifests, strict=True)
         ),
-        retained=(RetainedRevision(json_digest(retained), tuple(earlier)),) if retained else (),
     )
-    return PairOutput(pair, dump_lock(seal_lock(lock)).encode(), _texts(manifests), _texts(earlier))
+    texts = _without_kinds(_texts(manifests)) if packaged else _texts(manifests)
+    return pair, pair_files(pair, dump_lock(seal_lock(lock)).encode(), texts, packaged=packaged)
 
 
-def packaged_output(namespace: str, harness: str, name: str, content: str, retained: str = "") -> PairOutput:
-    """Build a pair like `pair_output`, but for a target that uses ConfigMap packaging."""
-    output = pair_output(namespace, harness, name, content, retained)
-    return dataclasses.replace(
-        output,
-        manifests=_without_kinds(output.manifests),
-        retained=_without_kinds(output.retained),
-        packaged=True,
-    )
+packaged_output = functools.partial(pair_output, packaged=True)
+
+
+def manifest_paths(plan: OutputPlan) -> list[str]:
+    return [path for path in plan.files if "/actortemplates/" in path]
 
 
 def _without_kinds(manifests: Mapping[str, bytes]) -> dict[str, bytes]:
@@ -65,12 +61,12 @@ def _without_kinds(manifests: Mapping[str, bytes]) -> dict[str, bytes]:
 
 
 @functools.cache
-def agent_output(namespace: str, name: str, content: str) -> AgentOutput:
+def agent_output(namespace: str, name: str, content: str) -> tuple[PlatformAgentRef, Files]:
     plugin = agent_plugin(content, namespace=namespace)
     compiled = compiled_agent(plugin, agent=platform_agent(name, namespace), data={"managed.env": content})
     files = component_files(compiled)
     lock = pin_agent(compiled, spec_digests(compiled.agent, plugin), "1.35", files)
-    return AgentOutput(PlatformAgentRef(namespace, name), agent_files(compiled, files, lock))
+    return PlatformAgentRef(namespace, name), agent_files(compiled, files, lock)
 
 
 def actor_templates(pair: PairRef, content: str) -> dict[str, dict[str, Any]]:
@@ -100,7 +96,7 @@ def plan_of(*pairs: tuple[str, str, str, str], kept: tuple[PairRef, ...] = ()) -
 BEFORE = plan_of(("a", "py", "one", "v1"), ("a", "py", "two", "v1"), ("b", "py", "one", "v1"))
 AFTER = plan_output(
     [
-        pair_output("a", "py", "one", "v2", retained="v1"),
+        pair_output("a", "py", "one", "v2"),
         pair_output("a", "go", "three", "v1"),
         pair_output("c", "py", "one", "v1"),
     ]
@@ -135,9 +131,7 @@ def _missing_manifests(files: Mapping[str, bytes], directory: str, lock: dict[st
         text = files.get(f"{directory}/{entry['manifest']}")
         if text is None or json_digest(yaml.load(text, yaml.CSafeLoader)["spec"]) != entry["specDigest"]:
             broken.append(f"{directory} lacks {entry['manifest']}")
-    retained = [name for revision in lock["retained"] for name in revision["actorTemplates"]]
-    gone = [name for name in retained if f"{directory}/actortemplates/{name}.yaml" not in files]
-    return broken + [f"{directory} lacks the retained {name}" for name in gone]
+    return broken
 
 
 class InterruptedRunError(Exception):

@@ -14,11 +14,8 @@ from kagent_render.diagnostics.model import PairRef
 from kagent_render.formats.yaml_reader import read_yaml
 from kagent_render.formats.yaml_writer import dump_yaml
 from kagent_render.output.configmap import (
-    MAX_CONFIG_MAP_BYTES,
     PairConfigMap,
     config_map_name,
-    package_pair,
-    packaged_size,
 )
 from tests.output.hostile import contents, documents
 
@@ -32,6 +29,11 @@ LABEL_VALUE = re.compile(r"[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?")
 NAMES = st.from_regex(
     r"[a-z0-9]([-a-z0-9]{0,30}[a-z0-9])?(\.[a-z0-9]([-a-z0-9]{0,30}[a-z0-9])?){0,3}", fullmatch=True
 )
+
+
+def package_pair(pair: PairRef, lock: bytes, manifests: Mapping[str, bytes]) -> PairConfigMap:
+    files = {f"actortemplates/{name}.yaml": content for name, content in manifests.items()}
+    return PairConfigMap(pair, {"revision.lock.yaml": lock, **files})
 
 
 def data_of(result: PairConfigMap) -> dict[str, Any]:
@@ -71,9 +73,7 @@ def test_name_is_always_valid(harness: str, template: str) -> None:
 
 
 def test_new_revision_changes_only_data() -> None:
-    first, second = (
-        package_pair(PAIR, lock, {name: b"a"}, {}) for lock, name in ((b"1", "x-1"), (b"2", "x-2"))
-    )
+    first, second = (package_pair(PAIR, lock, {name: b"a"}) for lock, name in ((b"1", "x-1"), (b"2", "x-2")))
     assert first.document["metadata"] == second.document["metadata"]
     assert first.document["data"] != second.document["data"]
 
@@ -81,7 +81,7 @@ def test_new_revision_changes_only_data() -> None:
 @pytest.mark.parametrize("length", [1, 63, 64, 253])
 def test_long_names_are_omitted_from_labels(length: int) -> None:
     pair = PairRef("team", "h" * length, "t" * length)
-    metadata = package_pair(pair, b"", {}, {}).document["metadata"]
+    metadata = package_pair(pair, b"", {}).document["metadata"]
     assert all(LABEL_VALUE.fullmatch(value) for value in metadata["labels"].values())
     assert metadata["labels"]["app.kubernetes.io/managed-by"] == "kagent"
     assert metadata["labels"]["render.kagent.dev/carries"] == "actortemplates"
@@ -91,7 +91,7 @@ def test_long_names_are_omitted_from_labels(length: int) -> None:
 
 
 def test_server_side_apply_is_enabled() -> None:
-    annotations = package_pair(PAIR, b"", {}, {}).document["metadata"]["annotations"]
+    annotations = package_pair(PAIR, b"", {}).document["metadata"]["annotations"]
     assert annotations["argocd.argoproj.io/sync-options"] == "ServerSideApply=true"
 
 
@@ -100,23 +100,16 @@ def test_server_side_apply_is_enabled() -> None:
 )
 def test_flux_substitution_is_disabled_when_needed(texts: list[str], kept: bool) -> None:
     result = package_pair(
-        PAIR, texts[0].encode(), {str(i): text.encode() for i, text in enumerate(texts[1:])}, {}
+        PAIR, texts[0].encode(), {str(i): text.encode() for i, text in enumerate(texts[1:])}
     )
     annotation = result.document["metadata"]["annotations"].get("kustomize.toolkit.fluxcd.io/substitute")
     assert annotation == ("disabled" if kept else None)
 
 
-def test_omitted_manifest_does_not_affect_flux_annotation() -> None:
-    retained = {"x-1": b"${b}"}
-    assert "disabled" in package_pair(PAIR, b"", {}, retained).document["metadata"]["annotations"].values()
-    other_target = package_pair(PAIR, b"", {}, retained, {"x-1"})
-    assert "disabled" not in other_target.document["metadata"]["annotations"].values()
-
-
-@given(contents(), contents(), contents())
-def test_data_preserves_file_bytes(lock: bytes, current: bytes, earlier: bytes) -> None:
-    result = package_pair(PAIR, lock, {"x-2": current}, {"x-1": earlier})
-    expected = {"revision.lock.yaml": lock, "x-2.yaml": current, "x-1.yaml": earlier}
+@given(contents(), contents())
+def test_data_preserves_file_bytes(lock: bytes, current: bytes) -> None:
+    result = package_pair(PAIR, lock, {"x-2": current})
+    expected = {"revision.lock.yaml": lock, "x-2.yaml": current}
     for document in (yaml.load(result.text, yaml.CSafeLoader), read_yaml(result.text)[0].value):
         assert {key: text.encode() for key, text in document["data"].items()} == expected
         assert document == result.document
@@ -124,57 +117,5 @@ def test_data_preserves_file_bytes(lock: bytes, current: bytes, earlier: bytes) 
 
 @given(documents())
 def test_packaged_yaml_round_trip(value: object) -> None:
-    result = package_pair(PAIR, dump_yaml(value).encode(), {}, {})
+    result = package_pair(PAIR, dump_yaml(value).encode(), {})
     assert read_yaml(data_of(result)["revision.lock.yaml"].encode())[0].value == value
-
-
-KEPT: dict[str, tuple[int, dict[str, bytes], list[str]]] = {
-    "all fit": (10, {"n": b"22", "o": b"333"}, ["n", "o"]),
-    "to the last byte": (MAX_CONFIG_MAP_BYTES - 5, {"n": b"22", "o": b"333"}, ["n", "o"]),
-    "the oldest goes first": (MAX_CONFIG_MAP_BYTES - 4, {"n": b"22", "o": b"333"}, ["n"]),
-    "an older one that still fits stays": (MAX_CONFIG_MAP_BYTES - 4, {"n": b"55555", "o": b"333"}, ["o"]),
-    "no room": (MAX_CONFIG_MAP_BYTES, {"n": b"2", "o": b""}, ["o"]),
-    "too large already": (MAX_CONFIG_MAP_BYTES + 1, {"n": b"2", "o": b""}, []),
-}
-
-
-@pytest.mark.parametrize(("size", "retained", "kept"), KEPT.values(), ids=KEPT)
-def test_retained_manifests_fill_remaining_space(
-    size: int, retained: dict[str, bytes], kept: list[str]
-) -> None:
-    result = package_pair(PAIR, b"l" * 7, {"x": b"m" * (size - 7)}, retained)
-    packaged = [path.removeprefix("actortemplates/").removesuffix(".yaml") for path in result.files]
-    assert sorted(packaged) == sorted(["x", "revision.lock", *kept])
-
-
-@given(
-    st.dictionaries(
-        st.sampled_from("abcdefg"), st.integers(0, MAX_CONFIG_MAP_BYTES).map(lambda n: b"x" * n), max_size=7
-    )
-)
-def test_retained_manifests_never_exceed_size_limit(retained: Mapping[str, bytes]) -> None:
-    result = package_pair(PAIR, b"lock", {"x": b"y" * 1000}, retained)
-    assert sum(map(len, result.files.values())) <= MAX_CONFIG_MAP_BYTES
-    assert packaged_size(b"lock", {"x": b"y" * 1000}) == 1004
-
-
-LEFT_OUT = {
-    "different target": ({"x-1": b"a"}, {"x-1"}),
-    "not UTF-8": ({"x-1": b"\xff"}, set[str]()),
-    "name too long": ({"x" * 249: b"a"}, set[str]()),
-    "also current": ({"x-2": b"other"}, set[str]()),
-}
-
-
-@pytest.mark.parametrize(("retained", "other_target"), LEFT_OUT.values(), ids=LEFT_OUT)
-def test_unsuitable_retained_manifest_is_omitted(retained: dict[str, bytes], other_target: set[str]) -> None:
-    result = package_pair(PAIR, b"l", {"x-2": b"current"}, retained, other_target)
-    assert data_of(result) == {"revision.lock.yaml": "l", "x-2.yaml": "current"}
-
-
-def test_longest_valid_key_is_accepted() -> None:
-    assert list(data_of(package_pair(PAIR, None, {}, {"x" * 248: b"a"}))) == ["x" * 248 + ".yaml"]
-
-
-def test_deleted_pair_packages_only_retained_manifests() -> None:
-    assert data_of(package_pair(PAIR, None, {}, {"x-1": b"a"})) == {"x-1.yaml": "a"}

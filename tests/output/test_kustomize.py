@@ -1,4 +1,4 @@
-"""Compare `OutputPlan.applied` with the output of real kustomize versions."""
+"""Compare `PairConfigMap` with the output of real kustomize versions."""
 
 from __future__ import annotations
 
@@ -13,11 +13,12 @@ from hypothesis import strategies as st
 
 from kagent_render.diagnostics.model import PairRef
 from kagent_render.formats.yaml_reader import read_yaml
+from kagent_render.output.configmap import PairConfigMap
 from kagent_render.output.disk import DiskOutput
-from kagent_render.output.plan import OutputPlan, PairOutput, plan_output
+from kagent_render.output.plan import Files, OutputPlan, pair_files, plan_output
 from kagent_render.output.sync import write_plan
 from tests.output.hostile import ESCAPED, contents
-from tests.output.outputs import packaged_output, pair_output
+from tests.output.outputs import packaged_output
 from tests.support import find_program, go_tool
 
 Build = Callable[[Path], list[Any]]
@@ -64,23 +65,22 @@ def by_identity(objects: Iterator[Any] | list[Any]) -> dict[tuple[str, str, str]
     return found
 
 
-def applied(plan: OutputPlan) -> dict[tuple[str, str, str], Any]:
-    return by_identity(read_yaml(found.text)[0].value for found in plan.applied)
-
-
-def test_applied_objects_match_kustomize(tmp_path: Path, build: Build) -> None:
-    plan = plan_output(
-        [
-            packaged_output("a", "py", "one", "v2", "v1"),
-            packaged_output("a", "py", "two", "v1 ${X}"),
-            packaged_output("b", "b-c", "a", "v1"),
-            packaged_output("b", "c", "a-b", "v1"),
-            pair_output("b", "py", "plain", "v1"),
-        ]
+def config_maps(outputs: list[tuple[PairRef, Files]]) -> dict[tuple[str, str, str], Any]:
+    packaged = (
+        PairConfigMap(pair, {path: text for path, text in files.items() if path != "kustomization.yaml"})
+        for pair, files in outputs
     )
-    found = by_identity(build(write_to_disk(tmp_path, plan)))
-    assert found == applied(plan)
-    assert [kind for kind, *_ in sorted(found)] == ["ActorTemplate"] * 2 + ["ConfigMap"] * 4
+    return by_identity(read_yaml(it.text)[0].value for it in packaged)
+
+
+def test_config_maps_match_kustomize(tmp_path: Path, build: Build) -> None:
+    outputs = [
+        packaged_output("a", "py", "one", "v2"),
+        packaged_output("a", "py", "two", "v1 ${X}"),
+        packaged_output("b", "b-c", "a", "v1"),
+        packaged_output("b", "c", "a-b", "v1"),
+    ]
+    assert by_identity(build(write_to_disk(tmp_path, plan_output(outputs)))) == config_maps(outputs)
 
 
 @pytest.mark.oracle
@@ -90,17 +90,10 @@ def test_config_map_preserves_arbitrary_text(
     tmp_path_factory: pytest.TempPathFactory, build: Build, texts: list[bytes]
 ) -> None:
     texts = [text for text in texts if not ESCAPED.search(text.decode())]
-    outputs = [
-        PairOutput(PairRef("a", "py", f"t{number}"), text, {f"t{number}-py-{'0' * 12}": text}, packaged=True)
-        for number, text in enumerate(texts)
+    pairs = {PairRef("a", "py", f"t{number}"): text for number, text in enumerate(texts)}
+    outputs: list[tuple[PairRef, Files]] = [
+        (pair, pair_files(pair, text, {f"{pair.template}-py-{'0' * 12}": text}, packaged=True))
+        for pair, text in pairs.items()
     ]
     plan = plan_output(outputs)
-    assert by_identity(build(write_to_disk(tmp_path_factory.mktemp("texts"), plan))) == applied(plan)
-
-
-def test_pair_with_nothing_to_package_builds(tmp_path: Path, build: Build) -> None:
-    output = packaged_output("a", "py", "one", "v2", "v1")
-    gone = PairOutput(
-        output.pair, None, {}, output.retained, packaged=True, other_target=frozenset(output.retained)
-    )
-    assert build(write_to_disk(tmp_path, plan_output([gone]))) == []
+    assert by_identity(build(write_to_disk(tmp_path_factory.mktemp("texts"), plan))) == config_maps(outputs)

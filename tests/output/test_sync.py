@@ -12,7 +12,7 @@ from kagent_render.diagnostics.model import PairRef, PlatformAgentRef
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.fs import OutputBlockedError, OutputEntry, OutputEntryKind, OutputError
 from kagent_render.output.layout import COMPONENT_FILES, FileRole, classify_path
-from kagent_render.output.plan import HEADER, AgentOutput, OutputPlan, plan_output
+from kagent_render.output.plan import HEADER, OutputPlan, plan_output
 from kagent_render.output.sync import compare_output, report_unmanaged, write_plan
 from tests.output.outputs import (
     AFTER,
@@ -34,14 +34,12 @@ AGENT = PlatformAgentRef("a", "ops")
 
 
 AGENTS = plan_output(
-    [pair_output("a", "py", "one", "v1")],
-    agents=[agent_output("a", "ops", "v1"), agent_output("b", "ops", "v1")],
+    [pair_output("a", "py", "one", "v1"), agent_output("a", "ops", "v1"), agent_output("b", "ops", "v1")],
 )
 OTHER_AGENTS = plan_output(
-    [pair_output("a", "py", "one", "v2")],
-    agents=[agent_output("a", "ops", "v2"), agent_output("c", "ops", "v1")],
+    [pair_output("a", "py", "one", "v2"), agent_output("a", "ops", "v2"), agent_output("c", "ops", "v1")],
 )
-FAILED_AGENT = plan_output([], [PlatformAgentRef("a", "ops")], [agent_output("b", "ops", "v2")])
+FAILED_AGENT = plan_output([agent_output("b", "ops", "v2")], [AGENT])
 KEPT = plan_output([pair_output("b", "py", "one", "v2")], [PairRef("a", "py", "one")])
 
 
@@ -80,7 +78,7 @@ def test_missing_changed_and_unchanged_files() -> None:
 
 def test_files_of_deleted_pairs_are_orphaned() -> None:
     comparison = compare_output(AFTER, MemoryOutput(BEFORE.files))
-    gone = {path for path in BEFORE.files if path.startswith(("a/py/two/", "b/"))}
+    gone = {path for path in BEFORE.files if path.startswith(("a/py/one/actortemplates/", "a/py/two/", "b/"))}
     assert set(comparison.orphaned) == gone
     assert comparison.unmanaged == ()
 
@@ -145,9 +143,8 @@ COMPONENT = {f"a/_agentplugins/ops/{name}": b"c" for name in agent_files(b"")}
 
 
 def test_component_is_compared_but_not_listed() -> None:
-    plan = plan_output([], agents=[AgentOutput(AGENT, agent_files(b"c"))])
+    plan = plan_output([(AGENT, agent_files(b"c"))])
     assert plan.files.keys() == {*COMPONENT, ".gitattributes"}
-    assert set(plan.locks) == {"a/_agentplugins/ops/revision.lock.yaml"}
     files = {**plan.files, "a/_agentplugins/ops/gateway.yaml": b"other"}
     comparison = compare_output(plan, MemoryOutput(files))
     assert (comparison.changed, comparison.orphaned) == (("a/_agentplugins/ops/gateway.yaml",), ())

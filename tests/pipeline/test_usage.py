@@ -8,15 +8,13 @@ from kagent_render.api.hub import ArtifactSource, OciSource
 from kagent_render.artifacts.errors import ArtifactError
 from kagent_render.diagnostics.model import format_field
 from kagent_render.diagnostics.reasons import Reason
-from kagent_render.pipeline.usage import check_in_use, find_artifact_uses, names_in_use
+from kagent_render.pipeline.usage import find_artifact_uses
 from tests.manifests import HARNESS, ZEROS, documents, model, reasons_and_fields
 
 REFERENCE = f"r.example/content@sha256:{ZEROS}"
 
 
 CHILD = "[{agent: {name: child, description: d, templateRef: {name: child}}}]"
-
-HEAD = "apiVersion: render.kagent.dev/v1alpha1\nkind: InUse\n"
 
 
 def source(path: str = "") -> ArtifactSource:
@@ -103,42 +101,3 @@ def test_artifact_error_points_at_field() -> None:
     assert (error.message, error.hint) == ("it is gone", "look for it")
     assert error.source is not None
     assert (error.source.path, error.source.line) == ("1.yaml", 4)
-
-
-def in_use(names: str, namespace: str = "team") -> str:
-    return f"{HEAD}metadata: {{namespace: {namespace}, name: x}}\nspec: {{actorTemplates: {names}}}\n"
-
-
-def test_groups_in_use_names_by_namespace() -> None:
-    parsed = documents(in_use("[a, b]"), in_use("[b, c]"), in_use("[d]", "other"), in_use("[]", "none"))
-    assert names_in_use(parsed) == {
-        "team": frozenset("abc"),
-        "other": frozenset("d"),
-        "none": frozenset(),
-    }
-    assert list(check_in_use(parsed)) == []
-
-
-def test_ignores_in_use_kind_of_other_api_group() -> None:
-    parsed = documents(in_use("[a]").replace("render.kagent.dev", "other.example.com"))
-    assert names_in_use(parsed) == {}
-    assert list(check_in_use(parsed)) == []
-
-
-@pytest.mark.parametrize(
-    ("text", "fields"),
-    [
-        pytest.param(in_use("5"), ["spec.actorTemplates"], id="a number"),
-        pytest.param(in_use("name"), ["spec.actorTemplates"], id="one name"),
-        pytest.param(in_use("[a, 5]"), ["spec.actorTemplates"], id="a number among names"),
-        pytest.param(f"{HEAD}metadata: {{namespace: team}}\n", ["spec.actorTemplates"], id="no spec"),
-        pytest.param(
-            f"{HEAD}metadata: {{namespace: team}}\nspec: 5\n", ["spec.actorTemplates"], id="no mapping"
-        ),
-        pytest.param(f"{HEAD}spec: {{actorTemplates: [a]}}\n", ["metadata.namespace"], id="no namespace"),
-    ],
-)
-def test_reports_invalid_in_use_document(text: str, fields: list[str]) -> None:
-    parsed = documents(text)
-    assert names_in_use(parsed) == {}
-    assert reasons_and_fields(list(check_in_use(parsed))) == [("InvalidSpec", field) for field in fields]

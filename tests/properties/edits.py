@@ -144,5 +144,5 @@ EXPLICIT_CONFIG["spec"] |= {
     "output": "rendered",
     "controller": {"name": "kagent-controller", "namespace": "kagent"},
     "tools": {"url": "https://kagent-apply.kagent:8085"},
-    "retention": {"revisions": 1, "protect": True},
+    "retention": {"protect": True},
 }

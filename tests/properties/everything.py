@@ -110,7 +110,7 @@ RELATED_SETTINGS: Final[dict[str, dict[str, Any]]] = {
     "tools": {"tools": {"url": "https://other:1"}},
     "region": {"artifacts": {"s3": {"region": "eu-west-1"}}},
     "endpoint": {"artifacts": {"s3": {"region": "eu-central-1", "endpoint": "https://other.example.com"}}},
-    "protection": {"retention": {"revisions": 1, "protect": False}},
+    "protection": {"retention": {"protect": False}},
     **{
         field: {"substrate": {**CONFIG["spec"]["substrate"], field: value}}
         for field, value in {

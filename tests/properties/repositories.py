@@ -31,7 +31,6 @@ CONFIG: Final[dict[str, Any]] = {
             "pauseImage": f"registry.example.com/pause@sha256:{make.ZEROS}",
         },
         "artifacts": {"s3": {"region": "eu-central-1"}},
-        "retention": {"revisions": 1},
     },
 }
 _STORE: Final = ".kagent/artifacts"

@@ -12,7 +12,6 @@ import yaml
 from hypothesis import given, settings
 
 from kagent_render.target.ateapi_validation import read_template
-from kagent_render.target.registry import target_for_manifest
 from tests.oracle_crd import CrdOracle
 from tests.properties import manifests as make
 from tests.properties.repositories import one_file_each, render, repositories, write
@@ -127,7 +126,7 @@ def saved_templates(target: str) -> list[Any]:
         yaml.load(file.read_bytes(), yaml.CSafeLoader)
         for file in sorted(RENDERED_TEMPLATES_DIR.glob("*.yaml"))
     )
-    return [manifest for manifest in found if target == target_for_manifest(manifest).TARGET]
+    return [manifest for manifest in found if ("apiVersion" in manifest) == (target == "ate.dev/v1alpha1")]
 
 
 after_unit_tests = pytest.mark.skipif(

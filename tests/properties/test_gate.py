@@ -30,7 +30,7 @@ _BLOCKS = st.one_of(
     st.sampled_from([(step,) for step in STEPS]),
     st.sampled_from([(step, "commit", "render") for step in STEPS]),
     st.sampled_from(list(BYPASSES.values())),
-    st.sampled_from([("edit prompt", "render", "commit"), ("mark in use",), ("delete agent", "render")]),
+    st.sampled_from([("edit prompt", "render", "commit"), ("delete agent", "render")]),
 )
 
 

@@ -17,7 +17,7 @@ from kagent_render.output import disk
 from kagent_render.output.sync import Comparison, compare_output
 from tests.output.outputs import find_inconsistencies
 from tests.properties import manifests as make
-from tests.properties.repositories import CONFIG, check, one_file_each, render, write
+from tests.properties.repositories import check, one_file_each, render, write
 from tests.running import run, tree
 from tests.source.git_repositories import git, stage_files
 from tests.support import REPOSITORY
@@ -30,7 +30,6 @@ if TYPE_CHECKING:
 
 pytestmark = pytest.mark.process
 
-RETAINING_CONFIG = {**CONFIG, "spec": {**CONFIG["spec"], "retention": {"revisions": 3}}}
 BASE = [make.harness("v1alpha2", "runtime"), make.model("v1alpha2", "OpenAI")]
 
 
@@ -46,18 +45,18 @@ NEW = [*BASE, agent("kept", "old"), agent("changed", "new"), agent("added", "new
 
 def edited_project(directory: Path) -> Path:
     """Commit the old output, then change one pair, remove one and add one."""
-    write(directory, one_file_each(OLD), RETAINING_CONFIG)
+    write(directory, one_file_each(OLD))
     render(directory)
     stage_files(directory, {})
     git(directory, "commit", "--quiet", "--message", "old")
-    return write(directory, one_file_each(NEW), RETAINING_CONFIG)
+    return write(directory, one_file_each(NEW))
 
 
 @pytest.fixture(scope="module")
 def expected(tmp_path_factory: pytest.TempPathFactory) -> dict[str, bytes]:
     output = render(edited_project(tmp_path_factory.mktemp("whole")))
     assert sum(path.endswith("lock.yaml") for path in output) == 3
-    assert sum("/changed/actortemplates/" in path for path in output) == 3, "one old template is retained"
+    assert sum("/changed/actortemplates/" in path for path in output) == 2
     return output
 
 
@@ -181,21 +180,21 @@ def test_concurrent_renders_produce_the_expected_output(tmp_path: Path, expected
 
 def test_interleaved_renders_leave_consistent_output(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A second run writes after the first has read its inputs but before it writes."""
-    write(tmp_path, one_file_each(OLD), RETAINING_CONFIG)
+    write(tmp_path, one_file_each(OLD))
     before = render(tmp_path)
-    write(tmp_path, one_file_each(NEW), RETAINING_CONFIG)
+    write(tmp_path, one_file_each(NEW))
     real = disk.DiskOutput.open_descriptor
 
     def overtaken(self: disk.DiskOutput) -> int:
         monkeypatch.setattr(disk.DiskOutput, "open_descriptor", real)
-        write(tmp_path, one_file_each(OLD), RETAINING_CONFIG)
+        write(tmp_path, one_file_each(OLD))
         assert render(tmp_path) == before
         return real(self)
 
     monkeypatch.setattr(disk.DiskOutput, "open_descriptor", overtaken)
     render(tmp_path)
     assert_locks_consistent(tmp_path)
-    write(tmp_path, one_file_each(NEW), RETAINING_CONFIG)
+    write(tmp_path, one_file_each(NEW))
     render(tmp_path)
     assert check(tmp_path).status == 0
     assert_locks_consistent(tmp_path)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 from collections.abc import Mapping, Sequence
 
-from kagent_render.agentplugin.component import lock_agents
+from kagent_render.agentplugin.component import render_platform_agent
 from kagent_render.agentplugin.model import PluginImage, ResolvedImages
 from kagent_render.api.hub import ArtifactSource
 from kagent_render.api.renderconfig import read_config
@@ -95,7 +95,7 @@ def _images(sources: Sequence[str]) -> ResolvedImages:
 
 
 def _agent(preparation: Preparation, config: RenderConfig, subject: str) -> tuple[Fact, ...]:
-    locked = lock_agents(preparation.agents.outcomes, config, preparation.digested.digests)
-    (locked_agent,) = (agent for ref, agent in locked.items() if str(ref) == subject)
-    assert locked_agent.outcome.compiled is not None
-    return (*agent_lock_facts(locked_agent.lock), *agent_facts(locked_agent.outcome.compiled))
+    (compiled,) = (it.compiled for it in preparation.agents.outcomes if str(it.ref) == subject)
+    assert compiled is not None
+    lock, _ = render_platform_agent(compiled, config, preparation.digested.digests)
+    return (*agent_lock_facts(lock), *agent_facts(compiled))

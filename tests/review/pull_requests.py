@@ -16,9 +16,8 @@ from kagent_render.api.hub import ArtifactSource, GitSource
 from kagent_render.artifacts.package import Package, PackageFile
 from kagent_render.lock.io import dump_lock, read_lock
 from kagent_render.lock.model import Lock
-from kagent_render.lock.retention import RetainedRevision
 from tests.cli.review_repository import commit, render
-from tests.cli.team import CONFIG, LOCK, ONES, PAIR_DIRECTORY, ZEROS
+from tests.cli.team import CONFIG, LOCK, ZEROS
 from tests.running import run
 from tests.source.git_repositories import git
 from tests.vendored import vendor_package
@@ -123,19 +122,6 @@ class PullRequest:
         path = f"rendered/team/runtime/{template}/actortemplates"
         shutil.copytree(self.workspace / template / path, self.root / path, dirs_exist_ok=True)
 
-    def mark_in_use(self) -> None:
-        names = ", ".join(sorted(path.stem for path in self.root.glob("rendered/*/*/*/actortemplates/*")))
-        _write(
-            self.root / ".kagent/in-use/team.yaml",
-            "apiVersion: render.kagent.dev/v1alpha1\nkind: InUse\n"
-            f"metadata: {{name: team, namespace: team}}\nspec: {{actorTemplates: [{names}]}}\n",
-        )
-
-    def forge_retained(self) -> None:
-        names = tuple(path.stem for path in (self.workspace / "lead" / PAIR_DIRECTORY).glob("*/*.yaml"))
-        retained = (RetainedRevision(f"sha256:{ONES}", names),)
-        self._edit_lock(lambda lock: dataclasses.replace(lock, retained=retained))
-
     def claim_newer_schema(self) -> None:
         self._edit_lock(
             lambda lock: dataclasses.replace(lock, schema=dataclasses.replace(lock.schema, revision=99))
@@ -192,12 +178,10 @@ STEPS: dict[str, Callable[[PullRequest], None]] = {
     ),
     "plant lead": partial(PullRequest.plant, template="lead"),
     "plant ghost": partial(PullRequest.plant, template="ghost"),
-    # Locks and InUse
+    # Locks
     "edit lock": _replace(LOCK, "reviewed", "smuggled"),
     "delete lock": partial(PullRequest.delete, pattern=LOCK),
-    "forge retained": PullRequest.forge_retained,
     "claim newer schema": PullRequest.claim_newer_schema,
-    "mark in use": PullRequest.mark_in_use,
     # Roots
     "add top root": partial(PullRequest.add_root, path="."),
     "add nested root": partial(PullRequest.add_root, path=f"{ROOT}/inner"),
@@ -211,11 +195,6 @@ STEPS: dict[str, Callable[[PullRequest], None]] = {
 }
 
 BYPASSES = {
-    "InUse without a pair": ("plant ghost", "mark in use", "commit", "render"),
-    "InUse in a pair": ("edit prompt", "plant lead", "mark in use", "commit", "render"),
-    "InUse in a deleted pair": ("delete agent", "plant lead", "mark in use", "commit", "render"),
-    "forged retention": ("plant lead", "forge retained", "commit", "render"),
-    "intermediate commit": ("change tool", "render", "commit", "revert grants", "render"),
     "abandoned output": ("delete config", "delete lock", "edit output"),
     "linked output": ("delete config", "link output"),
     "linked root": ("link root",),

@@ -297,14 +297,6 @@ def test_platform_agent_edit(edit: str) -> None:
 
 
 CONFIG_EDITS: dict[str, tuple[Edit, list[str]]] = {
-    "more revisions": (
-        (_CONFIG, "revisions: 3", "revisions: 5"),
-        ["widens changed limit retention.revisions"],
-    ),
-    "fewer revisions": (
-        (_CONFIG, "revisions: 3", "revisions: 2"),
-        ["narrows changed limit retention.revisions"],
-    ),
     "no protection": (
         (_CONFIG, "protect: true", "protect: false"),
         ["narrows changed protection retention.protect"],

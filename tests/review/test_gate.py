@@ -42,15 +42,20 @@ def test_unexplained_output_widens(pull: PullRequest, bypass: str) -> None:
     for head in (["HEAD"], ["--staged"], []):
         result = diff(pull, *head, "--fail-on", "widening")
         assert result.status == 1
-        assert widening_topics(result) in ({"earlier"}, {"unexplained"})
+        assert widening_topics(result) == {"unexplained"}
 
 
 @pytest.mark.parametrize(
     "steps",
-    [("edit prompt", "render"), ("delete agent", "render"), ("mark in use", "delete agent", "render")],
+    [
+        ("edit prompt", "render", "commit", "edit prompt", "render"),
+        ("change tool", "render", "commit", "revert grants", "render"),
+        ("plant lead", "plant ghost", "commit", "render"),
+        ("delete agent", "render"),
+    ],
     ids=", ".join,
 )
-def test_keeping_or_removing_deployed_templates_passes(pull: PullRequest, steps: tuple[str, ...]) -> None:
+def test_earlier_commits_of_a_branch_do_not_fail_the_gate(pull: PullRequest, steps: tuple[str, ...]) -> None:
     pull.apply(*steps)
     assert pull.passes_gates()
 
@@ -69,14 +74,6 @@ def test_output_that_poses_as_output_branch_widens(pull: PullRequest, root: str)
     marker.write_text(CONFIG)
     pull.commit()
     assert widening_topics(diff(pull, "HEAD")) == {"unexplained"}
-
-
-def test_applying_dormant_template_widens(pull: PullRequest) -> None:
-    pull.apply("mark in use", "delete agent", "switch target", "render")
-    pull.merge()
-    pull.replace("kagent-render.yaml", "ateapi/v1", "ate.dev/v1alpha1")
-    pull.apply("render")
-    assert "earlier" in widening_topics(diff(pull, "HEAD"))
 
 
 @pytest.mark.parametrize("mode", ["120000", "160000"], ids=["link", "submodule"])
@@ -195,12 +192,3 @@ def test_overlay_of_packaged_output_is_an_error(pull: PullRequest) -> None:
     (pull.root / "kustomization.yaml").write_text("resources: [rendered]\nnamespace: other\n")
     result = run("check", "--frozen", "-o", "json", cwd=pull.root)
     assert [error["reason"] for error in result.errors] == ["OverlayUnsupported"]
-
-
-def test_review_names_the_fix_for_intermediate_revisions(pull: PullRequest) -> None:
-    pull.apply("edit prompt", "render", "commit", "edit prompt", "render")
-    for output in ("text", "markdown"):
-        assert "prune --base" in run("diff", "--offline", "-o", output, "base", cwd=pull.root).out
-    run("prune", "--base", "base", cwd=pull.root)
-    pull.commit()
-    assert pull.passes_gates()

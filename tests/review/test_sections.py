@@ -22,8 +22,9 @@ IMAGE = Fact(topics.IMAGE, "", "", "new-runtime")
 
 
 def agent(number: int, *facts: Fact, state: LockState = LockState.CURRENT) -> Subject:
-    retained = Fact(topics.RETAINED, "", f"revision-{number}")
-    return subject(side(), side(retained, *facts, state=state), f"team/runtime/a{number:04}")
+    scope = Fact(topics.BOUNDARY, "", "")
+    required = Fact(topics.REQUIREMENT, "", f"feature-{number}")
+    return subject(side(scope), side(scope, required, *facts, state=state), f"team/runtime/a{number:04}")
 
 
 @pytest.mark.parametrize(
@@ -40,14 +41,14 @@ def test_shared_change_appears_once_with_its_agents(formatter: Callable[[Review]
     output = formatter(review(*agents))
     assert output.count(IMAGE.value) == output.count("50 added") == 1
     assert all(output.count(item.name) == 1 for item in agents)
-    assert "revision-" not in output
+    assert "feature-" not in output
 
 
 def test_agent_keeps_its_own_changes_and_caveats() -> None:
     edited, stale = agent(1, IMAGE, Fact(topics.LABEL, "", "x")), agent(2, IMAGE, state=LockState.STALE)
     group, first, second = build_sections(review(agent(0, IMAGE), edited, stale))
     assert len(group.agents) == 3
-    assert [change.topic for change in first.changes] == [topics.LABEL, topics.RETAINED]
+    assert [change.topic for change in first.changes] == [topics.LABEL, topics.REQUIREMENT]
     assert first.subject.effect is Effect.WIDENS
     assert second.subject.caveats
 

@@ -152,7 +152,7 @@ CASES = [
 def commit_versions(root: Path, *versions: Overrides, target: str = "kagent/v1") -> None:
     git(root, "init", "--quiet")
     for version in versions:
-        write_shop(root, {"config": {"retention": {"revisions": 1}}}, version, target=target)
+        write_shop(root, {}, version, target=target)
         done = run("render", "--allow-empty", cwd=root)
         assert done.status == 0, done.err
         commit(root, "render")

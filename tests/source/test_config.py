@@ -12,12 +12,9 @@ from kagent_render.source.config import (
     compile_filter,
     compile_glob,
     find_roots,
-    rank_previous_outputs,
 )
 
 ROOTS = ["apps/one", "apps/one/nested", "apps/two", "apps/.hidden"]
-
-_ABANDONED = [("staging/team", "rendered"), ("prod/team", "rendered"), ("prod/other", "out")]
 
 
 NAMES = st.sampled_from(["a", "b", "ab"])
@@ -49,23 +46,6 @@ def test_top_directory_can_be_a_root() -> None:
     assert find_roots(tree) == ("",)
     assert find_roots(tree, "b/c") == ("",)
     assert find_roots(tree, "a") == ("a",)
-
-
-@pytest.mark.parametrize(
-    ("root", "abandoned", "expected"),
-    [
-        ("a", [], ()),
-        ("a", [("a", "old"), ("b", "rendered")], ("a/old",)),
-        ("", [("", "old")], ("old",)),
-        ("x/other", _ABANDONED, ("prod/other/out", "prod/team/rendered", "staging/team/rendered")),
-        ("x/prod/team", _ABANDONED, ("prod/team/rendered", "staging/team/rendered", "prod/other/out")),
-        ("x", _ABANDONED, ("prod/other/out", "prod/team/rendered", "staging/team/rendered")),
-    ],
-)
-def test_ranks_previous_outputs_by_root_then_path_suffix(
-    root: str, abandoned: list[tuple[str, str]], expected: tuple[str, ...]
-) -> None:
-    assert rank_previous_outputs(root, abandoned) == expected
 
 
 @pytest.mark.parametrize(

@@ -60,7 +60,6 @@ def list_objects(sources: Sources) -> list[str]:
         ("x/strategic.yaml", False),
         ("patches/json.yaml", False),
         ("x/resource.yaml", True),
-        (".kagent/in-use/agents.yaml", True),
         (".kagent/artifacts/index.yaml", False),
     ],
 )
@@ -96,7 +95,6 @@ def test_finds_supported_kinds_in_file_order() -> None:
         "external-secrets.io/v1": ["ExternalSecret"],
         "bitnami.com/v1alpha1": ["SealedSecret"],
         "kubeagents.x-k8s.io/v1alpha1": ["AgentPlugin", "PlatformAgent"],
-        "render.kagent.dev/v1alpha1": ["InUse"],
     }
     texts = [manifest(kind, "x", version=version) for version, names in kinds.items() for kind in names]
     sources = find({"b.yaml": "---\n".join(texts[:5]), "a.yaml": "---\n".join(texts[5:])})

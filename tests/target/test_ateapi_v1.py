@@ -13,7 +13,7 @@ from kagent_render.formats.yaml_reader import read_yaml
 from kagent_render.output.layout import FileRole, classify_path
 from kagent_render.target import ate_v1alpha1, ateapi_v1
 from kagent_render.target.base import ActorTemplate, Setting
-from kagent_render.target.registry import get_substrate_target, target_for_manifest
+from kagent_render.target.registry import get_substrate_target
 from tests.manifests import HARNESS, documents
 
 ZEROS = "0" * 64
@@ -148,9 +148,8 @@ def test_ignores_pause_image_and_protection() -> None:
 
 @pytest.mark.parametrize("path", ["", "critic", "planner/critic-of_all"])
 def test_unmodified_manifest_is_intact(path: str) -> None:
-    name, content, value = build(path=path)
+    name, content, _ = build(path=path)
     assert is_intact(name, content)
-    assert target_for_manifest(value) is get_substrate_target("ateapi/v1")
 
 
 @pytest.mark.parametrize(

@@ -66,7 +66,6 @@ def test_commands_work_without_actor_templates(tmp_path: Path, layer: Overrides)
         "explain clerk",
         "explain clerk capabilities",
         "graph -o html",
-        "prune --keep 1",
         "verify",
         "commit --branch output",
     ):
@@ -76,17 +75,6 @@ def test_commands_work_without_actor_templates(tmp_path: Path, layer: Overrides)
     edit(tmp_path / "root.yaml", "Sell.", "Buy.")
     stale = run("check", "-o", "json", cwd=tmp_path).errors
     assert [(it["reason"], it["field"]) for it in stale] == [("LockStale", "spec.systemPrompt")]
-
-
-def test_switching_from_substrate_keeps_templates_until_pruned(tmp_path: Path) -> None:
-    git(tmp_path, "init", "--quiet")
-    for target in ("ateapi/v1", "kagent/v1"):
-        render(write_shop(tmp_path, target=target))
-        commit(tmp_path, target)
-        assert run("check", cwd=tmp_path).status == 0
-    assert len(list(tmp_path.glob("rendered/**/actortemplates/*"))) == 1
-    assert run("prune", "--keep", "1", cwd=tmp_path).status == run("check", cwd=tmp_path).status == 0
-    assert len(tree(tmp_path / "rendered")) == 3
 
 
 def test_models_on_different_hosts_keep_their_own_keys(tmp_path: Path) -> None:

@@ -6,5 +6,3 @@ spec:
     workerPool: shared-pool
     snapshotLocation: s3://agent-snapshots/release-team
     pauseImage: registry.k8s.io/pause:3.10.2@sha256:f548e0e8e3dc1896ca956272154dde3314e8cc4fde0a57577ee9fa1c63f5baf4
-  retention:
-    revisions: 1

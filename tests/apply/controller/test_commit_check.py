@@ -143,29 +143,6 @@ def test_unrendered_edit_makes_pair_stale(incident: Path) -> None:
     assert result["incident-reviewer"].status == "True"
 
 
-def test_includes_templates_from_in_use_documents(incident: Path) -> None:
-    directory = incident / ".kagent" / "in-use"
-    directory.mkdir(parents=True)
-    (directory / "team.yaml").write_text(
-        "apiVersion: render.kagent.dev/v1alpha1\nkind: InUse\n"
-        "metadata: {name: team, namespace: elsewhere}\nspec: {actorTemplates: [a, b]}\n"
-    )
-    commit(incident)
-    assert _read(incident).actor_templates["elsewhere"] == {"a", "b"}
-
-
-def test_includes_templates_of_retained_revisions(incident: Path) -> None:
-    config = incident / "kagent-render.yaml"
-    config.write_text(config.read_text().replace("revisions: 1", "revisions: 2"))
-    path = incident / "agents" / "incident-coordinator.yaml"
-    path.write_text(path.read_text().replace("Coordinate the", "Lead the"))
-    assert run("render", "--offline", cwd=incident).status == 0
-    commit(incident)
-    names = _read(incident).actor_templates[NAMESPACE]
-    assert COORDINATOR in names
-    assert len(names) > 4
-
-
 def _break_lock(incident: Path) -> None:
     path = incident / "rendered/agent-team/python-runtime/incident-reviewer/revision.lock.yaml"
     path.write_text("<<<<<<< ours\n" + path.read_text())
@@ -173,13 +150,6 @@ def _break_lock(incident: Path) -> None:
 
 def _break_config(incident: Path) -> None:
     (incident / "kagent-render.yaml").write_text("kind: Other\n")
-
-
-def _add_invalid_in_use(incident: Path) -> None:
-    (incident / ".kagent" / "in-use").mkdir(parents=True)
-    (incident / ".kagent" / "in-use" / "a.yaml").write_text(
-        "apiVersion: render.kagent.dev/v1alpha1\nkind: InUse\nmetadata: {name: a, namespace: b}\nspec: {}\n"
-    )
 
 
 def _add_invalid_yaml(incident: Path) -> None:
@@ -192,7 +162,7 @@ def _add_invalid_nested_config(incident: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    "damage", [_break_lock, _break_config, _add_invalid_in_use, _add_invalid_yaml, _add_invalid_nested_config]
+    "damage", [_break_lock, _break_config, _add_invalid_yaml, _add_invalid_nested_config]
 )
 def test_reports_unreadable_input_as_problem(incident: Path, damage: Callable[[Path], None]) -> None:
     damage(incident)

@@ -235,7 +235,7 @@ WITHDRAWN: dict[str, tuple[Edit, frozenset[str]]] = {
         ONE,
     ),
     "namespace not listed": (put_file("rendered/kustomization.yaml", kustomization("other")), ALL),
-    "only retained manifests": (remove_file(LOCK), ONE),
+    "manifests without a lock": (remove_file(LOCK), ONE),
     "no output": (without_output, ALL),
     "no RenderConfig": (remove_file(CONFIG), ALL),
 }

@@ -7,5 +7,4 @@ spec:
     snapshotLocation: s3://snapshots/golden
     pauseImage: registry.example.com/pause@sha256:0000000000000000000000000000000000000000000000000000000000000000
   retention:
-    revisions: 1
     protect: false

@@ -8,5 +8,4 @@ spec:
     pauseImage: registry.example.com/pause@sha256:0000000000000000000000000000000000000000000000000000000000000000
   capabilities: [.kagent/runtime.yaml]
   retention:
-    revisions: 1
     protect: false

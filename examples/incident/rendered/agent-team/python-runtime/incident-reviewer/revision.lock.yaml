@@ -104,4 +104,3 @@ spec:
     actorTemplate: incident-reviewer-python-runtime-aa51ed7f8004
     specDigest: sha256:e6e0333741de01d6083788690d40f60b55f8b12e111a26b87df18125460fed2e
     manifest: actortemplates/incident-reviewer-python-runtime-aa51ed7f8004.yaml
-  retained: []

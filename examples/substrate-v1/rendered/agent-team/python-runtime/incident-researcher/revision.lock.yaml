@@ -134,4 +134,3 @@ spec:
     actorTemplate: incident-researcher-python-runtime-14c376d703cf
     specDigest: sha256:2aff9e8a0aa7869e8491ebf7b98593459524a0cadb9c3edbe44fc27a18864869
     manifest: actortemplates/incident-researcher-python-runtime-14c376d703cf.yaml
-  retained: []

@@ -134,4 +134,3 @@ spec:
     actorTemplate: incident-reviewer-python-runtime-825acb00c4d6
     specDigest: sha256:63733ed2e66335c0c5dfb367f118107ad4632a52f9d060f80b74c4c64d0f694b
     manifest: actortemplates/incident-reviewer-python-runtime-825acb00c4d6.yaml
-  retained: []

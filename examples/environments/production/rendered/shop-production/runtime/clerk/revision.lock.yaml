@@ -133,4 +133,3 @@ spec:
     actorTemplate: clerk-runtime-dc755728ec03
     specDigest: sha256:4929e2b9dfbbb8f0e79c707c15b2899cf8291f9f50dac9fd135ee3600a513739
     manifest: actortemplates/clerk-runtime-dc755728ec03.yaml
-  retained: []

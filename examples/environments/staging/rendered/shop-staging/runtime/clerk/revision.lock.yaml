@@ -133,4 +133,3 @@ spec:
     actorTemplate: clerk-runtime-a5daaf3dec70
     specDigest: sha256:988f2f1f979a1dcb4d7880a91fc7922cb9f8a560ebcb3e2fb5c8819d9fe8eadb
     manifest: actortemplates/clerk-runtime-a5daaf3dec70.yaml
-  retained: []

@@ -117,4 +117,3 @@ spec:
     actorTemplate: change-summarizer-runtime-76ee3dbd4e68
     specDigest: sha256:97144bdc18499cd1672577d7188070f08e655159e122572da9c19edb886d1eec
     manifest: actortemplates/change-summarizer-runtime-76ee3dbd4e68.yaml
-  retained: []

@@ -102,4 +102,3 @@ spec:
     actorTemplate: conclusion-reviewer-runtime-53e83025a2c7
     specDigest: sha256:fc19127c865e2a21ab179a7656174f5d3ad4a5382f31bff4957bce6cc152e003
     manifest: actortemplates/conclusion-reviewer-runtime-53e83025a2c7.yaml
-  retained: []

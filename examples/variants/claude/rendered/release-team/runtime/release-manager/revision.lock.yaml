@@ -213,4 +213,3 @@ spec:
     actorTemplate: release-manager-runtime-reviewer-337446829916
     specDigest: sha256:86be5c40210086ee9700b50eeb17e7f85cc820a98700de898514f58788e5f0c6
     manifest: actortemplates/release-manager-runtime-reviewer-337446829916.yaml
-  retained: []

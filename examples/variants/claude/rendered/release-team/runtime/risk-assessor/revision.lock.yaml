@@ -117,4 +117,3 @@ spec:
     actorTemplate: risk-assessor-runtime-45f2a67421d9
     specDigest: sha256:fb8457e94692caf7c28f49ae301a2f7c00836ef2fc936e975ae218800b646f3b
     manifest: actortemplates/risk-assessor-runtime-45f2a67421d9.yaml
-  retained: []

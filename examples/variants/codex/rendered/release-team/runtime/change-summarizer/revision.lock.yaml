@@ -117,4 +117,3 @@ spec:
     actorTemplate: change-summarizer-runtime-29f324d2574e
     specDigest: sha256:55e8efe152adff42f95c3cd3df40f318cea8815c0192a5516ca7e02085c46db3
     manifest: actortemplates/change-summarizer-runtime-29f324d2574e.yaml
-  retained: []

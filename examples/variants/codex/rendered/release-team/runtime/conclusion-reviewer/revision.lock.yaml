@@ -102,4 +102,3 @@ spec:
     actorTemplate: conclusion-reviewer-runtime-19787bff7d19
     specDigest: sha256:e20140cb9132591ae72f50172d16fbdfe66677eab267aaf14a0e3a0d40b16d26
     manifest: actortemplates/conclusion-reviewer-runtime-19787bff7d19.yaml
-  retained: []

@@ -213,4 +213,3 @@ spec:
     actorTemplate: release-manager-runtime-reviewer-07953de40e48
     specDigest: sha256:b4dda098f59788e60194bc33030d1981ac55ece8084e3ea837efa2f37336b33d
     manifest: actortemplates/release-manager-runtime-reviewer-07953de40e48.yaml
-  retained: []

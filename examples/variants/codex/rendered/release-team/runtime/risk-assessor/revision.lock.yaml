@@ -117,4 +117,3 @@ spec:
     actorTemplate: risk-assessor-runtime-aecf71ac6479
     specDigest: sha256:099a47253f040156a0aefc31f2e8fdafc8d78c7620ef94acfe7916bff36393b4
     manifest: actortemplates/risk-assessor-runtime-aecf71ac6479.yaml
-  retained: []

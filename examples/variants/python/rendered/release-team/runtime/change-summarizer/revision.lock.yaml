@@ -117,4 +117,3 @@ spec:
     actorTemplate: change-summarizer-runtime-dcc7cdfbd497
     specDigest: sha256:d36fbef2dbc01a2db72c9569b52e92614b24744afd9e35b00a92c210490e9c22
     manifest: actortemplates/change-summarizer-runtime-dcc7cdfbd497.yaml
-  retained: []

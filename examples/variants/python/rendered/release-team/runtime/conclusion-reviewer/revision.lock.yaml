@@ -102,4 +102,3 @@ spec:
     actorTemplate: conclusion-reviewer-runtime-01c5a60f051a
     specDigest: sha256:852fc655364d5c89ccb0cc9ce985a253ff32962c88d69f6ae24b49430e5fa0a6
     manifest: actortemplates/conclusion-reviewer-runtime-01c5a60f051a.yaml
-  retained: []

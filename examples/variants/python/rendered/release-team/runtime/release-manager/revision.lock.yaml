@@ -213,4 +213,3 @@ spec:
     actorTemplate: release-manager-runtime-reviewer-4b2b961533cd
     specDigest: sha256:ce3d41ecba735d7e88254002ee668c9bc9893bcd00cd307aa6581b708bd29066
     manifest: actortemplates/release-manager-runtime-reviewer-4b2b961533cd.yaml
-  retained: []

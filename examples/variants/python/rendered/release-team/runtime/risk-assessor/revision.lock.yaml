@@ -117,4 +117,3 @@ spec:
     actorTemplate: risk-assessor-runtime-d2ed19c09d35
     specDigest: sha256:bfed657fdcfb9b9a4b3d2867ae06cda61e13c8c9ae8cf8db222b398e39011e5d
     manifest: actortemplates/risk-assessor-runtime-d2ed19c09d35.yaml
-  retained: []

@@ -211,4 +211,3 @@ spec:
     actorTemplate: incident-coordinator-python-runtime-reviewer-65c7f058e1dc
     specDigest: sha256:11e03dd530d326e964cd1967705bb31877af873ca8c1cbccb0723db5e729953a
     manifest: actortemplates/incident-coordinator-python-runtime-reviewer-65c7f058e1dc.yaml
-  retained: []

@@ -104,4 +104,3 @@ spec:
     actorTemplate: incident-researcher-python-runtime-8c711879a018
     specDigest: sha256:19d9fa0eace09f7889aace3b7a7c860b4b3678644fb57445f8271c1fcf07f014
     manifest: actortemplates/incident-researcher-python-runtime-8c711879a018.yaml
-  retained: []

@@ -265,4 +265,3 @@ spec:
     actorTemplate: incident-coordinator-python-runtime-reviewer-746587f8ef7c
     specDigest: sha256:ea8bdc5a5087f05845beb1037a6d1baf781792238dff5dd28bf462498ea1913b
     manifest: actortemplates/incident-coordinator-python-runtime-reviewer-746587f8ef7c.yaml
-  retained: []

@@ -165,4 +165,3 @@ spec:
     actorTemplate: aide-runtime-judge-929994662582
     specDigest: sha256:172a22be672ecfed25c151c4784a1360d0a17e6e45fedcce23df0cb6b7062f3a
     manifest: actortemplates/aide-runtime-judge-929994662582.yaml
-  retained: []

@@ -165,4 +165,3 @@ spec:
     actorTemplate: caller-runtime-judge-4c5db01b200c
     specDigest: sha256:8e0f24d4c32dd79aacfa38f0648e85efc35a72579f9fad710471d6132755a868
     manifest: actortemplates/caller-runtime-judge-4c5db01b200c.yaml
-  retained: []

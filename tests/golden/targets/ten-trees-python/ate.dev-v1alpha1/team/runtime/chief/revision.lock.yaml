@@ -254,4 +254,3 @@ spec:
     actorTemplate: chief-runtime-team-8af0e0eb74d8
     specDigest: sha256:03da5d3831ddb204ed2797922e4b4e1764c24ab4ed6459d13fad03577741481f
     manifest: actortemplates/chief-runtime-team-8af0e0eb74d8.yaml
-  retained: []

@@ -135,4 +135,3 @@ spec:
     actorTemplate: crew-runtime-e774c357b0d4
     specDigest: sha256:3c3a403fcca19a21458305b0ae2288928f1df8a2a560e140eb8eb912b4be7d16
     manifest: actortemplates/crew-runtime-e774c357b0d4.yaml
-  retained: []

@@ -174,4 +174,3 @@ spec:
     actorTemplate: different-runtime-cdc344551748
     specDigest: sha256:ee958ecb1cb3f76f182c5c03946da88bf9720cb274af17f5d0a39ab1796865b0
     manifest: actortemplates/different-runtime-cdc344551748.yaml
-  retained: []

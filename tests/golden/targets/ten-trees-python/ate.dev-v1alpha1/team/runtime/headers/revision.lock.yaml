@@ -125,4 +125,3 @@ spec:
     actorTemplate: headers-runtime-c94f03b290a0
     specDigest: sha256:08a944f937bf1e973adb86bcc863839e30fcba08e09f66537d8017fe98dd0bd5
     manifest: actortemplates/headers-runtime-c94f03b290a0.yaml
-  retained: []

@@ -105,4 +105,3 @@ spec:
     actorTemplate: helper-runtime-cadea5d33753
     specDigest: sha256:761098d470ef3dfb303cc666daaacbf97f30442b94ca4f9429464501ff5b540c
     manifest: actortemplates/helper-runtime-cadea5d33753.yaml
-  retained: []

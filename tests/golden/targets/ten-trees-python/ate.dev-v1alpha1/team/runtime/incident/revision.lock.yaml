@@ -229,4 +229,3 @@ spec:
     actorTemplate: incident-runtime-reviewer-9f57e4aa6322
     specDigest: sha256:e093f03e4c921ab18bfa89db207fb9b13f147c496bf1e1d6706c1040e6185f1b
     manifest: actortemplates/incident-runtime-reviewer-9f57e4aa6322.yaml
-  retained: []

@@ -113,4 +113,3 @@ spec:
     actorTemplate: judge-runtime-edc9c7a78d77
     specDigest: sha256:794d2eab7bf5578f723d75c349be6d2af196b56f4ec651164ada6e0c75dfb8a8
     manifest: actortemplates/judge-runtime-edc9c7a78d77.yaml
-  retained: []

@@ -121,4 +121,3 @@ spec:
     actorTemplate: opener-runtime-158d38575742
     specDigest: sha256:db2390e5ef86f322b3d6333fe3dc603706a03380885091bebe50c0c6fb6e23ec
     manifest: actortemplates/opener-runtime-158d38575742.yaml
-  retained: []

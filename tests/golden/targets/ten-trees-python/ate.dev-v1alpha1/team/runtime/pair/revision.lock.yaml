@@ -144,4 +144,3 @@ spec:
     actorTemplate: pair-runtime-9c14c8d3d886
     specDigest: sha256:710d231aaf7c02514701f6b7145d8659ca8df4a05459150111eacb32bbbaf4b2
     manifest: actortemplates/pair-runtime-9c14c8d3d886.yaml
-  retained: []

@@ -105,4 +105,3 @@ spec:
     actorTemplate: plain-runtime-578865b9bc21
     specDigest: sha256:240ed8b09d246074b5e11dd94463a6f5cd34b1346c7744b3f81b2b87e3c14e65
     manifest: actortemplates/plain-runtime-578865b9bc21.yaml
-  retained: []

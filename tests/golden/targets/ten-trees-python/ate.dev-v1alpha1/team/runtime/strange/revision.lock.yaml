@@ -106,4 +106,3 @@ spec:
     actorTemplate: strange-runtime-792297b59ed8
     specDigest: sha256:dd7e8fd5405316fef455ce0ecc3ab81139ad9adf571bbc832ae76725165a8824
     manifest: actortemplates/strange-runtime-792297b59ed8.yaml
-  retained: []

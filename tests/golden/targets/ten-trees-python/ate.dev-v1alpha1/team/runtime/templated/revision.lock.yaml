@@ -121,4 +121,3 @@ spec:
     actorTemplate: templated-runtime-c55dd2686e83
     specDigest: sha256:835d017f26202500c2e8d2d45a332842d738f3c5b84b462adce69c798b562a52
     manifest: actortemplates/templated-runtime-c55dd2686e83.yaml
-  retained: []

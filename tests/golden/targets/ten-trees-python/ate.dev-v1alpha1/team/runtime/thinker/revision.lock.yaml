@@ -104,4 +104,3 @@ spec:
     actorTemplate: thinker-runtime-5807d5ab0b60
     specDigest: sha256:c362b946bfcec488d197470624fa3fd8e4f13231d40d68884756c1797c2e3b62
     manifest: actortemplates/thinker-runtime-5807d5ab0b60.yaml
-  retained: []

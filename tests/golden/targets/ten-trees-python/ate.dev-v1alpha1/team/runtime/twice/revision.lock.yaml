@@ -132,4 +132,3 @@ spec:
     actorTemplate: twice-runtime-f39b04d65ac9
     specDigest: sha256:01c7e04119b72341aa289a4a20ae3e9b254463fadde59c01ef9362e5ac753d3b
     manifest: actortemplates/twice-runtime-f39b04d65ac9.yaml
-  retained: []

@@ -129,4 +129,3 @@ spec:
     actorTemplate: unusual-runtime-7351a4281fed
     specDigest: sha256:8e33db0afb7dd185f36f1f75f3b918d2ae6943b8edc86bb290cd8aec20639479
     manifest: actortemplates/unusual-runtime-7351a4281fed.yaml
-  retained: []

@@ -225,4 +225,3 @@ spec:
     actorTemplate: aide-runtime-judge-b5c0d5434771
     specDigest: sha256:e6b93ce67d265e116e78305de491ed8dd2912474984327a4b918ad2773f62e8f
     manifest: actortemplates/aide-runtime-judge-b5c0d5434771.yaml
-  retained: []

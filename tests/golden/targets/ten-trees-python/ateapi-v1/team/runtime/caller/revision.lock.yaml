@@ -225,4 +225,3 @@ spec:
     actorTemplate: caller-runtime-judge-603060664bf6
     specDigest: sha256:77ee95492f82f0890a988462000df1d48efc145fb0a763f860806906d1144b47
     manifest: actortemplates/caller-runtime-judge-603060664bf6.yaml
-  retained: []

@@ -338,4 +338,3 @@ spec:
     actorTemplate: chief-runtime-team-d5abae2abbce
     specDigest: sha256:7add6bdd8d4ee63e81bf356bb7e62d879f6aaa5a3e2ea69e52d41bef1fa03617
     manifest: actortemplates/chief-runtime-team-d5abae2abbce.yaml
-  retained: []

@@ -171,4 +171,3 @@ spec:
     actorTemplate: crew-runtime-d0222c355b0a
     specDigest: sha256:5d1d188e2cae8df27046b9be8dfd0fa76fff96d238ab8fd0533ba69ca6102971
     manifest: actortemplates/crew-runtime-d0222c355b0a.yaml
-  retained: []

@@ -235,4 +235,3 @@ spec:
     actorTemplate: different-runtime-6c0c6f792256
     specDigest: sha256:966d0537c2e39045a4ff531fcf44626ba65c81ebf603806a616547fa05f66282
     manifest: actortemplates/different-runtime-6c0c6f792256.yaml
-  retained: []

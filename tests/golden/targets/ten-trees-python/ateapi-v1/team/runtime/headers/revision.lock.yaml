@@ -168,4 +168,3 @@ spec:
     actorTemplate: headers-runtime-e0d7d668c1ba
     specDigest: sha256:bf4ca40ad9e946442153448bff316f92fc759b8cb6b307fec633757481b90f37
     manifest: actortemplates/headers-runtime-e0d7d668c1ba.yaml
-  retained: []

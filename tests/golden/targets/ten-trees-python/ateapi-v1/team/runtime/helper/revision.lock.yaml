@@ -135,4 +135,3 @@ spec:
     actorTemplate: helper-runtime-3a8bebaea648
     specDigest: sha256:2f9385cf1911bfd0c167f1f2054b20162495aebc19a2c90b279bd17fef514288
     manifest: actortemplates/helper-runtime-3a8bebaea648.yaml
-  retained: []

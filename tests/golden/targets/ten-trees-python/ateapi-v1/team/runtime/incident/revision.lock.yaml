@@ -320,4 +320,3 @@ spec:
     actorTemplate: incident-runtime-reviewer-e307b7e2becc
     specDigest: sha256:02c7022d1913168f57f9d0085a7e88005057b3a336fa9c76e4345a87dca24c84
     manifest: actortemplates/incident-runtime-reviewer-e307b7e2becc.yaml
-  retained: []

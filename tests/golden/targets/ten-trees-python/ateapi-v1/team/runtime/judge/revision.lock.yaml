@@ -149,4 +149,3 @@ spec:
     actorTemplate: judge-runtime-53db0b408d6e
     specDigest: sha256:3cbfeb5c30b1137181e6a05b277e7ff8d44e397e22ed006ecd4c2b9045d13bd0
     manifest: actortemplates/judge-runtime-53db0b408d6e.yaml
-  retained: []

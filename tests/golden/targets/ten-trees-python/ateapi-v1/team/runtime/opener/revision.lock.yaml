@@ -163,4 +163,3 @@ spec:
     actorTemplate: opener-runtime-32edafc47860
     specDigest: sha256:a8b839c468a4efbc7a10b7125a19e2324b1d3fd80a1db64284612ed7bea5c59c
     manifest: actortemplates/opener-runtime-32edafc47860.yaml
-  retained: []

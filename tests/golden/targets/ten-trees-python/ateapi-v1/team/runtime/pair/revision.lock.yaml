@@ -174,4 +174,3 @@ spec:
     actorTemplate: pair-runtime-4255802ddb98
     specDigest: sha256:7ac31a9eebb07093c43099e55b3ef67b4f5fd6da6caf8c59ed42798c85db5aca
     manifest: actortemplates/pair-runtime-4255802ddb98.yaml
-  retained: []

@@ -135,4 +135,3 @@ spec:
     actorTemplate: plain-runtime-fd62d12b15a4
     specDigest: sha256:c51437c06cfad0366c717df5a4165906f88f79c51539d840b41a39b8a8c5dcc5
     manifest: actortemplates/plain-runtime-fd62d12b15a4.yaml
-  retained: []

@@ -136,4 +136,3 @@ spec:
     actorTemplate: strange-runtime-d049dcb9b9d7
     specDigest: sha256:6c6582670ccd3ffaaebc022db5462ab5a38489c5ecb30b79af6e20d7ad315e38
     manifest: actortemplates/strange-runtime-d049dcb9b9d7.yaml
-  retained: []

@@ -157,4 +157,3 @@ spec:
     actorTemplate: templated-runtime-003948d7e3a7
     specDigest: sha256:fb3c72294542d3970b6e2272b33530373199978c531f9b4d3637b132e630078e
     manifest: actortemplates/templated-runtime-003948d7e3a7.yaml
-  retained: []

@@ -138,4 +138,3 @@ spec:
     actorTemplate: thinker-runtime-24fa2e622deb
     specDigest: sha256:87dbf180818bfe77b126b23aea2ea14a8995db89782b7b950859256c92a4571d
     manifest: actortemplates/thinker-runtime-24fa2e622deb.yaml
-  retained: []

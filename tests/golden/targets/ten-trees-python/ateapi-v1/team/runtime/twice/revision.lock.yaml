@@ -181,4 +181,3 @@ spec:
     actorTemplate: twice-runtime-ce2a52de505d
     specDigest: sha256:377b48f878386c0c8e8521a12f5cc20cc7cbc4285894f73ea22a3844981eba91
     manifest: actortemplates/twice-runtime-ce2a52de505d.yaml
-  retained: []

@@ -159,4 +159,3 @@ spec:
     actorTemplate: unusual-runtime-c6c410a1fbf0
     specDigest: sha256:98b145b09573e1a4e4b9a43dac879378c0a3d384ad56a3129e150e6b4c73a766
     manifest: actortemplates/unusual-runtime-c6c410a1fbf0.yaml
-  retained: []

@@ -1,66 +1,22 @@
-"""Test the network guard that enforces `--offline`."""
+"""Test that `--offline` uses no network."""
 
 from __future__ import annotations
 
 import os
 import socket
 import subprocess
-import threading
-from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 
 from kagent_render.artifacts.s3 import S3Fetcher
-from kagent_render.pipeline.options import NetworkForbiddenError, network_guard
+from tests.offline import NetworkForbiddenError
 from tests.running import copy_example, run
 from tests.support import find_program
 
-OPERATIONS: dict[str, Callable[[], object]] = {
-    "socket": socket.socket,
-    "unix-socket": lambda: socket.socket(socket.AF_UNIX),
-    "pair": socket.socketpair,
-    "connection": lambda: socket.create_connection(("127.0.0.1", 9)),
-    "getaddrinfo": lambda: socket.getaddrinfo("localhost", 80),
-    "gethostbyname": lambda: socket.gethostbyname("localhost"),
-    "program": lambda: subprocess.run(["true"], check=False),
-    "shell": lambda: os.system("true"),
-    "spawn": lambda: os.posix_spawn("/bin/true", ["true"], {}),
-}
-
-
-@pytest.mark.parametrize("operation", OPERATIONS.values(), ids=OPERATIONS)
-def test_blocks_sockets_and_subprocesses(operation: Callable[[], object]) -> None:
-    with network_guard(enabled=True), pytest.raises(NetworkForbiddenError):
-        operation()
-
-
-def test_applies_to_all_threads() -> None:
-    caught: list[BaseException] = []
-
-    def open_socket() -> None:
-        try:
-            socket.socket()
-        except NetworkForbiddenError as error:
-            caught.append(error)
-
-    with network_guard(enabled=True):
-        thread = threading.Thread(target=open_socket)
-        thread.start()
-        thread.join()
-    assert len(caught) == 1
-
-
-def test_allows_sockets_when_disabled_or_exited() -> None:
-    with network_guard(enabled=False):
-        socket.socket().close()
-    with network_guard(enabled=True), network_guard(enabled=True):
-        pass
-    socket.socket().close()
-
 
 @pytest.mark.parametrize("flag", ["--offline", "--frozen"])
-def test_blocks_fetcher_that_ignores_offline(
+def test_suite_detects_fetcher_that_ignores_offline(
     flag: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Simulate a bug that downloads artifacts despite the flag."""

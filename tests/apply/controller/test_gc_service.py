@@ -1,0 +1,76 @@
+"""Garbage collection against a running service, after a revision has left Git."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from kagent_apply import Settings
+from kagent_apply.controller.commit_status import CommitStatus
+from kagent_apply.controller.gc import GarbageCollector, GcOptions
+from kagent_apply.controller.informer import ClusterCache
+from tests.apply.checkpoints.harness import connect, delete_everything, history, start
+from tests.apply.controller.fakes import MemoryTemplates, RecordingApi
+from tests.apply.e2e import agents, composition
+from tests.apply.e2e.client import until
+from tests.apply.e2e.conftest import tokens_file
+from tests.apply.revisions.harness import NAMESPACE, edition, revision
+
+pytestmark = pytest.mark.process
+
+EXAMPLE = "substrate-v1"
+
+
+def template_names(number: int, agent: str = "") -> set[str]:
+    paths = (path for path in edition(number, EXAMPLE) if f"{agent}/actortemplates/" in path)
+    return {Path(path).stem for path in paths}
+
+
+def test_instance_and_checkpoint_outlive_their_revision_in_git(tmp_path: Path) -> None:
+    upstream = agents.upstream(tmp_path / "repository", EXAMPLE)
+    settings = Settings(
+        repo=str(upstream.directory),
+        ref="main",
+        poll=1,
+        echo=True,
+        listen="127.0.0.1:0",
+        store=f"sqlite:///{tmp_path}/store",
+        tokens=tokens_file(tmp_path / "tokens.yaml"),
+    )
+    old, current = template_names(1, "incident-coordinator"), template_names(2)
+    assert old.isdisjoint(current)
+    templates = MemoryTemplates({NAMESPACE: sorted(template_names(1) | current)})
+    with (
+        composition.run_in_process(settings, tmp_path / "state") as (server, components),
+        connect(f"127.0.0.1:{server.port}", tmp_path) as client,
+    ):
+        revisions, store = components.dependencies.revisions, components.dependencies.store
+        collector = GarbageCollector(
+            RecordingApi(), ClusterCache(), revisions, store, lambda _: None, GcOptions(grace=0), templates
+        )
+
+        def collect() -> set[str]:
+            collector.collect(CommitStatus("c" * 40), 0, lambda: True)
+            return set(templates.names[NAMESPACE])
+
+        instance = start(client, "one")
+        client.suspend(NAMESPACE, instance)
+        upstream.commit(edition(2, EXAMPLE))
+        served = {revision(name, edition(2, EXAMPLE)) for name in agents.BOUNDARIES}
+        until(lambda: {pair.serving for pair in revisions.pairs()} == served)
+
+        assert collect() == old | current
+        client.resume(NAMESPACE, instance)
+        client.send(NAMESPACE, instance, "two")
+        checkpoint = client.create_checkpoint(NAMESPACE, instance)
+        client.delete(NAMESPACE, instance)
+
+        assert collect() == old | current
+        forked = client.fork(NAMESPACE, checkpoint.id)
+        client.send(NAMESPACE, forked.id, "three")
+        assert forked.prepared_revision == revision("coordinator", edition(1, EXAMPLE))
+        assert history(client, forked.id) == ["one", "two", "three"]
+
+        delete_everything(client)
+        until(lambda: collect() == current)
