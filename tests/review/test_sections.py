@@ -22,7 +22,7 @@ IMAGE = Fact(topics.IMAGE, "", "", "new-runtime")
 
 
 def agent(number: int, *facts: Fact, state: LockState = LockState.CURRENT) -> Subject:
-    scope = Fact(topics.BOUNDARY, "", "")
+    scope = Fact(topics.REQUIREMENT, "", "common")
     required = Fact(topics.REQUIREMENT, "", f"feature-{number}")
     return subject(side(scope), side(scope, required, *facts, state=state), f"team/runtime/a{number:04}")
 
