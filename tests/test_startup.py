@@ -13,7 +13,7 @@ from kagent_render.cli.main import program
 with contextlib.suppress(SystemExit):
     program(sys.argv[1:], prog_name="kagent-render", standalone_mode=False)
 names = {"urllib3"}
-names |= {"boto3", "click", "dulwich", "google.protobuf", "jinja2", "networkx", "pydantic", "rich", "yaml"}
+names |= {"boto3", "click", "dulwich", "google.protobuf", "jinja2", "pydantic", "rich", "yaml"}
 print("LOADED", *sorted(names & sys.modules.keys()), file=sys.stderr)
 """
 

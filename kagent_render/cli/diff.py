@@ -35,7 +35,7 @@ MAX_COMMENT_CHARS = 65_536
     type=click.Path(file_okay=False, path_type=Path),
     default=".",
     metavar="PATH",
-    help="Directory in which to look for project roots.",
+    help="Directory in which to look for projects.",
 )
 @click.option(
     "--output-branch",

@@ -2,66 +2,54 @@
 
 from __future__ import annotations
 
-import dataclasses
 import os
 import sys
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
 from kagent_render.api.hub import Isolation
 from kagent_render.api.source_identity import abbreviate_hashes
-from kagent_render.cli.explain import NAME_HINT, expand_name, print_errors
 from kagent_render.cli.options import CliOptions, shared_options
-from kagent_render.cli.progress import show_progress
-from kagent_render.cli.report import (
-    describe_binding,
-    format_subject_counts,
-    print_diagnostics,
-    print_document,
-)
-from kagent_render.console import ExitCode, use_color
-from kagent_render.diagnostics.model import deduplicate
+from kagent_render.cli.report import describe_binding, print_diagnostics, print_document
+from kagent_render.cli.selection import Selection, print_projects, select_agents
+from kagent_render.diagnostics.model import PairRef
 from kagent_render.diagnostics.text import Style, printable
-from kagent_render.diagnostics.wording import suggest_sorted_name
+from kagent_render.diagnostics.wording import plural, suggest_sorted_name
 from kagent_render.errors import RenderError
-from kagent_render.explain.diagram import build_diagram, format_dot, format_mermaid
-from kagent_render.explain.overview import build_overview
-from kagent_render.explain.svg import draw_sheet
-from kagent_render.pipeline.check import prepare_root
-from kagent_render.pipeline.results import RootReport, exit_code_for
-from kagent_render.pipeline.roots import open_roots
+from kagent_render.explain.diagram import build_diagram, draw_svg, format_dot, format_mermaid
+from kagent_render.explain.impact import Impact, find_impact, list_objects, mark_affected
+from kagent_render.explain.overview import (
+    AgentView,
+    Dependency,
+    Overview,
+    PairView,
+    PlatformView,
+    build_overview,
+)
+from kagent_render.pipeline.results import exit_code_for
 
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
-
-    from kagent_render.diagnostics.model import Diagnostic
-    from kagent_render.explain.impact import Impact
-    from kagent_render.explain.overview import AgentView, Dependency, Overview, PairView, PlatformView
-    from kagent_render.pipeline.prepare import Preparation
-    from kagent_render.pipeline.roots import Root
-
-
-FORMATS = ("text", "json", "mermaid", "dot", "svg", "html")
+_WRITERS = {"mermaid": format_mermaid, "dot": format_dot, "svg": draw_svg}
+FORMATS = ("text", "json", *_WRITERS)
 
 _KIND_WIDTH = len("RemoteMCPServer")
 
 
 @click.command()
-@click.argument("arguments", nargs=-1, metavar="[PAIR]... [PATH]...")
+@click.argument("arguments", nargs=-1, metavar="[AGENT]... [PATH]...")
 @shared_options(FORMATS, takes_path=False)
 @click.option(
     "--impact", "query", metavar="OBJECT", help="List the agents that a change to OBJECT would affect."
 )
 @click.option("--brief", is_flag=True, help="Hide dependencies.")
 def command(options: CliOptions, arguments: tuple[str, ...], query: str | None, brief: bool) -> None:
-    """Show agents, their runtimes and their dependencies.
+    """Show agents with the models, MCP servers, Secrets and hosts that they depend on.
 
-    PAIR is namespace/harness/template, or namespace/name for a PlatformAgent. By default, all are shown. An
-    argument that names a directory is treated as a PATH. If a pair fails to compile, it is shown partially
-    and the exit status is 1.
+    AGENT is `name`, `namespace/name` or `namespace/harness/name`. By default, all agents are shown. If one
+    fails to compile, it is shown partially and the exit status is 1. `-o svg` needs Graphviz.
 
     \b
     For --impact, OBJECT is one of:
@@ -70,220 +58,64 @@ def command(options: CliOptions, arguments: tuple[str, ...], query: str | None, 
       the path of a manifest
       an artifact or image, with or without its digest, tag or commit
     """
-    paths = [Path(text) for text in arguments if Path(text).is_dir()] or [options.path]
-    names = [text for text in arguments if not Path(text).is_dir()]
-    sys.exit(graph(options, paths, names, query, brief=brief))
-
-
-def graph(
-    options: CliOptions, paths: Sequence[Path], names: Sequence[str], query: str | None, *, brief: bool
-) -> ExitCode:
-    """Print the graph of each project at `paths`, and return the exit code."""
-    graphs = _load_graphs(options, paths)
-    if graphs is None:
-        return ExitCode.USAGE
-    if names:
-        graphs = _select_subjects(graphs, names)
-    if query is not None:
-        graphs = _query_impact(graphs, query)
-    if options.format != "json":
-        for item in graphs:
-            print_diagnostics(item.report, options)
-    _print_graphs(graphs, options, query, brief=brief)
-    return exit_code_for(diagnostic for item in graphs for diagnostic in item.report.diagnostics)
-
-
-def _load_graphs(options: CliOptions, paths: Sequence[Path]) -> list[_ProjectGraph] | None:
-    """Compile each project once. If a RenderConfig is invalid, print its errors and return None."""
-    opened = [root for path in paths for root in open_roots(dataclasses.replace(options, path=path))]
-    roots = list({root.directory: root for root in opened}.values())
-    broken = [
-        RootReport(root, (), root.diagnostics, (), aborted=True) for root in roots if root.config is None
-    ]
-    if broken:
-        print_errors(broken, options)
-        return None
-    graphs = []
-    with show_progress(options) as progress:
-        for root in roots:
-            assert root.config is not None
-            preparation = prepare_root(root, root.config, options, progress)
-            # Warnings are left to `render` and `check`.
-            errors = [diagnostic for diagnostic in preparation.all_diagnostics if diagnostic.is_error]
-            report = RootReport(root, (), [*root.diagnostics, *errors], ())
-            graphs.append(_ProjectGraph(root, build_overview(preparation, root.config), preparation, report))
-    return graphs
-
-
-@dataclass(frozen=True, slots=True)
-class _ProjectGraph:
-    """A compiled project, with the agents and dependencies that `graph` will display (`overview`).
-
-    With `--impact OBJECT`, `impact` lists the agents that depend on that object.
-    """
-
-    root: Root
-    overview: Overview
-    preparation: Preparation
-    report: RootReport
-    impact: Impact | None = None
-
-
-def _select_subjects(graphs: Sequence[_ProjectGraph], names: Sequence[str]) -> list[_ProjectGraph]:
-    """Keep only the named pairs and PlatformAgents. Raise RenderError if a name is unknown."""
-    known = {str(pair.pair) for item in graphs for pair in item.overview.pairs}
-    known |= {str(view.agent) for item in graphs for view in item.overview.agents}
-    names = [expand_name(name, known) for name in names]
-    for name in names:
-        if name not in known:
-            raise _unknown_name_error(name, known)
-    return [_filter_graph(item, names) for item in graphs]
-
-
-def _filter_graph(item: _ProjectGraph, names: Sequence[str]) -> _ProjectGraph:
-    overview = item.overview
-    pairs = tuple(pair for pair in overview.pairs if str(pair.pair) in names)
-    agents = tuple(view for view in overview.agents if str(view.agent) in names)
-    chosen = dataclasses.replace(overview, pairs=pairs, agents=agents)
-    report = dataclasses.replace(item.report, diagnostics=_diagnostics_for(item, names))
-    return dataclasses.replace(item, overview=chosen, report=report)
-
-
-def _diagnostics_for(item: _ProjectGraph, names: Sequence[str]) -> list[Diagnostic]:
-    """Return the errors of the named pairs, plus the diagnostics that belong to no pair."""
-    selected = [
-        diagnostic
-        for pair in item.preparation.pairs
-        if str(pair.pair) in names
-        for diagnostic in pair.diagnostics
-    ]
-    general = [diagnostic for diagnostic in item.report.diagnostics if diagnostic.pair is None]
-    return deduplicate([*general, *(diagnostic for diagnostic in selected if diagnostic.is_error)])
-
-
-def _unknown_name_error(name: str, known: Iterable[str]) -> RenderError:
-    suggestion = suggest_sorted_name(name, sorted(known))
-    hint = f"did you mean `{suggestion}`?" if suggestion else NAME_HINT
-    return RenderError(f"`{printable(name)}` is not a pair, PlatformAgent or directory", hint)
-
-
-def _query_impact(graphs: Sequence[_ProjectGraph], query: str) -> list[_ProjectGraph]:
-    """Keep only the pairs and PlatformAgents that depend on the object given to `--impact`."""
-    from kagent_render.explain.impact import DependencyGraph  # networkx is slow to import.
-
-    matches, known = [], set()
-    for item in graphs:
-        dependencies = DependencyGraph(item.overview)
-        origins = dependencies.find(query) or dependencies.find_file(_relative_to_root(query, item.root))
-        known |= set(dependencies.object_labels())
-        if origins:
-            matches.append((item, dependencies.impact(origins)))
-    if not matches:
-        raise _unknown_object_error(query, known)
-    return [_filter_to_impact(item, impact) for item, impact in matches]
-
-
-def _filter_to_impact(item: _ProjectGraph, impact: Impact) -> _ProjectGraph:
-    names = [dependent.subject for dependent in impact.dependents]
-    return dataclasses.replace(_filter_graph(item, names), impact=impact, report=item.report)
-
-
-def _relative_to_root(path: str, root: Root) -> str:
-    """Make a command-line path relative to the project, resolving symlinks in its parent directories."""
-    typed = Path(path)
-    try:
-        real = typed.parent.resolve() / typed.name
-    except (OSError, ValueError):
-        return path
-    return os.path.relpath(real, root.directory).replace(os.sep, "/")
-
-
-def _unknown_object_error(query: str, known: Iterable[str]) -> RenderError:
-    suggestion = suggest_sorted_name(query, sorted(known))
-    usage = "use `[NAMESPACE/]KIND/NAME`, the path of a manifest, an artifact or an image"
-    hint = f"did you mean `{suggestion}`?" if suggestion else usage
-    return RenderError(f"no manifest defines or uses `{printable(query)}`", hint)
-
-
-def _print_graphs(
-    graphs: Sequence[_ProjectGraph], options: CliOptions, query: str | None, *, brief: bool
-) -> None:
+    projects = select_agents(options, arguments)
+    reports = [project.report for project in projects]
+    overviews = [_build_overview(project, labeled=len(projects) > 1) for project in projects]
+    impacts = _query_impact(projects, overviews, query) if query is not None else []
     if options.format == "json":
-        _print_json(graphs, query)
-    elif options.format == "text":
-        _print_text(graphs, options, query, brief=brief)
+        print_document(_impact_document(impacts) if impacts else _overview_document(overviews), reports)
     else:
-        click.echo(_draw(_overviews(graphs), options.format, query, brief=brief), nl=False)
+        for report in reports:
+            print_diagnostics(report, options)
+        if options.format != "text":
+            drawn = list(map(_keep_affected, overviews, impacts)) or overviews
+            click.echo(_WRITERS[options.format](build_diagram(drawn, brief=brief)), nl=False)
+        elif query is None:
+            print_projects(projects, options, lambda at, style: _overview_lines(overviews[at], style, brief))
+        else:
+            print_projects(
+                projects, options, lambda at, style: _impact_lines(projects[at], impacts[at], style)
+            )
+            count = sum(map(len, impacts))
+            click.echo(
+                f"{printable(query)} affects {plural(count, 'agent') if count else 'nothing'}", err=True
+            )
+    sys.exit(exit_code_for(diagnostic for report in reports for diagnostic in report.diagnostics))
 
 
-def _overviews(graphs: Sequence[_ProjectGraph]) -> list[Overview]:
-    """Return the graph to display for each project, with the results of `--impact` highlighted.
+def _build_overview(project: Selection, *, labeled: bool) -> Overview:
+    assert project.root.config is not None
+    overview = build_overview(project.preparation, project.root.config, project.agents)
+    return replace(overview, root=os.path.relpath(project.root.directory) if labeled else "")
 
-    If there are several projects, each graph is labeled with its project's directory.
-    """
-    named = len(graphs) > 1
-    return [
-        dataclasses.replace(
-            item.overview,
-            root=os.path.relpath(item.root.directory) if named else "",
-            marked=item.impact.marked if item.impact is not None else frozenset(),
-        )
-        for item in graphs
+
+def _query_impact(projects: Sequence[Selection], overviews: Sequence[Overview], query: str) -> list[Impact]:
+    """Return the impact of `query` in each project. Raise RenderError if none of them knows it."""
+    file = Path(os.path.realpath(Path(query).parent), Path(query).name)
+    impacts = [
+        find_impact(overview, query, os.path.relpath(file, project.root.directory))
+        for project, overview in zip(projects, overviews, strict=True)
     ]
+    if all(impact is None for impact in impacts):
+        suggestion = suggest_sorted_name(query, sorted(set().union(*map(list_objects, overviews))))
+        usage = "use `[NAMESPACE/]KIND/NAME`, the path of a manifest, an artifact or an image"
+        hint = f"did you mean `{suggestion}`?" if suggestion else usage
+        raise RenderError(f"no manifest defines or uses `{printable(query)}`", hint)
+    return [impact or {} for impact in impacts]
 
 
-def _draw(overviews: Sequence[Overview], output_format: str, query: str | None, *, brief: bool) -> str:
-    if output_format == "html":
-        from kagent_render.explain.page import render_page  # jinja2 is slow to import.
-
-        return render_page(overviews, f"Impact of {query}" if query else "Agents")
-    if output_format == "svg":
-        return draw_sheet(overviews)
-    diagram = build_diagram(overviews, brief=brief)
-    return format_dot(diagram) if output_format == "dot" else format_mermaid(diagram)
+def _keep_affected(overview: Overview, impact: Impact) -> Overview:
+    return replace(
+        overview,
+        pairs=tuple(view for view in overview.pairs if view.pair in impact),
+        agents=tuple(view for view in overview.agents if view.agent in impact),
+        marked=mark_affected(impact),
+    )
 
 
-def _print_text(
-    graphs: Sequence[_ProjectGraph], options: CliOptions, query: str | None, *, brief: bool
-) -> None:
-
-    color = use_color(options.color_mode, sys.stdout)
-    style = Style(color)
-    for item in graphs:
-        if len(graphs) > 1:
-            click.echo(style.bold(f"# {printable(os.path.relpath(item.root.directory))}"), color=color)
-        lines = (
-            impact_lines(item.impact, style)
-            if item.impact is not None
-            else overview_lines(item.overview, style, brief=brief)
-        )
-        for line in lines:
-            click.echo(line, color=color)
-    if query is None and not any(item.overview.pairs or item.overview.agents for item in graphs):
-        click.echo("no pairs or platform agents found; run `kagent-render check -v` for details", err=True)
-    if query is not None:
-        _summarize(graphs, query)
-
-
-def _summarize(graphs: Sequence[_ProjectGraph], query: str) -> None:
-    pairs = sum(len(item.overview.pairs) for item in graphs)
-    agents = sum(len(item.overview.agents) for item in graphs)
-    affected = format_subject_counts(pairs, agents) if pairs or agents else "nothing"
-    click.echo(f"{printable(query)} affects {affected}", err=True)
-
-
-def _print_json(graphs: Sequence[_ProjectGraph], query: str | None) -> None:
-    if query is not None:
-        impacts = [item.impact for item in graphs if item.impact is not None]
-        subject = impact_document(impacts)
-    else:
-        subject = overview_document([item.overview for item in graphs])
-    print_document(subject, [item.report for item in graphs])
-
-
-def overview_lines(overview: Overview, style: Style, *, brief: bool) -> Iterator[str]:
+def _overview_lines(overview: Overview, style: Style, brief: bool) -> Iterator[str]:
     """Format each pair and PlatformAgent as a text tree. If `brief` is true, omit dependencies."""
-    drawn = [_pair_lines(pair, style, brief=brief) for pair in overview.pairs]
+    drawn = [_pair_lines(pair, overview.names[pair.pair], style, brief=brief) for pair in overview.pairs]
     drawn += [_platform_lines(agent, style, brief=brief) for agent in overview.agents]
     for index, lines in enumerate(drawn):
         if index and not brief:
@@ -291,19 +123,19 @@ def overview_lines(overview: Overview, style: Style, *, brief: bool) -> Iterator
         yield from lines
 
 
-def impact_lines(impact: Impact, style: Style) -> Iterator[str]:
+def _impact_lines(project: Selection, impact: Impact, style: Style) -> Iterator[str]:
     """Yield the text for `--impact`: each affected agent, and how it depends on the given object."""
-    for dependent in impact.dependents:
-        yield style.bold(printable(dependent.subject))
-        for index, chain in enumerate(dependent.chains):
-            branch = "└─" if index == len(dependent.chains) - 1 else "├─"
+    for owner, chains in impact.items():
+        yield style.bold(printable(project.agents[owner]))
+        for index, chain in enumerate(chains):
+            branch = "└─" if index == len(chains) - 1 else "├─"
             steps = " → ".join(printable(abbreviate_hashes(step)) for step in chain.steps)
-            binding = f", bound as {printable(chain.agent)}" if chain.agent and chain.steps else ""
+            binding = f", bound as {printable(chain.agent)}" if chain.agent else ""
             yield f"{branch} {steps}{style.dim(binding)}"
 
 
-def _pair_lines(pair: PairView, style: Style, *, brief: bool) -> Iterator[str]:
-    yield _heading(str(pair.pair), pair.problem, style)
+def _pair_lines(pair: PairView, name: str, style: Style, *, brief: bool) -> Iterator[str]:
+    yield _heading(name, pair.problem, style)
     root = next((agent for agent in pair.agents if agent.parent is None), None)
     if root is not None:
         if not brief:
@@ -360,10 +192,8 @@ def _runtime_lines(pair: PairView, path: str) -> Iterator[str]:
     runtime = pair.runtime(path)
     if runtime.actor_template:
         yield _row("ActorTemplate", runtime.actor_template)
-        for index, origin in enumerate(runtime.egress):
-            yield _row("" if index else "  egress", origin)
-        for index, binding in enumerate(runtime.bindings):
-            yield _row("" if index else "  credentials", binding)
+    yield from (_row("Host", origin) for origin in runtime.egress)
+    yield from (_row("Credential", binding) for binding in runtime.bindings)
 
 
 def _dependency_lines(uses: Iterable[Dependency]) -> Iterator[str]:
@@ -380,7 +210,7 @@ def _row(kind: str, text: str) -> str:
     return f"{printable(kind):<{_KIND_WIDTH}}  {printable(text)}"
 
 
-def overview_document(overviews: Sequence[Overview]) -> dict[str, Any]:
+def _overview_document(overviews: Sequence[Overview]) -> dict[str, Any]:
     """Serialize all pairs and PlatformAgents with their dependencies."""
     return {
         "pairs": [_pair_json(pair) for overview in overviews for pair in overview.pairs],
@@ -388,18 +218,17 @@ def overview_document(overviews: Sequence[Overview]) -> dict[str, Any]:
     }
 
 
-def impact_document(impacts: Sequence[Impact]) -> dict[str, Any]:
-    """Build the JSON for `--impact`: the queried objects, and each agent's references to them."""
+def _impact_document(impacts: Sequence[Impact]) -> dict[str, Any]:
+    """Build the JSON for `--impact`: each affected agent, and its references to the queried object."""
     return {
-        "of": [origin for impact in impacts for origin in impact.origins],
         "reaches": [
             {
-                "name": dependent.subject,
-                "kind": "PlatformAgent" if dependent.subject.count("/") == 1 else "Pair",
-                "ways": [{"through": list(chain.steps), "agent": chain.agent} for chain in dependent.chains],
+                "name": str(owner),
+                "kind": "Pair" if isinstance(owner, PairRef) else "PlatformAgent",
+                "ways": [{"through": list(chain.steps), "agent": chain.agent} for chain in chains],
             }
             for impact in impacts
-            for dependent in impact.dependents
+            for owner, chains in impact.items()
         ],
     }
 

@@ -18,7 +18,7 @@ COMMANDS = {
     "render": "Compile agents and write their locks and manifests",
     "check": "Check that the rendered files are up to date",
     "diff": "Compare two revisions and flag changes that widen access",
-    "explain": "Show where a value in the output comes from",
+    "show": "Show the prompt, tools, Secrets and hosts of agents",
     "graph": "Show the dependencies of agents, or the users of an object",
     "watch": "Render or check again whenever a file changes",
     "verify": "Download every artifact again and compare it with the locks",

@@ -14,7 +14,7 @@ spec:
 
 _HARNESS = """\
 # A Harness is a reusable runtime for agents. `kagent-apply run` works with the placeholders below.
-# `kagent-render explain PAIR capabilities` shows which features the runtime supports.
+# `kagent-render show -v` shows which features the runtime supports.
 apiVersion: {api}
 kind: Harness
 metadata:
@@ -91,7 +91,7 @@ _V1ALPHA2_DEFAULTS = """\
 
 _V1ALPHA2_HARNESS = """\
 # A Harness is a reusable runtime for agents. Replace the placeholder image and digest with yours.
-# `kagent-render explain PAIR capabilities` shows which features the runtime supports.
+# `kagent-render show -v` shows which features the runtime supports.
 apiVersion: kagent.dev/v1alpha2
 kind: Harness
 metadata:

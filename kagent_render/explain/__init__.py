@@ -1,1 +1,1 @@
-"""Describe a compiled project: where rendered values come from, and what each agent depends on."""
+"""The dependency graph of a compiled project, for the `graph` command."""

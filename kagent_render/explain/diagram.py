@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import re
+import shutil
+import subprocess
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Final
@@ -10,12 +12,24 @@ from typing import Final
 from kagent_render.api.hub import Isolation
 from kagent_render.api.source_identity import abbreviate_hashes
 from kagent_render.diagnostics.text import printable
+from kagent_render.errors import RenderError
 from kagent_render.explain.overview import Dependency, Overview, PairView, PlatformView
 
 USES: Final = "uses"
+_GRAPHVIZ_HINT: Final = "install Graphviz from https://graphviz.org/download/, or use `-o mermaid`"
 
-_DOT_SHAPES: Final = {"agent": "box", "plugin": "component", "object": "note"}
+_KINDS: Final = {"RemoteMCPServer": "server", "MCPServer": "server", "Secret": "secret", "Host": "host"}
+"""The dependencies that have a look of their own. Every other one is an `object`."""
 
+_FILLS: Final = {
+    "agent": "#ddf4ff",
+    "plugin": "#ddf4ff",
+    "server": "#dafbe1",
+    "secret": "#fff8c5",
+    "host": "#fbefff",
+    "object": "#f6f8fa",
+}
+_DOT_SHAPES: Final = {"agent": "box", "plugin": "component", "server": "box3d", "host": "ellipse"}
 _DOT_ARROWS: Final = {
     Isolation.SHARED: "dir=none",
     Isolation.DEDICATED: 'style=dashed, label="Dedicated"',
@@ -23,17 +37,17 @@ _DOT_ARROWS: Final = {
 }
 _DOT_HEADER: Final = (
     "rankdir=LR",
-    'graph [fontname="monospace", fontsize=11, style=rounded]',
-    'node [fontname="monospace", fontsize=11]',
+    'graph [fontname="monospace", fontsize=11, style=rounded, labeljust=l]',
+    'node [fontname="monospace", fontsize=11, style=filled]',
     'edge [fontname="monospace", fontsize=9]',
 )
 
-_MERMAID_SHAPES: Final = {"agent": ('["', '"]'), "plugin": ('[["', '"]]'), "object": ('(["', '"])')}
+_MERMAID_SHAPES: Final = {"agent": ('["', '"]'), "plugin": ('[["', '"]]'), "server": ('{{"', '"}}')}
 
 _MERMAID_ARROWS: Final = {Isolation.SHARED: "---", Isolation.DEDICATED: "-. Dedicated .->", USES: "-->"}
 _MERMAID_SPECIAL: Final = re.compile(r"[^\w ./:,@()=?-]")
 _MERMAID_STYLES: Final = (
-    "classDef object stroke-dasharray:2 2",
+    *(f"classDef {kind} fill:{fill},color:#1f2328" for kind, fill in _FILLS.items()),
     "classDef marked stroke:#b35900,stroke-width:3px",
 )
 
@@ -49,7 +63,7 @@ class Box:
 
 @dataclass(frozen=True, slots=True)
 class Vertex:
-    """A diagram node for an `agent`, a `plugin`, or an `object` that they depend on, as given by `kind`.
+    """A diagram node for an agent, a plugin or something that they depend on. `kind` is a key of `_FILLS`.
 
     `box` is the id of the box in which the node is drawn.
     """
@@ -107,10 +121,7 @@ class _DiagramBuilder:
         outer = self._add_box(
             self._overview.display_name(pair) + (f" ({pair.problem})" if pair.problem else "")
         )
-        inner = {
-            runtime.path: self._add_box(runtime.actor_template or "a runtime", outer)
-            for runtime in pair.runtimes
-        }
+        inner = {runtime.path: self._add_box("runtime", outer) for runtime in pair.runtimes}
         ids: dict[str, str] = {}
         for agent in pair.agents:
             lines = (agent.name,) if agent.name == agent.template else (agent.name, agent.template)
@@ -121,6 +132,8 @@ class _DiagramBuilder:
             if agent.parent is not None:
                 self.diagram.arrows.append(Arrow(ids[agent.parent], ids[agent.path], agent.isolation))
             self._add_uses(ids[agent.path], pair.pair.namespace, agent.uses)
+            hosts = (Dependency("Host", origin) for origin in pair.runtime(agent.path).egress)
+            self._add_uses(ids[agent.path], "", hosts)
         if "" in ids:
             self._add_uses(ids[""], pair.pair.namespace, pair.harness.uses)
 
@@ -149,7 +162,9 @@ class _DiagramBuilder:
         if vertex is None:
             kind, _, name = label.partition("/")
             details = use.details if use is not None and kind == "ModelConfig" else ()
-            vertex = self._add_vertex((abbreviate_hashes(name), kind, *details[:1]), "object", None)
+            vertex = self._add_vertex(
+                (abbreviate_hashes(name), kind, *details[:1]), _KINDS.get(kind, "object"), None
+            )
             self._objects[namespace, label] = vertex
         return vertex
 
@@ -172,6 +187,19 @@ def format_dot(diagram: Diagram) -> str:
     return "\n".join((*lines, "}")) + "\n"
 
 
+def draw_svg(diagram: Diagram) -> str:
+    """Lay out a diagram with Graphviz. Raises RenderError if `dot` is missing or fails."""
+    program = shutil.which("dot")
+    if program is None:
+        raise RenderError("`-o svg` needs Graphviz, but `dot` is not on the PATH", _GRAPHVIZ_HINT)
+    result = subprocess.run(  # noqa: S603
+        [program, "-Tsvg"], input=format_dot(diagram), capture_output=True, encoding="utf-8", check=False
+    )
+    if result.returncode != 0:
+        raise RenderError(f"Graphviz failed: {printable(result.stderr.strip())}", _GRAPHVIZ_HINT)
+    return result.stdout
+
+
 def _dot_subgraphs(diagram: Diagram, parent: str | None, indent: str) -> Iterator[str]:
     for box in diagram.boxes:
         if box.parent == parent:
@@ -186,7 +214,8 @@ def _dot_subgraphs(diagram: Diagram, parent: str | None, indent: str) -> Iterato
 
 def _dot_vertex(vertex: Vertex) -> str:
     marked = ', color="#b35900", penwidth=3' if vertex.marked else ""
-    return f"{vertex.id} [shape={_DOT_SHAPES[vertex.kind]}, label={_dot_label(*vertex.lines)}{marked}]"
+    look = f'shape={_DOT_SHAPES.get(vertex.kind, "note")}, fillcolor="{_FILLS[vertex.kind]}"{marked}'
+    return f"{vertex.id} [{look}, label={_dot_label(*vertex.lines)}]"
 
 
 def _dot_label(*lines: str) -> str:
@@ -218,9 +247,9 @@ def _mermaid_subgraphs(diagram: Diagram, parent: str | None, indent: str) -> Ite
 
 
 def _mermaid_vertex(vertex: Vertex) -> str:
-    start, end = _MERMAID_SHAPES[vertex.kind]
-    kind = ":::marked" if vertex.marked else ":::object" if vertex.kind == "object" else ""
-    return f"{vertex.id}{start}{'<br/>'.join(map(_escape_mermaid, vertex.lines))}{end}{kind}"
+    start, end = _MERMAID_SHAPES.get(vertex.kind, ('(["', '"])'))
+    kind = "marked" if vertex.marked else vertex.kind
+    return f"{vertex.id}{start}{'<br/>'.join(map(_escape_mermaid, vertex.lines))}{end}:::{kind}"
 
 
 def _escape_mermaid(text: str) -> str:

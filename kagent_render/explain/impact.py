@@ -1,39 +1,24 @@
-"""Find the pairs and PlatformAgents that a change to an object would affect.
+"""Find the pairs and PlatformAgents that a change to an object, file, artifact or image would affect.
 
-Edges point from a dependency to its user. Each ConfigMap or Secret key has its own vertex, so a query for one
-key returns only the users of that key. A "subject" is a pair or a PlatformAgent.
+Each way in which an agent uses something is a route, such as Secret, ModelConfig, AgentTemplate. A
+query affects the agents whose routes contain a matching step.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
 
-import networkx as nx
+from kagent_render.explain.overview import Dependency, Marked, Overview, PairView, PlatformView
+from kagent_render.output.layout import Owner
 
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Iterator
-
-    from kagent_render.explain.overview import Dependency, Overview, PairView, PlatformView
-
-    Vertex = tuple[str, ...]
-    Graph = nx.DiGraph[Vertex]
-
-_OBJECT: Final = "object"
-_KEY: Final = "key"
-_ANY_KEY: Final = "any key"
-_FILE: Final = "file"
-_ALIAS: Final = "spelling"
-_AGENT: Final = "agent"
-_SUBJECT: Final = "subject"
-_NO_NAMESPACE: Final = ""
-
-_MAX_CHAINS: Final = 64
+_Route = tuple[str | None, tuple[Dependency, ...]]
+"""`DependencyChain.agent`, and the steps that lead to it."""
 
 
 @dataclass(frozen=True, slots=True)
 class DependencyChain:
-    """A chain of references from the queried object to a pair or PlatformAgent.
+    """A chain of references, each as `KIND/NAME`, from the queried object to a pair or PlatformAgent.
 
     `agent` names the affected sub-agent (by binding path) or plugin. It is None if the whole pair or
     PlatformAgent is affected.
@@ -43,178 +28,87 @@ class DependencyChain:
     agent: str | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class Dependent:
-    """An affected pair or PlatformAgent, named by `subject`."""
-
-    subject: str
-    chains: tuple[DependencyChain, ...]
+Impact = dict[Owner, list[DependencyChain]]
 
 
-@dataclass(frozen=True, slots=True)
-class Impact:
-    """The objects that the user asked about, as `NAMESPACE/KIND/NAME`, and the agents that use them."""
+def find_impact(overview: Overview, query: str, path: str) -> Impact | None:
+    """Return the users of what `query` names, or of the file at `path`, relative to the project.
 
-    origins: tuple[str, ...]
-    dependents: tuple[Dependent, ...]
-
-    @property
-    def marked(self) -> frozenset[tuple[str, str]]:
-        """The affected nodes to highlight, as (pair, binding path) or (PlatformAgent, plugin name) tuples."""
-        return frozenset(
-            (dependent.subject, chain.agent or "")
-            for dependent in self.dependents
-            for chain in dependent.chains
-        )
-
-
-class DependencyGraph:
-    """The dependency graph of one project."""
-
-    def __init__(self, overview: Overview) -> None:
-        self._graph: Graph = nx.DiGraph()
-        self._subjects: list[str] = []
-        self._config = (_OBJECT, _NO_NAMESPACE, "RenderConfig", "kagent-render")
-        self._add_object(self._config, overview.config)
-        for declared in overview.objects:
-            self._add_object((_OBJECT, declared.namespace, declared.kind, declared.name), declared.path)
-        for use in overview.settings:
-            self._add_dependency(use, self._config, _NO_NAMESPACE)
-        for pair in overview.pairs:
-            self._add_pair(pair)
-        for view in overview.agents:
-            self._add_platform(view)
-
-    def find(self, query: str) -> list[Vertex]:
-        """Find the vertices that match `[NAMESPACE/]KIND/NAME[/KEY]`, an artifact, an image or a digest."""
-        matches = self._find_objects(query)
-        alias = (_ALIAS, query)
-        return matches or [vertex for vertex in (alias,) if vertex in self._graph]
-
-    def find_file(self, path: str) -> list[Vertex]:
-        """Find the vertex for a source file, given its path relative to the project."""
-        return [vertex for vertex in ((_FILE, path),) if vertex in self._graph]
-
-    def object_labels(self) -> list[str]:
-        """Return every object's `KIND/NAME`, sorted."""
-        return sorted({"/".join(vertex[2:]) for vertex in self._graph if vertex[0] == _OBJECT})
-
-    def impact(self, origins: Collection[Vertex]) -> Impact:
-        """Return everything that depends on any of the given vertices."""
-        chains: dict[str, list[DependencyChain]] = {}
-        for origin in origins:
-            for subject, chain in self._find_chains(origin):
-                recorded = chains.setdefault(subject, [])
-                if chain not in recorded and len(recorded) < _MAX_CHAINS:
-                    recorded.append(chain)
-        dependents = (Dependent(name, tuple(chains[name])) for name in self._subjects if name in chains)
-        return Impact(tuple(dict.fromkeys(map(_qualified_name, origins))), tuple(dependents))
-
-    def _find_chains(self, origin: Vertex) -> Iterator[tuple[str, DependencyChain]]:
-        """Yield each chain of references from `origin`, with the pair or PlatformAgent that it reaches."""
-        descendants = nx.descendants(self._graph, origin)
-        targets = {vertex for vertex in descendants if vertex[0] in (_AGENT, _SUBJECT)}
-        subgraph = self._graph.subgraph({origin, *descendants})
-        matches: dict[Vertex, list[DependencyChain]] = {}
-        for path in nx.all_simple_paths(subgraph, origin, targets) if targets else ():
-            steps = tuple(dict.fromkeys(filter(None, map(_label, path[:-1]))))
-            agent = path[-1][2] if path[-1][0] == _AGENT else None
-            matches.setdefault(path[-1], []).append(DependencyChain(steps, agent))
-        for target in self._graph:
-            yield from ((target[1], chain) for chain in matches.get(target, ()))
-
-    def _find_objects(self, query: str) -> list[Vertex]:
-        parts = query.split("/")
-        for start, namespace in ((0, None), (1, parts[0])):
-            kind, rest = "".join(parts[start : start + 1]), parts[start + 1 :]
-            if len(rest) >= 1 and (matches := self._find_by_kind(kind, rest, namespace)):
-                return matches
-        return []
-
-    def _find_by_kind(self, kind: str, rest: list[str], namespace: str | None) -> list[Vertex]:
-        candidates = [
-            vertex
-            for vertex in self._graph
-            if vertex[0] == _OBJECT
-            and vertex[2].casefold() == kind.casefold()
-            and namespace in (None, vertex[1])
-        ]
-        exact = [vertex for vertex in candidates if vertex[3] == "/".join(rest)]
-        if exact or len(rest) != 2:
-            return exact
-        keyed = [(_KEY, *vertex[1:], rest[1]) for vertex in candidates if vertex[3] == rest[0]]
-        unknown = [(_ANY_KEY, *vertex[1:]) for vertex in candidates if vertex[3] == rest[0]]
-        return [vertex for vertex in (*keyed, *unknown) if vertex in self._graph]
-
-    def _add_pair(self, pair: PairView) -> None:
-        namespace, name = pair.pair.namespace, str(pair.pair)
-        subject = (_SUBJECT, name)
-        self._subjects.append(name)
-        self._graph.add_edge(self._config, subject)
-        harness = (_OBJECT, namespace, "Harness", pair.harness.name)
-        self._graph.add_edge(harness, subject)
-        self._add_object(harness, pair.harness.source)
-        self._add_dependencies(pair.harness.uses, harness, namespace)
-        agent_object = (_OBJECT, namespace, "Agent", pair.pair.template)
-        if pair.has_agent_object:
-            self._graph.add_edge(agent_object, (_AGENT, name, "") if pair.agents else subject)
-        for agent in pair.agents:
-            template = (_OBJECT, namespace, agent.template_kind, agent.template)
-            vertex = (_AGENT, name, agent.path)
-            self._add_object(template, agent.source)
-            self._graph.add_edge(template, vertex)
-            for use in agent.uses:  # Agents that share a template do not share their EgressPolicies
-                self._add_dependency(use, agent_object if use.kind == "EgressPolicy" else template, namespace)
-
-    def _add_platform(self, view: PlatformView) -> None:
-        namespace, name = view.agent.namespace, str(view.agent)
-        subject = (_SUBJECT, name)
-        self._subjects.append(name)
-        self._graph.add_edge(self._config, subject)
-        agent = (_OBJECT, namespace, "PlatformAgent", view.agent.name)
-        self._graph.add_edge(agent, subject)
-        self._add_object(agent, view.source)
-        for plugin in view.plugins:
-            vertex = (_OBJECT, namespace, "AgentPlugin", plugin.name)
-            self._add_object(vertex, plugin.source)
-            self._graph.add_edge(vertex, (_AGENT, name, plugin.name))
-            self._add_dependencies(plugin.uses, vertex, namespace)
-
-    def _add_dependencies(self, uses: Iterable[Dependency], user: Vertex, namespace: str) -> None:
-        for use in uses:
-            self._add_dependency(use, user, namespace)
-
-    def _add_dependency(self, use: Dependency, user: Vertex, namespace: str) -> None:
-        used = (_OBJECT, use.resolve_namespace(namespace), use.kind, use.name)
-        if use.through:
-            kind, _, name = use.through.partition("/")
-            user = (_OBJECT, namespace, kind, name)
-        self._add_object(used, use.path)
-        for alias in (*use.aliases, *((use.name,) if use.aliases else ())):
-            self._graph.add_edge((_ALIAS, alias), used)
-        for key in use.keys or ():
-            self._graph.add_edge(used, (_KEY, *used[1:], key))
-            self._graph.add_edge((_KEY, *used[1:], key), user)
-        if use.keys is None:
-            self._graph.add_edge(used, (_ANY_KEY, *used[1:]))
-            self._graph.add_edge((_ANY_KEY, *used[1:]), user)
-        elif not use.keys:
-            self._graph.add_edge(used, user)
-
-    def _add_object(self, defined: Vertex, path: str | None) -> None:
-        self._graph.add_node(defined)
-        if path:
-            self._graph.add_edge((_FILE, path), defined)
+    `query` is `[NAMESPACE/]KIND/NAME[/KEY]`, an artifact, an image or a digest. The result is None if
+    nothing of that name is defined or used.
+    """
+    impact: Impact = {}
+    for owner, (agent, steps) in _list_routes(overview):
+        for index, step in enumerate(steps):
+            if label := _match(step, owner.namespace, query, path):
+                chain = DependencyChain((label, *(later.label for later in steps[index + 1 :])), agent)
+                if chain not in impact.setdefault(owner, []):
+                    impact[owner].append(chain)
+    declared = (
+        _match(Dependency(it.kind, it.name, path=it.path), it.namespace, query, path)
+        for it in overview.objects
+    )
+    return impact if impact or any(declared) else None
 
 
-def _label(vertex: Vertex) -> str:
-    """Return the display name of a vertex for an object or a ConfigMap or Secret key, or else ""."""
-    if vertex[0] in (_OBJECT, _KEY):
-        return "/".join(vertex[2:])
-    return ""
+def list_objects(overview: Overview) -> set[str]:
+    """Return the `KIND/NAME` of every object that is defined or used."""
+    used = {step.label for _, (_, steps) in _list_routes(overview) for step in steps}
+    return used | {f"{it.kind}/{it.name}" for it in overview.objects}
 
 
-def _qualified_name(vertex: Vertex) -> str:
-    if vertex[0] in (_FILE, _ALIAS):
-        return vertex[1]
-    return "/".join(filter(None, vertex[1:]))
+def mark_affected(impact: Impact) -> Marked:
+    """Return the nodes to highlight in a diagram."""
+    return frozenset((str(owner), chain.agent or "") for owner, chains in impact.items() for chain in chains)
+
+
+def _match(step: Dependency, namespace: str, query: str, path: str) -> str | None:
+    """Return the step's label, with the key if the query has one, or None if the step does not match."""
+    if path == step.path or (step.aliases and query in (step.name, *step.aliases)):
+        return step.label
+    for text in (query, query.removeprefix(f"{namespace}/")):
+        kind, _, rest = text.partition("/")
+        if kind.casefold() == step.kind.casefold():
+            name, _, key = rest.rpartition("/")
+            if rest == step.name:
+                return step.label
+            if name == step.name and (step.keys is None or key in step.keys):
+                return f"{step.label}/{key}"
+    return None
+
+
+def _list_routes(overview: Overview) -> Iterator[tuple[Owner, _Route]]:
+    config = Dependency("RenderConfig", "kagent-render", path=overview.config)
+    shared = list(_routes_through(config, overview.settings, None))
+    for pair in overview.pairs:
+        yield from ((pair.pair, route) for route in (*shared, *_pair_routes(pair)))
+    for view in overview.agents:
+        yield from ((view.agent, route) for route in (*shared, *_platform_routes(view)))
+
+
+def _pair_routes(pair: PairView) -> Iterator[_Route]:
+    harness = Dependency("Harness", pair.harness.name, path=pair.harness.source)
+    yield from _routes_through(harness, pair.harness.uses, None)
+    owner = Dependency("Agent", pair.pair.template, path=pair.agent_source)
+    if pair.agent_source is not None:
+        yield "" if pair.agents else None, (owner,)
+    for agent in pair.agents:
+        template = Dependency(agent.template_kind, agent.template, path=agent.source)
+        for path, steps in _routes_through(template, agent.uses, agent.path):
+            # An EgressPolicy belongs to the Agent, not to a template that other Agents may share.
+            yield path, (*steps[:-1], owner) if any(it.kind == "EgressPolicy" for it in steps) else steps
+
+
+def _platform_routes(view: PlatformView) -> Iterator[_Route]:
+    yield None, (Dependency("PlatformAgent", view.agent.name, path=view.source),)
+    for plugin in view.plugins:
+        user = Dependency("AgentPlugin", plugin.name, path=plugin.source)
+        yield from _routes_through(user, plugin.uses, plugin.name)
+
+
+def _routes_through(user: Dependency, uses: Sequence[Dependency], agent: str | None) -> Iterator[_Route]:
+    """Yield the route from `user` to an agent, and one from each of `user`'s dependencies."""
+    yield agent, (user,)
+    direct = {use.label: use for use in uses if not use.through}
+    for use in uses:
+        yield agent, (use, direct[use.through], user) if use.through else (use, user)

@@ -6,7 +6,7 @@ Every output format is drawn from an Overview. It includes pairs that failed to 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from kagent_render.agentplugin.model import AgentOutcome, CompiledAgent
 from kagent_render.api.hub import (
@@ -30,6 +30,7 @@ from kagent_render.compile.resolve import ResolvedTemplate
 from kagent_render.diagnostics.model import Diagnostic, PairRef, PlatformAgentRef
 from kagent_render.lock.inputs import CompiledPair
 from kagent_render.net import redact_url
+from kagent_render.output.layout import Owner
 from kagent_render.pipeline.policy import effective_image, needs_pause_image
 from kagent_render.pipeline.prepare import PairOutcome, Preparation
 from kagent_render.pipeline.results import derive_conditions
@@ -125,7 +126,7 @@ class HarnessView:
 class PairView:
     """A pair with its agents and boundaries. If it failed to compile, `problem` is the reason code.
 
-    `has_agent_object` is true if a kagent 1.0 Agent declares the pair.
+    `agent_source` is the file of the kagent 1.0 Agent that declares the pair, if there is one.
     """
 
     pair: PairRef
@@ -133,7 +134,7 @@ class PairView:
     harness: HarnessView
     agents: tuple[AgentView, ...]
     runtimes: tuple[RuntimeView, ...]
-    has_agent_object: bool = False
+    agent_source: str | None = None
 
     def children_of(self, path: str) -> tuple[AgentView, ...]:
         """Return the direct sub-agents of the agent at a binding path."""
@@ -187,6 +188,7 @@ class Overview:
         objects: Every object defined in the project.
         root: The project's display name. It is set only when several projects are drawn together.
         marked: The agents and plugins to highlight.
+        names: The display name of each pair and PlatformAgent.
     """
 
     pairs: tuple[PairView, ...] = ()
@@ -196,21 +198,24 @@ class Overview:
     objects: tuple[DeclaredObject, ...] = ()
     root: str = ""
     marked: Marked = frozenset()
+    names: Mapping[Owner, str] = field(default_factory=dict)
 
     def display_name(self, view: PairView | PlatformView) -> str:
         """Return a pair's or PlatformAgent's name, prefixed with its project if several are drawn."""
-        name = str(view.pair if isinstance(view, PairView) else view.agent)
+        owner = view.pair if isinstance(view, PairView) else view.agent
+        name = self.names.get(owner, str(owner))
         return f"{self.root}: {name}" if self.root else name
 
 
-def build_overview(preparation: Preparation, config: RenderConfig) -> Overview:
-    """Build the overview of a compiled project."""
+def build_overview(preparation: Preparation, config: RenderConfig, names: Mapping[Owner, str]) -> Overview:
+    """Build the overview of the pairs and PlatformAgents in `names`, which has their display names."""
     return Overview(
-        tuple(_pair_view(outcome, preparation) for outcome in preparation.pairs),
-        tuple(_platform_view(outcome, preparation) for outcome in preparation.agents.outcomes),
+        tuple(_pair_view(it, preparation) for it in preparation.pairs if it.pair in names),
+        tuple(_platform_view(it, preparation) for it in preparation.agents.outcomes if it.ref in names),
         config.document.path,
         tuple(image_dependency(_pause_image(config))),
         tuple(_declared_objects(preparation.inventory)),
+        names=names,
     )
 
 
@@ -263,7 +268,7 @@ def _pair_view(outcome: PairOutcome, preparation: Preparation) -> PairView:
             for node in nodes
         ),
         _runtime_views(outcome, compiled),
-        outcome.graph.candidate.agent is not None,
+        agent.document.path if (agent := outcome.graph.candidate.agent) else None,
     )
 
 

@@ -167,7 +167,12 @@ def compare_facts(before: Iterable[Fact], after: Iterable[Fact]) -> tuple[Change
             _classify_added(fact, old_scopes, old_credentials)
             for fact in _unmatched_facts(new, old, old_scopes)
         ),
-        *(_classify_removed(fact, new_scopes) for fact in _unmatched_facts(old, new, new_scopes)),
+        *(
+            _classify_removed(fact, new_scopes)
+            for fact in _unmatched_facts(old, new, new_scopes)
+            # Nobody needs to read the prompt or description of an agent that is gone.
+            if fact.parent or fact.scope in new_scopes or not fact.topic.is_text
+        ),
         *_classify_changed(old, new),
     ]
     return tuple(sorted(_drop_redundant_merged(changes), key=change_sort_key))
@@ -222,11 +227,12 @@ def _unmatched_facts(facts: FactsByKey, others: FactsByKey, scopes: set[str]) ->
     """Yield the agent properties that one version has (`facts`) and the other lacks (`others`).
 
     `scopes` names the agents, servers, skills and so on that exist in the other version. If, for example, a
-    whole server is missing there, its properties marked `Topic.implied_by_scope` are skipped, because the
-    review already reports that the server was added or removed.
+    whole server is missing there, its routine properties are skipped, because the review already reports
+    that the server was added or removed.
     """
     for key, fact in facts.items():
-        if key not in others and not (fact.topic.implied_by_scope and fact.scope not in scopes):
+        is_routine = fact.topic.implied_by_scope or fact.project_wide
+        if key not in others and (fact.scope in scopes or not is_routine):
             yield fact
 
 
@@ -269,7 +275,7 @@ def _classify_changed(old: FactsByKey, new: FactsByKey) -> Iterator[Change]:
 def _make_change(old: Fact | None, new: Fact | None, kind: ChangeKind, effect: Effect) -> Change:
     fact = new or old
     assert fact is not None
-    before, after = _display_value(old), _display_value(new)
+    before, after = display_value(old), display_value(new)
     same = kind is ChangeKind.CHANGED and before == after
     patches: tuple[Patch, ...] = ()
     adds_redacted_text = fact.topic.is_text and after == REDACTED
@@ -292,7 +298,8 @@ def _needs_line_diff(topic: Topic, *facts: Fact | None) -> bool:
     return topic.is_text and (is_long or topic == PROMPT)
 
 
-def _display_value(fact: Fact | None) -> str | None:
+def display_value(fact: Fact | None) -> str | None:
+    """Return a fact's value, or a placeholder if it looks like a credential."""
     if fact is None:
         return None
     return REDACTED if looks_like_credential("", fact.value) else fact.value

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from kagent_render.diagnostics.model import PairRef
+from kagent_render.diagnostics.model import AgentNames, PairRef
 from kagent_render.diagnostics.text import printable
 from kagent_render.errors import RenderError
 from kagent_render.fs import Reader, Subdirectory
@@ -248,6 +248,7 @@ class _ReviewBuilder:
         old_skills = SkillReader(before, self.base.options, self.progress)
         new_skills = SkillReader(after, self.head.options, self.progress)
         owners = {*old, *new, *(owner for owner in output if owner is not None)}
+        names = AgentNames(owner for owner in owners if isinstance(owner, PairRef))
         for owner in sorted(owners, key=lambda owner: (not isinstance(owner, PairRef), str(owner))):
             subject = compare_subject(
                 _subject_type(owner), str(owner), path, old.get(owner), new.get(owner), output.get(owner, ())
@@ -255,6 +256,7 @@ class _ReviewBuilder:
             if subject is None:
                 self.unchanged[_subject_type(owner)] += 1
             elif isinstance(owner, PairRef):
+                subject = dataclasses.replace(subject, display_name=names.format(owner))
                 self.subjects.append(add_skill_patches(subject, owner, old_skills, new_skills))
             else:
                 self.subjects.append(subject)

@@ -44,7 +44,7 @@ from kagent_render.pipeline.policy import effective_snapshot_location, effective
 from kagent_render.review import topics
 from kagent_render.review.topics import DEDICATED, EGRESS_ENFORCED, MOUNTED, PLACEHOLDER_SUFFIX, READY, Topic
 from kagent_render.source.config import CONTROLLER_TARGET, RenderConfig
-from kagent_render.target.base import Setting, Target
+from kagent_render.target.base import Setting
 from kagent_render.target.boundary import CompiledBoundary
 from kagent_render.target.registry import get_target
 
@@ -69,7 +69,7 @@ _ADK_LABEL: Final = "python/kagent"
 This keeps a migration between the two API versions from being reported as a change of runtime.
 """
 
-_ROOT_LABEL = "the root"
+_ROOT_LABEL = "the top agent"
 
 _MODEL_FIELDS_WITH_TOPIC: Final = frozenset(
     {"provider", "model", "tls.disableVerify", "apiKeySecret", "apiKeySecretKey"}
@@ -94,24 +94,6 @@ _AGENT_LIMIT_FIELD: Final = re.compile(
     r"|deployment\.availability\.replicas"
 )
 
-FIXED_FIELD_GROUPS: Final[Mapping[str, str]] = {
-    "name": "container",
-    "onCommit": "snapshots",
-    "onPause": "snapshots",
-    "preferredFidelity": "snapshots",
-    "goldenSnapshotConfig": "snapshots",
-    "readyz": "readiness",
-    "sandboxClass": "sandbox",
-    "volumeMounts": "mounts",
-    "volumes": "volumes",
-    "wakeupProbe": "readiness",
-}
-"""Maps each hard-coded ActorTemplate field to its purpose.
-
-Substrate API versions name some fields differently, such as `readyz` and `wakeupProbe`. When a project
-changes its target, fields with the same purpose are compared with each other.
-"""
-
 
 @dataclass(frozen=True, slots=True)
 class Fact:
@@ -124,6 +106,7 @@ class Fact:
         fingerprint: Compared but never displayed. Detects changes to redacted values.
         parent: The server, boundary, skill or plugin that the fact belongs to, if any.
         detail: Displayed but not compared.
+        project_wide: The value comes from the project's configuration, so it says nothing about a new agent.
     """
 
     topic: Topic
@@ -133,6 +116,7 @@ class Fact:
     fingerprint: str = ""
     parent: str = ""
     detail: str = ""
+    project_wide: bool = False
 
     @property
     def key(self) -> tuple[str, str, str]:
@@ -275,8 +259,6 @@ def _boundary_facts(lock: Lock) -> Iterator[Fact]:
             yield Fact(
                 topics.BUILTIN_TOOLS, boundary.path, "", ", ".join(boundary.builtin_tools), parent=parent
             )
-        for requirement in boundary.requirements:
-            yield Fact(topics.REQUIREMENT, boundary.path, requirement, parent=parent)
     injected = get_target(lock.target).INJECTS_CREDENTIALS
     for credential in lock.credentials:
         secret = (
@@ -332,21 +314,11 @@ def _boundary_scope(path: str) -> str:
 
 def pair_facts(compiled: CompiledPair, policy: Policy) -> Iterator[Fact]:
     """Yield the agent properties that the review compares but a lock does not record, such as tools."""
-    harness, target = compiled.harness, get_target(compiled.target)
+    harness = compiled.harness
     yield Fact(topics.SUBSTRATE, "", "worker pool", effective_worker_pool(harness, policy))
     yield Fact(topics.SUBSTRATE, "", "snapshot location", effective_snapshot_location(harness, policy))
-    if Setting.PAUSE_IMAGE in target.SETTINGS:
-        yield Fact(topics.SUBSTRATE, "", "pause image", policy.pause_image or "")
-    if Setting.RESOURCES in target.SETTINGS:
-        pool_namespace = policy.worker_pool_namespace or harness.namespace
-        yield Fact(topics.SUBSTRATE, "", "worker pool namespace", pool_namespace)
-        yield Fact(topics.LIMIT, "", "CPU in millicores", str(policy.cpu_millicores))
-        yield Fact(topics.LIMIT, "", "memory in bytes", str(policy.memory_bytes))
-    yield _url_fact(topics.ADDRESS, "", "controller", policy.controller_url)
+    yield from (replace(fact, project_wide=True) for fact in _policy_facts(compiled, policy))
     for boundary, _ in compiled.boundaries:
-        if boundary.bundle.dedicated:
-            parent = _boundary_scope(boundary.bundle.path)
-            yield _url_fact(topics.ADDRESS, boundary.bundle.path, "tools", policy.tools_url, parent)
         yield from _env_facts(boundary)
         yield from _memory_and_compaction_facts(boundary.bundle)
         for agent in boundary.bundle.agent.members():
@@ -355,6 +327,22 @@ def pair_facts(compiled: CompiledPair, policy: Policy) -> Iterator[Fact]:
     for name, words in (("", harness.command), ("args", harness.args)):
         if words:
             yield Fact(topics.COMMAND, "", name, format_command(words), _hash_nested(words))
+
+
+def _policy_facts(compiled: CompiledPair, policy: Policy) -> Iterator[Fact]:
+    settings = get_target(compiled.target).SETTINGS
+    if Setting.PAUSE_IMAGE in settings:
+        yield Fact(topics.SUBSTRATE, "", "pause image", policy.pause_image or "")
+    if Setting.RESOURCES in settings:
+        pool_namespace = policy.worker_pool_namespace or compiled.harness.namespace
+        yield Fact(topics.SUBSTRATE, "", "worker pool namespace", pool_namespace)
+        yield Fact(topics.LIMIT, "", "CPU in millicores", str(policy.cpu_millicores))
+        yield Fact(topics.LIMIT, "", "memory in bytes", str(policy.memory_bytes))
+    yield _url_fact(topics.ADDRESS, "", "controller", policy.controller_url)
+    for boundary, _ in compiled.boundaries:
+        if boundary.bundle.dedicated:
+            parent = _boundary_scope(boundary.bundle.path)
+            yield _url_fact(topics.ADDRESS, boundary.bundle.path, "tools", policy.tools_url, parent)
 
 
 def _env_facts(boundary: CompiledBoundary) -> Iterator[Fact]:
@@ -422,8 +410,11 @@ def _model_facts(path: str, provider: Provider) -> Iterator[Fact]:
             yield literal_fact(model_topic(field), path, f"model {field}", value)
 
 
-def _tool_facts(agent: AgentConfiguration, bundle: Bundle) -> Iterator[Fact]:
-    """Yield each MCP tool that an agent can really call, and whether a call needs approval."""
+def tool_approvals(agent: AgentConfiguration, bundle: Bundle) -> dict[tuple[str, str | None], str]:
+    """Return whether each MCP tool that an agent can really call needs approval.
+
+    The keys are (`KIND NAME` of the server, tool). The tool is None for all tools of the server.
+    """
     # kagent's stock Claude runtime exposes the whole server, whichever tools a binding lists.
     ignores_lists = bundle.stock and bundle.harness.variant is Variant.CLAUDE
     approvals: defaultdict[tuple[str, str | None], list[bool]] = defaultdict(list)
@@ -432,11 +423,18 @@ def _tool_facts(agent: AgentConfiguration, bundle: Bundle) -> Iterator[Fact]:
             label = f"{tool.server.server.ref.kind} {tool.server.server.name}"
             for name in tool.tools if tool.tools and not ignores_lists else (None,):
                 approvals[label, name].append(tool.require_approval)
+    result = {}
     for (label, name), own in approvals.items():
         flags = (*own, *approvals.get((label, None), ()))
         value = topics.APPROVAL_REQUIRED if any(flags) else topics.APPROVAL_NOT_REQUIRED
         if any(flags) and not all(flags) and not bundle.on_kagent_runtime:
             value = topics.APPROVAL_AMBIGUOUS  # Only kagent-runtime promises that the stricter binding wins.
+        result[label, name] = value
+    return result
+
+
+def _tool_facts(agent: AgentConfiguration, bundle: Bundle) -> Iterator[Fact]:
+    for (label, name), value in tool_approvals(agent, bundle).items():
         title = label + ALL_TOOLS_SUFFIX if name is None else f"{label}: {name}"
         detail = "needs approval" if value == topics.APPROVAL_REQUIRED else ""
         yield Fact(topics.TOOL, agent.path, title, parent=f"server {agent.path} {label}", detail=detail)
@@ -627,50 +625,3 @@ def config_facts(config: RenderConfig) -> Iterator[Fact]:
             yield literal_fact(topics.SETTING, "", field, value)
         elif field != "output" and not field.startswith("retention."):
             yield literal_fact(topics.CONFIGURATION, "", field, value)
-
-
-def target_facts(policy: Policy) -> Iterator[Fact]:
-    """Yield the ActorTemplate properties that depend on the Substrate API version, such as the sandbox.
-
-    They are the same for all pairs, so the review reports them once per project.
-    """
-    if policy.stock_runtimes:
-        yield _target_fact("manifests", "none, because kagent's controller builds the ActorTemplates")
-        return
-    target = get_target(policy.target)
-    for name, value in _describe_target(target):
-        yield _target_fact(name, value)
-    fixed: defaultdict[str, list[str]] = defaultdict(list)
-    for field, value in target.FIXED.items():
-        text = value if isinstance(value, str) else compact_json(value)
-        fixed[FIXED_FIELD_GROUPS[field.rpartition(".")[2]]].append(f"{field} = {text}")
-    for part, texts in fixed.items():
-        yield _target_fact(part, ", ".join(texts))
-    fields = (f"{setting} = {field}" for setting, field in target.SETTINGS.items())
-    yield _target_fact("settings", ", ".join(fields))
-    if variables := _format_builtin_env(target):
-        yield _target_fact("variables", variables)
-
-
-def _target_fact(name: str, value: str) -> Fact:
-    return Fact(topics.SHAPE, "", name, value, parent="target")
-
-
-def _describe_target(target: Target) -> Iterable[tuple[str, str]]:
-    gateway = target.INJECTS_CREDENTIALS
-    return (
-        (
-            "manifests",
-            "Kubernetes objects" if target.IS_RESOURCE else "Substrate API objects in ConfigMaps",
-        ),
-        ("credentials", "injected by the egress gateway" if gateway else "in the environment"),
-        ("hosts", "restricted to the listed hosts" if gateway else "listed but not enforced"),
-    )
-
-
-def _format_builtin_env(target: Target) -> str:
-    """Describe the environment variables that every ActorTemplate gets for this Substrate API version."""
-    names: defaultdict[str, list[str]] = defaultdict(list)
-    for variable in target.VARIABLES:
-        names[str(variable.value)].append(variable.name)
-    return "; ".join(f"{', '.join(group)} = {value}" for value, group in names.items())

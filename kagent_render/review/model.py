@@ -177,9 +177,9 @@ def _index_nodes(facts: Iterable[Fact]) -> dict[str, tuple[str, str]]:
 class SubjectType(StrEnum):
     """The kinds of things that a review compares."""
 
-    PAIR = "pair"
+    PAIR = "agent"
     AGENT = "platform agent"
-    ROOT = "root"
+    ROOT = "project"
 
 
 @dataclass(frozen=True, slots=True)
@@ -217,6 +217,7 @@ class Subject:
         root: The project root's path in the repository. Empty for the top level.
         kind: How the subject changed, or None if it has only caveats.
         revisions: The lock revision in the base and in the head.
+        display_name: For a pair, a shorter `name`.
     """
 
     type: SubjectType
@@ -227,6 +228,7 @@ class Subject:
     caveats: tuple[Caveat, ...] = ()
     tree: tuple[DiffNode, ...] = ()
     revisions: tuple[str | None, str | None] = (None, None)
+    display_name: str = ""
 
     @property
     def effect(self) -> Effect:
@@ -442,7 +444,8 @@ def format_verdict(review: Review) -> str:
     if not review.subjects:
         return f"No agent changed: {unchanged or 'no agents found'}"
     types = {subject.type for subject in review.subjects}
-    noun = types.pop().value if len(types) == 1 else "item"
+    mixed = "item" if SubjectType.ROOT in types else "agent"
+    noun = types.pop().value if len(types) == 1 else mixed
     counts = Counter(subject.effect for subject in review.subjects)
     parts = [
         ", ".join(

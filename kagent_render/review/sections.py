@@ -6,7 +6,7 @@ sections, whereas JSON output repeats the change for each agent.
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
@@ -18,8 +18,6 @@ from kagent_render.review.model import Review, Subject, SubjectType
 from kagent_render.review.topics import Effect
 
 _MIN_GROUP_SIZE: Final = 3
-_ROUTINE_TOPICS: Final = (topics.REQUIREMENT,)
-"""Categories of change that are side effects of other edits. Those not affecting access are only counted."""
 
 _Places = tuple[tuple[int, str], ...]
 """Where a change occurs, as (index in `Review.subjects`, binding path) tuples."""
@@ -49,10 +47,10 @@ class Section:
 
 
 def subject_title(subject: Subject) -> str:
-    """Return an unescaped heading, such as `team/python/helper` or `platform agent team/ops in prod`."""
+    """Return an unescaped heading, such as `team/helper` or `platform agent team/ops in prod`."""
     root = f" in {subject.root}" if subject.root and subject.type is not SubjectType.ROOT else ""
     kind = f"{subject.type} " if subject.type is not SubjectType.PAIR else ""
-    return f"{kind}{subject.name}{root}"
+    return f"{kind}{subject.display_name or subject.name}{root}"
 
 
 def build_sections(review: Review) -> list[Section]:
@@ -70,13 +68,13 @@ def build_sections(review: Review) -> list[Section]:
     for index, subject in enumerate(review.subjects):
         moved = shared[index]
         rest = [change for change in subject.changes if change not in moved]
-        if moved and not subject.caveats and all(map(_is_routine, rest)):
-            groups[next(iter(moved.values()))] += rest
-        else:
+        if rest or subject.caveats or not moved:
             note = f"also has {plural(len(moved), 'shared change')}" if moved else ""
             singles.append(Section(subject, _arrange(rest), note=note))
     grouped = [_group_section(review.subjects, places, changes) for places, changes in groups.items()]
-    return sorted([*grouped, *singles], key=lambda section: not section.has_priority)
+    return sorted(
+        [*grouped, *singles], key=lambda it: (it.subject.effect is not Effect.WIDENS, not it.has_priority)
+    )
 
 
 def _find_shared_changes(subjects: Sequence[Subject]) -> dict[_Places, list[Change]]:
@@ -85,8 +83,7 @@ def _find_shared_changes(subjects: Sequence[Subject]) -> dict[_Places, list[Chan
     for index, subject in enumerate(subjects):
         if subject.kind is ChangeKind.CHANGED and subject.type in (SubjectType.PAIR, SubjectType.AGENT):
             for change in subject.changes:
-                if not _is_routine(change):
-                    occurrences[replace(change, path="")].append((index, change.path))
+                occurrences[replace(change, path="")].append((index, change.path))
     groups: defaultdict[_Places, list[Change]] = defaultdict(list)
     for change, places in occurrences.items():
         if len({index for index, _ in places}) >= _MIN_GROUP_SIZE:
@@ -101,22 +98,8 @@ def _group_section(subjects: Sequence[Subject], places: _Places, changes: Iterab
     return Section(subject, arranged, agents)
 
 
-def _is_routine(change: Change) -> bool:
-    return change.topic in _ROUTINE_TOPICS and change.effect is Effect.NEUTRAL and not change.lock_only
-
-
 def _arrange(changes: Iterable[Change]) -> tuple[Change, ...]:
-    """Sort changes for display, with skills, tools and credentials first.
-
-    Side effects that do not affect access, such as new runtime requirements, come last and are shown
-    only as counts.
-    """
-    ordered = sorted(
-        changes, key=lambda change: (change.topic not in topics.PRIORITY, change_sort_key(change))
+    """Sort changes for display: widening ones first, and skills, tools and credentials before the rest."""
+    return tuple(
+        sorted(changes, key=lambda it: (not it.widens, it.topic not in topics.PRIORITY, change_sort_key(it)))
     )
-    rows = [change for change in ordered if not _is_routine(change)]
-    for topic in _ROUTINE_TOPICS:
-        counts = Counter(change.kind for change in ordered if change.topic == topic and _is_routine(change))
-        if text := ", ".join(f"{counts[kind]:,} {kind}" for kind in ChangeKind if counts[kind]):
-            rows.append(Change(topic, "", text, ChangeKind.CHANGED, Effect.NEUTRAL, None, None))
-    return tuple(rows)

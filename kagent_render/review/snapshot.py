@@ -43,7 +43,6 @@ from kagent_render.review.facts import (
     config_facts,
     lock_facts,
     pair_facts,
-    target_facts,
 )
 from kagent_render.review.model import FactLoader, LockState, Subject, SubjectSnapshot, classify_lock
 
@@ -187,8 +186,6 @@ def _snapshot_root_subject(
     """Collect a project's settings, and the errors not already reported for a pair or PlatformAgent."""
     facts = tuple(config_facts(run.config))
     files = {"": repr([(fact.key, fact.value, fact.fingerprint) for fact in facts]).encode()}
-    if run.config.target is not None and run.preparation.inventory.harnesses:
-        facts += tuple(target_facts(run.preparation.policy))
     uncertain = {owner for owner, subject in subjects.items() if not subject.is_current}
     reported = {message for subject in subjects.values() for message in subject.messages}
     errors, output_errors = (
@@ -388,13 +385,13 @@ def _patch_skill_changes(
     changes: Iterable[Change], pair: PairRef, before: SkillReader, after: SkillReader
 ) -> Iterator[Change]:
     for change in changes:
-        if change.topic != topics.SKILL:
+        if change.topic != topics.SKILL or change.kind is ChangeKind.REMOVED:
             yield change
             continue
         path, name = change.path, change.name
         old = before.find(pair, path, name, change.before) if change.kind is not ChangeKind.ADDED else None
-        new = after.find(pair, path, name, change.after) if change.kind is not ChangeKind.REMOVED else None
-        available = (old is None) == (change.before is None) and (new is None) == (change.after is None)
+        new = after.find(pair, path, name, change.after)
+        available = new is not None and (old is not None or change.kind is ChangeKind.ADDED)
         if available:
             yield dataclasses.replace(change, patches=compare_skill_files(old, new))
         else:

@@ -127,11 +127,6 @@ def patch_title(patch: Patch) -> str:
     return "; ".join(part for part in parts if part)
 
 
-def count_effects(subject: Subject) -> Mapping[Effect, int]:
-    """Count how many of the changes to an agent or project are widening, narrowing and neutral."""
-    return {effect: sum(change.effect is effect for change in subject.changes) for effect in Effect}
-
-
 def format_text(review: Review, style: Style) -> Iterator[str]:
     """Yield the lines of terminal output: a one-line summary, then the details for each agent or project."""
     base, head = (style.bold(one_line(str(side))) for side in (review.base, review.head))

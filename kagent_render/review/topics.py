@@ -169,7 +169,9 @@ ISOLATION: Final = Topic(
 PLUGIN: Final = Topic("plugin", "plugin", "an AgentPlugin", GRANT)
 IMAGE: Final = Topic("image", "image", "a runtime image or plugin image digest", GRANT)
 COMMAND: Final = Topic("command", "command", "the command or arguments of a Harness", ALWAYS_WIDENS)
-VARIANT: Final = Topic("variant", "variant", "the runtime variant of the Harness", GRANT)
+VARIANT: Final = Topic(
+    "variant", "variant", "the runtime variant of the Harness", GRANT, implied_by_scope=True
+)
 CREDENTIAL: Final = Topic(
     "credential",
     "credential",
@@ -243,8 +245,10 @@ STATUS: Final = Topic(
 )
 SUBSTRATE: Final = Topic("substrate", "substrate", "worker pool, snapshot location, pause image", GRANT)
 ADDRESS: Final = Topic("address", "address", "the controller URL or tools URL", GRANT)
-TARGET: Final = Topic("target", "target", "the render target", GRANT)
-RECORD: Final = Topic("record", "record", "the capability record of the runtime", GRANT)
+TARGET: Final = Topic("target", "target", "the render target", GRANT, implied_by_scope=True)
+RECORD: Final = Topic(
+    "record", "record", "the capability record of the runtime", GRANT, implied_by_scope=True
+)
 OUTPUT: Final = Topic("output", "output", "the output directory", ALWAYS_WIDENS)
 COVERAGE: Final = Topic(
     "coverage", "reviewed files", "which deployed manifests a `kagent/v1` project reads", ALWAYS_WIDENS
@@ -275,9 +279,6 @@ DESCRIPTION: Final = Topic(
 )
 PACKAGE: Final = Topic("package", "package", "plugin package metadata", ALWAYS_NEUTRAL)
 PULL_POLICY: Final = Topic("pullPolicy", "pull policy", "a plugin image's pull policy", ALWAYS_NEUTRAL)
-REQUIREMENT: Final = Topic(
-    "requirement", "requirement", "a capability that agents need", ALWAYS_NEUTRAL, implied_by_scope=True
-)
 LABEL: Final = Topic("label", "label", "a label of an Agent or AgentTemplate", ALWAYS_NEUTRAL)
 VERSION: Final = Topic(
     "version",
@@ -287,13 +288,6 @@ VERSION: Final = Topic(
     implied_by_scope=True,
 )
 CONFIGURATION: Final = Topic("configuration", "configuration", "other RenderConfig fields", ALWAYS_NEUTRAL)
-SHAPE: Final = Topic(
-    "shape",
-    "shape",
-    "ActorTemplate fields set by the target",
-    ALWAYS_NEUTRAL,
-    implied_by_scope=True,
-)
 EDIT: Final = Topic("edit", "edit", "an edit with no effect, such as reordering", ALWAYS_NEUTRAL)
 
 TOPICS: Final = tuple(topic for topic in tuple(globals().values()) if isinstance(topic, Topic))

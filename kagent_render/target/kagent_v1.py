@@ -21,7 +21,7 @@ TARGET = CONTROLLER_TARGET
 IS_RESOURCE = False
 INJECTS_CREDENTIALS = True
 
-# There is no manifest, so these paths only name the values in the output of `explain`.
+# There is no manifest, so only the keys of `SETTINGS` matter.
 CONTAINER = "runtime"
 SETTINGS: Mapping[Setting, str] = {
     Setting.IMAGE: f"{CONTAINER}.image",

@@ -93,7 +93,7 @@ def test_merge_checkout_is_compared_with_first_parent(job: Job) -> None:
     assert " ".join(arguments) == (
         "diff --offline --path . --output markdown --max-size 65000 --exit-code -- HEAD^1 HEAD"
     )
-    assert "2 pairs change without affecting access" in job.summary
+    assert "2 agents change without affecting access" in job.summary
     assert job.outputs["changed"] == "true"
 
 
@@ -191,7 +191,7 @@ def test_read_only_token_does_not_fail_step(job: Job, rejected: str) -> None:
     result = job.run("review", GH_REJECTS=rejected)
     assert result.returncode == 0
     assert result.stdout.startswith("::notice::cannot ")
-    assert "2 pairs change without affecting access" in job.summary
+    assert "2 agents change without affecting access" in job.summary
     assert "403" not in result.stdout + result.stderr
 
 

@@ -13,7 +13,6 @@ from tests.cli.team import (
     CONFIG,
     HARNESS,
     INPUTS,
-    PAIR,
     PAIR_DIRECTORY,
     edit,
     lock_spec,
@@ -108,8 +107,6 @@ def test_lock_lists_shared_header_for_each_variable(tmp_path: Path) -> None:
     }
     both = ["a.example.com", "b.example.com"]
     assert hosts == {"ANTHROPIC_API_KEY": both[:1], "KAGENT_CREDENTIAL": both}
-    explained = run("explain", "--offline", PAIR, "bindings", cwd=root).out
-    assert "env[ANTHROPIC_API_KEY] and containers[0].env[KAGENT_CREDENTIAL_" in " ".join(explained.split())
 
 
 def test_lock_has_one_rule_per_origin(rendered: Path) -> None:

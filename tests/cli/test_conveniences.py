@@ -22,13 +22,6 @@ def environments(tmp_path: Path) -> Path:
     return tmp_path
 
 
-@pytest.mark.parametrize("command", ["explain", "graph"])
-def test_short_name_selects_pair(command: str) -> None:
-    short = run(command, "incident-reviewer", cwd=EXAMPLE)
-    assert short.status == 0
-    assert short == run(command, "agent-team/python-runtime/incident-reviewer", cwd=EXAMPLE)
-
-
 def test_graph_reports_empty_project(tmp_path: Path) -> None:
     shutil.copy(EXAMPLE / "kagent-render.yaml", tmp_path)
     assert "no agents" in run("graph", cwd=tmp_path).err

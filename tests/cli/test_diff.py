@@ -134,7 +134,13 @@ def test_swapping_sides_swaps_additions_and_removals(edited: Path) -> None:
         }
         for result in (forward, backward)
     )
-    assert {(*key[:-1], swapped[key[-1]]) for key in forward_changes} == backward_changes
+    expected = {(*key[:-1], swapped[key[-1]]) for key in forward_changes}
+    assert backward_changes < expected
+    assert expected - backward_changes == {  # the texts of removed agents
+        ("auditor", "prompt", "", "", "removed"),
+        ("lead", "prompt", "auditor", "", "removed"),
+        ("lead", "description", "auditor", "of the binding", "removed"),
+    }
     assert pairs(backward)["auditor"]["effect"] == "narrows"
 
 

@@ -70,7 +70,6 @@ USAGE = {
     "two sources": ["check", "--staged", "--rev", "HEAD"],
     "--rev outside Git": ["render", "--rev", "HEAD"],
     "--staged outside Git": ["render", "--staged"],
-    "explain without a pair": ["explain"],
     "unknown shell": ["completion", "tcsh"],
 }
 

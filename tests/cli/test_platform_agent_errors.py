@@ -285,7 +285,7 @@ def test_unresolved_image_is_reported_at_its_plugin(platform: Path) -> None:
     [agent] = [found for found in result.json["platformAgents"] if found["name"] == "platform-agent"]
     assert agent["revision"] is None
     assert [condition["status"] for condition in agent["conditions"]] == ["True", "False", "False", "False"]
-    text = run("explain", AGENT, "--offline", cwd=platform)
+    text = run("show", AGENT, "--offline", cwd=platform)
     assert text.status == 1
     assert "ArtifactUnavailableOffline" in text.err
 

@@ -1,10 +1,9 @@
-"""Tests for `render`, `check` and `explain` on projects with PlatformAgents."""
+"""Tests for `render` and `check` on projects with PlatformAgents."""
 
 from __future__ import annotations
 
 import shutil
 from pathlib import Path
-from typing import Any
 
 import pytest
 
@@ -219,53 +218,6 @@ def test_cache_does_not_affect_results(platform: Path) -> None:
         assert again["platformAgents"] == without["platformAgents"]
         assert tree(platform / "rendered") == output
     assert check(platform, "--no-cache").json == check(platform).json
-
-
-def explain(directory: Path, name: str, *args: str) -> Any:
-    result = run("explain", name, *args, "--offline", "-o", "json", cwd=directory)
-    assert result.status == 0, result.err
-    return result.json
-
-
-SOURCES = {
-    # field: (file, text of its line)
-    "data[profile-default.overlay.yaml].platform_toolsets": ("stockout.yaml", "google_chat:"),
-    "data[profile-platform.overlay.yaml].plugins": ("investigator.yaml", "metadata:"),
-    "spec.template.spec.volumes[plugin-stockout]": ("stockout.yaml", "image:"),
-    "spec.template.spec.containers[platform-agent].env[SLACK_API_TOKEN]": (
-        "stockout.yaml",
-        "SLACK_API_TOKEN",
-    ),
-    "imageVolumes": ("kagent-render.yaml", "kubeVersion:"),
-    "plugins[stockout]": ("stockout.yaml", "metadata:"),
-}
-
-
-@pytest.mark.parametrize(("field", "source"), SOURCES.items(), ids=SOURCES)
-def test_explain_shows_sources(platform: Path, field: str, source: tuple[str, str]) -> None:
-    entry = explain(platform, AGENT, field)[0]
-    place = entry["sources"][0]["source"]
-    line = (platform / place["path"]).read_text().splitlines()[place["line"] - 1]
-    assert place["path"] == source[0]
-    assert source[1] in line
-
-
-def test_explain_works_in_mixed_project(mixed: Path) -> None:
-    assert explain(mixed, AGENT, "imageVolumes")
-    assert explain(mixed, "team/runtime/lead")
-
-
-@pytest.mark.parametrize(
-    ("name", "hint"),
-    [
-        ("ops/platform-agen", "did you mean `ops/platform-agent`?"),
-        ("lab/keepr", "did you mean `lab/keeper`?"),
-    ],
-)
-def test_explain_suggests_similar_agent(platform: Path, name: str, hint: str) -> None:
-    result = run("explain", name, "--offline", cwd=platform)
-    assert result.status == 2
-    assert hint in result.err
 
 
 def test_editing_agent_does_not_touch_pair_lock(mixed: Path) -> None:

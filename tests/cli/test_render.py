@@ -342,7 +342,7 @@ def test_secret_values_appear_in_no_output(tmp_path: Path) -> None:
     (directory / "inputs.yaml").write_text(INPUTS.replace("not-kept", "s3cr3t-v4lue"))
     texts = [
         run(*args, cwd=directory)
-        for args in (["render"], ["check", "-o", "json"], ["explain", "team/runtime/lead"])
+        for args in (["render"], ["check", "-o", "json"], ["show", "team/runtime/lead"])
     ]
     assert all("s3cr3t" not in text.out + text.err for text in texts)
     assert not any(

@@ -236,7 +236,7 @@ BROKEN_CONFIG: dict[str, tuple[Any, int | None]] = {
 
 
 @pytest.mark.parametrize(("damage", "line"), BROKEN_CONFIG.values(), ids=BROKEN_CONFIG.keys())
-@pytest.mark.parametrize("command", ["check", "render", "explain team/runtime/lead"])
+@pytest.mark.parametrize("command", ["check", "render", "show team/runtime/lead"])
 def test_invalid_config_exits_2_and_reports_line(
     team: Path, command: str, damage: Any, line: int | None
 ) -> None:

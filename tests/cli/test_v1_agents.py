@@ -66,7 +66,7 @@ def test_agents_that_share_a_template_have_their_own_name_and_egress(shop: Shop)
     assert shop.document("KAGENT_AGENT_CARD_JSON", "other")["name"] == "other"
     assert [pair["template"] for pair in shop.run("check", "-o", "json").json["pairs"]] == ["clerk", "other"]
     affected = shop.run("graph", "--impact", "EgressPolicy/extra").out
-    assert ("runtime/clerk" in affected, "runtime/other" in affected) == (True, False)
+    assert ("shop/clerk" in affected, "shop/other" in affected) == (True, False)
 
 
 def test_inline_template_can_bind_a_template_with_the_name_of_its_agent(shop: Shop) -> None:
@@ -111,7 +111,7 @@ def test_byo_needs_no_model(shop: Shop) -> None:
     assert (container["command"], container["args"]) == (["/srv/prices"], ["--fast"])
     assert "model" not in shop.document()
     assert shop.lock()["egress"][0]["origins"] == []
-    for command in (["check", "--strict"], ["graph"], ["explain", "shop/runtime/clerk"]):
+    for command in (["check", "--strict"], ["graph"], ["show", "shop/runtime/clerk"]):
         assert shop.run(*command).status == 0
 
 
@@ -291,16 +291,13 @@ def test_error(shop: Shop, expected: str, snapshot: SnapshotAssertion) -> None:
     assert shop.run("render").err == snapshot  # this second run reads the objects from the cache
 
 
-def test_explain_shows_the_fields_as_they_are_written(full: Shop) -> None:
-    text = full.run("explain", "shop/runtime/clerk").out
-    for expected in (
-        "Agent/clerk spec.template.inline.tools[1].subAgent.name",
-        "Agent/clerk spec.template.inline.outputSchemaFrom",
-        "EgressPolicy/extra spec.destinations[0].origin",
-        "EgressPolicy/extra spec.destinations[2].authentication",
-        "all tools of orders, with approval",
-    ):
-        assert expected in text
+def test_show_reports_approvals_and_the_secrets_of_egress_policies(full: Shop) -> None:
+    (agent,) = full.run("show", "clerk", "-o", "json").json["agents"]
+    tools = {server["name"]: server["tools"] for server in agent["members"][0]["servers"]}
+    assert tools["orders"] == [{"name": "*", "requireApproval": True}]
+    shown = {(secret["name"], secret["key"]) for secret in agent["boundaries"][0]["secrets"]}
+    assert shown == {(credential["name"], credential["key"]) for credential in full.lock()["credentials"]}
+    assert "with approval: all tools" in full.run("show").out
 
 
 @pytest.mark.parametrize(
@@ -314,7 +311,7 @@ def test_explain_shows_the_fields_as_they_are_written(full: Shop) -> None:
 )
 def test_graph_finds_the_affected_agents(full: Shop, query: str, agents: list[str]) -> None:
     lines = full.run("graph", "--impact", query).out.splitlines()
-    assert [line.rpartition("/")[2] for line in lines if line.startswith("shop/runtime/")] == agents
+    assert [line.rpartition("/")[2] for line in lines if line.startswith("shop/")] == agents
 
 
 def test_staged_files_give_the_same_revision(full: Shop) -> None:

@@ -25,4 +25,4 @@ def test_console_examples(tmp_path: Path) -> None:
 
 
 def test_every_format_is_documented() -> None:
-    assert tuple(re.findall(r"^\| `(\w+)` \|", _PAGE, re.MULTILINE)) == FORMATS
+    assert tuple(re.findall(r"^\| `(\w+)` \|", _PAGE.partition("## Export")[2], re.MULTILINE)) == FORMATS

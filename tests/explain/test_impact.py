@@ -4,19 +4,17 @@ from __future__ import annotations
 
 import pytest
 
-from kagent_render.explain.impact import DependencyChain, DependencyGraph, Impact
+from kagent_render.explain.impact import DependencyChain, find_impact, mark_affected
 from tests.explain.overviews import GIT, TEAM
 
 LEAD, OTHER, KEEPER = "team/runtime/lead", "team/runtime/other", "ops/keeper"
 
 
-@pytest.fixture(scope="module")
-def dependencies() -> DependencyGraph:
-    return DependencyGraph(TEAM)
-
-
-def affected_agents(impact: Impact) -> dict[str, list[str | None]]:
-    return {dependent.subject: [chain.agent for chain in dependent.chains] for dependent in impact.dependents}
+def affected_agents(query: str, path: str = "") -> dict[str, list[str | None]] | None:
+    impact = find_impact(TEAM, query, path)
+    if impact is None:
+        return None
+    return {str(owner): [chain.agent for chain in chains] for owner, chains in impact.items()}
 
 
 QUERIES = [
@@ -44,12 +42,8 @@ QUERIES = [
 
 
 @pytest.mark.parametrize(("query", "expected"), QUERIES, ids=[query for query, _ in QUERIES])
-def test_query_finds_dependents(
-    dependencies: DependencyGraph, query: str, expected: dict[str, list[str | None]]
-) -> None:
-    origins = dependencies.find(query)
-    assert origins
-    assert affected_agents(dependencies.impact(origins)) == expected
+def test_query_finds_dependents(query: str, expected: dict[str, list[str | None]]) -> None:
+    assert affected_agents(query) == expected
 
 
 UNKNOWN = [
@@ -64,8 +58,8 @@ UNKNOWN = [
 
 
 @pytest.mark.parametrize("query", UNKNOWN, ids=repr)
-def test_unknown_query_matches_nothing(dependencies: DependencyGraph, query: str) -> None:
-    assert dependencies.find(query) == []
+def test_unknown_query_matches_nothing(query: str) -> None:
+    assert affected_agents(query) is None
 
 
 FILES = [
@@ -77,23 +71,18 @@ FILES = [
 
 
 @pytest.mark.parametrize(("path", "expected"), FILES)
-def test_file_query_covers_its_objects(
-    dependencies: DependencyGraph, path: str, expected: dict[str, list[str | None]]
-) -> None:
-    assert affected_agents(dependencies.impact(dependencies.find_file(path))) == expected
+def test_file_query_covers_its_objects(path: str, expected: dict[str, list[str | None]]) -> None:
+    assert affected_agents(path, path) == expected
 
 
-def test_chain_lists_each_object(dependencies: DependencyGraph) -> None:
-    impact = dependencies.impact(dependencies.find("Secret/aws"))
-    assert impact.origins == ("team/Secret/aws",)
-    assert impact.dependents[0].chains == (
-        DependencyChain(("Secret/aws", "Secret/aws/token", "ModelConfig/aws", "AgentTemplate/lead"), ""),
-        DependencyChain(
-            ("Secret/aws", "Secret/aws/token", "ModelConfig/aws", "AgentTemplate/helper"), "helper"
-        ),
-    )
+def test_chain_lists_each_object() -> None:
+    (chains,) = (find_impact(TEAM, "Secret/aws", "") or {}).values()
+    assert chains == [
+        DependencyChain(("Secret/aws", "ModelConfig/aws", "AgentTemplate/lead"), ""),
+        DependencyChain(("Secret/aws", "ModelConfig/aws", "AgentTemplate/helper"), "helper"),
+    ]
 
 
-def test_affected_agents_are_marked(dependencies: DependencyGraph) -> None:
-    impact = dependencies.impact(dependencies.find("ConfigMap/texts/tone"))
-    assert impact.marked == {(LEAD, "helper"), (OTHER, "")}
+def test_affected_agents_are_marked() -> None:
+    impact = find_impact(TEAM, "ConfigMap/texts/tone", "")
+    assert mark_affected(impact or {}) == {(LEAD, "helper"), (OTHER, "")}

@@ -1,4 +1,4 @@
-"""Load the diagrams in real Graphviz, Mermaid and Chromium."""
+"""Load the diagrams in real Graphviz and Mermaid."""
 
 from __future__ import annotations
 
@@ -12,8 +12,6 @@ from playwright.sync_api import Browser, Page
 from kagent_render.diagnostics.text import printable
 from kagent_render.explain.diagram import build_diagram, format_dot, format_mermaid
 from kagent_render.explain.overview import Overview
-from kagent_render.explain.page import render_page
-from kagent_render.explain.svg import PictureNode, draw_tree
 from tests.browser import browser as started
 from tests.browser import open_html
 from tests.explain.mermaid_library import mermaid_library
@@ -81,35 +79,3 @@ def test_mermaid_draws_every_vertex_with_its_label(mermaid: Page, overview: Over
     assert texts(drawn["boxes"]) == texts([printable(box.label) for box in diagram.boxes])
     assert drawn["edges"] == len(diagram.arrows)
     assert drawn["active"] == 0
-
-
-MEASURE = """() => ({
-  wide: document.documentElement.scrollWidth - window.innerWidth,
-  background: getComputedStyle(document.body).backgroundColor,
-  overflowing: [...document.querySelectorAll("svg text")].filter(text => {
-    const area = text.parentNode.querySelector("rect");
-    if (!area) return false;
-    const outer = area.getBoundingClientRect(), inner = text.getBoundingClientRect();
-    return inner.left < outer.left || inner.right > outer.right || inner.bottom > outer.bottom;
-  }).map(text => text.textContent),
-})"""
-LONG = PictureNode("W" * 200, "w" * 200, ("m" * 200,), True, caption="M" * 200)
-
-
-@pytest.mark.parametrize("overview", OVERVIEWS, ids=NAMES)
-def test_page_fits_viewport_in_light_and_dark_themes(browser: Browser, overview: Overview) -> None:
-    text = render_page([overview], "Agents")
-    backgrounds = set()
-    for width, dark in ((400, False), (1_400, True)):
-        with open_html(browser, text, width, dark=dark) as visit:
-            found = visit.page.evaluate(MEASURE)
-            assert found["wide"] <= 0
-            assert found["overflowing"] == []
-            assert (visit.requests, visit.complaints) == ([], [])
-            backgrounds.add(found["background"])
-    assert len(backgrounds) == 2
-
-
-def test_long_names_stay_inside_boxes(browser: Browser) -> None:
-    with open_html(browser, draw_tree(LONG, "t", embed_style=True), 400) as visit:
-        assert visit.page.evaluate(MEASURE)["overflowing"] == []

@@ -235,8 +235,8 @@ COMMANDS = (
     ("render", "-o", "json"),
     ("check", "--strict", "--verbose"),
     ("check", "-o", "json"),
-    ("explain", "team/keeper", "--verbose"),
-    ("explain", "team/keeper", "-o", "json"),
+    ("show", "team/keeper", "--verbose"),
+    ("show", "team/keeper", "-o", "json"),
 )
 
 

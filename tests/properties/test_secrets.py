@@ -22,8 +22,8 @@ COMMANDS = (
     ("render", "--verbose", "--keep-going"),
     ("render", "-o", "json"),
     ("check", "--strict", "--verbose", "-o", "json"),
-    ("explain", "team/runtime/agent", "--verbose"),
-    ("explain", "team/runtime/agent", "-o", "json"),
+    ("show", "team/runtime/agent", "--verbose"),
+    ("show", "team/runtime/agent", "-o", "json"),
 )
 
 ENVIRONMENT = dict.fromkeys(

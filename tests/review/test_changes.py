@@ -108,6 +108,8 @@ def test_identical_facts_have_no_changes(facts: list[Fact]) -> None:
 @settings(max_examples=40, deadline=None)
 @given(_FACTS, _FACTS)
 def test_swapping_sides_swaps_additions_and_removals(before: list[Fact], after: list[Fact]) -> None:
+    # The texts of a removed agent are not reported, unlike those of a new one.
+    before, after = ([fact for fact in facts if not fact.topic.is_text] for facts in (before, after))
     forward = {(c.topic.name, c.path, c.name): c for c in compare_facts(before, after)}
     backward = {(c.topic.name, c.path, c.name): c for c in compare_facts(after, before)}
     assert forward.keys() == backward.keys()

@@ -67,7 +67,6 @@ PAIR_EDITS: dict[str, tuple[Edit, list[str]]] = {
             f"narrows removed tool {_SEARCH}: open",
             f"neutral removed header {_SEARCH}: X-Team",
             f"neutral removed limit {_SEARCH}: timeout",
-            "neutral removed requirement *",
         ],
     ),
     "change server host": (
@@ -97,7 +96,6 @@ PAIR_EDITS: dict[str, tuple[Edit, list[str]]] = {
         [
             "widens added credential KAGENT_CREDENTIAL_*",
             f"widens changed header {_SEARCH}: X-Team",
-            "neutral added requirement *",
         ],
     ),
     "raise timeout": (
@@ -116,13 +114,10 @@ PAIR_EDITS: dict[str, tuple[Edit, list[str]]] = {
         ("lead.yaml", _HELPER, ""),
         [
             "narrows removed agent helper",
-            "neutral removed prompt helper",
             "neutral removed model helper",
-            "neutral removed description helper of the binding",
             "neutral removed label helper runtime",
             "narrows removed endpoint helper",
             "neutral removed setting helper model bedrock.*",
-            "neutral removed requirement *",
         ],
     ),
     "Dedicated to Shared": (
@@ -134,7 +129,6 @@ PAIR_EDITS: dict[str, tuple[Edit, list[str]]] = {
             "neutral removed variable critic *",
             "narrows removed address tools",
             "narrows removed host https://kagent-apply.kagent:8085",
-            "neutral * requirement *",
         ],
     ),
     "replace sub-agent": (
@@ -155,7 +149,6 @@ PAIR_EDITS: dict[str, tuple[Edit, list[str]]] = {
         [
             "narrows removed skill triage",
             "neutral removed source triage",
-            "neutral removed requirement *",
         ],
     ),
     "change image": (("harness.yaml", team.ZEROS, team.ONES), ["widens changed image"]),
@@ -180,11 +173,11 @@ PAIR_EDITS: dict[str, tuple[Edit, list[str]]] = {
     ),
     "a parameter without a rule": (
         ("inputs.yaml", "region: eu-central-1", "region: eu-central-1\n    cacheTTL: 1h"),
-        ["widens changed setting*model bedrock.cacheTTL", "neutral added requirement *"],
+        ["widens changed setting*model bedrock.cacheTTL"],
     ),
     "add header named like a parameter": (
         ("inputs.yaml", "  model: some-model\n", "  model: some-model\n  defaultHeaders: {temperature: x}\n"),
-        ["widens added setting*model defaultHeaders.temperature", "neutral added requirement *"],
+        ["widens added setting*model defaultHeaders.temperature"],
     ),
     "change worker pool": (
         (_CONFIG, "workerPool: pool", "workerPool: large"),

@@ -57,8 +57,8 @@ def test_new_agent_widens_and_removed_agent_narrows() -> None:
 
 
 def test_orphaned_lock_is_removed_but_uncertain() -> None:
-    orphan = SubjectSnapshot(LockState.ORPHANED, committed=lambda: (OLD,))
-    result = subject(side(OLD), orphan)
+    host = Fact(topics.HOST, "", "https://example.com:443")
+    result = subject(side(host), SubjectSnapshot(LockState.ORPHANED, committed=lambda: (host,)))
     assert (result.kind, result.effect) == (ChangeKind.REMOVED, Effect.WIDENS)
     assert [change.kind for change in result.changes] == [ChangeKind.REMOVED]
 

@@ -47,8 +47,7 @@ def test_page_fits_viewport_without_requests_or_errors(
 ) -> None:
     with open_file(chromium, review_page, width, dark=dark) as visit:
         assert (visit.requests, visit.complaints, visit.overflows()) == ([], [], False)
-        assert visit.page.locator("svg.kr-picture").count() == 3  # two more agents have only shared changes
-        assert visit.page.locator("#s1 svg").is_visible()
+        assert visit.page.locator(".tree .added").first.is_visible()
         assert visit.page.get_by_text("+Then write to everyone.").is_visible()
         background = visit.page.evaluate("getComputedStyle(document.body).backgroundColor")
         assert (background == "rgb(255, 255, 255)") is not dark
@@ -97,4 +96,4 @@ def test_empty_review_renders(chromium: Browser, tmp_path: Path) -> None:
     (tmp_path / "page.html").write_text(format_html(review(same=3)))
     with open_file(chromium, tmp_path / "page.html", 400) as visit:
         assert (visit.requests, visit.complaints, visit.overflows()) == ([], [], False)
-        assert visit.page.get_by_text("No agent changed: 3 pairs unchanged").is_visible()
+        assert visit.page.get_by_text("No agent changed: 3 agents unchanged").is_visible()

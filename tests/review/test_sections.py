@@ -22,9 +22,7 @@ IMAGE = Fact(topics.IMAGE, "", "", "new-runtime")
 
 
 def agent(number: int, *facts: Fact, state: LockState = LockState.CURRENT) -> Subject:
-    scope = Fact(topics.REQUIREMENT, "", "common")
-    required = Fact(topics.REQUIREMENT, "", f"feature-{number}")
-    return subject(side(scope), side(scope, required, *facts, state=state), f"team/runtime/a{number:04}")
+    return subject(side(), side(*facts, state=state), f"team/runtime/a{number:04}")
 
 
 @pytest.mark.parametrize(
@@ -39,16 +37,15 @@ def agent(number: int, *facts: Fact, state: LockState = LockState.CURRENT) -> Su
 def test_shared_change_appears_once_with_its_agents(formatter: Callable[[Review], str]) -> None:
     agents = [agent(number, IMAGE) for number in range(50)]
     output = formatter(review(*agents))
-    assert output.count(IMAGE.value) == output.count("50 added") == 1
+    assert output.count(IMAGE.value) == 1
     assert all(output.count(item.name) == 1 for item in agents)
-    assert "feature-" not in output
 
 
 def test_agent_keeps_its_own_changes_and_caveats() -> None:
     edited, stale = agent(1, IMAGE, Fact(topics.LABEL, "", "x")), agent(2, IMAGE, state=LockState.STALE)
     group, first, second = build_sections(review(agent(0, IMAGE), edited, stale))
     assert len(group.agents) == 3
-    assert [change.topic for change in first.changes] == [topics.LABEL, topics.REQUIREMENT]
+    assert [change.topic for change in first.changes] == [topics.LABEL]
     assert first.subject.effect is Effect.WIDENS
     assert second.subject.caveats
 
@@ -64,3 +61,10 @@ def test_summary_names_every_priority_topic() -> None:
     facts = [Fact(topic, "", "x") for topic in topics.TOPICS]
     summary = summarize_changes(subject(side(IMAGE), side(*facts))).split(", ")
     assert set(summary[:-1]) == {topic.title for topic in topics.PRIORITY}
+
+
+def test_widening_comes_before_a_neutral_change_to_a_priority_topic() -> None:
+    source = Fact(topics.SOURCE, "", "triage", "oci://example.com/triage")
+    first, second = build_sections(review(agent(0, source), agent(1, source, IMAGE)))
+    assert [change.topic for change in first.changes] == [topics.IMAGE, topics.SOURCE]
+    assert second.subject.effect is Effect.NEUTRAL

@@ -184,7 +184,7 @@ def test_new_agent_shows_what_the_stock_runtime_grants(
 
 def test_credential_in_arguments_is_not_shown(tmp_path: Path) -> None:
     commit_versions(tmp_path, {}, workload(args=["--password", "hunter2", "--api-key=hunter3", "--verbose"]))
-    for shown in (run("diff", "HEAD~", cwd=tmp_path).out, run("explain", "clerk", cwd=tmp_path).out):
+    for shown in (run("diff", "HEAD~", cwd=tmp_path).out, run("show", "clerk", cwd=tmp_path).out):
         assert "--verbose" in shown
         assert "hunter" not in shown
 

@@ -63,9 +63,9 @@ def test_commands_work_without_actor_templates(tmp_path: Path, layer: Overrides)
     for command in (
         "check --frozen --strict",
         "diff --exit-code",
-        "explain clerk",
-        "explain clerk capabilities",
-        "graph -o html",
+        "show clerk",
+        "show -v",
+        "graph -o dot",
         "verify",
         "commit --branch output",
     ):
@@ -92,7 +92,7 @@ def test_models_on_different_hosts_keep_their_own_keys(tmp_path: Path) -> None:
         "https://parcels.example.com:443",
         "https://second.example.com:443",
     ]
-    assert run("explain", PAIR, cwd=tmp_path).status == 0
+    assert run("show", PAIR, cwd=tmp_path).status == 0
 
 
 _FOUNDRY = {"endpoint": "https://a.example", "deployment": "d", "apiFormat": "Anthropic"}

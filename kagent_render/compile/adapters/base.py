@@ -76,29 +76,6 @@ class AdapterOutput:
         return (*(model.variable for model in self.models), *self.servers)
 
 
-@value_class
-class ConfigPaths:
-    """Where one agent's settings appear in the ActorTemplate, as field paths for `kagent-render explain`.
-
-    Each path starts at the ActorTemplate's container entry, and is empty if the runtime has no such setting.
-
-    Attributes:
-        runtime_name: The agent's name in the runtime. This is a value, not a path.
-        tools: One path for each of the agent's tools.
-        skills: One path for each of the agent's skills.
-        headers: The path of a server's headers, relative to the tool's path.
-    """
-
-    name: str
-    runtime_name: str
-    description: str
-    model: str
-    instruction: str
-    tools: tuple[str, ...]
-    skills: tuple[str, ...]
-    headers: str = "headers"
-
-
 class Adapter(Protocol):
     """The interface that each adapter module implements.
 
@@ -119,10 +96,6 @@ class Adapter(Protocol):
 
     def origins(self, provider: Provider) -> tuple[str, ...]:
         """Return each `scheme://host:port` that the runtime contacts to call a model."""
-        ...
-
-    def config_paths(self, bundle: Bundle) -> Mapping[str, ConfigPaths]:
-        """Return where each agent's settings appear in the generated configuration, by binding path."""
         ...
 
     def is_reserved_env(self, name: str) -> bool:

@@ -14,7 +14,6 @@ from kagent_render.compile.adapters.python import (
     FORMAT,
     KEY_HEADERS,
     can_express,
-    config_paths,
     is_reserved_env,
     origins,
 )
@@ -29,7 +28,6 @@ __all__ = [
     "NAME",
     "adapt",
     "can_express",
-    "config_paths",
     "is_reserved_env",
     "origins",
 ]

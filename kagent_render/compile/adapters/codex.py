@@ -11,7 +11,7 @@ from collections.abc import Iterator
 
 from kagent_render.compile.adapters.base import AdapterOutput, KeyHeaders
 from kagent_render.compile.adapters.checks import check_model_headers, check_providers, is_header_value
-from kagent_render.compile.adapters.python import CREDENTIAL_PREFIX, build_output, config_paths
+from kagent_render.compile.adapters.python import CREDENTIAL_PREFIX, build_output
 from kagent_render.compile.bundle import Bundle, Requirement
 from kagent_render.compile.capabilities import CapabilityRecord
 from kagent_render.compile.policy import Policy
@@ -26,7 +26,6 @@ __all__ = [
     "NAME",
     "adapt",
     "can_express",
-    "config_paths",
     "is_reserved_env",
     "origins",
 ]

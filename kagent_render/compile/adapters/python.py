@@ -16,7 +16,6 @@ from kagent_render.compile.adapters.base import (
     INVOKE,
     INVOKE_TIMEOUT,
     AdapterOutput,
-    ConfigPaths,
     KeyHeaders,
     ModelVariable,
     agent_card,
@@ -50,7 +49,6 @@ __all__ = [
     "NAME",
     "adapt",
     "can_express",
-    "config_paths",
     "is_reserved_env",
     "origins",
 ]
@@ -133,34 +131,6 @@ def can_express(requirement: Requirement) -> bool:  # noqa: ARG001 - required by
 def origins(provider: Provider) -> tuple[str, ...]:
     """Return each `scheme://host:port` that the runtime contacts to call a model."""
     return provider.origins
-
-
-def config_paths(bundle: Bundle) -> dict[str, ConfigPaths]:
-    """Return the paths of each agent's settings in the AgentConfig, keyed by binding path."""
-    return dict(_agent_paths(bundle.agent, f"env[{CONFIG_VARIABLE}]"))
-
-
-def _agent_paths(agent: AgentConfiguration, prefix: str) -> Iterator[tuple[str, ConfigPaths]]:
-    tool_paths: dict[Provenance, str] = {
-        tool.provenance: f"{prefix}.{key}[{index}]"
-        for key, tools in tools_by_key(agent.tools).items()
-        for index, tool in enumerate(tools)
-    }
-    yield (
-        agent.path,
-        ConfigPaths(
-            f"{prefix}.name",
-            runtime_name(agent.name),
-            f"{prefix}.description",
-            f"{prefix}.model",
-            f"{prefix}.instruction",
-            tuple(tool_paths[tool.provenance] for tool in agent.tools),
-            tuple(f"{prefix}.agent_plugins.skills[{index}]" for index in range(len(agent.skills))),
-            headers="params.headers",
-        ),
-    )
-    for index, child in enumerate(agent.children):
-        yield from _agent_paths(child, f"{prefix}.sub_agents[{index}]")
 
 
 def _mcp_env(agent: AgentConfiguration) -> list[EnvVar]:

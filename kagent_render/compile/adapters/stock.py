@@ -15,7 +15,7 @@ from typing import Any, Final
 from kagent_render.api.hub import Variant
 from kagent_render.api.providers import PROVIDERS
 from kagent_render.compile.adapters import python
-from kagent_render.compile.adapters.base import AdapterOutput, ConfigPaths, KeyHeaders, all_tools
+from kagent_render.compile.adapters.base import AdapterOutput, KeyHeaders, all_tools
 from kagent_render.compile.bundle import AgentConfiguration, Bundle, McpTool, Requirement
 from kagent_render.compile.capabilities import CapabilityRecord
 from kagent_render.compile.env import EnvVar, Provenance
@@ -76,10 +76,6 @@ class StockAdapter:
         """Return each `scheme://host:port` that the runtime contacts to call a model."""
         return provider.origins
 
-    def config_paths(self, bundle: Bundle) -> Mapping[str, ConfigPaths]:
-        """Return the names under which `explain` shows each agent's settings, by binding path."""
-        return {member.path: _explained_paths(member) for member in bundle.agent.members()}
-
     def is_reserved_env(self, name: str) -> bool:
         """Return whether the controller rejects a Harness that sets this variable."""
         return re.fullmatch(self.reserved_env, name) is not None
@@ -113,19 +109,6 @@ ADAPTERS: Final[Mapping[Variant, StockAdapter]] = {
         reserved_env=f"{_AWS_VARIABLES}|OPENAI_API_KEY|CODEX_HOME|KAGENT_CODEX_MCP_CREDENTIAL_.*",
     ),
 }
-
-
-def _explained_paths(agent: AgentConfiguration) -> ConfigPaths:
-    prefix = f"subAgents[{agent.path}]" if agent.path else "agent"
-    return ConfigPaths(
-        f"{prefix}.name",
-        agent.name,
-        f"{prefix}.description",
-        f"{prefix}.model",
-        f"{prefix}.instruction",
-        tuple(f"{prefix}.tools[{index}]" for index in range(len(agent.tools))),
-        tuple(f"{prefix}.skills[{skill.name}]" for skill in agent.skills),
-    )
 
 
 def _claude_variables(bundle: Bundle) -> Iterator[EnvVar]:

@@ -1,0 +1,155 @@
+"""Describe what an agent has as JSON data, for the `show` command.
+
+`docs/guides/inspecting.md` lists the keys. Values that may be credentials are hidden, as in a review.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
+from typing import Any, Final
+
+from kagent_render.agentplugin.model import DEFAULT_PROFILE, CompiledAgent
+from kagent_render.api.hub import SecretKeyRef
+from kagent_render.api.source_identity import format_source
+from kagent_render.compile.bundle import AgentConfiguration, Bundle, McpTool
+from kagent_render.compile.capabilities import CAPABILITY_TYPES
+from kagent_render.compile.policy import Policy
+from kagent_render.graph.tree import AgentNode
+from kagent_render.lock.inputs import CompiledPair
+from kagent_render.net import redact_url
+from kagent_render.review import topics
+from kagent_render.review.changes import display_value
+from kagent_render.review.facts import Fact, agent_facts, pair_facts, tool_approvals
+from kagent_render.review.textdiff import redact_lines
+from kagent_render.target.boundary import CompiledBoundary
+from kagent_render.target.registry import get_target
+
+_OMITTED_SETTINGS: Final = (topics.SERVER, topics.TOOL, topics.APPROVAL, topics.MERGED)
+"""Facts that have keys of their own, or that repeat others."""
+
+
+def describe_pair(compiled: CompiledPair, policy: Policy) -> dict[str, Any]:
+    """Return an agent's runtime and Harness, and what it and each of its sub-agents can use."""
+    boundaries = [boundary for boundary, _ in compiled.boundaries]
+    members = {it.path: (it, each.bundle) for each in boundaries for it in each.bundle.agent.members()}
+    facts = list(pair_facts(compiled, policy))
+    return {
+        "target": compiled.target,
+        "variant": compiled.harness.variant.value,
+        "image": boundaries[0].bundle.image or None,
+        "members": [_describe_member(node, *members[node.path], facts) for node in compiled.nodes],
+        "boundaries": [_describe_boundary(boundary, compiled.target) for boundary in boundaries],
+        "runtime": _describe_runtime(compiled),
+    }
+
+
+def _describe_member(
+    node: AgentNode, agent: AgentConfiguration, bundle: Bundle, facts: Iterable[Fact]
+) -> dict[str, Any]:
+    model = None
+    if provider := agent.optional_provider:
+        endpoint = redact_url(provider.endpoint) if provider.endpoint else None
+        model = {"provider": provider.model.provider, "name": provider.model_name[0], "endpoint": endpoint}
+    return {
+        "path": node.path,
+        "template": node.template.name,
+        "isolation": node.isolation.value if node.path else None,
+        "boundary": node.boundary,
+        "description": _redact(agent.description),
+        "prompt": _redact(agent.instruction),
+        "model": model,
+        "servers": list(_describe_servers(agent, bundle)),
+        "skills": [
+            {"name": it.name, "source": format_source(it.source).replace("`", ""), "digest": it.digest}
+            for it in agent.skills
+        ],
+        "settings": _describe_settings(facts, node.path),
+    }
+
+
+def _redact(text: str) -> str:
+    return "\n".join(redact_lines(text.split("\n")))
+
+
+def _describe_servers(agent: AgentConfiguration, bundle: Bundle) -> Iterator[dict[str, Any]]:
+    approvals = tool_approvals(agent, bundle)
+    servers = (tool.server.server for tool in agent.tools if isinstance(tool, McpTool))
+    for label, server in {f"{server.ref.kind} {server.name}": server for server in servers}.items():
+        yield {
+            "kind": server.ref.kind,
+            "name": server.name,
+            "url": redact_url(server.url),
+            "tools": [
+                {"name": name or "*", "requireApproval": approval == topics.APPROVAL_REQUIRED}
+                for (owner, name), approval in approvals.items()
+                if owner == label
+            ],
+        }
+
+
+def _describe_settings(facts: Iterable[Fact], path: str) -> list[dict[str, Any]]:
+    return [
+        {"topic": fact.topic.name, "name": fact.name, "value": display_value(fact)}
+        for fact in facts
+        # The main model and its endpoint have no name, unlike those for memory and compaction.
+        if fact.path == path
+        and fact.topic not in _OMITTED_SETTINGS
+        and (fact.name or fact.topic not in (topics.MODEL, topics.ENDPOINT))
+    ]
+
+
+def _describe_boundary(boundary: CompiledBoundary, target: str) -> dict[str, Any]:
+    secrets: defaultdict[tuple[str, str], dict[str, list[Any]]] = defaultdict(
+        lambda: {"variables": [], "headers": []}
+    )
+    for variable in boundary.env:
+        if isinstance(variable.value, SecretKeyRef):
+            secrets[variable.value.name, variable.value.key]["variables"].append(variable.name)
+    for binding in boundary.bindings:
+        if isinstance(binding.secret, SecretKeyRef):
+            header = {"host": binding.hostname, "header": binding.header}
+            secrets[binding.secret.name, binding.secret.key]["headers"].append(header)
+    return {
+        "path": boundary.bundle.path,
+        "secrets": [{"name": name, "key": key, **uses} for (name, key), uses in secrets.items()],
+        "hosts": list(boundary.bundle.egress),
+        "hostsEnforced": get_target(target).INJECTS_CREDENTIALS,
+        "builtinTools": list(boundary.adapter.builtin_tools),
+    }
+
+
+def _describe_runtime(compiled: CompiledPair) -> dict[str, Any]:
+    record = compiled.record
+    needs = {str(need): need for boundary, _ in compiled.boundaries for need in boundary.bundle.requirements}
+    capabilities = {name: record.capability(name) for name in CAPABILITY_TYPES}
+    return {
+        "name": record.runtime,
+        "record": record.name,
+        "capabilities": {
+            name: {"value": it.value, "othersUnproven": it.others_unproven, "evidence": it.evidence or None}
+            for name, it in capabilities.items()
+        },
+        "requirements": {
+            name: None if record.is_unproven(need) else not record.denies(need)
+            for name, need in needs.items()
+        },
+    }
+
+
+def describe_platform_agent(compiled: CompiledAgent) -> dict[str, Any]:
+    """Return a PlatformAgent's settings, and the status, image and settings of each of its plugins."""
+    facts = list(agent_facts(compiled))
+    plugins = [
+        {
+            "name": status.plugin.name,
+            "ready": status.is_ready,
+            "status": status.reason,
+            "profile": status.plugin.profile or DEFAULT_PROFILE,
+            "image": status.plugin.image,
+            "digest": image.digest if (image := compiled.image_of(status.plugin)) else None,
+            "settings": _describe_settings(facts, status.plugin.name),
+        }
+        for status in compiled.statuses
+    ]
+    return {"settings": _describe_settings(facts, ""), "plugins": plugins}
