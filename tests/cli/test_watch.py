@@ -155,9 +155,7 @@ def test_config_edit_updates_watched_files(directory: Path, start: Start) -> Non
     save_atomically(directory / "late.yaml", "kind: [")
     assert not any("YAMLInvalid" in line for line in watch.wait_for("← late.yaml"))
     watch.edit(directory / "kagent-render.yaml", ', "!late.yaml"', "")
-    watch.wait_for("← kagent-render.yaml")
-    save_atomically(directory / "late.yaml", "kind: {")
-    assert "YAMLInvalid" in watch.wait_for("← late.yaml")[0]
+    assert "YAMLInvalid" in watch.wait_for("← kagent-render.yaml")[0]
 
 
 def test_waits_for_deleted_root_to_reappear(directory: Path, start: Start) -> None:
