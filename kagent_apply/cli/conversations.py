@@ -150,8 +150,8 @@ def logs(instance_id: str, state: Path | None) -> None:
 
     home = state_home(os.environ, Path.home())
     directories = [state] if state else [*home.glob("*"), *home.glob("*/conversations/*")]
-    links = [path for directory in directories for path in directory.glob("substrate/logs/ai-*.log")]
-    paths = [it for it in links if matches_id(instance_id, it.stem.removeprefix("ai-")[:36]) and it.exists()]
+    logs = [path for directory in directories for path in directory.glob("substrate/logs/ai-*.log")]
+    paths = [it for it in logs if matches_id(instance_id, it.stem.removeprefix("ai-")[:36])]
     if not paths:
         raise ConfigError(
             f"there are no logs for `{printable(instance_id)}` in `{state or home}`",

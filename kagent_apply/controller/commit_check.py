@@ -21,7 +21,6 @@ from kagent_apply.controller.commit_status import (
     CommitUnreadableError,
     StatusCondition,
 )
-from kagent_apply.local.database import ControlError
 from kagent_apply.local.directories import lock_directory
 from kagent_apply.model.instance import AgentName
 from kagent_render import CheckResult, Options, Project
@@ -186,7 +185,7 @@ def _scratch_directory(directory: Path) -> Iterator[Path]:
     directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     try:
         lock = lock_directory(directory, 0.0)
-    except ControlError:
+    except BlockingIOError:
         raise CommitUnreadableError(
             "another server is checking a commit in the same state directory"
         ) from None

@@ -5,21 +5,22 @@ from __future__ import annotations
 import json
 import re
 import sys
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import lru_cache
 from pathlib import Path
 from typing import Any, Final
 
 from kagent_apply.errors import ApplyError
-from kagent_render.target.messages.ateapi_v1_pb2 import ActorTemplate, Container
-
-_SPEC_KEY: Final = "spec"
-"""`ate.dev/v1alpha1` manifests nest their containers under this key."""
+from kagent_apply.model.errors import DriverRejectedError
+from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
+from kagent_render.target.ateapi_v1 import PLACEHOLDER
 
 READYZ_PORT: Final = "KAGENT_READYZ_PORT"
 """Passes the probe port to a process. Local processes cannot all use the image's fixed port."""
 
 _CARD_VARIABLE: Final = "KAGENT_AGENT_CARD_JSON"
+_DEFAULT_READY_SECONDS: Final = 30
 _INHERITED: Final = ("PATH", "LANG")
 _REFERENCE: Final = re.compile(r"\$\$|\$\(([A-Za-z_][A-Za-z0-9_.-]*)\)")
 
@@ -75,24 +76,64 @@ class Command:
     environment: Mapping[str, str] = field(default_factory=dict)
 
 
-@dataclass(frozen=True, slots=True)
-class Commands:
-    """The local commands to run in place of container images.
+Commands = Mapping[str, Command]
+"""Local commands by full image reference or by `sha256:` digest."""
 
-    `entries` is keyed by full image reference or by `sha256:` digest. `default` is the command for images
-    without an entry.
+
+@dataclass(frozen=True, slots=True)
+class Container:
+    """The parts of an ActorTemplate that a local process uses.
+
+    Attributes:
+        ready_path: The HTTP path of the readiness probe, or an empty string if there is no probe.
+        ready_seconds: The time that the process has to pass the probe.
     """
 
-    entries: Mapping[str, Command]
-    default: Command | None = None
+    image: str
+    args: Sequence[str] = ()
+    environment: Mapping[str, str] = field(default_factory=dict, repr=False)
+    ready_path: str = ""
+    ready_seconds: int = _DEFAULT_READY_SECONDS
 
-    def for_image(self, image: str) -> Command | None:
-        """Look up an image's command by full reference, then by digest, and otherwise use the default."""
-        return self.entries.get(image) or self.entries.get(image.rpartition("@")[2]) or self.default
 
-    def missing(self, images: Iterable[str]) -> tuple[str, ...]:
-        """Return the images for which the user configured no command, without duplicates."""
-        return tuple(dict.fromkeys(image for image in images if self.for_image(image) is self.default))
+@lru_cache(maxsize=256)
+def read_container(manifest: bytes) -> Container:
+    """Read the container of an ActorTemplate in any Substrate API version.
+
+    A variable that refers to a Secret gets a placeholder. One that points into a `systemInfo` volume is
+    omitted, because local processes lack those volumes, and a missing CA bundle would break TLS.
+
+    Raises:
+        DriverRejectedError: The manifest is invalid, or has several containers.
+    """
+    try:
+        document: Any = read_yaml(manifest)[0].value
+        spec = document.get("spec", document)  # Only `ate.dev/v1alpha1` has this key.
+        (container,) = spec["containers"]
+        system = {volume["name"] for volume in spec.get("volumes", ()) if "systemInfo" in volume}
+        absent = tuple(it["mountPath"] for it in container.get("volumeMounts", ()) if it["name"] in system)
+        variables = {
+            str(entry["name"]): PLACEHOLDER if "valueFrom" in entry else entry.get("value", "")
+            for entry in container.get("env", ())
+        }
+        probe = container.get("wakeupProbe") or container.get("readyz") or {}
+        return Container(
+            str(container["image"]),
+            tuple(map(str, container.get("args", ()))),
+            {name: value for name, value in variables.items() if not value.startswith(absent)},
+            str(probe["httpGet"].get("path", "/readyz")) if probe else "",
+            int(probe.get("timeoutSeconds") or _DEFAULT_READY_SECONDS),
+        )
+    except (YAMLInvalidError, LookupError, TypeError, AttributeError, ValueError):
+        raise DriverRejectedError(
+            "the committed ActorTemplate does not have exactly one valid container",
+            "render the agent again and commit the output",
+        ) from None
+
+
+def find_command(commands: Commands, image: str) -> Command | None:
+    """Look up an image's command by full reference, and then by digest."""
+    return commands.get(image) or commands.get(image.rpartition("@")[2])
 
 
 def runtime_command(inherited: Mapping[str, str]) -> Command:
@@ -107,19 +148,6 @@ def runtime_command(inherited: Mapping[str, str]) -> Command:
     return Command(_RUNTIME, network)
 
 
-def override_variables(template: ActorTemplate, overrides: Mapping[str, str | None]) -> ActorTemplate:
-    """Return a copy of a template with `overrides` applied to its environment. None removes a variable."""
-    result = ActorTemplate()
-    result.CopyFrom(template)
-    entries = result.containers[0].env
-    variables = {entry.name: entry.value for entry in entries} | dict(overrides)
-    del entries[:]
-    for name, value in variables.items():
-        if value is not None:
-            entries.add(name=name, value=value)
-    return result
-
-
 def parse_commands(value: Any) -> Commands:
     """Parse `{IMAGE: {command: [...], env: {...}}}` or the short form `{IMAGE: [...]}`.
 
@@ -128,14 +156,7 @@ def parse_commands(value: Any) -> Commands:
     """
     if not isinstance(value, Mapping):
         raise InvalidCommandsError("`commands` must map images to commands")
-    return Commands({str(image): _parse_command(str(image), entry) for image, entry in value.items()})
-
-
-def list_images(manifest: Mapping[str, Any]) -> Iterator[str]:
-    """Yield the container images in an ActorTemplate manifest, in any Substrate API version."""
-    body = manifest.get(_SPEC_KEY, manifest)
-    for container in body.get("containers", ()) if isinstance(body, Mapping) else ():
-        yield str(container.get("image", ""))
+    return {str(image): _parse_command(str(image), entry) for image, entry in value.items()}
 
 
 def _parse_command(image: str, entry: Any) -> Command:
@@ -181,7 +202,7 @@ class Workspace:
     ports: Ports
 
 
-def find_unsafe_variables(template: ActorTemplate, command: Command) -> tuple[str, ...]:
+def find_unsafe_variables(container: Container, command: Command) -> tuple[str, ...]:
     """Return the names of the ActorTemplate's environment variables that are unsafe without a sandbox.
 
     For example, `LD_PRELOAD` would let a manifest run code on this machine. A variable that `command`
@@ -191,17 +212,16 @@ def find_unsafe_variables(template: ActorTemplate, command: Command) -> tuple[st
     if command.arguments == _RUNTIME:
         patterns += [_NETWORK_VARIABLES, _ENDPOINT_VARIABLES]
     return tuple(
-        entry.name
-        for container in template.containers
-        for entry in container.env
-        if entry.name not in command.environment
-        and entry.name.upper() not in _SAFE_VARIABLES
-        and any(pattern.fullmatch(entry.name.upper()) for pattern in patterns)
+        name
+        for name in container.environment
+        if name not in command.environment
+        and name.upper() not in _SAFE_VARIABLES
+        and any(pattern.fullmatch(name.upper()) for pattern in patterns)
     )
 
 
 def build_environment(
-    template: ActorTemplate, command: Command, workspace: Workspace, inherited: Mapping[str, str]
+    container: Container, command: Command, workspace: Workspace, inherited: Mapping[str, str]
 ) -> dict[str, str]:
     """Build the environment of a local actor process.
 
@@ -211,9 +231,11 @@ def build_environment(
         3. PATH and LANG from `inherited`, the server's environment.
         4. The variables for the actor's directories and readiness port, such as HOME.
     """
-    unsafe = find_unsafe_variables(template, command)
+    unsafe = find_unsafe_variables(container, command)
     variables = {
-        name: value for name, value in _template_variables(template, workspace.ports) if name not in unsafe
+        name: _localize(name, value, workspace.ports)
+        for name, value in container.environment.items()
+        if name not in unsafe
     }
     variables.update(command.environment)
     variables.update({name: inherited[name] for name in _INHERITED if name in inherited})
@@ -244,32 +266,11 @@ def _expand_references(text: str, variables: Mapping[str, str]) -> str:
     return _REFERENCE.sub(value, text)
 
 
-def _template_variables(template: ActorTemplate, ports: Ports) -> Iterator[tuple[str, str]]:
-    """Yield the container's environment variables, with port numbers replaced by the local `ports`.
-
-    A variable that points to a file in one of Substrate's `systemInfo` volumes is omitted, because local
-    processes lack those volumes. For example, a path to a missing CA bundle would break all TLS
-    connections.
-    """
-    private = {
-        "PORT": str(ports.agent),
-        "KAGENT_A2A_GRPC_ADDRESS": f"127.0.0.1:{ports.agent}",
-    }
-    absent = tuple(_system_paths(template))
-    for entry in template.containers[0].env:
-        if entry.name in private:
-            yield entry.name, private[entry.name]
-        elif entry.name == _CARD_VARIABLE:
-            yield entry.name, _rewrite_card(entry.value, ports)
-        elif not entry.value.startswith(absent):
-            yield entry.name, entry.value
-
-
-def _system_paths(template: ActorTemplate) -> Iterator[str]:
-    projected = {volume.name for volume in template.volumes if volume.HasField("system_info")}
-    for mount in template.containers[0].volume_mounts:
-        if mount.name in projected:
-            yield mount.mount_path
+def _localize(name: str, value: str, ports: Ports) -> str:
+    """Return the value of an ActorTemplate's variable, with the image's port replaced by the local one."""
+    if name == _CARD_VARIABLE:
+        return _rewrite_card(value, ports)
+    return {"PORT": str(ports.agent), "KAGENT_A2A_GRPC_ADDRESS": f"127.0.0.1:{ports.agent}"}.get(name, value)
 
 
 def _rewrite_card(text: str, ports: Ports) -> str:

@@ -1,38 +1,43 @@
-"""Open the local backend and adapt it to the `ActorDriver` protocol."""
+"""The local backend: a driver whose actors are directories and, while they run, processes.
+
+Only an actor's identity and data are stored. It is RUNNING while it has a process, and SUSPENDED otherwise,
+so after a crash or a restart of the server the next message starts it again from its data directory.
+"""
 
 from __future__ import annotations
 
-import logging
+import json
 import os
-from collections.abc import Callable, Mapping, Sequence
+import threading
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
-from functools import partial
 from pathlib import Path
-from typing import Any, Final
+from typing import Final, Protocol
+from weakref import WeakValueDictionary
 
 import yaml
-from google.protobuf import json_format
 
-from kagent_apply.errors import ApplyError
-from kagent_apply.local.commands import Commands, InvalidCommandsError, parse_commands, runtime_command
-from kagent_apply.local.control import LocalControl
-from kagent_apply.local.database import ControlError
-from kagent_apply.local.echo import EchoListener, EchoRunner
-from kagent_apply.local.processes import GRACE_SECONDS, Crash, ProcessRunner
+from kagent_apply.errors import ApplyError, describe_os_error
+from kagent_apply.local.commands import (
+    Commands,
+    Container,
+    InvalidCommandsError,
+    parse_commands,
+    read_container,
+)
+from kagent_apply.local.directories import Directories
+from kagent_apply.local.echo import EchoRunner
+from kagent_apply.local.processes import ProcessRunner
 from kagent_apply.local.secrets import Secrets
-from kagent_apply.model.errors import DriverRejectedError, DriverUnavailableError
-from kagent_apply.model.instance import AgentName, PreparedMember, PreparedRevision
+from kagent_apply.model.errors import ActorGoneError, DriverError, DriverRejectedError, DriverUnavailableError
+from kagent_apply.model.instance import AgentName, PreparedMember, PreparedRevision, Snapshot
 from kagent_apply.revisions.status import NotServed, PairStatus, Revisions
 from kagent_apply.runtime import ENGINES, missing_extra
 from kagent_apply.settings.model import Settings
 from kagent_apply.substrate.driver import Actor, ActorName, ActorState, Route
-from kagent_apply.substrate.templates import committed_document, committed_template, template_variables
-from kagent_apply.substrate.transport import Transport
-from kagent_apply.substrate.v1 import IdentityCache, V1Driver
+from kagent_render.net import Deadline
 from kagent_render.target.ateapi_v1 import PLACEHOLDER
-from kagent_render.target.messages import ateapi_v1_pb2
-
-_LOGGER: Final = logging.getLogger(__name__)
 
 RUNTIME_LABEL: Final = "kagent.dev/runtime"
 """A label for instances whose image is replaced by a built-in runtime.
@@ -47,42 +52,36 @@ It receives the member and its current variables, including the credentials that
 """
 
 _TOOLS_URL: Final = "KAGENT_TOOLS_URL"
-_V1ALPHA1: Final = "ate.dev/v1alpha1"
 
-_RESOURCES: Final = {"limits": {"cpuMillicores": 1000, "memoryBytes": 1 << 30}}
-"""Substrate 1.0 requires resource limits in a template. The local backend does not enforce them."""
-
-_FIDELITIES: Final = {"Full": "SNAPSHOT_FIDELITY_MEMORY", "Data": "SNAPSHOT_FIDELITY_VOLUMES"}
+_LOCK_SECONDS: Final = 10.0
+"""How long a new server waits for the processes of the previous one to exit."""
 
 
-def open_control(settings: Settings, directory: Path) -> LocalControl:
-    """Open the backend selected by `settings`, with its state in `directory`.
+class Runner(Protocol):
+    """Starts and stops actors. Calls for different actors may be concurrent.
 
-    Raises:
-        ApplyError: The directory is unavailable or the commands file is invalid.
+    `start` and `stop` raise DriverUnavailableError at their deadline. Call them again to keep waiting.
     """
-    try:
-        if settings.echo:
-            return open_echo(directory)
-        entries = {} if settings.commands is None else _read_commands_file(settings.commands)
-        commands = replace(parse_commands(entries or {}), default=runtime_command(os.environ))
-        return open_processes(directory.absolute(), commands, os.environ, on_crash=_log_crash)
-    except ControlError as error:
-        if error.code == "FAILED_PRECONDITION":  # The database has another schema version.
-            raise ApplyError(
-                f"the state in `{directory.parent}` was written by an incompatible version of kagent-apply",
-                "move or delete that directory to start without its instances, or use the other version",
-            ) from None
-        raise ApplyError(
-            error.text, "stop any other server that uses this directory, or change `--state`"
-        ) from None
-    except InvalidCommandsError as error:
-        raise ApplyError(f"`--commands`: {error}", "use the format `IMAGE: {command: [PROGRAM]}`") from None
 
+    def uses_runtime(self, container: Container) -> bool:
+        """Return whether kagent-runtime runs in place of the container's image."""
+        ...
 
-def _log_crash(crash: Crash) -> None:
-    fields = {"namespace": crash.atespace, "actor": crash.actor, "how": crash.cause, "log": str(crash.log)}
-    _LOGGER.warning("actor process exited unexpectedly or failed its readiness probe", extra=fields)
+    def is_running(self, name: ActorName) -> bool:
+        """Return whether an actor was started and has not exited."""
+        ...
+
+    def start(self, name: ActorName, container: Container, deadline: Deadline) -> Route | None:
+        """Start an actor if needed, and return its route once it is ready, or None if it crashed."""
+        ...
+
+    def stop(self, name: ActorName, deadline: Deadline) -> None:
+        """Stop an actor if it is running."""
+        ...
+
+    def close(self) -> None:
+        """Stop all actors."""
+        ...
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,111 +99,217 @@ class LocalOptions:
     overrides: Overrides | None = None
 
 
-class LocalDriver(V1Driver):
-    """An `ActorDriver` for the local backend. It runs revisions for any Substrate API version."""
+def open_local_driver(settings: Settings, directory: Path, options: LocalOptions) -> LocalDriver:
+    """Open the backend selected by `settings`, with its state in `directory`.
 
-    def __init__(self, control: LocalControl, transport: Transport, options: LocalOptions) -> None:
-        super().__init__(transport, template_of=_member_template)
-        self._control = control
-        self._options = options
-        self._missing: IdentityCache[tuple[str, ...]] = IdentityCache()
-        self._literals: IdentityCache[Mapping[str, str]] = IdentityCache()
+    Raises:
+        ApplyError: Another server uses the directory, or the commands file is invalid.
+        OSError: The directory or the commands file is inaccessible.
+    """
+    commands = _read_commands(settings.commands) if settings.commands else {}
+    try:
+        directories = Directories(directory, _LOCK_SECONDS)
+    except BlockingIOError:
+        raise ApplyError(
+            "the local backend's directory is in use by another process",
+            "stop any other server that uses this directory, or change `--state`",
+        ) from None
+    runner = EchoRunner(directories) if settings.echo else ProcessRunner(directories, commands, os.environ)
+    return LocalDriver(directories, runner, options)
+
+
+def _read_commands(path: Path) -> Commands:
+    hint = "use the format `IMAGE: {command: [PROGRAM]}`"
+    try:
+        return parse_commands(yaml.safe_load(path.read_bytes()) or {})
+    except yaml.YAMLError:
+        raise ApplyError(f"`{path}` is not valid YAML", hint) from None
+    except InvalidCommandsError as error:
+        raise ApplyError(f"`--commands`: {error}", hint) from None
+
+
+class LocalDriver:
+    """Implements the protocols in `kagent_apply.substrate.driver`, for revisions of any target."""
+
+    def __init__(self, directories: Directories, runner: Runner, options: LocalOptions) -> None:
+        self._directories, self._runner, self._options = directories, runner, options
+        self._members: dict[ActorName, PreparedMember] = {}
+        self._locks: WeakValueDictionary[ActorName, threading.Lock] = WeakValueDictionary()
+        self._guard = threading.Lock()
+        self._is_closed = False
+
+    def prepare(self, revision: PreparedRevision, timeout: float) -> bool:  # noqa: ARG002
+        """Check that a revision's ActorTemplates can be read. They are then ready at once."""
+        for member in revision.members:
+            read_container(member.manifest)
+        return True
 
     def check(self, revision: PreparedRevision) -> None:
         """Reject a revision if a member cannot run on this machine or lacks a credential."""
         for member in revision.members:
-            if images := self.replaced_images(member):
-                if member.adapter not in ENGINES:
-                    raise DriverRejectedError(
-                        f"kagent-runtime cannot run `{member.adapter}` agents, "
-                        f"and no command is configured for the image `{images[0]}`",
-                        "add the image to the `--commands` file, or use `--echo`",
-                    )
-                if extra := missing_extra(member.adapter):
-                    raise DriverRejectedError(
-                        f"kagent-runtime's `{member.adapter}` engine is not installed", f"install `{extra}`"
-                    )
-            self._variables(revision.agent.namespace, member)
+            if self.uses_runtime(member):
+                _check_engine(member)
+            self._container(revision.agent.namespace, member)
 
-    def replaced_images(self, member: PreparedMember) -> tuple[str, ...]:
-        """Return the member's container images that have no entry in the `--commands` file.
+    def uses_runtime(self, member: PreparedMember) -> bool:
+        """Return whether kagent-runtime runs in place of the member's container image."""
+        return self._runner.uses_runtime(read_container(member.manifest))
 
-        The local backend cannot run containers, so it runs kagent-runtime in place of these images. With
-        `--echo`, the result is always empty.
-        """
-        return self._missing.get(
-            member, None, lambda: self._control.missing_commands(committed_document(member))
-        )
+    def actor(self, name: ActorName, timeout: float) -> Actor | None:  # noqa: ARG002
+        """Read an actor, or return None if it does not exist."""
+        with _convert_file_errors(DriverUnavailableError):
+            found = self._directories.read_actor(name)
+        return replace(found, state=ActorState.RUNNING) if found and self._runner.is_running(name) else found
 
-    def actor(self, name: ActorName, timeout: float) -> Actor | None:
-        """Read an actor. If it has crashed, reset it to SUSPENDED so that it can be resumed."""
-        found = super().actor(name, timeout)
-        return found and self._recover(found, timeout)
-
-    def suspend(self, actor: Actor, timeout: float) -> Actor:
-        """Suspend an actor. If it has crashed, reset it to SUSPENDED so that it can be resumed."""
-        return self._recover(super().suspend(actor, timeout), timeout)
+    def create(self, name: ActorName, member: PreparedMember, timeout: float) -> Actor:
+        """Create a suspended actor, or return the existing actor with that name."""
+        with self._lock(name, timeout):
+            found = self.actor(name, timeout)
+            return found or self._directories.create_actor(name, member.actor_template, None)
 
     def restrict(self, actor: Actor, member: PreparedMember, timeout: float) -> Actor:
-        """Store the egress policy and put the actor's credentials in its environment.
+        """Remember what `resume` must run. The member's egress rules are not enforced."""
+        with self._lock(actor.name, timeout):
+            self._require(actor)
+            self._members[actor.name] = member
+        return actor
 
-        Substrate would inject the credentials into outgoing requests, but the local backend cannot.
-        """
-        self._control.variables[actor.uid] = self._variables(actor.name.atespace, member)
-        return super().restrict(actor, member, timeout)
+    def resume(self, actor: Actor, timeout: float) -> Actor:
+        """Start the member that was passed to `restrict`. Return the actor as RUNNING or CRASHED."""
+        self._require(actor)
+        route = self._start(actor, self._members[actor.name], timeout)
+        return replace(actor, state=ActorState.RUNNING if route else ActorState.CRASHED)
 
     def wake(self, actor: Actor, member: PreparedMember, timeout: float) -> tuple[Route, bool]:
-        """Start an actor if needed. Return how to connect to it, and whether it lost state in a crash.
+        """Start an actor if needed. Return its route and False, because a crash loses no local data."""
+        if route := self._start(actor, member, timeout):
+            return route, False
+        hint = f"read `{self._directories.log(actor.name)}` on the server"
+        raise DriverRejectedError("the agent's process failed to start", hint)
 
-        The second value is always False, because a local actor's data directory survives a crash.
-        """
-        if actor.uid not in self._control.variables:  # The server was restarted.
-            self.restrict(actor, member, timeout)
-        hint = f"read `{self._control.directories.log_link(actor.name.name)}` on the server"
-        if not self._start(actor, member, timeout):
-            raise DriverRejectedError("the agent's process failed to start", hint)
-        try:
-            return self._control.endpoint(actor.name.atespace, actor.name.name, timeout), False
-        except ControlError:
-            raise DriverUnavailableError("the agent's process is not running", hint) from None
+    def suspend(self, actor: Actor, timeout: float) -> Actor:
+        """Stop an actor's process."""
+        with self._lock(actor.name, timeout) as deadline:
+            self._require(actor)
+            self._runner.stop(actor.name, deadline)
+        return replace(actor, state=ActorState.SUSPENDED)
 
     def delete(self, actor: Actor, timeout: float) -> None:
-        """Delete an actor and discard its credentials."""
-        super().delete(actor, timeout)
-        self._control.variables.pop(actor.uid, None)
+        """Stop an actor's process and delete its files."""
+        with self._lock(actor.name, timeout) as deadline:
+            if self._exists(actor):
+                self._runner.stop(actor.name, deadline)
+                self._directories.delete_actor(actor.name)
+                self._members.pop(actor.name, None)
 
-    def _recover(self, actor: Actor, timeout: float) -> Actor:
-        """Reset an actor to SUSPENDED if it has crashed, so that it can be resumed.
+    def save_snapshot(self, actor: Actor, name: str, timeout: float) -> Snapshot:
+        """Copy a suspended actor's data directory."""
+        with self._lock(actor.name, timeout), _convert_file_errors(DriverRejectedError):
+            self._require(actor)
+            return self._directories.create_snapshot(actor.name, name)
 
-        A local actor's data directory survives a crash, so the instance does not have to fail.
+    def restore(self, name: ActorName, member: PreparedMember, source: Snapshot, timeout: float) -> Actor:
+        """Create a suspended actor from a snapshot, or return the existing actor with that name."""
+        with self._lock(name, timeout), _convert_file_errors(DriverRejectedError):
+            found = self.actor(name, timeout)
+            return found or self._directories.create_actor(name, member.actor_template, source)
+
+    def delete_snapshot(self, atespace: str, snapshot: Snapshot, timeout: float) -> None:  # noqa: ARG002
+        """Delete a snapshot if it exists."""
+        with _convert_file_errors(DriverUnavailableError):
+            self._directories.delete_snapshot(snapshot.name)
+
+    def delete_template(self, namespace: str, actor_template: str, timeout: float) -> None:
+        """Do nothing, because the local backend stores no ActorTemplates."""
+
+    def ping(self, timeout: float) -> None:
+        """Do nothing, because the local backend is part of this process."""
+
+    def close(self) -> None:
+        """Stop all processes and unlock the directory."""
+        if not self._is_closed:
+            self._is_closed = True
+            self._runner.close()
+            self._directories.close()
+
+    @contextmanager
+    def _lock(self, name: ActorName, timeout: float) -> Iterator[Deadline]:
+        """Exclude other changes to an actor, and yield the deadline for the rest of the call."""
+        deadline = Deadline.after(timeout)
+        with self._guard:
+            lock = self._locks.setdefault(name, threading.Lock())
+        if self._is_closed:
+            raise DriverUnavailableError("the local backend is shutting down", "retry the request")
+        if not lock.acquire(timeout=deadline.remaining()):
+            raise DriverUnavailableError("the agent's process is starting or stopping", "retry the request")
+        try:
+            with _convert_file_errors(DriverUnavailableError):
+                yield deadline
+        finally:
+            lock.release()
+
+    def _exists(self, actor: Actor) -> bool:
+        found = self.actor(actor.name, 0)
+        return found is not None and found.uid == actor.uid
+
+    def _require(self, actor: Actor) -> None:
+        if not self._exists(actor):
+            raise ActorGoneError("the agent's directory no longer exists", "create a new instance")
+
+    def _start(self, actor: Actor, member: PreparedMember, timeout: float) -> Route | None:
+        container = self._container(actor.name.atespace, member)
+        with self._lock(actor.name, timeout) as deadline:
+            self._require(actor)
+            return self._runner.start(actor.name, container, deadline)
+
+    def _container(self, namespace: str, member: PreparedMember) -> Container:
+        """Return a member's container, with its credentials and other local settings in its environment.
+
+        Substrate would add the credentials to outgoing requests, but the local backend cannot. Raise
+        DriverRejectedError if the member runs on kagent-runtime and a required Secret key was not supplied.
         """
-        return self._revert(actor, self._begin(timeout)) if actor.state is ActorState.CRASHED else actor
-
-    def _variables(self, namespace: str, member: PreparedMember) -> dict[str, str | None]:
-        """Return the environment variables, such as credentials, to override in a member's process.
-
-        A value of None removes the variable. Raise DriverRejectedError if the member runs on kagent-runtime
-        and a Secret key that it requires was not supplied.
-        """
-        options = self._options
-        variables = {
-            credential.env: value
-            for credential in member.credentials
-            if (value := options.secrets.get(namespace, credential)) is not None
-        }
+        container, options = read_container(member.manifest), self._options
+        variables = dict(container.environment)
+        for credential in member.credentials:
+            variables.pop(credential.env, None)
+            if (value := options.secrets.get(namespace, credential)) is not None:
+                variables[credential.env] = value
         if options.overrides is not None:
-            literals = self._literals.get(member, None, partial(template_variables, member))
-            variables |= options.overrides(member, {**literals, **variables})
+            variables |= options.overrides(member, variables)
         if options.tools_url:
             variables[_TOOLS_URL] = options.tools_url
-        missing = [credential for credential in member.credentials if credential.env not in variables]
-        # The echo agent needs no credentials, and a custom command can have its own.
-        if (required := [it for it in missing if not it.optional]) and self.replaced_images(member):
-            raise DriverRejectedError(
-                f"the key `{required[0].key}` of the Secret `{namespace}/{required[0].secret}` is missing",
-                "pass a file that contains this Secret with `--secrets`",
-            )
-        return {**variables, **{credential.env: None for credential in missing if credential.optional}}
+        for missing in (it for it in member.credentials if it.env not in variables and not it.optional):
+            if self._runner.uses_runtime(container):
+                raise DriverRejectedError(
+                    f"the key `{missing.key}` of the Secret `{namespace}/{missing.secret}` is missing",
+                    "pass a file that contains this Secret with `--secrets`",
+                )
+            variables[missing.env] = PLACEHOLDER  # A custom command can have its own credentials.
+        return replace(container, environment=variables)
+
+
+def _check_engine(member: PreparedMember) -> None:
+    if member.adapter not in ENGINES:
+        raise DriverRejectedError(
+            f"kagent-runtime cannot run `{member.adapter}` agents, "
+            f"and no command is configured for the image `{read_container(member.manifest).image}`",
+            "add the image to the `--commands` file, or use `--echo`",
+        )
+    if extra := missing_extra(member.adapter):
+        raise DriverRejectedError(
+            f"kagent-runtime's `{member.adapter}` engine is not installed", f"install `{extra}`"
+        )
+
+
+@contextmanager
+def _convert_file_errors(kind: type[DriverError]) -> Iterator[None]:
+    try:
+        yield
+    except (OSError, json.JSONDecodeError) as error:
+        reason = describe_os_error(error) if isinstance(error, OSError) else "an `actor.json` is damaged"
+        raise kind(
+            f"cannot use the local backend's directory: {reason}", "check the server's state directory"
+        ) from None
 
 
 @dataclass(frozen=True, slots=True)
@@ -226,7 +331,7 @@ class LocalRevisions:
         revision gets a `kagent.dev/runtime` label that says so.
         """
         found = self.revisions.serving(agent)
-        if isinstance(found, NotServed) or not (self.echo or self.driver.replaced_images(found.members[0])):
+        if isinstance(found, NotServed) or not (self.echo or self.driver.uses_runtime(found.members[0])):
             return found
         return replace(found, labels={**found.labels, RUNTIME_LABEL: "echo" if self.echo else "local"})
 
@@ -260,108 +365,3 @@ class Preview:
     def problem(self) -> str:
         """Report no Git error, because a preview does not read a Git ref."""
         return ""
-
-
-def _member_template(revision: PreparedRevision, member: PreparedMember) -> ateapi_v1_pb2.ActorTemplate:
-    """Return a member's ActorTemplate in Substrate 1.0 format, converting it if needed."""
-    if revision.target != _V1ALPHA1:
-        return committed_template(revision, member)
-    try:
-        return from_custom_resource(committed_document(member))
-    except ControlError as error:
-        raise DriverRejectedError(error.text, "render the agent again and commit the output") from None
-
-
-def _read_commands_file(path: Path) -> Any:
-
-    try:
-        return yaml.safe_load(path.read_bytes())
-    except yaml.YAMLError:
-        raise ApplyError(
-            f"`{path}` is not valid YAML", "use the format `IMAGE: {command: [PROGRAM]}`"
-        ) from None
-
-
-def open_echo(directory: Path, lock_timeout: float = 10.0) -> LocalControl:
-    """Open a backend that serves every actor with the in-process echo agent."""
-    return LocalControl(directory, lambda control, _lock: EchoRunner(EchoListener(control)), lock_timeout)
-
-
-def open_processes(
-    directory: Path,
-    commands: Commands,
-    inherited: Mapping[str, str],
-    *,
-    grace: float = GRACE_SECONDS,
-    lock_timeout: float = 10.0,
-    on_crash: Callable[[Crash], None] = lambda _crash: None,
-) -> LocalControl:
-    """Open a backend that runs actors as local processes.
-
-    Processes inherit only PATH and LANG from `inherited`. `grace` is the number of seconds between SIGTERM
-    and SIGKILL. `on_crash` is called once for each process that exits unexpectedly or never becomes ready.
-    """
-    return LocalControl(
-        directory,
-        lambda control, lock: ProcessRunner(
-            commands, control.directories, lock, inherited, grace, on_crash, variables=control.variables.get
-        ),
-        lock_timeout,
-    )
-
-
-def from_custom_resource(manifest: Mapping[str, Any]) -> ateapi_v1_pb2.ActorTemplate:
-    """Convert an `ate.dev/v1alpha1` ActorTemplate to the local backend's format, that of Substrate 1.0.
-
-    That format has no Secret references, so environment variables that use one get a placeholder value.
-    Labels, sandbox settings and the snapshot location are dropped, because local processes do not use them.
-
-    Raises:
-        ControlError: The manifest is invalid.
-    """
-    try:
-        return json_format.ParseDict(_convert_template(manifest), ateapi_v1_pb2.ActorTemplate())
-    except (KeyError, TypeError, AttributeError, ValueError, json_format.ParseError) as error:
-        raise ControlError(
-            "INVALID_ARGUMENT", "the manifest is not a valid `ate.dev/v1alpha1` ActorTemplate"
-        ) from error
-
-
-def _convert_template(manifest: Mapping[str, Any]) -> dict[str, Any]:
-    if (manifest["apiVersion"], manifest["kind"]) != ("ate.dev/v1alpha1", "ActorTemplate"):
-        raise ValueError(manifest["kind"])
-    metadata, spec = manifest["metadata"], manifest["spec"]
-    return {
-        "metadata": {"atespace": metadata["namespace"], "name": metadata["name"]},
-        "workerSelector": {"matchLabels": dict(spec.get("workerSelector", {}).get("matchLabels", {}))},
-        "containers": [_convert_container(container) for container in spec["containers"]],
-        "volumes": [{"name": volume["name"], "durableDir": {}} for volume in spec.get("volumes", ())],
-        "snapshotConfig": {
-            "preferredFidelity": _FIDELITIES[spec["snapshotsConfig"].get("onCommit", "Full")],
-        },
-        "resources": _RESOURCES,
-    }
-
-
-def _convert_container(container: Mapping[str, Any]) -> dict[str, Any]:
-    converted = {
-        "name": container["name"],
-        "image": container["image"],
-        "command": list(container.get("command", ())),
-        "env": [_convert_variable(entry) for entry in container.get("env", ())],
-        "volumeMounts": [
-            {"name": mount["name"], "mountPath": mount["mountPath"]}
-            for mount in container.get("volumeMounts", ())
-        ],
-    }
-    if probe := container.get("readyz"):
-        http_get = probe["httpGet"]
-        converted["wakeupProbe"] = {
-            "httpGet": {"path": http_get.get("path", "/readyz"), "port": http_get["port"]}
-        }
-    return converted
-
-
-def _convert_variable(entry: Mapping[str, Any]) -> dict[str, str]:
-    value = PLACEHOLDER if "valueFrom" in entry else entry.get("value", "")
-    return {"name": entry["name"], "value": value}

@@ -10,85 +10,72 @@ import itertools
 import json
 import logging
 import random
-import re
 import socket
 import subprocess
 import sys
 import threading
-import time
 import uuid
-from collections.abc import Callable, Collection, Iterable, Mapping
-from dataclasses import dataclass, field, replace
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field
+from http import HTTPStatus
+from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 from typing import Any, Final
 
 from kagent_apply.local.commands import (
-    Command,
     Commands,
+    Container,
     Ports,
     Workspace,
     build_arguments,
     build_environment,
+    find_command,
     find_unsafe_variables,
-    override_variables,
+    runtime_command,
 )
-from kagent_apply.local.database import ControlError
-from kagent_apply.local.directories import ActorDirectories
-from kagent_apply.local.lifecycle import RunSpec
-from kagent_apply.local.supervisor import LOG_NAME
-from kagent_render.target.messages.ateapi_v1_pb2 import ActorTemplate, Container
+from kagent_apply.local.directories import Directories
+from kagent_apply.model.errors import DriverUnavailableError
+from kagent_apply.substrate.driver import ActorName, Route
+from kagent_render.net import Deadline
 
 _LOGGER: Final = logging.getLogger(__name__)
 
 GRACE_SECONDS: Final = 5.0
 """Time between SIGTERM and SIGKILL."""
 
-_SUPERVISOR_EXITED: Final = "the process supervisor exited"
-_MIN_SECRET_LENGTH: Final = 8
-_PROBE_DELAYS: Final = (0.02, 0.04)
-"""Seconds between readiness probes. The last value repeats."""
-
-_CLOSE_TIMEOUT_SECONDS: Final = 5.0
-"""Time allowed for the supervisor to shut down, which takes about one second."""
-
+_PROBE_INTERVAL_SECONDS: Final = 0.03
 _PROBE_TIMEOUT_SECONDS: Final = 1.0
-"""Total timeout for one probe, even if the response arrives byte by byte."""
 
 _PORTS: Final = range(12_000, 30_000)
 """Below the ephemeral range, so the kernel cannot assign a starting actor's port to another socket."""
 
-_HTTP_OK: Final = re.compile(rb"HTTP/1\.[01] 200[ \r]")
-_MAX_STATUS_LINE_BYTES: Final = 64
 
+@dataclass(slots=True)
+class _Process:
+    """The state of one actor process. `is_stopping` is true once its exit is expected."""
 
-@dataclass(frozen=True, slots=True)
-class Crash:
-    """The details of an actor's crash, for the server log.
-
-    `cause` says how the process ended. It never quotes the process's output, which may contain secrets.
-    """
-
-    atespace: str
-    actor: str
-    cause: str
+    actor: ActorName
+    ports: Ports
     log: Path
+    ready_deadline: Deadline
+    id: str = field(default_factory=lambda: str(uuid.uuid4()))
+    ended: threading.Event = field(default_factory=threading.Event)
+    is_ready: bool = False
+    is_stopping: bool = False
+
+    def report_crash(self, cause: str) -> None:
+        """Log why the process ended. Its output may contain secrets, so only name the log file."""
+        fields = {"namespace": self.actor.atespace, "actor": self.actor.name, "how": cause, "log": self.log}
+        _LOGGER.warning("actor process exited unexpectedly or failed its readiness probe", extra=fields)
 
 
-def _ignore_crash(_crash: Crash) -> None:
-    pass
+class _Supervisor:
+    """Starts the supervisor, sends it requests, and sets `ended` on each process that exits.
 
-
-class SupervisorLink:
-    """Starts and talks to the supervisor, the helper process that starts and stops actor processes.
-
-    When an actor process exits, a background thread calls `ended` with the ID from its start request, the
-    cause of the exit and its last line of output. The thread calls `lost` when the supervisor itself exits.
+    The supervisor inherits the descriptor `lock`, so no new server can start until all actors have exited.
     """
 
-    def __init__(
-        self, lock: int, ended: Callable[[str, str, str], None], lost: Callable[[SupervisorLink], None]
-    ) -> None:
-        self._ended, self._lost = ended, lost
+    def __init__(self, lock: int) -> None:
         self._link, child_end = socket.socketpair()
         with child_end:
             self._process = subprocess.Popen(  # noqa: S603 - fixed command line
@@ -98,303 +85,151 @@ class SupervisorLink:
                 stdout=subprocess.DEVNULL,
                 start_new_session=True,
             )
+        self.is_alive = True
+        self._is_closing = False
         self._sending = threading.Lock()
-        self._exited = threading.Event()
+        self._running: dict[str, _Process] = {}
         self._reader = threading.Thread(target=self._listen, name="supervisor", daemon=True)
         self._reader.start()
 
-    @property
-    def is_alive(self) -> bool:
-        """Whether the supervisor is still running."""
-        return not self._exited.is_set()
+    def start(self, process: _Process, **request: Any) -> None:
+        """Ask for a process to be started. `kagent_apply.local.supervisor` describes `request`."""
+        self._running[process.id] = process
+        self._send({"start": process.id, **request})
+        if not self.is_alive:
+            self._end(process.id, "the process supervisor exited")
 
-    def send(self, request: Mapping[str, Any]) -> bool:
-        """Send a start or stop request to the supervisor process. Return False if it has exited."""
-        with self._sending, contextlib.suppress(OSError):
-            self._link.sendall(json.dumps(request).encode() + b"\n")
-            return True
-        return False
+    def stop(self, process: _Process, grace: float) -> None:
+        """Ask for SIGTERM to be sent to a process group, followed by SIGKILL after `grace` seconds."""
+        process.is_stopping = True
+        self._send({"stop": process.id, "grace": grace})
 
     def close(self) -> None:
-        """Stop the supervisor and all its processes."""
+        """Wait until the supervisor has stopped all processes and exited."""
+        self._is_closing = True
         with contextlib.suppress(OSError):
             self._link.shutdown(socket.SHUT_RDWR)
-        try:
-            self._process.wait(_CLOSE_TIMEOUT_SECONDS)
-        except subprocess.TimeoutExpired:
-            self._process.kill()
-            self._process.wait()
         self._reader.join()
-        self._link.close()
+
+    def _send(self, request: Mapping[str, Any]) -> None:
+        with self._sending, contextlib.suppress(OSError):  # `_listen` notices if the supervisor is gone.
+            self._link.sendall(json.dumps(request).encode() + b"\n")
 
     def _listen(self) -> None:
-        with self._link.makefile("rb") as lines, contextlib.suppress(OSError):
+        with self._link, self._link.makefile("rb") as lines, contextlib.suppress(OSError):
             for line in lines:
                 event = json.loads(line)
-                self._ended(event["ended"], event["how"], event["last"])
-        self._exited.set()
-        self._lost(self)
+                self._end(event["ended"], event["how"])
         self._process.wait()
+        self.is_alive = False
+        for process_id in list(self._running):
+            self._end(process_id, "the process supervisor exited")
 
-
-@dataclass(slots=True)
-class _Run:
-    """The state of one actor process."""
-
-    spec: RunSpec
-    link: SupervisorLink
-    ports: Ports
-    secrets: tuple[str, ...]
-    ready_deadline: float
-    id: str = field(default_factory=lambda: str(uuid.uuid4()))
-    ended: threading.Event = field(default_factory=threading.Event)
-    cause: str = ""
-    last_line: str = ""
-    is_ready: bool = False
-    is_stopping: bool = False
-    is_reported: bool = False
+    def _end(self, process_id: str, cause: str) -> None:
+        if process := self._running.pop(process_id, None):
+            if not (process.is_stopping or self._is_closing):
+                process.report_crash(cause)
+            process.ended.set()
 
 
 class ProcessRunner:
-    """A `Runner` that starts each actor's configured command in a separate process group.
+    """A `Runner` that starts each actor's command in a separate process group.
 
-    `lock` is the file descriptor that locks the backend's directory. The helper process that supervises the
-    actors inherits it, so no new server can start until they have exited. `variables` takes an actor's UID
-    and returns the environment variables to override in its process.
+    kagent-runtime runs in place of an image that is not in `commands`. `inherited` is the server's
+    environment, of which `build_environment` and `runtime_command` pass on a few variables.
     """
 
-    is_instant = False
-
-    def __init__(
-        self,
-        commands: Commands,
-        directories: ActorDirectories,
-        lock: int,
-        inherited: Mapping[str, str],
-        grace: float = GRACE_SECONDS,
-        on_crash: Callable[[Crash], None] = _ignore_crash,
-        *,
-        variables: Callable[[str], Mapping[str, str | None] | None] = lambda _uid: None,
-    ) -> None:
-        self._variables = variables
-        self._commands, self._directories, self._lock = commands, directories, lock
-        self._inherited, self._grace, self._on_crash = inherited, grace, on_crash
+    def __init__(self, directories: Directories, commands: Commands, inherited: Mapping[str, str]) -> None:
+        self._directories, self._commands, self._inherited = directories, commands, inherited
         self._guard = threading.Lock()
-        self._runs: dict[str, _Run] = {}
-        self._link: SupervisorLink | None = None
+        self._processes: dict[ActorName, _Process] = {}
+        self._supervisor: _Supervisor | None = None
         self._is_closed = False
-        self._on_exit: Callable[[RunSpec, str], None] = lambda _order, _message: None
 
-    def missing_commands(self, images: Iterable[str]) -> tuple[str, ...]:
-        """Return the images that have no configured command."""
-        return self._commands.missing(images)
+    def uses_runtime(self, container: Container) -> bool:
+        """Return whether the user configured no command for the container's image."""
+        return find_command(self._commands, container.image) is None
 
-    def rejection_reason(self, template: ActorTemplate) -> str:
-        """Return why a template cannot run as a local process, or an empty string if it can."""
-        if len(template.containers) != 1:
-            return "an actor with several containers cannot run as a local process"
-        image = template.containers[0].image
-        command = self._commands.for_image(image)
-        if command is None:
-            return f"no command is configured for the image `{image.rpartition('@')[2]}`"
-        return ""
+    def is_running(self, name: ActorName) -> bool:
+        """Return whether an actor has a process, even one that is not ready yet."""
+        process = self._processes.get(name)
+        return process is not None and not process.ended.is_set()
 
-    def run(self, spec: RunSpec, deadline: float) -> str:
-        """Start an actor's process if needed, and wait until its readiness probe succeeds.
+    def start(self, name: ActorName, container: Container, deadline: Deadline) -> Route | None:
+        """Start an actor's process if needed, and wait until its readiness probe succeeds."""
+        if (process := self._processes.get(name)) is None or process.is_stopping or process.ended.is_set():
+            self.stop(name, deadline)
+            process = self._spawn(name, container)
+        while not process.ended.is_set():
+            if process.is_ready or _passes_probe(process.ports.ready, container.ready_path):
+                process.is_ready = True
+                return Route(f"127.0.0.1:{process.ports.agent}")
+            if process.ready_deadline.remaining() <= 0:
+                process.report_crash(f"the process was not ready within {container.ready_seconds} seconds")
+                self.stop(name, deadline, grace=0)
+            elif deadline.remaining() <= 0:
+                raise DriverUnavailableError("the agent's process is not ready yet", "retry the request")
+            process.ended.wait(_PROBE_INTERVAL_SECONDS)
+        self._check_open()  # A shutdown is not a crash.
+        return None
 
-        Return an empty string on success, or else a crash message. Raise TimeoutError at the deadline.
-        """
-        run = self._runs.get(spec.uid) or self._start(spec)
-        container = spec.template.containers[0]
-        for attempt in range(1 << 30):
-            if run.ended.is_set():
-                self._check_open()
-                return self._collect_exit(run)
-            if run.is_ready or _passes_probe(container, run):
-                run.is_ready = True
-                return ""
-            if time.monotonic() >= run.ready_deadline:
-                return self._kill_unready(run, container)
-            if time.monotonic() >= deadline:
-                raise TimeoutError
-            run.ended.wait(_PROBE_DELAYS[min(attempt, len(_PROBE_DELAYS) - 1)])
-        raise AssertionError
-
-    def stop(self, uid: str, deadline: float) -> None:
-        """Send SIGTERM to the process group, followed by SIGKILL after the grace period."""
-        run = self._runs.get(uid)
-        if run is None:
-            return
-        run.is_stopping = True
-        run.link.send({"stop": run.id, "grace": self._grace})
-        if not run.ended.wait(max(0.0, deadline - time.monotonic())):
-            raise TimeoutError
-        self._check_open()
-        self._drop(run)
-
-    def is_running(self, uid: str) -> bool:
-        """Return whether the process is ready and has not exited."""
-        run = self._runs.get(uid)
-        return run is not None and run.is_ready and not run.ended.is_set()
-
-    def forget(self, uid: str) -> None:
-        """Discard the state of a deleted actor."""
-        if run := self._runs.get(uid):
-            self._drop(run)
-
-    def target(self, uid: str) -> str:
-        """Return the loopback address on which the process serves A2A."""
-        run = self._runs.get(uid)
-        if run is None:
-            raise ControlError("UNAVAILABLE", "the actor has stopped")
-        return f"127.0.0.1:{run.ports.agent}"
-
-    def watch(self, ended: Callable[[RunSpec, str], None]) -> None:
-        """Register a callback for processes that exit unexpectedly after becoming ready."""
-        self._on_exit = ended
+    def stop(self, name: ActorName, deadline: Deadline, grace: float = GRACE_SECONDS) -> None:
+        """Send SIGTERM to an actor's process group, and SIGKILL after `grace` seconds. Wait for the exit."""
+        if (process := self._processes.get(name)) and self._supervisor:
+            self._supervisor.stop(process, grace)
+            if not process.ended.wait(deadline.remaining()):
+                raise DriverUnavailableError("the agent's process has not stopped yet", "retry the request")
+            with self._guard:
+                del self._processes[name]
 
     def close(self) -> None:
-        """Stop all processes without marking their actors as crashed."""
-        self._is_closed = True
+        """Stop all processes."""
         with self._guard:
-            link, self._link = self._link, None
-        if link:
-            link.close()
+            self._is_closed = True
+        if self._supervisor:
+            self._supervisor.close()
 
     def _check_open(self) -> None:
-        """Raise ControlError if the backend is shutting down, so stopped actors are not seen as crashed."""
         if self._is_closed:
-            raise ControlError("UNAVAILABLE", "the local backend is shutting down")
+            raise DriverUnavailableError("the local backend is shutting down", "retry the request")
 
-    def _start(self, spec: RunSpec) -> _Run:
-        container = spec.template.containers[0]
-        command = self._commands.for_image(container.image)
-        if command is None:
-            raise AssertionError(spec)
-        overrides = self._variables(spec.uid) or {}
-        spec = replace(spec, template=override_variables(spec.template, overrides))
-        if names := find_unsafe_variables(spec.template, command):
+    def _spawn(self, name: ActorName, container: Container) -> _Process:
+        """Start an actor's process. No other code does."""
+        command = find_command(self._commands, container.image) or runtime_command(self._inherited)
+        if unsafe := find_unsafe_variables(container, command):
             _LOGGER.warning(
                 "ignoring Harness variables that could run code on this host or redirect credentials: %s",
-                ", ".join(names),
+                ", ".join(unsafe),
             )
-        secrets = _secrets([*command.environment.values(), *overrides.values()])
-        self._directories.create(spec.uid)
-        self._directories.link_log(spec.name, self._directories.log(spec.uid) / LOG_NAME)
+        data, scratch = self._directories.data(name), self._directories.reset_scratch(name)
         with self._guard:
-            taken = {port for run in self._runs.values() for port in (run.ports.agent, run.ports.ready)}
-            until = time.monotonic() + (container.wakeup_probe.timeout_seconds or 30)
-            run = _Run(spec, self._supervisor(), Ports(*find_free_ports(2, taken)), secrets, until)
-            self._runs[spec.uid] = run
-        if not run.link.send(self._start_request(run, command)):
-            self._end_run(run, _SUPERVISOR_EXITED)
-        return run
-
-    def _start_request(self, run: _Run, command: Command) -> dict[str, Any]:
-        spec = run.spec
-        workspace = Workspace(
-            self._directories.data(spec.uid), self._directories.scratch(spec.uid), run.ports
+            self._check_open()
+            if self._supervisor is None or not self._supervisor.is_alive:
+                self._supervisor = _Supervisor(self._directories.lock)
+            supervisor = self._supervisor
+            taken = {port for it in self._processes.values() for port in (it.ports.agent, it.ports.ready)}
+            ports = Ports(*find_free_ports(2, taken))
+            process = self._processes[name] = _Process(
+                name, ports, self._directories.log(name), Deadline.after(container.ready_seconds)
+            )
+        variables = build_environment(container, command, Workspace(data, scratch, ports), self._inherited)
+        arguments = build_arguments(container, command, variables)
+        supervisor.start(
+            process, command=arguments, environment=variables, data=str(data), log=str(process.log)
         )
-        variables = build_environment(spec.template, command, workspace, self._inherited)
-        return {
-            "start": run.id,
-            "run": run.id,
-            "command": build_arguments(spec.template.containers[0], command, variables),
-            "environment": variables,
-            "data": str(workspace.data),
-            "log": str(self._directories.log(spec.uid)),
-        }
-
-    def _supervisor(self) -> SupervisorLink:
-        self._check_open()
-        if self._link is None or not self._link.is_alive:
-            self._link = SupervisorLink(self._lock, self._handle_exit, self._handle_supervisor_exit)
-        return self._link
-
-    def _kill_unready(self, run: _Run, container: Container) -> str:
-        run.is_stopping = True
-        run.link.send({"stop": run.id, "grace": 0})
-        run.ended.wait(self._grace)
-        self._check_open()
-        self._drop(run)
-        return self._report_crash(
-            run, f"the process was not ready within {container.wakeup_probe.timeout_seconds} seconds"
-        )
-
-    def _collect_exit(self, run: _Run) -> str:
-        self._drop(run)
-        return self._report_crash(run, run.cause)
-
-    def _report_crash(self, run: _Run, cause: str) -> str:
-        """Call `on_crash` for an actor process that crashed, at most once per process.
-
-        Return a crash message made of `cause` and the process's last line of output.
-        """
-        spec = run.spec
-        if not run.is_reported:
-            run.is_reported = True
-            self._on_crash(Crash(spec.atespace, spec.name, cause, self._directories.log(spec.uid) / LOG_NAME))
-        return f"{cause}: {run.last_line}" if run.last_line else cause
-
-    def _drop(self, run: _Run) -> None:
-        with self._guard:
-            if self._runs.get(run.spec.uid) is run:
-                del self._runs[run.spec.uid]
-
-    def _handle_exit(self, run_id: str, cause: str, last_line: str) -> None:
-        with self._guard:
-            run = next((run for run in self._runs.values() if run.id == run_id), None)
-        if run is not None:
-            self._end_run(run, cause, last_line)
-
-    def _handle_supervisor_exit(self, link: SupervisorLink) -> None:
-        """Handle the exit of the supervisor process by marking all actor processes it started as ended."""
-        with self._guard:
-            runs = [run for run in self._runs.values() if run.link is link and not run.ended.is_set()]
-        for run in runs:
-            self._end_run(run, _SUPERVISOR_EXITED)
-
-    def _end_run(self, run: _Run, cause: str, last_line: str = "") -> None:
-        for secret in run.secrets:
-            last_line = last_line.replace(secret, "***")
-        run.cause, run.last_line = cause, last_line
-        run.ended.set()
-        if run.is_ready and not run.is_stopping and not self._is_closed:
-            self._on_exit(run.spec, self._report_crash(run, cause))
+        return process
 
 
-def _passes_probe(container: Container, run: _Run) -> bool:
-    if not container.HasField("wakeup_probe"):
+def _passes_probe(port: int, path: str) -> bool:
+    """Return whether `GET path` on a loopback port responds with status 200. An empty path always passes."""
+    if not path:
         return True
-    return is_ready(run.ports.ready, container.wakeup_probe.http_get.path or "/readyz")
-
-
-def _secrets(configured: Iterable[str | None]) -> tuple[str, ...]:
-    """Return the environment values to redact from an actor's crash message, longest first."""
-    values = {value for value in configured if value and len(value) >= _MIN_SECRET_LENGTH}
-    return tuple(sorted(values, key=len, reverse=True))
-
-
-def is_ready(port: int, path: str) -> bool:
-    """Return whether `GET path` on a loopback port responds with status 200."""
-    until = time.monotonic() + _PROBE_TIMEOUT_SECONDS
-    with (
-        contextlib.suppress(OSError),
-        socket.create_connection(("127.0.0.1", port), _PROBE_TIMEOUT_SECONDS) as connection,
-    ):
-        connection.sendall(f"GET {path} HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\n\r\n".encode())
-        return _HTTP_OK.match(_status_line(connection, until)) is not None
+    connection = HTTPConnection("127.0.0.1", port, timeout=_PROBE_TIMEOUT_SECONDS)
+    with contextlib.closing(connection), contextlib.suppress(OSError, HTTPException, ValueError):
+        connection.request("GET", path)
+        with connection.getresponse() as response:
+            return response.status == HTTPStatus.OK
     return False
-
-
-def _status_line(connection: socket.socket, until: float) -> bytes:
-    line = b""
-    while len(line) < _MAX_STATUS_LINE_BYTES and b"\n" not in line and (left := until - time.monotonic()) > 0:
-        connection.settimeout(left)
-        if not (data := connection.recv(_MAX_STATUS_LINE_BYTES)):
-            break
-        line += data
-    return line
 
 
 def find_free_ports(count: int, taken: Collection[int]) -> list[int]:
@@ -411,4 +246,6 @@ def find_free_ports(count: int, taken: Collection[int]) -> list[int]:
                 found.append(port)
         if len(found) == count:
             return found
-    raise ControlError("UNAVAILABLE", f"no loopback port from {_PORTS[0]} to {_PORTS[-1]} is free")
+    raise DriverUnavailableError(
+        f"no loopback port from {_PORTS[0]} to {_PORTS[-1]} is free", "suspend some instances"
+    )

@@ -2,12 +2,12 @@
 
 `python -m kagent_apply.local.supervisor FD` reads JSON requests from the socket FD, one per line:
 
-- `{"start": RUN, "run", "command", "environment", "data", "log"}`
+- `{"start": RUN, "command", "environment", "data", "log"}`
 - `{"stop": RUN, "grace": SECONDS}`
 
-When a process exits, the supervisor writes `{"ended": RUN, "how": CAUSE, "last": LAST_OUTPUT_LINE}`. When the
-socket closes, it stops all processes and exits. It inherits the directory lock, so a new server cannot start
-until the old actors are gone.
+When a process exits, the supervisor writes `{"ended": RUN, "how": CAUSE}`. When the socket closes, it stops
+all processes and exits. It inherits the directory lock, so a new server cannot start until the old actors are
+gone.
 
 The server cannot rely on Linux's parent-death signal instead: that signal fires when the parent thread exits,
 and does not reach grandchildren. This module must stay single-threaded because it uses `preexec_fn`.
@@ -33,9 +33,6 @@ from typing import Any, Final
 MAX_LOG_BYTES: Final = 1 << 20
 """Size at which a log is rotated. One older file is kept."""
 
-LOG_NAME: Final = "actor.log"
-
-_MAX_LINE_LENGTH: Final = 512
 
 RUN_VARIABLE: Final = "KAGENT_EMBEDDED_RUN"
 """An environment variable that marks an actor's process and its descendants with a common ID.
@@ -54,34 +51,24 @@ _SHUTDOWN_GRACE_SECONDS: Final = 1.0
 
 
 class RotatingLog:
-    """Appends to `actor.log` and renames it to `actor.log.1` when it is full."""
+    """Appends to a file, and adds `.1` to its name when it is full."""
 
-    def __init__(self, directory: Path) -> None:
-        self._path = directory / LOG_NAME
+    def __init__(self, path: Path) -> None:
+        self._path = path
         self._file = -1
         self._size = 0
-        self._tail = b""
         with contextlib.suppress(OSError):  # Run the actor even if its log cannot be opened.
             self._open()
 
     def write(self, data: bytes) -> None:
         """Append data, ignoring write errors so that the actor keeps running."""
-        self._tail = (self._tail + data)[-2 * _MAX_LINE_LENGTH :]
         with contextlib.suppress(OSError):
             if self._size + len(data) > MAX_LOG_BYTES:
                 self.close()
-                self._path.replace(self._path.with_name(f"{LOG_NAME}.1"))
+                self._path.replace(self._path.with_name(f"{self._path.name}.1"))
                 self._open()
             if self._file >= 0:
                 self._size += os.write(self._file, data[-MAX_LOG_BYTES:])
-
-    def last_line(self) -> str:
-        """Return the last non-blank line, limited to 512 printable characters."""
-        for line in reversed(self._tail.decode(errors="replace").splitlines()):
-            shown = "".join(character if character.isprintable() else " " for character in line).strip()
-            if shown:
-                return shown[:_MAX_LINE_LENGTH]
-        return ""
 
     def close(self) -> None:
         """Close the file."""
@@ -146,13 +133,13 @@ class ChildProcess:
 
 def spawn(request: Mapping[str, Any]) -> ChildProcess:
     """Start the requested process. Raise OSError or ValueError on failure."""
-    reading, writing = os.pipe2(os.O_CLOEXEC) if hasattr(os, "pipe2") else os.pipe()
+    reading, writing = os.pipe()
     os.set_blocking(reading, False)
     try:
         process = subprocess.Popen(  # noqa: S603 - runs the user's command without a shell
             request["command"],
             cwd=request["data"],
-            env={**request["environment"], RUN_VARIABLE: request["run"]},
+            env={**request["environment"], RUN_VARIABLE: request["start"]},
             stdin=subprocess.DEVNULL,
             stdout=writing,
             stderr=writing,
@@ -164,7 +151,7 @@ def spawn(request: Mapping[str, Any]) -> ChildProcess:
         raise
     finally:
         os.close(writing)
-    return ChildProcess(request["run"], process, reading, RotatingLog(Path(request["log"])))
+    return ChildProcess(request["start"], process, reading, RotatingLog(Path(request["log"])))
 
 
 def _die_with_parent() -> Callable[[], None] | None:
@@ -271,7 +258,7 @@ class Supervisor:
             started = spawn(request)
         except (OSError, ValueError) as error:
             reason = error.strerror if isinstance(error, OSError) and error.strerror else "invalid command"
-            self._report_exit(request["run"], f"cannot start the command: {reason}", "")
+            self._report_exit(request["start"], f"cannot start the command: {reason}")
             return
         self._running[started.run] = started
         self._selector.register(started.output, selectors.EVENT_READ, lambda: self._pump(started))
@@ -313,7 +300,7 @@ class Supervisor:
             if code >= 0
             else f"the process was killed by signal {-code}"
         )
-        self._report_exit(ended.run, cause, ended.log.last_line())
+        self._report_exit(ended.run, cause)
 
     def _kill_overdue(self) -> None:
         for running in self._running.values():
@@ -325,10 +312,10 @@ class Supervisor:
         times = [running.kill_at for running in self._running.values() if running.kill_at is not None]
         return max(0.0, min(times) - time.monotonic()) if times else None
 
-    def _report_exit(self, run: str, cause: str, last: str) -> None:
+    def _report_exit(self, run: str, cause: str) -> None:
         if not self._is_closing:
             with contextlib.suppress(OSError):
-                self._link.sendall(json.dumps({"ended": run, "how": cause, "last": last}).encode() + b"\n")
+                self._link.sendall(json.dumps({"ended": run, "how": cause}).encode() + b"\n")
 
     def _close(self) -> None:
         self._is_closing = True

@@ -31,7 +31,7 @@ from kagent_apply.local.driver import (
     LocalRevisions,
     Overrides,
     Preview,
-    open_control,
+    open_local_driver,
 )
 from kagent_apply.local.secrets import Secrets, read_secrets
 from kagent_apply.loop import run_on_loop
@@ -323,12 +323,11 @@ def open_actor_driver(
 ) -> ActorDriver:
     """Create the driver that starts and stops actors, on the local backend or on a Substrate cluster.
 
-    `instrument` wraps the driver's connection to that backend, to record metrics and traces for each call.
+    `instrument` wraps the connection to Substrate, to record metrics and traces for each call.
     """
     if settings.embedded:
         secrets = read_secrets(settings.secrets) if settings.secrets else Secrets()
-        control = open_control(settings, directory)
-        return LocalDriver(control, instrument(control), LocalOptions(secrets, tools_url, overrides))
+        return open_local_driver(settings, directory, LocalOptions(secrets, tools_url, overrides))
     tls = None
     if settings.substrate_plaintext:
         transport = GrpcTransport(settings.substrate, insecure=True, headers=outgoing_headers)

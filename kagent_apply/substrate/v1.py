@@ -34,9 +34,6 @@ from kagent_apply.substrate.templates import (
 from kagent_apply.substrate.transport import StatusError, Transport
 from kagent_render.target.messages import ateapi_v1_pb2
 
-TemplateReader = Callable[[PreparedRevision, PreparedMember], ateapi_v1_pb2.ActorTemplate]
-"""Returns the ActorTemplate for a member, or raises DriverRejectedError."""
-
 POLICY_NAME: Final = "default"
 """Substrate allows one egress policy per actor, always with this name."""
 
@@ -53,21 +50,12 @@ _MAX_CACHE_ENTRIES: Final = 256
 
 
 class V1Driver(ControlDriver):
-    """An `ActorDriver` for Substrate 1.0.
-
-    `template_of` returns a member's ActorTemplate. The default accepts only revisions for that version;
-    the local backend passes a function that also converts those rendered for `ate.dev/v1alpha1`.
-    """
+    """An `ActorDriver` for Substrate 1.0. `router` is where actors receive messages."""
 
     def __init__(
-        self,
-        transport: Transport,
-        clock: DriverClock | None = None,
-        template_of: TemplateReader = committed_template,
-        router: Route | None = None,
+        self, transport: Transport, clock: DriverClock | None = None, router: Route | None = None
     ) -> None:
         super().__init__(transport, V1Messages(), clock)
-        self._template_of = template_of
         self._router = router
         self._templates: IdentityCache[TemplateMatcher] = IdentityCache()
         self._rules: IdentityCache[ateapi_v1_pb2.EgressPolicyTemplate] = IdentityCache()
@@ -179,7 +167,7 @@ class V1Driver(ControlDriver):
 
     def _template(self, revision: PreparedRevision, member: PreparedMember) -> TemplateMatcher:
         key = revision.target, revision.agent.namespace
-        return self._templates.get(member, key, lambda: TemplateMatcher(self._template_of(revision, member)))
+        return self._templates.get(member, key, lambda: TemplateMatcher(committed_template(revision, member)))
 
     def _ensure_template(self, template: TemplateMatcher, atespace: str, deadline: RetryBudget) -> bool:
         """Create an ActorTemplate if it is missing, and return whether it is ready.

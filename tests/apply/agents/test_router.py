@@ -1,4 +1,4 @@
-"""Test conversations on an external Substrate, played by the local backend behind mutual TLS proxies."""
+"""Test conversations on a fake Substrate and its router, both behind mutual TLS proxies."""
 
 from __future__ import annotations
 
@@ -13,14 +13,17 @@ import pytest
 import trustme
 
 from kagent_apply import Settings, serve
-from kagent_apply.local.control import LocalControl
-from kagent_apply.local.database import Key
-from kagent_apply.local.driver import open_echo
+from kagent_apply.local.commands import Container
+from kagent_apply.local.directories import Directories
+from kagent_apply.local.echo import EchoRunner
 from kagent_apply.loop import run_on_loop
+from kagent_apply.substrate.driver import ActorName
+from kagent_render.net import Deadline
 from tests.apply.agents.harness import open_chat
-from tests.apply.control_server import serve_control
+from tests.apply.e2e.actors import substrate
 from tests.apply.e2e.agents import upstream
 from tests.apply.revisions.harness import NAMESPACE
+from tests.apply.substrate.fake_v1 import CRASHED, V1Control
 
 _Dial = Callable[[], Awaitable[tuple[asyncio.StreamReader, asyncio.StreamWriter]]]
 
@@ -50,20 +53,25 @@ def _tls_proxy(ca: trustme.CA, dial: _Dial) -> Iterator[str]:
 
 
 @pytest.fixture
-def control(tmp_path: Path) -> Iterator[LocalControl]:
-    with closing(open_echo(tmp_path / "substrate")) as control:
-        yield control
+def control() -> V1Control:
+    return V1Control()
 
 
 @pytest.fixture
-def settings(tmp_path: Path, control: LocalControl) -> Iterator[Settings]:
+def settings(tmp_path: Path, control: V1Control) -> Iterator[Settings]:
     ca = trustme.CA()
     ca.cert_pem.write_to_path(tmp_path / "ca.pem")
     ca.issue_cert("client").private_key_and_cert_chain_pem.write_to_path(tmp_path / "client.pem")
-    socket = control._runner.target("").removeprefix("unix:")
-    server, port = serve_control(control, "127.0.0.1:0")
     with ExitStack() as stack:
-        stack.callback(server.stop, None)
+        directories = stack.enter_context(closing(Directories(tmp_path / "echo", 0)))
+        echo = stack.enter_context(closing(EchoRunner(directories)))
+
+        def start_echo(name: str) -> str:
+            return echo.start(ActorName(NAMESPACE, name), Container("echo"), Deadline.after(0)).target
+
+        control.changed["ResumeActor"] = lambda reply: start_echo(reply.actor.metadata.name)
+        socket = start_echo("any").removeprefix("unix:")
+        port = int(stack.enter_context(substrate(control)).rpartition(":")[2])
         api = stack.enter_context(_tls_proxy(ca, partial(asyncio.open_connection, "127.0.0.1", port)))
         yield Settings(
             repo=str(upstream(tmp_path / "repo").directory),
@@ -79,17 +87,14 @@ def settings(tmp_path: Path, control: LocalControl) -> Iterator[Settings]:
 
 
 def test_crashed_actor_is_reverted_and_reached_through_the_router(
-    settings: Settings, control: LocalControl
+    settings: Settings, control: V1Control
 ) -> None:
     with serve(settings) as server, open_chat(server.address, "incident-reviewer") as chat:
         assert chat.ask("one") == "one"
-        actor = control.get_running_actor(NAMESPACE, f"ai-{chat.id}")[0].metadata
-        control._lifecycle.record_crash(Key("actor", NAMESPACE, actor.name), actor.uid, "killed")
+        status = control.actors[NAMESPACE, f"ai-{chat.id}"].status
+        status.state = CRASHED
         assert chat.ask("two") == "two"
-        control._lifecycle.record_crash(Key("actor", NAMESPACE, actor.name), actor.uid, "killed")
-        chat.client.suspend(NAMESPACE, chat.id)
-        chat.client.resume(NAMESPACE, chat.id)
-        assert chat.ask("three") == "three"
+        assert control.calls.count("RevertActor") == 1
 
 
 def test_missing_router_address_names_the_flag(settings: Settings) -> None:

@@ -58,7 +58,9 @@ def test_fork_remembers_the_turns_before_its_checkpoint_and_shares_no_later_ones
             client = source.client
             talk(source, "shared")
             checkpoint = client.create_checkpoint(NAMESPACE, source.id)
-            saved = [path for path in tmp_path.glob("state/substrate/tags/*/data/**/*") if path.is_file()]
+            saved = [
+                path for path in tmp_path.glob("state/substrate/snapshots/*/data/**/*") if path.is_file()
+            ]
             assert saved
             assert not any(API_KEY.encode() in path.read_bytes() for path in saved)
             talk(source, "shared", "source 1")

@@ -1,14 +1,12 @@
 """Kill the server with SIGKILL after each step of creating, forking and deleting a checkpoint.
 
-A step is a store write or a Substrate call. The restarted server must finish the work by itself.
+A step is a store write or a change in the local backend. The restarted server must finish the work by itself.
 """
 
 from __future__ import annotations
 
 import itertools
-import sqlite3
 from collections.abc import Callable, Iterator
-from contextlib import closing
 from functools import partial
 from pathlib import Path
 
@@ -54,20 +52,19 @@ class Deployment:
         return False
 
     def count(self, kind: str) -> int:
-        with closing(sqlite3.connect(self.backend / "control.sqlite")) as database:
-            return len(database.execute("SELECT 1 FROM resource WHERE kind = ?", (kind,)).fetchall())
+        return len(list(self.backend.glob(f"{kind}/*")))
 
     def wait_until_consistent(self) -> None:
-        """Wait until every tag belongs to a visible checkpoint, and every actor to a READY instance."""
+        """Wait until every snapshot belongs to a visible checkpoint, and every actor to a READY instance."""
 
         def is_consistent() -> bool:
             instances = self.client.list_instances(NAMESPACE).agent_instances
             needed = MEMBERS * len(self.client.list_checkpoints(NAMESPACE).checkpoints)
-            assert self.count("tag") >= needed, "a partial checkpoint is visible"
+            assert self.count("snapshots") >= needed, "a partial checkpoint is visible"
             return (
                 all(instance.state == api.AGENT_INSTANCE_STATE_READY for instance in instances)
-                and self.count("actor") == MEMBERS * len(instances)
-                and self.count("tag") == len(list(self.backend.glob("tags/*"))) == needed
+                and self.count("actors") == MEMBERS * len(instances)
+                and self.count("snapshots") == needed
             )
 
         until(is_consistent)
@@ -89,12 +86,13 @@ def deployment(request: pytest.FixtureRequest, forking: ForkServer, tmp_path: Pa
     }
     if request.param == "postgresql":
         settings["store"] = request.getfixturevalue("postgresql_server").fresh_database()
-    running = Deployment(KillableServer(forking, tmp_path, settings, socket=False))
+    running = Deployment(KillableServer(forking, tmp_path, settings))
     try:
         yield running
         delete_everything(running.client)
         running.wait_until_consistent()
-        assert list(running.backend.glob("actors/*")) == []
+        assert running.count("actors") == 0
+        until(lambda: running.count("tmp") == 0)
     finally:
         running.client.close()
         running.server.kill()
@@ -118,7 +116,7 @@ def test_kill_during_checkpoint(deployment: Deployment) -> None:
         fork = deployment.client.fork(NAMESPACE, save(str(step)))
         assert history(deployment.client, fork.id) == sent
         assert len(deployment.client.list_checkpoints(NAMESPACE).checkpoints) == len(sent)
-    assert step > 3 + 3 * MEMBERS  # Three writes, and for each member a read, a suspend and a tag.
+    assert step > 3 + 3 * MEMBERS  # Three writes, and for each member a suspend, a copy and its rename.
 
 
 def test_kill_during_fork(deployment: Deployment) -> None:
@@ -133,13 +131,13 @@ def test_kill_during_fork(deployment: Deployment) -> None:
         deployment.wait_until_consistent()
         assert history(deployment.client, fork(str(step))) == ["one"]
         # The source and each fork have the echo agent's record of the first task.
-        assert len(list(deployment.backend.glob("actors/*/*/data/tasks/*"))) == step + 2
+        assert len(list(deployment.backend.glob("actors/*/data/tasks/*"))) == step + 2
     assert step > 3 + 4 * MEMBERS
 
 
 def test_kill_during_deletion(deployment: Deployment) -> None:
     source = start(deployment.client, "one")
-    for step in range(2 + 2 * MEMBERS):  # A write, and for each member a read and a deletion.
+    for step in range(2 + MEMBERS):  # A write, and a deletion for each member.
         checkpoint = deployment.client.create_checkpoint(NAMESPACE, source)
         assert deployment.is_killed(
             step, partial(deployment.client.delete_checkpoint, NAMESPACE, checkpoint.id)

@@ -25,14 +25,19 @@ from sqlalchemy import text
 from kagent_apply import Client, Settings
 from kagent_apply.api.v1alpha1 import agent_instances_pb2 as api
 from kagent_apply.errors import RequestError
+from kagent_apply.local.driver import LocalDriver
 from kagent_apply.loop import run_on_loop
+from kagent_apply.model.errors import (
+    DriverError,
+    DriverRejectedError,
+    DriverUnavailableError,
+    SnapshotUnusableError,
+)
 from kagent_apply.model.instance import InstanceName
-from kagent_apply.operations.lease import OperationLimits
 from kagent_apply.runtime.approvals import Decision, ToolCall
 from kagent_apply.runtime.engine import ApprovalRequiredError, EchoEngine
 from kagent_apply.runtime.protocol import reply_text
 from kagent_apply.substrate.driver import ActorName, ActorState
-from kagent_apply.substrate.transport import StatusError, Transport
 from tests.apply.checkpoints.harness import (
     MEMBERS,
     connect,
@@ -49,26 +54,29 @@ from tests.apply.revisions.harness import HARNESS, NAMESPACE
 from tests.apply.store.conftest import BOTH
 
 MAX_CHECKPOINTS = 4
+HOOKED = ("resume", "save_snapshot", "restore", "delete_snapshot")
 VERBS = ["create", "get", "list", "update", "delete"]
 """Caller number `2 + i` has every permission except `VERBS[i]`. Callers 0 and 1 have all of them."""
 
 
 @dataclass
 class Service:
-    """A running server. `hooks` maps a Substrate method to a function that runs before each call to it."""
+    """A running server. `hooks` maps a driver method to a function that runs before each call to it."""
 
     directory: Path
-    hooks: dict[str, Callable[[Any], None]] = field(default_factory=dict)
+    hooks: dict[str, Callable[..., None]] = field(default_factory=dict)
     address: str = ""
     dependencies: Any = None
 
-    def wrap(self, transport: Transport) -> Any:
-        def call(method: str, request: Any, *arguments: Any) -> Any:
-            if hook := self.hooks.get(method):
-                hook(request)
-            return transport.call(method, request, *arguments)
+    def with_hook(self, name: str) -> Callable[..., Any]:
+        method = getattr(LocalDriver, name)
 
-        return Mock(call=call, close=transport.close)
+        def call(driver: LocalDriver, *arguments: Any) -> Any:
+            if hook := self.hooks.get(name):
+                hook(*arguments)
+            return method(driver, *arguments)
+
+        return call
 
     def rows(self, table: str) -> Any:
         query = text(f"SELECT count(*) FROM {table}")
@@ -104,9 +112,9 @@ def service(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
     )
     running = Service(place)
     with (
-        patch.object(composition, "QUICK", OperationLimits(recovery_interval=0.1)),
+        patch.multiple(LocalDriver, **{name: running.with_hook(name) for name in HOOKED}),
         patch("kagent_apply.operations.checkpoints._LATE_SNAPSHOT_SECONDS", 0),
-        composition.run_in_process(settings, place / "state", transport=running.wrap) as (server, components),
+        composition.run_in_process(settings, place / "state") as (server, components),
     ):
         running.address, running.dependencies = f"127.0.0.1:{server.port}", components.dependencies
         yield running
@@ -118,7 +126,7 @@ def client(service: Service) -> Iterator[Client]:
         yield connected
         service.hooks.clear()
         delete_everything(connected)
-    until(lambda: service.rows("prepared_revision") == 0 and not service.files("tags/*"))
+    until(lambda: service.rows("prepared_revision") == 0 and not service.files("snapshots/*"))
     assert [service.rows(table) for table in ("task", "task_event", "history_reference")] == [0, 0, 0]
     assert service.files("actors/*") == []
 
@@ -156,7 +164,7 @@ def test_forks_of_forks_keep_history_until_its_last_reference_is_deleted(
     assert service.rows("task") == 4
     # On Substrate, the grandchild's actors could still depend on the second checkpoint's tags.
     service.dependencies.checkpoints.collect_garbage()
-    until(lambda: len(service.files("tags/*")) == MEMBERS)
+    until(lambda: len(service.files("snapshots/*")) == MEMBERS)
 
 
 def test_checkpoint_outlives_its_instance_and_keeps_its_templates_in_use(client: Client) -> None:
@@ -289,11 +297,11 @@ def test_instance_is_fenced_and_checkpoint_is_hidden_until_it_is_complete(
 ) -> None:
     source, names, release = start(client, "one"), [], threading.Event()
 
-    def block(request: Any) -> None:
-        names.append(request.tag.metadata.name)
+    def block(_actor: object, name: str, _timeout: float) -> None:
+        names.append(name)
         release.wait(60)
 
-    service.hooks["CreateTag"] = block
+    service.hooks["save_snapshot"] = block
     with ThreadPoolExecutor(1) as pool:
         saving = pool.submit(save, client, source)
         until(lambda: bool(names))
@@ -314,43 +322,43 @@ def test_instance_is_fenced_and_checkpoint_is_hidden_until_it_is_complete(
 @pytest.mark.parametrize(
     ("fault", "code", "reason"),
     [
-        ("INTERNAL", "UNAVAILABLE", "SUBSTRATE_UNAVAILABLE"),
-        ("UNIMPLEMENTED", "FAILED_PRECONDITION", "SUBSTRATE_REFUSED"),
+        (DriverUnavailableError, "UNAVAILABLE", "SUBSTRATE_UNAVAILABLE"),
+        (DriverRejectedError, "FAILED_PRECONDITION", "SUBSTRATE_REFUSED"),
     ],
 )
 def test_partial_checkpoint_is_removed(
-    service: Service, client: Client, fault: str, code: str, reason: str
+    service: Service, client: Client, fault: type[DriverError], code: str, reason: str
 ) -> None:
-    def fail_second_member(request: Any) -> None:
-        if request.tag.metadata.name.endswith("-1"):
-            raise StatusError(fault, "injected")
+    def fail_second_member(_actor: object, name: str, _timeout: float) -> None:
+        if name.endswith("-1"):
+            raise fault("injected", "retry")
 
     source = start(client, "one")
-    service.hooks["CreateTag"] = fail_second_member
+    service.hooks["save_snapshot"] = fail_second_member
     with rejected(code, reason):
-        save(client, source, fault)
+        save(client, source, reason)
     assert not client.list_checkpoints().checkpoints
-    until(lambda: not service.files("tags/*"))
+    until(lambda: not service.files("snapshots/*"))
 
     service.hooks.clear()
     assert "two" in reply_text(client.send(NAMESPACE, source, "two"))
-    assert history(client, fork(client, save(client, source, fault))) == ["one", "two"]
+    assert history(client, fork(client, save(client, source, reason))) == ["one", "two"]
 
 
 def test_missing_actor_prevents_a_checkpoint(service: Service, client: Client) -> None:
     source = start(client)
-    service.hooks["GetActor"] = Mock(side_effect=StatusError("NOT_FOUND", "injected"))
+    shutil.rmtree(*service.files(f"actors/ai-{source}"))
     with rejected("FAILED_PRECONDITION", "ACTOR_UNUSABLE"):
         save(client, source)
 
 
 def test_snapshots_are_deleted_later_if_substrate_fails(service: Service, client: Client) -> None:
     checkpoint = save(client, start(client))
-    service.hooks["DeleteTag"] = Mock(side_effect=StatusError("INTERNAL", "injected"))
+    service.hooks["delete_snapshot"] = Mock(side_effect=DriverUnavailableError("injected", "retry"))
     client.delete_checkpoint(NAMESPACE, checkpoint)
-    assert len(service.files("tags/*")) == MEMBERS
+    assert len(service.files("snapshots/*")) == MEMBERS
     service.hooks.clear()
-    until(lambda: not service.files("tags/*"))
+    until(lambda: not service.files("snapshots/*"))
 
 
 @pytest.mark.parametrize(
@@ -367,7 +375,7 @@ def test_damaged_snapshot_fails_only_the_fork(
 ) -> None:
     source = start(client, "one")
     checkpoint = save(client, source)
-    damage(*service.files("tags/*/data/tasks/*"))
+    damage(*service.files("snapshots/*/data/tasks/*"))
     with rejected("FAILED_PRECONDITION", "SnapshotUnusable"):
         fork(client, checkpoint)
     assert "two" in reply_text(client.send(NAMESPACE, source, "two"))
@@ -376,13 +384,15 @@ def test_damaged_snapshot_fails_only_the_fork(
 
 @pytest.mark.parametrize(
     ("method", "fault"),
-    [("CreateActor", "DATA_LOSS"), ("ResumeActor", "DATA_LOSS"), ("ResumeActor", "FAILED_PRECONDITION")],
+    [("restore", SnapshotUnusableError("injected")), ("resume", DriverRejectedError("injected", "retry"))],
 )
-def test_failed_fork_holds_no_workers(service: Service, client: Client, method: str, fault: str) -> None:
+def test_failed_fork_holds_no_workers(
+    service: Service, client: Client, method: str, fault: DriverError
+) -> None:
     source = start(client, "one")
     checkpoint = save(client, source)
     # The sub-agent comes first and succeeds.
-    service.hooks[method] = Mock(side_effect=chain([None], repeat(StatusError(fault, "injected"))))
+    service.hooks[method] = Mock(side_effect=chain([None], repeat(fault)))
     with pytest.raises(RequestError):
         client.fork(NAMESPACE, checkpoint, on_retry=no_retry)
 

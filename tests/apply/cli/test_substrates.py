@@ -14,7 +14,6 @@ import grpc
 import pytest
 import trustme
 
-from kagent_apply.local.driver import open_echo
 from tests.apply.cli.calling import call
 from tests.apply.cli.real_server import (
     AGENT,
@@ -26,7 +25,6 @@ from tests.apply.cli.real_server import (
     running,
     wait_for,
 )
-from tests.apply.control_server import serve_control
 from tests.apply.substrate.fake_control import HANG, FakeControl
 from tests.apply.substrate.fake_v1 import V1Control
 from tests.apply.substrate.fake_v1alpha1 import V1Alpha1Control
@@ -47,25 +45,14 @@ class Version:
 
 
 VERSIONS = {
-    "v1-local": Version("ateapi/v1", V1_EXAMPLE, V1ALPHA1_EXAMPLE),
     "v1-TLS": Version("ateapi/v1", V1_EXAMPLE, V1ALPHA1_EXAMPLE),
     "v1alpha1": Version("ate.dev/v1alpha1", V1ALPHA1_EXAMPLE, V1_EXAMPLE),
-    "v1alpha1-TLS": Version("ate.dev/v1alpha1", V1ALPHA1_EXAMPLE, V1_EXAMPLE),
 }
 
 
 @contextmanager
 def _substrate(name: str, directory: Path) -> Iterator[tuple[str, ...]]:
     """Start a Substrate and yield the flags that connect to it."""
-    if name == "v1-local":
-        control = open_echo(directory / "control")
-        server, port = serve_control(control, "127.0.0.1:0")
-        try:
-            yield ("--substrate", f"dns:///127.0.0.1:{port}", "--substrate-plaintext")
-        finally:
-            server.stop(None).wait()
-            control.close()
-        return
     fake: FakeControl = V1Alpha1Control() if "v1alpha1" in name else V1Control()
     if "TLS" not in name:
         with serve(fake) as (_, port):

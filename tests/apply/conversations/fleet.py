@@ -1,6 +1,6 @@
 """Run servers and python runtimes as processes that can be killed and restarted quickly.
 
-The local backend stands in for Substrate's Control API, and a gRPC proxy for its router.
+Substrate's Control API is a fake, and a gRPC proxy stands in for its router.
 """
 
 from __future__ import annotations
@@ -16,13 +16,12 @@ import grpc
 from a2a.types import a2a_pb2, a2a_pb2_grpc
 
 from kagent_apply.client import Client
-from kagent_apply.local.driver import open_echo
 from kagent_apply.runtime import protocol
-from tests.apply.control_server import serve_control
 from tests.apply.conversations.harness import message
-from tests.apply.e2e import agents
+from tests.apply.e2e import actors, agents
 from tests.apply.e2e.fork_server import ForkServer
 from tests.apply.revisions.harness import HARNESS, NAMESPACE
+from tests.apply.substrate.fake_v1 import V1Control
 from tests.ports import free_port
 
 TIMEOUT = 120
@@ -41,20 +40,27 @@ def dial(address: str) -> grpc.Channel:
 
 
 class Router(grpc.GenericRpcHandler):  # type: ignore[misc]
-    """Forwards calls to the root or child actor, and cuts them after `seconds`."""
+    """Forwards calls to the root or child actor, like a proxy that limits the duration of streams.
+
+    If `is_cutting`, a task's first stream ends after one event, and each later stream after a short time.
+    """
 
     def __init__(self, route: Callable[[str], grpc.Channel]) -> None:
         self._route = route
-        self.seconds = TIMEOUT
+        self.is_cutting = False
         self.cuts = 0
 
     def service(self, details: grpc.HandlerCallDetails) -> Any:
         def forward(request: bytes, context: grpc.ServicerContext) -> Iterator[bytes]:
             headers: dict[str, Any] = dict(context.invocation_metadata())
             method: Any = self._route(headers[protocol.ACTOR_HEADER]).unary_stream(details.method)
-            call = method(request, metadata=list(headers.items()), timeout=self.seconds)
+            is_short = self.is_cutting and details.method.endswith("/SubscribeToTask")
+            call = method(request, metadata=list(headers.items()), timeout=0.5 if is_short else TIMEOUT)
             context.add_callback(call.cancel)
             try:
+                if self.is_cutting and details.method.endswith("/SendStreamingMessage"):
+                    yield next(call)
+                    context.abort(grpc.StatusCode.DEADLINE_EXCEEDED, "stream timeout")
                 yield from call
             except grpc.RpcError as error:
                 self.cuts += error.code() is grpc.StatusCode.DEADLINE_EXCEEDED
@@ -67,13 +73,7 @@ class Fleet:
     """One instance whose root has a Dedicated child. A PostgreSQL `store` gets two replicas."""
 
     def __init__(
-        self,
-        forker: ForkServer,
-        directory: Path,
-        model_url: str,
-        store: str,
-        stack: ExitStack,
-        lease_seconds: float,
+        self, forker: ForkServer, directory: Path, model_url: str, store: str, stack: ExitStack
     ) -> None:
         self._forker, self._directory, self._stack = forker, directory, stack
         self._orders: dict[str, dict[str, Any]] = {}
@@ -95,7 +95,7 @@ class Fleet:
         for name in self.servers:
             tools = self.addresses["tools"] if name == "first" else "127.0.0.1:0"
             own = {"listen": self.addresses[name], "tools_listen": tools, "state": str(directory / name)}
-            self._start(name, settings=settings | own, lease_seconds=lease_seconds)
+            self._start(name, settings=settings | own)
         model = {"type": "openai", "model": "scripted", "base_url": model_url}
         for name, bindings in ("root", [_REVIEWER]), ("child", []):
             config = {"name": name, "instruction": name, "model": model, "http_tools": bindings}
@@ -128,21 +128,18 @@ class Fleet:
         return events
 
     def _start(self, name: str, **order: Any) -> None:
-        self._orders[name] = {"directory": str(self._directory), **order}
+        self._orders[name] = {"directory": str(self._directory), "name": name, **order}
         self._pids[name] = self._forker.start(**self._orders[name])["pid"]
         self._stack.callback(lambda: self._forker.kill(self._pids[name]))
 
     def _start_substrate(self) -> dict[str, Any]:
-        backend = open_echo(self._directory / "control")
-        self._stack.callback(backend.close)
-        control, control_port = serve_control(backend, "127.0.0.1:0")
-        self._stack.callback(control.stop, None)
+        address = self._stack.enter_context(actors.substrate(V1Control()))
         router = grpc.server(self._stack.enter_context(ThreadPoolExecutor(16)), [self.router])
         router_port = router.add_insecure_port("127.0.0.1:0")
         router.start()
         self._stack.callback(router.stop, None)
         return {
-            "substrate": f"dns:///127.0.0.1:{control_port}",
+            "substrate": address,
             "substrate_router": f"127.0.0.1:{router_port}",
             "substrate_plaintext": True,
         }

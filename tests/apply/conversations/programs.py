@@ -14,6 +14,7 @@ from typing import Any
 from unittest.mock import patch
 
 from kagent_apply.conformance.model import scripted_model
+from kagent_apply.gateway import conversations, scheduler
 from kagent_apply.gateway.reader import TaskLimits
 from kagent_apply.runtime import process
 from kagent_apply.runtime.config import AgentConfig, ModelConfig
@@ -21,7 +22,8 @@ from kagent_apply.runtime.engine import Turn
 from kagent_apply.runtime.python.agent import PythonEngine
 from kagent_apply.server import components
 from kagent_apply.server.app import serve
-from kagent_apply.settings.model import Settings
+from kagent_apply.settings.model import Settings, store_url
+from kagent_apply.store.interface import LeaseRequest
 from tests.apply.e2e import fork_server_program
 
 
@@ -41,8 +43,20 @@ def run(child: fork_server_program.Child, order: dict[str, Any]) -> None:
         threading.Thread(target=partial(child.ready, port=0), daemon=True).start()
         process.run("python")
     else:
-        limits = partial(TaskLimits, lease_seconds=order["lease_seconds"], poll_interval=0.03)
-        with patch.object(components, "TaskLimits", limits), serve(Settings(**order["settings"])):
+        settings, name = Settings(**order["settings"]), order["name"]
+        directory = child.directory / name
+        directory.mkdir(mode=0o700, exist_ok=True)
+        fork_server_program.expire_leases(store_url(settings, directory), "task", f"{name}:%")
+        with (
+            patch.object(
+                components, "TaskLimits", partial(TaskLimits, lease_seconds=120, poll_interval=0.03)
+            ),
+            patch.object(
+                scheduler, "_CHECKS_PER_TIMEOUT", 1200
+            ),  # Look for expired leases ten times a second.
+            patch.object(conversations, "LeaseRequest", lambda key, ttl: LeaseRequest(f"{name}:{key}", ttl)),
+            serve(settings),
+        ):
             child.ready(port=0)
 
 

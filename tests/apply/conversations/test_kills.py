@@ -59,25 +59,14 @@ def model() -> Iterator[ScriptedModel]:
 
 
 @pytest.fixture
-def lease_seconds() -> float:
-    """Return a lease that does not expire during a test. A test that kills servers needs a shorter one."""
-    return TIMEOUT
-
-
-@pytest.fixture
 def fleet(
-    request: pytest.FixtureRequest,
-    forker: ForkServer,
-    model: ScriptedModel,
-    tmp_path: Path,
-    lease_seconds: float,
+    request: pytest.FixtureRequest, forker: ForkServer, model: ScriptedModel, tmp_path: Path
 ) -> Iterator[Fleet]:
     kind = getattr(request, "param", "sqlite")
     store = request.getfixturevalue("postgresql_server").fresh_database() if kind == "postgresql" else ""
     with ExitStack() as stack:
-        started = Fleet(forker, tmp_path, model.url, store, stack, lease_seconds)
-        if kind == "cut-streams":
-            started.router.seconds = 1
+        started = Fleet(forker, tmp_path, model.url, store, stack)
+        started.router.is_cutting = kind == "cut-streams"
         yield started
     assert "Traceback" not in (tmp_path / "log").read_text()
 
@@ -91,7 +80,6 @@ def assemble(events: Iterable[StreamResponse]) -> Task:
     return task
 
 
-@pytest.mark.parametrize("lease_seconds", [0.6])
 @pytest.mark.parametrize("fleet", ["sqlite", TWO_REPLICAS, "cut-streams"], indirect=True)
 def test_kills_lose_no_event_and_repeat_no_call(fleet: Fleet, model: ScriptedModel) -> None:
     may_finish = threading.Event()

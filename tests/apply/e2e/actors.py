@@ -1,78 +1,58 @@
-"""Read actors directly from Substrate, independently of the server under test."""
+"""Run a fake Substrate, and read actors independently of the server under test."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import closing, nullcontext
+import json
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
-import grpc
-
-from kagent_apply.local.database import ResourceDatabase
-from kagent_apply.local.resources import Actors
-from kagent_render.target.messages import ateapi_v1_pb2, call_path
-
-Page = Callable[[ateapi_v1_pb2.ListActorsRequest], ateapi_v1_pb2.ListActorsResponse]
-"""Fetches one page of actors."""
+from kagent_render.target.messages import ateapi_v1_pb2
+from tests.apply.substrate.fake_v1 import V1Control
+from tests.apply.substrate.serving import serve
 
 
 @dataclass(frozen=True)
 class ActorStatus:
-    """An Actor's UID and state."""
+    """An Actor's UID and state. The state is None on the local backend, which does not store it."""
 
     uid: str
-    state: str
+    state: str | None
 
 
-def list_actors(page: Page) -> Mapping[str, ActorStatus]:
-    """Return all actors by name."""
-    return {actor.metadata.name: ActorStatus(actor.metadata.uid, _state(actor)) for actor in _all(page)}
+def in_state(actors: Iterable[ActorStatus], state: str) -> bool:
+    """Return whether no actor is known to be in another state."""
+    return all(actor.state in {state, None} for actor in actors)
 
 
-def from_database(directory: Path) -> Page:
-    """Read actors from the local backend's database, even while a server has it open."""
-
-    def page(request: ateapi_v1_pb2.ListActorsRequest) -> ateapi_v1_pb2.ListActorsResponse:
-        with closing(ResourceDatabase(directory / "control.sqlite")) as records:
-            return Actors(records, seed=lambda _: nullcontext()).list(request)
-
-    return page
-
-
-def from_server(address: str) -> Page:
-    """Read actors over gRPC."""
-
-    def page(request: ateapi_v1_pb2.ListActorsRequest) -> ateapi_v1_pb2.ListActorsResponse:
-        reply: ateapi_v1_pb2.ListActorsResponse = call_control(
-            address, "ListActors", request, ateapi_v1_pb2.ListActorsResponse
-        )
-        return reply
-
-    return page
+def in_directory(state: Path) -> dict[str, ActorStatus]:
+    """Return the local backend's actors by name, given the server's state directory."""
+    found = {}
+    for directory in state.glob("substrate/actors/*"):
+        with suppress(FileNotFoundError):  # The server is running, and may have just deleted it.
+            found[directory.name] = ActorStatus(
+                json.loads((directory / "actor.json").read_text())["uid"], None
+            )
+    return found
 
 
-def call_control(address: str, method: str, request: Any, reply: Any) -> Any:
-    """Make one call to Substrate's Control service."""
-    with grpc.insecure_channel(address) as channel:
-        call = channel.unary_unary(
-            call_path(method, request),
-            request_serializer=type(request).SerializeToString,
-            response_deserializer=reply.FromString,
-        )
-        return call(request, timeout=30, wait_for_ready=True)
+def in_substrate(control: V1Control) -> dict[str, ActorStatus]:
+    """Return the actors of a fake Substrate by name."""
+    state_name = ateapi_v1_pb2.ActorState.Name
+    return {
+        name: ActorStatus(actor.metadata.uid, state_name(actor.status.state).removeprefix("ACTOR_STATE_"))
+        for (_, name), actor in control.actors.copy().items()
+    }
 
 
-def _all(page: Page) -> Iterator[ateapi_v1_pb2.Actor]:
-    request = ateapi_v1_pb2.ListActorsRequest(options={"page_size": 500})
-    while True:
-        found = page(request)
-        yield from found.actors
-        if not found.next_page_token:
-            return
-        request.options.page_token = found.next_page_token
+def _mark_ready(template: ateapi_v1_pb2.ActorTemplate) -> None:
+    template.status.golden_snapshot_status.golden_tag.name = "golden"
 
 
-def _state(actor: ateapi_v1_pb2.Actor) -> str:
-    return ateapi_v1_pb2.ActorState.Name(actor.status.state).removeprefix("ACTOR_STATE_")
+@contextmanager
+def substrate(control: V1Control, port: int = 0) -> Iterator[str]:
+    """Serve a fake Substrate without TLS, and yield the value for `--substrate`."""
+    control.changed["CreateActorTemplate"] = _mark_ready
+    with serve(control, port=port) as (_, bound):
+        yield f"dns:///127.0.0.1:{bound}"

@@ -5,22 +5,23 @@ from __future__ import annotations
 import hashlib
 import itertools
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 
 import pytest
 
-from tests.apply.e2e import actors, agents
+from tests.apply.e2e import agents
+from tests.apply.e2e.actors import ActorStatus, in_directory, in_substrate, substrate
 from tests.apply.e2e.client import Client, retrying, until
-from tests.apply.e2e.processes import control, serving
+from tests.apply.e2e.processes import serving
 from tests.apply.revisions.harness import Upstream, edition, revision
+from tests.apply.substrate.fake_v1 import V1Control
 
 CONFIGURATIONS = [
-    ("sqlite", "embedded", "substrate-v1"),
     ("sqlite", "socket", "substrate-v1"),
-    ("postgresql", "embedded", "substrate-v1"),
     ("postgresql", "socket", "substrate-v1"),
     ("sqlite", "embedded", "incident"),
 ]
@@ -53,16 +54,12 @@ class Deployment:
     configuration: tuple[str, str, str]
     address: str
     upstream: Upstream
-    page: actors.Page
+    actors: Callable[[], dict[str, ActorStatus]]
     _callers: Iterator[int] = field(default_factory=itertools.count)
 
     def caller(self) -> Client:
         """Return a client for a new caller."""
         return Client(self.address, token(next(self._callers)))
-
-    def actors(self) -> dict[str, actors.ActorStatus]:
-        """Return all actors in Substrate."""
-        return dict(actors.list_actors(self.page))
 
     @property
     def example(self) -> str:
@@ -96,7 +93,7 @@ def deployment(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[Deployment]:
     """Run one server for each configuration."""
-    store, substrate, example = configuration = request.param
+    store, backend, example = configuration = request.param
     place = tmp_path_factory.mktemp("deployment")
     state = place / "state"
     upstream = agents.upstream(place / "repository", example)
@@ -105,15 +102,15 @@ def deployment(
     if store == "postgresql":
         arguments += ["--store", request.getfixturevalue("postgresql_server").fresh_database()]
     with ExitStack() as closing:
-        address, page = "", actors.from_database(state / "substrate")
-        if substrate == "socket":
-            address = closing.enter_context(control(place / "control")).address
-            page = actors.from_server(address)
-            arguments += ["--substrate", f"dns:///{address}", "--substrate-plaintext"]
+        read_actors = partial(in_directory, state)
+        if backend == "socket":
+            control = V1Control()
+            read_actors = partial(in_substrate, control)
+            arguments += ["--substrate", closing.enter_context(substrate(control)), "--substrate-plaintext"]
         else:
             arguments += ["--echo"]
         process = closing.enter_context(serving(state, *arguments))
-        created = Deployment(configuration, process.address, upstream, page)
+        created = Deployment(configuration, process.address, upstream, read_actors)
         created.until_serving(edition(1, example))
         yield created
         process.end()

@@ -9,7 +9,7 @@ import subprocess
 import sys
 import threading
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -17,6 +17,7 @@ from typing import Any
 from tests.apply.e2e import actors
 from tests.apply.e2e.agents import BOUNDARIES
 from tests.apply.e2e.client import Client, until
+from tests.apply.substrate.fake_v1 import V1Control
 from tests.ports import free_port
 from tests.support import REPOSITORY
 
@@ -69,34 +70,38 @@ def run_fork_server(module: str = "tests.apply.e2e.fork_server_program") -> Iter
 
 @dataclass
 class KillableServer:
-    """A server and its Substrate, which keep their state and addresses across restarts."""
+    """A server and its backend, which keep their state and addresses across restarts.
+
+    `control` is the fake Substrate, or None for the local backend.
+    """
 
     forker: ForkServer
     directory: Path
     settings: dict[str, Any]
-    socket: bool
+    control: V1Control | None = None
     pid: int = 0
     address: str = ""
-    control: str = ""
-    control_pid: int = 0
+    _control_port: int = field(default_factory=free_port)
+    _connection: ExitStack = field(default_factory=ExitStack)
+
+    def __post_init__(self) -> None:
+        if self.control:
+            self.restart_substrate()
+        else:
+            self.settings["echo"] = True
 
     def start(self) -> None:
-        """Start the server, and Substrate too if it is needed and not running."""
-        if self.socket and not self.control_pid:
-            self.start_control()
-        listen = self.address or f"127.0.0.1:{free_port()}"
-        child = self.forker.start(
-            directory=str(self.directory), settings={**self.settings, "listen": listen, **self._substrate()}
-        )
+        """Start the server."""
+        settings = {**self.settings, "listen": self.address or f"127.0.0.1:{free_port()}"}
+        child = self.forker.start(directory=str(self.directory), settings=settings)
         self.pid, self.address = child["pid"], f"127.0.0.1:{child['port']}"
-        if not self.socket:
-            self.control = f"127.0.0.1:{child['control']}"
 
-    def start_control(self) -> None:
-        """Start Substrate, at the same address if there was one before."""
-        address = self.control or f"127.0.0.1:{free_port()}"
-        child = self.forker.start(directory=str(self.directory), address=address)
-        self.control_pid, self.control = child["pid"], f"127.0.0.1:{child['port']}"
+    def restart_substrate(self) -> None:
+        """Break Substrate's connections and open calls, and serve it again at the same address."""
+        assert self.control
+        self._connection.close()
+        address = self._connection.enter_context(actors.substrate(self.control, self._control_port))
+        self.settings |= {"substrate": address, "substrate_plaintext": True}
 
     def until_serving(self, client: Client) -> None:
         """Wait until all agents are served, so that only requests cause further steps."""
@@ -121,18 +126,18 @@ class KillableServer:
         """Kill the server."""
         self.forker.kill(self.pid)
 
-    def kill_control(self) -> None:
-        """Kill Substrate."""
-        self.forker.kill(self.control_pid)
+    def close(self) -> None:
+        """Kill the server and stop Substrate."""
+        self.kill()
+        self._connection.close()
 
     def actors(self) -> dict[str, actors.ActorStatus]:
-        """Return all actors in Substrate."""
-        return dict(actors.list_actors(actors.from_server(self.control)))
-
-    def _substrate(self) -> dict[str, Any]:
-        if not self.socket:
-            return {"echo": True}
-        return {"substrate": f"dns:///{self.control}", "substrate_plaintext": True}
+        """Return all actors by name."""
+        return (
+            actors.in_substrate(self.control)
+            if self.control
+            else actors.in_directory(self.directory / "state")
+        )
 
     def _problems(self, client: Client) -> list[str]:
         reply = client.call("ListRevisions")

@@ -1,7 +1,7 @@
 """A fork server: it imports everything once, then forks a child for each start command.
 
 Commands and responses are JSON lines on stdin and stdout. `{"start": OPTIONS}` returns the child's PID and
-ports, and `{"wait": PID}` returns its exit status. The parent never uses gRPC, which is not fork-safe.
+port, and `{"wait": PID}` returns its exit status. The parent never uses gRPC, which is not fork-safe.
 """
 
 from __future__ import annotations
@@ -12,19 +12,18 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable
+from contextlib import closing
 from dataclasses import dataclass
-from functools import partial
 from importlib import import_module
 from pathlib import Path
 from typing import Any
 
-from kagent_apply.local.control import LocalControl
-from kagent_apply.local.driver import open_echo
-from kagent_apply.settings.model import Settings
+from sqlalchemy import text
+
+from kagent_apply.settings.model import Settings, store_url
 from kagent_apply.store.sql import open_store
-from tests.apply.control_server import serve_control
 from tests.apply.e2e.composition import run_in_process
-from tests.apply.e2e.kill_points import KillingTransport, KillSwitch, count_checkpoint_writes, killing_store
+from tests.apply.e2e.kill_points import KillSwitch, count_steps
 
 _WARM = ("alembic.command", "dulwich.repo", "grpc", "psycopg", "sqlalchemy.dialects.postgresql.psycopg")
 
@@ -45,38 +44,24 @@ class Child:
         os._exit(1)
 
 
-def serve(child: Child, settings: dict[str, Any]) -> None:
+def expire_leases(url: str, table: str, holders: str = "%") -> None:
+    """Expire the leases of killed servers, so that no test needs a short lease or has to wait for one.
+
+    `holders` is a pattern for SQL's LIKE.
+    """
+    update = text(f"UPDATE {table} SET held_until = 0 WHERE holder LIKE :holders")
+    with closing(open_store(url)) as store:
+        store.database.write(lambda connection: connection.execute(update, {"holders": holders}).rowcount)
+
+
+def serve(child: Child, order: dict[str, Any]) -> None:
     """Run a server that can be killed at any step."""
-    fatal, controls = KillSwitch(child.directory / "armed"), list[tuple[Any, int]]()
-    count_checkpoint_writes(fatal)
-
-    def listening(control: LocalControl) -> LocalControl:
-        controls.append(serve_control(control, "127.0.0.1:0"))  # Keep a reference, or it would stop.
-        return control
-
-    with run_in_process(
-        Settings(**settings),
-        child.directory / "state",
-        store=partial(killing_store, fatal),
-        transport=partial(KillingTransport, fatal),
-        control=listening,
-    ) as (server, _):
-        child.ready(port=server.port, control=controls[0][1] if controls else 0)
-
-
-def control(child: Child, address: str) -> None:
-    """Run the local backend as a separate Substrate."""
-    server, port = serve_control(open_echo(child.directory / "control"), address)
-    child.ready(port=port)
-    server.stop(None)
-
-
-def serve_or_control(child: Child, order: dict[str, Any]) -> None:
-    """Run the program that a start command asks for."""
-    if "settings" in order:
-        serve(child, order["settings"])
-    else:
-        control(child, order["address"])
+    settings, state = Settings(**order["settings"]), child.directory / "state"
+    state.mkdir(mode=0o700, exist_ok=True)
+    expire_leases(store_url(settings, state), "instance")
+    count_steps(KillSwitch(child.directory / "armed"))
+    with run_in_process(settings, state) as (server, _):
+        child.ready(port=server.port)
 
 
 def fork(order: dict[str, Any], run: Callable[[Child, dict[str, Any]], None]) -> dict[str, Any]:
@@ -111,7 +96,7 @@ def warm() -> None:
         open_store(f"sqlite:///{place}/store").close()
 
 
-def main(run: Callable[[Child, dict[str, Any]], None] = serve_or_control) -> None:
+def main(run: Callable[[Child, dict[str, Any]], None] = serve) -> None:
     """Process commands until stdin closes."""
     warm()
     for line in sys.stdin:

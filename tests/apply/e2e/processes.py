@@ -1,4 +1,4 @@
-"""Run the server and the local backend as subprocesses."""
+"""Run the server as a subprocess."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ class Process:
 
     def until_ready(self) -> Process:
         """Wait for the address in the output, then keep draining the pipe in the background."""
-        stream = self.running.stderr or self.running.stdout
+        stream = self.running.stderr
         assert stream is not None
         for line in stream:
             self.lines.append(line)
@@ -53,23 +53,9 @@ def serving(state: Path, *args: str) -> Iterator[Process]:
     """Run `kagent-apply serve` on a free port."""
     command = [sys.executable, "-m", "kagent_apply.cli.main", "serve", "--listen", "127.0.0.1:0"]
     command += ["--state", str(state), "--log-format", "text", *args]
-    with _started(command, stderr=subprocess.PIPE) as process:
-        yield process
-
-
-@contextmanager
-def control(directory: Path) -> Iterator[Process]:
-    """Run the local backend as a separate Substrate."""
-    command = [sys.executable, "-m", "tests.apply.e2e.control_program", str(directory)]
-    with _started(command, stdout=subprocess.PIPE) as process:
-        yield process
-
-
-@contextmanager
-def _started(command: list[str], **streams: int) -> Iterator[Process]:
     own = {name: value for name, value in os.environ.items() if not name.startswith("KAGENT_APPLY_")}
     env = {**own, "PYTHONPATH": str(REPOSITORY)}
-    with subprocess.Popen(command, text=True, cwd=REPOSITORY, env=env, **streams) as running:  # type: ignore[call-overload]
+    with subprocess.Popen(command, text=True, cwd=REPOSITORY, env=env, stderr=subprocess.PIPE) as running:
         try:
             yield Process(running).until_ready()
         finally:

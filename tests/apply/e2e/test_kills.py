@@ -12,12 +12,14 @@ from typing import Any
 import pytest
 
 from tests.apply.e2e import agents
+from tests.apply.e2e.actors import in_state
 from tests.apply.e2e.agents import BOUNDARIES
 from tests.apply.e2e.client import ACTOR_STATES, Client, actor_names, actors_of, retrying, state
 from tests.apply.e2e.conftest import token, tokens_file
 from tests.apply.e2e.fork_server import ForkServer, KillableServer, run_fork_server
 from tests.apply.e2e.workload import run_workload
 from tests.apply.server.serving import Reply
+from tests.apply.substrate.fake_v1 import V1Control
 
 pytestmark = pytest.mark.process
 
@@ -34,7 +36,7 @@ ALREADY_DONE = {"Suspend": "ABORTED", "Resume": "ABORTED", "Delete": "NOT_FOUND"
 """The status of a retry if the operation had already finished."""
 
 MIN_KILLS = 6
-"""The minimum number of kill points: three store writes, a read, a mutation, and the end."""
+"""The minimum number of kill points: three store writes, a change to each of two actors, and the end."""
 
 
 @pytest.fixture(scope="module")
@@ -47,7 +49,6 @@ def forking() -> Iterator[ForkServer]:
     params=[
         "sqlite-embedded",
         "sqlite-socket",
-        pytest.param("postgresql-embedded", marks=pytest.mark.server),
         pytest.param("postgresql-socket", marks=pytest.mark.server),
     ]
 )
@@ -72,22 +73,22 @@ def start_server(
         settings = {"repo": str(upstream.directory), "ref": "main", "tokens": str(tokens)}
         if store == "postgresql":
             settings["store"] = request.getfixturevalue("postgresql_server").fresh_database()
-        created.append(KillableServer(forking, directory, settings, substrate == "socket"))
+        created.append(
+            KillableServer(forking, directory, settings, V1Control() if substrate == "socket" else None)
+        )
         created[-1].start()
         return created[-1]
 
     yield begin
     for one in created:
-        one.kill()
-        if one.control_pid:
-            one.kill_control()
+        one.close()
 
 
 class KillSweep:
     """Repeats one operation, killing the server at a later step each time."""
 
-    def __init__(self, server: KillableServer, operation: str, name: str, stride: int) -> None:
-        self.server, self.operation, self.name, self.stride = server, operation, name, stride
+    def __init__(self, server: KillableServer, operation: str) -> None:
+        self.server, self.operation, self.name = server, operation, "coordinator"
         self.client = Client(server.address, token(0))
         self.expected: dict[str, str] = {}
         self.kills = 0
@@ -111,7 +112,7 @@ class KillSweep:
         for before in BEFORE[self.operation]:
             self._record(self._send(before), ENDS[before])
         self.original_actors = actors_of(self.instance_id, self.server.actors()) if self.instance_id else []
-        self.server.arm(self.kills * self.stride)
+        self.server.arm(self.kills)
         reply = self._send(self.operation)
         if reply.code == "OK":
             self._record(reply, ENDS[self.operation])
@@ -173,7 +174,8 @@ class KillSweep:
             for instance_id, lifecycle in left.items()
             for name in actor_names(instance_id, members)
         }
-        assert {name: actor.state for name, actor in seen.items()} == wanted, context
+        assert seen.keys() == wanted.keys(), context
+        assert all(in_state([seen[name]], wanted[name]) for name in seen), context
         now = actors_of(self.instance_id, seen)
         assert (
             not self.original_actors
@@ -182,22 +184,11 @@ class KillSweep:
         ), context
 
 
-@pytest.mark.parametrize(
-    ("name", "configuration"),
-    [
-        ("reviewer", "sqlite-embedded"),  # One actor. The coordinator has two, so it covers more steps.
-        ("coordinator", "sqlite-embedded"),
-        ("coordinator", "sqlite-socket"),
-        pytest.param("coordinator", "postgresql-embedded", marks=pytest.mark.server),
-        pytest.param("coordinator", "postgresql-socket", marks=pytest.mark.server),
-    ],
-)
-def test_operation_survives_kill_at_every_step(name: str, configuration: str, start_server: Any) -> None:
-    stride = 2 if configuration.startswith("postgresql") else 1  # Each kill waits for a lease to expire.
-    sweeps = [KillSweep(start_server(operation), operation, name, stride) for operation in BEFORE]
+def test_operation_survives_kill_at_every_step(start_server: Any) -> None:
+    sweeps = [KillSweep(start_server(operation), operation) for operation in BEFORE]
     with ThreadPoolExecutor(len(sweeps)) as pool:
         kills = list(pool.map(KillSweep.run, sweeps))
-    assert all(count >= MIN_KILLS // stride for count in kills)
+    assert all(count >= MIN_KILLS for count in kills)
 
 
 CLIENTS = 8
@@ -207,12 +198,11 @@ ROUNDS = 8
 def _kill_randomly(server: KillableServer, rng: random.Random) -> None:
     """Kill and restart the server, Substrate or both after a random delay."""
     time.sleep(rng.uniform(0.0, 0.3))
-    victim = rng.choice(("server", "server", "server", "both", "substrate")) if server.socket else "server"
+    victim = rng.choice(("server", "server", "server", "both", "substrate")) if server.control else "server"
     if victim != "substrate":
         server.kill()
     if victim != "server":
-        server.kill_control()
-        server.start_control()
+        server.restart_substrate()
     if victim != "substrate":
         server.start()
 

@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 
+from tests.apply.e2e.actors import in_state
 from tests.apply.e2e.agents import BOUNDARIES
 from tests.apply.e2e.client import Client, actor_names, actors_of, instance_fields, instance_of, state
 from tests.apply.e2e.conftest import Deployment
@@ -40,13 +41,11 @@ def test_actors_follow_instance_lifecycle(name: str, deployment: Deployment, cal
     assert caller.act_ok("Get", created.id) == created
     assert caller.listed() == [created]
     original = {name: deployment.actors()[name] for name in members}
-    assert {actor.state for actor in original.values()} == {"RUNNING"}
+    assert in_state(original.values(), "RUNNING")
     for verb, lifecycle, acting in (("Suspend", "SUSPENDED", "SUSPENDED"), ("Resume", "READY", "RUNNING")):
         now = caller.act_ok(verb, created.id)
         assert state(now) == lifecycle == state(caller.act_ok("Get", created.id))
-        assert [actor.state for actor in actors_of(created.id, deployment.actors())] == [acting] * len(
-            members
-        )
+        assert in_state([deployment.actors()[name] for name in members], acting)
     assert {name: deployment.actors()[name].uid for name in members} == {
         name: actor.uid for name, actor in original.items()
     }
@@ -107,9 +106,9 @@ def test_different_concurrent_operations_are_serialized(caller: Client, deployme
         assert codes["Delete"] in {"OK", "ABORTED"}
         assert "OK" in codes.values()
         assert (instance_id in left) == (codes["Delete"] == "ABORTED")
-        assert {actor.state for actor in actors_of(instance_id, deployment.actors())} == (
-            {"SUSPENDED"} if instance_id in left else set()
-        )
+        remaining = actors_of(instance_id, deployment.actors())
+        assert bool(remaining) == (instance_id in left)
+        assert in_state(remaining, "SUSPENDED")
 
 
 @pytest.mark.parametrize("token", [None, "x" * 40])

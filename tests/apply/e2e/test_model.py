@@ -22,6 +22,7 @@ from tests.apply.e2e.client import ACTOR_STATES, Client, actor_names, instance_f
 from tests.apply.e2e.composition import run_in_process
 from tests.apply.e2e.conftest import token, tokens_file
 from tests.apply.revisions.harness import NAMESPACE, Upstream, edition, revision
+from tests.apply.substrate.fake_v1 import V1Control
 
 pytestmark = pytest.mark.process
 
@@ -46,6 +47,7 @@ class Running:
     settings: Settings
     directory: Path
     upstream: Upstream
+    control: V1Control
     edition: int = 1
     address: str = ""
     _open: ExitStack = field(default_factory=ExitStack)
@@ -55,6 +57,11 @@ class Running:
         """Start the server on a new port."""
         server, self._assembled = self._open.enter_context(run_in_process(self.settings, self.directory))
         self.address = f"127.0.0.1:{server.port}"
+        until(
+            lambda: (
+                {pair.serving for pair in self._assembled.dependencies.revisions.pairs()} == self._wanted()
+            )
+        )
 
     def stop(self) -> None:
         """Stop the server."""
@@ -201,7 +208,7 @@ class Machine(RuleBasedStateMachine):
 
     @invariant()
     def actors_match_instances(self) -> None:
-        seen = actors.list_actors(actors.from_database(self.running.directory / "substrate"))
+        seen = actors.in_substrate(self.running.control)
         for known in self.requests.values():
             members = actor_names(known.id, BOUNDARIES[known.name])
             found = [seen[name].state for name in members if name in seen]
@@ -225,14 +232,17 @@ class Machine(RuleBasedStateMachine):
 
 @pytest.fixture
 def running(tmp_path: Path) -> Iterator[Running]:
-    """Run a server with SQLite and the local backend."""
+    """Run a server with SQLite and a fake Substrate."""
     upstream = agents.upstream(tmp_path / "repository", EXAMPLE)
     tokens = tokens_file(tmp_path / "tokens.yaml", CALLERS)
     given: dict[str, Any] = {"repo": str(upstream.directory), "ref": "main", "listen": "127.0.0.1:0"}
-    created = Running(Settings(**given, echo=True, tokens=tokens), tmp_path / "state", upstream)
-    created.start()
-    yield created
-    created.stop()
+    control = V1Control()
+    with actors.substrate(control) as address:
+        given |= {"substrate": address, "substrate_plaintext": True, "tokens": tokens}
+        created = Running(Settings(**given), tmp_path / "state", upstream, control)
+        created.start()
+        yield created
+        created.stop()
 
 
 def test_server_matches_model(running: Running) -> None:

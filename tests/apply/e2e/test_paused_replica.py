@@ -8,14 +8,14 @@ import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
-from pathlib import Path
 
 import pytest
 
 from kagent_apply.model.instance import State
 from tests.apply.e2e import actors
+from tests.apply.e2e.fork_server_program import expire_leases
 from tests.apply.e2e.paused_program import CREATION, CREATOR, replica
-from tests.apply.e2e.processes import control
+from tests.apply.substrate.fake_v1 import V1Control
 from tests.postgresql import PostgreSQL
 from tests.support import REPOSITORY
 
@@ -43,13 +43,12 @@ def frozen(store: str, address: str, calls: int) -> Iterator[subprocess.Popen[st
 
 
 @pytest.mark.parametrize("calls", CALLS)
-def test_frozen_replica_only_reads_after_takeover(
-    postgresql_server: PostgreSQL, tmp_path: Path, calls: int
-) -> None:
-    url = postgresql_server.fresh_database()
-    with control(tmp_path) as substrate, frozen(url, substrate.address, calls) as first:
+def test_frozen_replica_only_reads_after_takeover(postgresql_server: PostgreSQL, calls: int) -> None:
+    url, control = postgresql_server.fresh_database(), V1Control()
+    with actors.substrate(control) as address, frozen(url, address, calls) as first:
+        expire_leases(url, "instance")
         theirs: list[str] = []
-        other = replica(url, substrate.address, theirs.append)
+        other = replica(url, address, theirs.append)
         created = other.create(CREATOR, CREATION, 60.0)
         assert created.status.state is State.READY
         assert "ResumeActor" in theirs
@@ -57,6 +56,6 @@ def test_frozen_replica_only_reads_after_takeover(
         *more, ended = list(first.stdout or ())
         assert all(call.startswith("Get") for call in more), more
         assert ended == f"ended READY {created.version}\n"
-        (seen,) = actors.list_actors(actors.from_server(substrate.address)).values()
+        (seen,) = actors.in_substrate(control).values()
         assert seen.state == "RUNNING"
-        assert other.drain(10)
+        assert other.drain(60)

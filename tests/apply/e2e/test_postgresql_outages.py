@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -27,9 +28,9 @@ def test_acknowledged_changes_survive_database_crash(tmp_path: Path) -> None:
     with postgresql.running(fsync=True) as database:
         arguments += ["--store", database.fresh_database()]
         with serving(tmp_path / "state", *arguments) as process:
-            page = actors.from_database(tmp_path / "state" / "substrate")
+            read_actors = partial(actors.in_directory, tmp_path / "state")
             configuration = ("postgresql", "embedded", "substrate-v1")
-            Deployment(configuration, process.address, upstream, page).until_serving(
+            Deployment(configuration, process.address, upstream, read_actors).until_serving(
                 edition(1, configuration[2])
             )
             with run_workload(
@@ -41,5 +42,5 @@ def test_acknowledged_changes_survive_database_crash(tmp_path: Path) -> None:
                     working.until_each(lambda member: member.retries, 1)
                     database.start()
                 working.until_each(lambda member: member.done, 3)
-            working.verify(lambda: dict(actors.list_actors(page)))
+            working.verify(read_actors)
             process.end()

@@ -12,8 +12,9 @@ import pytest
 from tests.apply.e2e import actors, agents
 from tests.apply.e2e.client import Client, actors_of, instance_of, retrying, state
 from tests.apply.e2e.conftest import Deployment, token, tokens_file
-from tests.apply.e2e.processes import Process, control, serving
+from tests.apply.e2e.processes import Process, serving
 from tests.apply.revisions.harness import edition
+from tests.apply.substrate.fake_v1 import V1Control
 from tests.postgresql import PostgreSQL
 
 pytestmark = pytest.mark.server
@@ -39,16 +40,17 @@ def replicas(postgresql_server: PostgreSQL, tmp_path_factory: pytest.TempPathFac
     place = tmp_path_factory.mktemp("replicas")
     upstream = agents.upstream(place / "repository")
     tokens = tokens_file(place / "tokens.yaml")
-    with control(place / "control") as substrate:
+    control = V1Control()
+    with actors.substrate(control) as address:
         arguments = ["--repo", str(upstream.directory), "--ref", "main", "--tokens", str(tokens)]
         arguments += ["--store", postgresql_server.fresh_database()]
-        arguments += ["--substrate", f"dns:///{substrate.address}", "--substrate-plaintext"]
+        arguments += ["--substrate", address, "--substrate-plaintext"]
         with serving(place / "one", *arguments) as one, serving(place / "two", *arguments) as two:
             configuration = ("postgresql", "socket", "substrate-v1")
-            page = actors.from_server(substrate.address)
+            read_actors = partial(actors.in_substrate, control)
             deployments = (
-                Deployment(configuration, one.address, upstream, page),
-                Deployment(configuration, two.address, upstream, page),
+                Deployment(configuration, one.address, upstream, read_actors),
+                Deployment(configuration, two.address, upstream, read_actors),
             )
             for deployment in deployments:
                 deployment.until_serving(edition(1, deployment.example))

@@ -33,4 +33,4 @@ def test_concurrent_clients_survive_restarts(tmp_path: Path) -> None:
         with run_in_process(settings, state):
             working.until_each(lambda member: member.done, 1)
             working.stop()
-            working.verify(lambda: dict(actors.list_actors(actors.from_database(state / "substrate"))))
+            working.verify(lambda: actors.in_directory(state))

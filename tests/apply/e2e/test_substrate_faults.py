@@ -1,23 +1,20 @@
-"""Test that operations give correct results when Substrate is slow, fails or loses responses."""
+"""Test that operations give correct results when Substrate fails or loses responses."""
 
 from __future__ import annotations
 
 import itertools
 from collections.abc import Iterator
+from contextlib import ExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, cast
+from unittest.mock import patch
 
 import pytest
 
-from kagent_apply.local.control import LocalControl
-from kagent_apply.local.database import ControlError
-from kagent_apply.local.driver import open_echo
+from kagent_apply.operations.steps import StepContext
 from kagent_apply.settings.model import Settings
-from kagent_render.target.messages import ateapi_v1_pb2
-from tests.apply.control_server import serve_control
 from tests.apply.e2e import agents
-from tests.apply.e2e.actors import ActorStatus, list_actors
+from tests.apply.e2e.actors import ActorStatus, in_substrate, substrate
 from tests.apply.e2e.client import RETRYABLE, Client, actor_names, actors_of, instance_of, retrying, state
 from tests.apply.e2e.composition import run_in_process
 from tests.apply.e2e.conftest import token, tokens_file
@@ -25,6 +22,7 @@ from tests.apply.e2e.faulty import Fault, FaultyControl, once, storm
 from tests.apply.e2e.workload import run_workload
 from tests.apply.revisions.harness import NAMESPACE
 from tests.apply.server.serving import Reply
+from tests.apply.substrate import fake_control
 
 pytestmark = pytest.mark.process
 
@@ -43,35 +41,23 @@ class Scene:
 
     def actors(self) -> dict[str, ActorStatus]:
         """Return all actors in Substrate."""
-
-        def page(request: ateapi_v1_pb2.ListActorsRequest) -> ateapi_v1_pb2.ListActorsResponse:
-            return self.control.control.call("ListActors", request, ateapi_v1_pb2.ListActorsResponse, 5)
-
-        return dict(list_actors(page))
-
-    def call_substrate(self, method: str, **fields: Any) -> Any:
-        """Call Substrate directly, bypassing the server."""
-        service = ateapi_v1_pb2.DESCRIPTOR.services_by_name["Control"]
-        reply = getattr(ateapi_v1_pb2, service.methods_by_name[method].output_type.name)
-        request = getattr(ateapi_v1_pb2, f"{method}Request")(**fields)
-        return self.control.control.call(method, request, reply, 5)
+        return in_substrate(self.control)
 
 
 @pytest.fixture(scope="module")
 def scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
     place: Path = tmp_path_factory.mktemp("faults")
     upstream = agents.upstream(place / "repository")
-    faulty = FaultyControl(open_echo(place / "control"))
-    server, port = serve_control(cast("LocalControl", faulty), "127.0.0.1:0")
+    faulty = FaultyControl()
     settings = Settings(
         repo=str(upstream.directory),
         ref="main",
         listen="127.0.0.1:0",
-        substrate=f"dns:///127.0.0.1:{port}",
-        substrate_plaintext=True,
         tokens=tokens_file(place / "tokens.yaml"),
     )
-    with run_in_process(settings, place / "state") as (served, _):
+    with ExitStack() as stack:
+        backend = {"substrate": stack.enter_context(substrate(faulty)), "substrate_plaintext": True}
+        served, _ = stack.enter_context(run_in_process(settings.model_copy(update=backend), place / "state"))
         created = Scene(faulty, f"127.0.0.1:{served.port}")
         caller = created.caller()
         # The server may still be loading the revision.
@@ -80,8 +66,6 @@ def scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
         ):
             caller.act_ok("Delete", reply.message.agent_instance.id)
         yield created
-    server.stop(None).wait()
-    faulty.control.close()
 
 
 @pytest.fixture
@@ -90,6 +74,7 @@ def caller(scene: Scene) -> Iterator[Client]:
     client = scene.caller()
     yield client
     scene.control.begin(lambda _method, _count: None)
+    scene.control.faults.clear()
     client.close()
 
 
@@ -177,30 +162,11 @@ def test_recovers_after_outage(scene: Scene, caller: Client) -> None:
     assert {state(found) for found in caller.settled().values()} == {"READY"}  # No client retry needed.
 
 
-@dataclass
-class Rejecting:
-    """A Substrate that rejects one method."""
-
-    control: Any
-    method: str
-    code: Any = "INVALID_ARGUMENT"
-
-    def call(self, method: str, request: Any, reply_type: Any, timeout: float) -> Any:
-        if method == self.method:
-            raise ControlError(self.code, "injected fault")
-        return self.control.call(method, request, reply_type, timeout)
-
-    def close(self) -> None:
-        """Do nothing."""
-
-
 @pytest.mark.parametrize("method", ["CreateActor", "CreateActorEgressPolicy", "ResumeActor"])
-def test_permanent_rejection_fails_creation(
-    method: str, scene: Scene, caller: Client, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    with monkeypatch.context() as changed:
-        changed.setattr(scene.control, "control", Rejecting(scene.control.control, method))
-        refused = caller.create("coordinator", "first")
+def test_permanent_rejection_fails_creation(method: str, scene: Scene, caller: Client) -> None:
+    scene.control.fail(method, fake_control.Fault("INVALID_ARGUMENT"), forever=True)
+    refused = caller.create("coordinator", "first")
+    scene.control.faults.clear()
     assert (refused.code, refused.details["ErrorInfo"].reason) == ("FAILED_PRECONDITION", "ActorRefused")
     (failed,) = caller.listed()
     assert (state(failed), failed.failure.reason) == ("FAILED", "ActorRefused")
@@ -210,13 +176,9 @@ def test_permanent_rejection_fails_creation(
     assert actors_of(failed.id, scene.actors()) == []
 
 
-def test_denied_creation_stays_pending_and_can_be_deleted(
-    scene: Scene, caller: Client, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    with monkeypatch.context() as changed:
-        changed.setattr(
-            scene.control, "control", Rejecting(scene.control.control, "CreateActor", "UNAUTHENTICATED")
-        )
+def test_denied_creation_stays_pending_and_can_be_deleted(scene: Scene, caller: Client) -> None:
+    scene.control.fail("CreateActor", fake_control.Fault("UNAUTHENTICATED"), forever=True)
+    with patch.object(StepContext, "wait_for_earlier_calls"):  # None of them can take effect.
         denied = [caller.create("coordinator", request) for request in ("first", "second")]
         assert {(reply.code, reply.details["ErrorInfo"].reason) for reply in denied} == {
             ("UNAVAILABLE", "SUBSTRATE_DENIED")
@@ -226,6 +188,7 @@ def test_denied_creation_stays_pending_and_can_be_deleted(
         # The server answers ABORTED at moments when it is retrying the creation in the background.
         (deleted,) = retrying(lambda: _retry_on("ABORTED", caller.act("Delete", given_up.id)))
         assert state(instance_of(deleted)) == "DELETED"
+    scene.control.faults.clear()
     settled = caller.settled()
     assert {instance_id: state(found) for instance_id, found in settled.items()} == {kept.id: "READY"}
 
@@ -239,7 +202,7 @@ def test_externally_deleted_actor_is_not_recreated(
     if verb == "Resume":
         caller.act_ok("Suspend", created.id)
     name = actor_names(created.id, 2)[index]
-    scene.call_substrate("DeleteActor", actor={"atespace": NAMESPACE, "name": name})
+    del scene.control.actors[NAMESPACE, name]
     refused = caller.act(verb, created.id)
     assert (refused.code, refused.details["ErrorInfo"].reason) == ("FAILED_PRECONDITION", "ActorMissing")
     assert name not in scene.actors()
@@ -253,16 +216,13 @@ def test_externally_deleted_actor_is_not_recreated(
 
 def test_externally_replaced_actor_is_not_touched(scene: Scene, caller: Client) -> None:
     created = caller.create_ok("coordinator", "first")
-    ref = {"atespace": NAMESPACE, "name": actor_names(created.id, 2)[1]}
-    actor = scene.call_substrate("GetActor", actor=ref)
-    scene.call_substrate("DeleteActor", actor=ref)
-    theirs = {"metadata": ref, "actor_template": actor.actor_template}
-    other = scene.call_substrate("CreateActor", actor=theirs).metadata.uid
+    name = actor_names(created.id, 2)[1]
+    scene.control.actors[NAMESPACE, name].metadata.uid = other = "another-uid"
     refused = caller.act("Suspend", created.id)
     assert (refused.code, refused.details["ErrorInfo"].reason) == ("FAILED_PRECONDITION", "ActorMismatch")
     again = caller.act("Delete", created.id)
     assert (again.code, again.details["ErrorInfo"].reason) == ("FAILED_PRECONDITION", "ActorMismatch")
-    assert scene.actors()[ref["name"]].uid == other
-    scene.call_substrate("DeleteActor", actor=ref)
+    assert scene.actors()[name].uid == other
+    del scene.control.actors[NAMESPACE, name]
     caller.act_ok("Delete", created.id)
     assert actors_of(created.id, scene.actors()) == []

@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import partial
 
-from tests.apply.e2e.actors import ActorStatus
+from tests.apply.e2e.actors import ActorStatus, in_state
 from tests.apply.e2e.agents import BOUNDARIES
 from tests.apply.e2e.client import ACTOR_STATES, RETRYABLE, Client, actor_names, actors_of, state, until
 from tests.apply.server.serving import Reply
@@ -97,7 +97,7 @@ class Worker:
             assert {name for name in seen if name.startswith(f"ai-{instance_id}")} == set(
                 actor_names(instance_id, BOUNDARIES[own.name])
             )
-            assert {actor.state for actor in actors_of(instance_id, seen)} == {ACTOR_STATES[own.lifecycle]}
+            assert in_state(actors_of(instance_id, seen), ACTOR_STATES[own.lifecycle])
         for instance_id in self.own.keys() - left.keys():
             assert self.client.act("Get", instance_id).code == "NOT_FOUND"
 

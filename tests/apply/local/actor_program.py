@@ -1,9 +1,8 @@
 """A fake actor process whose arguments select its behavior. It records its PID in `$LIVES`.
 
 - `serve` runs until SIGTERM, and `stubborn` ignores SIGTERM.
-- `exit N` exits immediately, and `die N` exits when a file named `die` appears.
-- `unready` fails its probe, and `flood` writes output forever.
-- `late` becomes ready when a file named `ready` appears.
+- `late` fails its probe until a file named `ready` appears.
+- `flood` writes output forever.
 - `fork` starts two children, one of them in a new session.
 - `daemon` leaves an orphaned grandchild, and `generations` starts a chain of three descendants.
 """
@@ -21,10 +20,8 @@ from pathlib import Path
 
 
 class _Probe(http.server.BaseHTTPRequestHandler):
-    status = 200
-
     def do_GET(self) -> None:
-        self.send_response(self.status)
+        self.send_response(503 if sys.argv[1] == "late" and not Path("ready").exists() else 200)
         self.send_header("Content-Length", "0")
         self.end_headers()
 
@@ -69,10 +66,7 @@ def _leave_generations() -> None:
         time.sleep(0.01)
 
 
-def main(behaviour: str, *more: str) -> None:
-    if behaviour == "exit":
-        print("the last words\x1b[31m", flush=True)
-        sys.exit(int(more[0]))
+def main(behaviour: str) -> None:
     _mark()
     if behaviour == "fork":
         _fork()
@@ -82,19 +76,11 @@ def main(behaviour: str, *more: str) -> None:
         _leave_generations()
     if behaviour == "stubborn":
         signal.signal(signal.SIGTERM, signal.SIG_IGN)
-    if behaviour == "unready":
-        _Probe.status = 503
-        print("503", flush=True)
-    while behaviour == "late" and not Path("ready").exists():
-        time.sleep(0.01)
     server = http.server.ThreadingHTTPServer(("127.0.0.1", int(os.environ["KAGENT_READYZ_PORT"])), _Probe)
     threading.Thread(target=server.serve_forever, daemon=True).start()
     while True:
         if behaviour == "flood":
             sys.stdout.write("x" * 100 + "\n")
-        elif behaviour == "die" and Path("die").exists():
-            print(f"gone with {os.environ.get('API_KEY', '')}", flush=True)
-            os._exit(int(more[0]))
         else:
             time.sleep(0.01)
 

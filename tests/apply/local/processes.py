@@ -3,37 +3,44 @@
 from __future__ import annotations
 
 import os
+import sys
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import Any
 
-from kagent_apply.local.commands import parse_commands
-from kagent_apply.local.control import LocalControl
-from kagent_apply.local.driver import open_processes
-from kagent_apply.local.processes import Crash
+from kagent_apply.local.commands import Command
+from kagent_apply.local.directories import Directories
+from kagent_apply.local.driver import LocalDriver, LocalOptions
+from kagent_apply.local.processes import ProcessRunner
+from kagent_apply.model.instance import PreparedMember
+from kagent_apply.substrate.driver import Actor, ActorName
 from tests.apply.local import actor_program
-from tests.apply.local.calls import IMAGE, python
+from tests.apply.substrate import harness
 
-PROGRAM = actor_program.__file__
+PROGRAM = [sys.executable, actor_program.__file__]
+IMAGE = f"registry.example.com/agent@sha256:{'0' * 64}"
+TIMEOUT = 60.0
 
 
-def open_program(
-    directory: Path,
-    *behaviour: str,
-    env: Mapping[str, str] | None = None,
-    grace: float = 5.0,
-    on_crash: Callable[[Crash], None] = lambda _crash: None,
-) -> LocalControl:
-    """Open a backend whose actors record their PIDs in `directory/lives`."""
-    lives = directory / "lives"
-    lives.mkdir(parents=True, exist_ok=True)
-    entry: dict[str, Any] = {
-        "command": python(PROGRAM, *behaviour),
-        "env": {"LIVES": str(lives), **(env or {})},
-    }
-    commands, inherited = parse_commands({IMAGE: entry}), {"PATH": os.environ["PATH"]}
-    return open_processes(directory / "control", commands, inherited, grace=grace, on_crash=on_crash)
+def member(**variables: str) -> PreparedMember:
+    """Build a member with a readiness probe and the given variables."""
+    env = [{"name": name, "value": value} for name, value in {"KAGENT_NAME": "agent", **variables}.items()]
+    probe = {"httpGet": {"path": "/readyz"}, "timeoutSeconds": 300}
+    return harness.member({"containers": [{"image": IMAGE, "env": env, "wakeupProbe": probe}]})
+
+
+def open_driver(directory: Path, command: Sequence[str]) -> LocalDriver:
+    """Open a backend whose actors run `command`. `PROGRAM` records its PIDs in `directory/lives`."""
+    (directory / "lives").mkdir(exist_ok=True)
+    directories = Directories(directory / "backend", TIMEOUT)
+    commands = {IMAGE: Command(command, {"LIVES": str(directory / "lives")})}
+    return LocalDriver(directories, ProcessRunner(directories, commands, os.environ), LocalOptions())
+
+
+def create(driver: LocalDriver, name: str = "a", **variables: str) -> Actor:
+    """Create an actor that is ready to be resumed."""
+    prepared = member(**variables)
+    return driver.restrict(driver.create(ActorName("team", name), prepared, TIMEOUT), prepared, TIMEOUT)
 
 
 def recorded_pids(directory: Path) -> list[int]:
@@ -71,7 +78,7 @@ def _is_below(directory: Path, pid: int) -> bool:
         return False
 
 
-def until(holds: Callable[[], bool], seconds: float = 15.0) -> bool:
+def until(holds: Callable[[], bool], seconds: float = TIMEOUT) -> bool:
     """Poll a condition and return whether it became true in time."""
     end = time.monotonic() + seconds
     while not (held := holds()) and time.monotonic() < end:

@@ -11,18 +11,19 @@ import yaml
 
 from kagent_apply.local.commands import (
     Command,
+    Container,
     InvalidCommandsError,
     Ports,
     Workspace,
     build_arguments,
     build_environment,
+    find_command,
     find_unsafe_variables,
-    list_images,
     parse_commands,
+    read_container,
 )
-from kagent_render.target.ateapi_validation import read_template
-from kagent_render.target.messages import ateapi_v1_pb2
-from tests.apply.local.calls import IMAGE, template
+from kagent_apply.model.errors import DriverRejectedError
+from tests.apply.local.processes import IMAGE
 from tests.support import REPOSITORY
 
 _DIGEST = IMAGE.rpartition("@")[2]
@@ -47,7 +48,7 @@ _RUN = Command(("run",))
 def test_finds_command_by_reference_or_digest(
     entries: dict[str, Any], image: str, arguments: tuple[str, ...] | None
 ) -> None:
-    found = parse_commands(entries).for_image(image)
+    found = find_command(parse_commands(entries), image)
     assert (tuple(found.arguments) if found else None) == arguments
 
 
@@ -77,32 +78,44 @@ def test_rejects_invalid_commands(entries: object) -> None:
         parse_commands(entries)
 
 
-def test_missing_images_are_deduplicated() -> None:
-    assert parse_commands({_DIGEST: ["run"]}).missing([IMAGE, _OTHER, _OTHER]) == (_OTHER,)
+def _manifest(example: str) -> bytes:
+    (path,) = (REPOSITORY / "examples" / example).glob("rendered/*/*/incident-reviewer/actortemplates/*.yaml")
+    return path.read_bytes()
 
 
-@pytest.mark.parametrize("example", ["incident", "substrate-v1"])
-def test_lists_images_for_both_targets(example: str) -> None:
-    for path in (REPOSITORY / "examples" / example / "rendered").rglob("actortemplates/*.yaml"):
-        (image,) = list_images(yaml.safe_load(path.read_text()))
-        assert image.startswith("registry.example.com/")
+def _container(**variables: str) -> Container:
+    return Container(IMAGE, environment=variables)
 
 
-@pytest.mark.parametrize("manifest", [{}, {"spec": None}, {"spec": {}}, {"containers": []}])
-def test_manifest_without_containers_has_no_images(manifest: dict[str, Any]) -> None:
-    assert list(list_images(manifest)) == []
+def test_both_targets_give_the_same_container() -> None:
+    v1 = _manifest("substrate-v1").replace(b".svc.cluster.local", b"")  # Substrate 1.0 needs full DNS names.
+    assert read_container(v1) == read_container(_manifest("incident"))
+
+
+@pytest.mark.parametrize(
+    "manifest",
+    [
+        "",
+        "{",
+        "[]",
+        "spec: []",
+        "containers: [{image: a}, {image: b}]",
+        "containers: [{image: a, env: [{name: A, value: 1}]}]",
+        "containers: [{image: a, readyz: {httpGet: x}}]",
+    ],
+)
+def test_rejects_invalid_template(manifest: str) -> None:
+    with pytest.raises(DriverRejectedError):
+        read_container(manifest.encode())
 
 
 def test_environment_uses_local_ports() -> None:
-    path = next(
-        (REPOSITORY / "examples/substrate-v1/rendered").rglob("incident-coordinator-python-runtime-[0-9a-f]*")
+    manifest, inherited = (
+        _manifest("substrate-v1"),
+        {"PATH": "/bin", "LANG": "C", "SECRET": "s", "HOME": "/root"},
     )
-    sent = read_template(yaml.safe_load(path.read_text()))
-    assert isinstance(sent, ateapi_v1_pb2.ActorTemplate)
-    got = build_environment(
-        sent, _RUN, _WORKSPACE, {"PATH": "/bin", "LANG": "C", "SECRET": "s", "HOME": "/root"}
-    )
-    wanted = {entry.name: entry.value for entry in sent.containers[0].env}
+    got = build_environment(read_container(manifest), _RUN, _WORKSPACE, inherited)
+    wanted = {entry["name"]: entry["value"] for entry in yaml.safe_load(manifest)["containers"][0]["env"]}
     missing_bundle = {name for name, value in wanted.items() if value.startswith("/run/kagent/egress")}
     assert len(missing_bundle) == 6
     assert set(got) == (set(wanted) - missing_bundle) | {
@@ -124,13 +137,13 @@ def test_environment_uses_local_ports() -> None:
     [("PATH", "/bin"), ("LANG", "C"), ("HOME", "/actors/u/data"), ("TMPDIR", "/actors/u/scratch")],
 )
 def test_template_cannot_override_paths_or_locale(name: str, value: str) -> None:
-    got = build_environment(template(**{name: "/evil"}), _RUN, _WORKSPACE, {"PATH": "/bin", "LANG": "C"})
+    got = build_environment(_container(**{name: "/evil"}), _RUN, _WORKSPACE, {"PATH": "/bin", "LANG": "C"})
     assert got[name] == value
 
 
 @pytest.mark.parametrize("card", ["", "{", "[]", "null", "1", '{"supportedInterfaces":1}', "[" * 100_000])
 def test_malformed_card_is_unchanged(card: str) -> None:
-    got = build_environment(template(KAGENT_AGENT_CARD_JSON=card), _RUN, _WORKSPACE, {})
+    got = build_environment(_container(KAGENT_AGENT_CARD_JSON=card), _RUN, _WORKSPACE, {})
     assert got["KAGENT_AGENT_CARD_JSON"] == card
 
 
@@ -152,8 +165,8 @@ def test_malformed_card_is_unchanged(card: str) -> None:
     ],
 )  # fmt: skip
 def test_detects_unsafe_variable_unless_overridden(name: str) -> None:
-    assert find_unsafe_variables(template(**{name: "x"}), _RUN) == (name,)
-    assert find_unsafe_variables(template(**{name: "x"}), Command(("run",), {name: "mine"})) == ()
+    assert find_unsafe_variables(_container(**{name: "x"}), _RUN) == (name,)
+    assert find_unsafe_variables(_container(**{name: "x"}), Command(("run",), {name: "mine"})) == ()
 
 
 @pytest.mark.parametrize(
@@ -167,7 +180,7 @@ def test_detects_unsafe_variable_unless_overridden(name: str) -> None:
     ],
 )  # fmt: skip
 def test_allows_ordinary_variable(name: str) -> None:
-    assert find_unsafe_variables(template(**{name: "x"}), _RUN) == ()
+    assert find_unsafe_variables(_container(**{name: "x"}), _RUN) == ()
 
 
 @pytest.mark.parametrize(
@@ -182,12 +195,10 @@ def test_allows_ordinary_variable(name: str) -> None:
     ],
 )
 def test_expands_variable_references(argument: str, expanded: str) -> None:
-    created = template(PORT="80")
-    created.containers[0].args.append(argument)
-    got = build_arguments(created.containers[0], Command(("run", argument)), {"PORT": "4001"})
+    got = build_arguments(Container(IMAGE, [argument]), Command(("run", argument)), {"PORT": "4001"})
     assert got == ["run", expanded, expanded]
 
 
 def test_command_env_overrides_template() -> None:
-    got = build_environment(template(A="theirs"), Command(("run",), {"A": "mine"}), _WORKSPACE, {})
+    got = build_environment(_container(A="theirs"), Command(("run",), {"A": "mine"}), _WORKSPACE, {})
     assert got["A"] == "mine"

@@ -1,86 +1,123 @@
-"""Test converting `ate.dev/v1alpha1` templates to the Substrate 1.0 format."""
+"""Test the local backend's actors and snapshots, and the echo agent that runs in the server."""
 
 from __future__ import annotations
 
-import copy
-import sqlite3
+import errno
+import os
+from collections.abc import Iterator
 from contextlib import closing
+from dataclasses import replace
 from pathlib import Path
-from typing import Any
+from unittest.mock import patch
 
+import grpc
 import pytest
-import yaml
+from a2a.types import a2a_pb2, a2a_pb2_grpc
 
 from kagent_apply.errors import ApplyError
-from kagent_apply.local.driver import from_custom_resource, open_control
+from kagent_apply.local.driver import LocalDriver, LocalOptions, open_local_driver
+from kagent_apply.model.errors import ActorGoneError, DriverRejectedError, DriverUnavailableError
+from kagent_apply.runtime.protocol import ACTOR_HEADER
 from kagent_apply.settings.model import Settings
-from kagent_render.target.ateapi_validation import read_template
-from kagent_render.target.messages import ateapi_v1_pb2
-from tests.apply.local.calls import Client, code_of
-from tests.support import REPOSITORY
+from kagent_apply.substrate.driver import Actor, ActorName
+from tests.apply.local.processes import TIMEOUT, create, member
 
 
-def _manifest(example: str, stem: str) -> dict[str, Any]:
-    rendered = REPOSITORY / "examples" / example / "rendered"
-    (path,) = rendered.rglob(f"incident-coordinator/actortemplates/{stem}*.yaml")
-    read: dict[str, Any] = yaml.safe_load(Path(path).read_text())
-    return read
+def _open(directory: Path) -> LocalDriver:
+    return open_local_driver(Settings(echo=True), directory, LocalOptions())
 
 
-_ROOT = "incident-coordinator-python-runtime-"
-_V1ALPHA1 = _manifest("incident", f"{_ROOT}[0-9a-f]")
+@pytest.fixture
+def driver(tmp_path: Path) -> Iterator[LocalDriver]:
+    with closing(_open(tmp_path)) as opened:
+        yield opened
 
 
-def test_conversion_matches_v1_rendering_on_shared_fields(echo: Client) -> None:
-    got = from_custom_resource(_V1ALPHA1)
-    wanted = read_template(_manifest("substrate-v1", f"{_ROOT}[0-9a-f]"))
-    assert isinstance(wanted, ateapi_v1_pb2.ActorTemplate)
-    echo.atespace(got.metadata.atespace)
-    created = echo.template(got)
-    converted = {entry.name: entry.value for entry in created.containers[0].env}
-    rendered = {entry.name: entry.value for entry in wanted.containers[0].env}
-    # Substrate 1.0 needs full DNS names in URLs.
-    assert converted == {name: rendered[name].replace(".svc.cluster.local", "") for name in converted}
-    assert created.snapshot_config.preferred_fidelity == wanted.snapshot_config.preferred_fidelity
-    for template in (created, wanted):
-        del template.containers[0].env[:]
-    del wanted.volumes[1:], wanted.containers[0].volume_mounts[1:]
-    for field in ("metadata", "status", "worker_selector", "snapshot_config"):
-        created.ClearField(field)
-        wanted.ClearField(field)
-    assert created == wanted
+@pytest.fixture
+def actor(driver: LocalDriver, tmp_path: Path) -> Actor:
+    """Create a suspended actor with a program, a link and a pipe."""
+    created, data = create(driver), tmp_path / "actors/a/data"
+    (data / "program").touch(0o700)
+    (data / "link").symlink_to("/etc")
+    os.mkfifo(data / "pipe")
+    return created
 
 
-@pytest.mark.parametrize(
-    ("path", "value"),
-    [
-        (("apiVersion",), "v1"),
-        (("kind",), "Pod"),
-        (("metadata",), None),
-        (("metadata", "namespace"), 1),
-        (("spec",), []),
-        (("spec", "containers"), "x"),
-        (("spec", "containers"), [None]),
-        (("spec", "snapshotsConfig", "onCommit"), "Some"),
-        (("spec", "containers", 0, "readyz"), {"httpGet": {"port": "x"}}),
-        (("spec", "containers", 0, "env"), [{"value": "x"}]),
-    ],
-    ids=str,
-)
-def test_rejects_invalid_custom_resource(path: tuple[Any, ...], value: object) -> None:
-    manifest: Any = copy.deepcopy(_V1ALPHA1)
-    inner = manifest
-    for key in path[:-1]:
-        inner = inner[key]
-    inner[path[-1]] = value
-    assert code_of(lambda: from_custom_resource(manifest)) == "INVALID_ARGUMENT"
+def test_calls_are_idempotent(driver: LocalDriver, actor: Actor, tmp_path: Path) -> None:
+    assert create(driver) == driver.suspend(actor, TIMEOUT) == actor
+    snapshot = driver.save_snapshot(actor, "saved", TIMEOUT)
+    assert driver.save_snapshot(actor, "saved", TIMEOUT) == snapshot
+    assert driver.restore(actor.name, member(), snapshot, TIMEOUT) == actor
+    for _ in range(2):
+        driver.delete_snapshot("team", snapshot, TIMEOUT)
+        driver.delete(actor, TIMEOUT)
+    assert list(tmp_path.glob("*/*")) == []
 
 
-def test_state_from_before_substrate_1_is_rejected(tmp_path: Path) -> None:
-    """Its stored messages have other field numbers, so they would be misread."""
-    (tmp_path / "substrate").mkdir()
-    with closing(sqlite3.connect(tmp_path / "substrate/control.sqlite")) as database:
-        database.execute("PRAGMA user_version = 1")
-    with pytest.raises(ApplyError, match="incompatible version") as caught:
-        open_control(Settings(echo=True), tmp_path / "substrate")
-    assert f"`{tmp_path}`" in caught.value.message
+def test_actor_with_another_uid_is_not_touched(driver: LocalDriver, actor: Actor) -> None:
+    earlier = replace(actor, uid="earlier")
+    for change in (driver.resume, driver.suspend):
+        with pytest.raises(ActorGoneError):
+            change(earlier, TIMEOUT)
+    driver.delete(earlier, TIMEOUT)
+    assert driver.actor(actor.name, TIMEOUT) == actor
+
+
+def test_fork_has_the_data_and_does_not_follow_links(
+    driver: LocalDriver, actor: Actor, tmp_path: Path
+) -> None:
+    snapshot = driver.save_snapshot(actor, "saved", TIMEOUT)
+    driver.delete(actor, TIMEOUT)
+    driver.restore(ActorName("team", "fork"), member(), snapshot, TIMEOUT)
+    data = tmp_path / "actors/fork/data"
+    assert set(data.iterdir()) == {data / "link", data / "program"}
+    assert (data / "link").readlink() == Path("/etc")
+    assert os.access(data / "program", os.X_OK)
+
+
+def test_snapshot_is_flushed_before_and_after_its_rename(
+    driver: LocalDriver, actor: Actor, tmp_path: Path
+) -> None:
+    flushed, saved = [], tmp_path / "snapshots/saved"
+    with patch("os.fsync", lambda file: flushed.append((os.fstat(file).st_ino, saved.exists()))):
+        driver.save_snapshot(actor, "saved", TIMEOUT)
+    content = [saved, saved / "snapshot.json", saved / "data", saved / "data/program"]
+    assert set(flushed) == {(path.stat().st_ino, False) for path in content} | {
+        (saved.parent.stat().st_ino, True)
+    }
+
+
+def test_full_disk_is_reported_and_leaves_no_files(driver: LocalDriver, actor: Actor, tmp_path: Path) -> None:
+    with patch("os.fsync", side_effect=OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))):
+        with pytest.raises(DriverRejectedError, match="space"):
+            driver.save_snapshot(actor, "saved", TIMEOUT)
+        with pytest.raises(DriverUnavailableError, match="space"):
+            create(driver, "b")
+    assert list(tmp_path.glob("*/*")) == [tmp_path / "actors/a"]
+
+
+@pytest.mark.usefixtures("driver")
+def test_second_server_cannot_use_the_directory(tmp_path: Path) -> None:
+    with patch("kagent_apply.local.driver._LOCK_SECONDS", 0), pytest.raises(ApplyError, match="in use"):
+        _open(tmp_path)
+
+
+def test_echo_serves_each_running_actor_its_own_tasks(driver: LocalDriver) -> None:
+    first, second, _ = (create(driver, name) for name in "abc")
+    driver.resume(second, TIMEOUT)
+    route, _ = driver.wake(first, member(), TIMEOUT)
+    message = a2a_pb2.Message(message_id="m", parts=[a2a_pb2.Part(text="héllo")])
+    with grpc.insecure_channel(route.target) as channel:
+        agent = a2a_pb2_grpc.A2AServiceStub(channel)  # type: ignore[no-untyped-call]
+        own = [(ACTOR_HEADER, "team/a")]
+        task = agent.SendMessage(a2a_pb2.SendMessageRequest(message=message), metadata=own).task
+        assert task.artifacts[0].parts[0].text == "héllo"
+        driver.resume(driver.suspend(first, TIMEOUT), TIMEOUT)
+        request = a2a_pb2.GetTaskRequest(id=task.id)
+        assert agent.GetTask(request, metadata=own) == task
+        for header in ("team/b", "team/c", "other/a", "a", "team/../a", ""):
+            with pytest.raises(grpc.RpcError) as failed:
+                agent.GetTask(request, metadata=[(ACTOR_HEADER, header)])
+            assert failed.value.code().name == ("NOT_FOUND" if header == "team/b" else "UNAVAILABLE")
+    driver.close()
+    assert not Path(route.target.removeprefix("unix:")).exists()

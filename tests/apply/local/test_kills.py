@@ -1,105 +1,88 @@
-"""Kill the local backend at random times and check that no actor is lost or duplicated."""
+"""Kill the local backend with SIGKILL, and check that no actor is lost and no process is left behind."""
 
 from __future__ import annotations
 
+import itertools
 import os
 import random
 import signal
 import subprocess
 import sys
 import time
-from collections import Counter
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
 from pathlib import Path
 
 import pytest
 
-from kagent_render.target.messages import ateapi_v1_pb2
-from tests.apply.local.calls import TEAM, Client
-from tests.apply.local.processes import living, open_program, until
+from kagent_apply.model.instance import Snapshot
+from kagent_apply.substrate.driver import ActorName, ActorState
+from tests.apply.local.processes import PROGRAM, TIMEOUT, create, living, member, open_driver, until
 from tests.support import REPOSITORY
 
 pytestmark = pytest.mark.process
 
-ROUNDS = 12
+
+def work(directory: Path, behaviour: str, prefix: str) -> None:
+    """Create, start, copy and delete actors until killed. Print what each call acknowledged."""
+    driver = open_driver(directory, [*PROGRAM, behaviour])
+    for number in itertools.count():
+        actor = create(driver, name := f"{prefix}{number}")
+        (directory / "backend/actors" / name / "data/note").write_text(name)
+        driver.resume(actor, TIMEOUT)
+        print("keep" if number % 2 == 0 else "temporary", name, actor.uid, flush=True)
+        if behaviour != "serve":
+            signal.pause()
+        if number % 2:
+            snapshot = driver.save_snapshot(driver.suspend(actor, TIMEOUT), name, TIMEOUT)
+            print("snapshot", name, snapshot.uid, flush=True)
+            driver.delete(actor, TIMEOUT)
+            print("deleted", name, "-", flush=True)
 
 
-def _children(pid: int) -> list[int]:
-    return [int(child) for child in Path(f"/proc/{pid}/task/{pid}/children").read_text().split()]
+@contextmanager
+def _working(directory: Path, behaviour: str, prefix: str, lines: int) -> Iterator[list[list[str]]]:
+    """Run `work` until it has printed `lines` lines and the block has ended. Collect all that it printed."""
+    command = [sys.executable, "-m", "tests.apply.local.test_kills", str(directory), behaviour, prefix]
+    env = {**os.environ, "PYTHONPATH": str(REPOSITORY)}
+    with subprocess.Popen(command, cwd=REPOSITORY, stdout=subprocess.PIPE, text=True, env=env) as process:
+        assert process.stdout is not None
+        try:
+            printed = [process.stdout.readline().split() for _ in range(lines)]
+            yield printed
+        finally:
+            process.kill()
+        printed += [line.split() for line in process.stdout if line.endswith("\n")]
+    assert process.returncode == -signal.SIGKILL
 
 
-def _drive(directory: Path, seed: int, *behaviour: str) -> subprocess.Popen[bytes]:
-    driver = subprocess.Popen(
-        [sys.executable, "-m", "tests.apply.local.kill_driver", str(directory), str(seed), *behaviour],
-        cwd=REPOSITORY,
-        stdout=subprocess.PIPE,
-        env={**os.environ, "PYTHONPATH": str(REPOSITORY)},
-    )
-    assert driver.stdout is not None
-    assert driver.stdout.readline() == b"open\n"
-    return driver
+@pytest.mark.parametrize("behaviour", ["stubborn", "generations"])
+def test_reopening_waits_for_old_actors_to_exit(tmp_path: Path, behaviour: str) -> None:
+    with _working(tmp_path, behaviour, "a", 1):
+        assert living(tmp_path)
+    with closing(open_driver(tmp_path, [*PROGRAM, "serve"])):
+        assert living(tmp_path) == []
 
 
-def _kill(driver: subprocess.Popen[bytes], *others: int) -> None:
-    for pid in (driver.pid, *others):
-        with suppress(ProcessLookupError):  # The supervisor exits by itself once the driver is dead.
-            os.kill(pid, signal.SIGKILL)
-    assert driver.wait() == -signal.SIGKILL
-    assert driver.stdout is not None
-    driver.stdout.close()
+def test_acknowledged_changes_survive(tmp_path: Path) -> None:
+    for round_number, prefix in enumerate("abcd"):
+        with _working(tmp_path, "serve", prefix, 3 + round_number) as acknowledged:
+            time.sleep(random.uniform(0, 0.05))  # Moves the kill between the calls.
+        assert until(lambda: not living(tmp_path)), "an actor outlived its server"
+        with closing(open_driver(tmp_path, [*PROGRAM, "serve"])) as driver:
+            assert list(tmp_path.glob("backend/tmp/*")) == []
+            for kind, name, uid in acknowledged:
+                actor = driver.actor(ActorName("team", name), TIMEOUT)
+                if kind == "deleted":
+                    assert actor is None
+                elif kind == "keep":
+                    assert actor is not None
+                    assert (actor.uid, actor.state) == (uid, ActorState.SUSPENDED)
+                    assert (tmp_path / "backend/actors" / name / "data/note").read_text() == name
+                elif kind == "snapshot":
+                    driver.restore(ActorName("team", f"fork-{name}"), member(), Snapshot(name, uid), TIMEOUT)
+                    assert (tmp_path / f"backend/actors/fork-{name}/data/note").read_text() == name
 
 
-def _drive_and_kill(directory: Path, dice: random.Random) -> None:
-    driver = _drive(directory, dice.getrandbits(30))
-    time.sleep(dice.uniform(0.0, 0.8))  # Choose a random moment for the kill.
-    doomed = _children(driver.pid) if dice.random() < 0.3 else []
-    _kill(driver, *doomed)
-
-
-def _living(directory: Path) -> Counter[str]:
-    """Count running processes by actor UID."""
-    return Counter(Path(f"/proc/{pid}/cwd").readlink().parts[-3] for pid in living(directory))
-
-
-def test_reopening_waits_for_old_actors_to_exit(tmp_path: Path) -> None:
-    (tmp_path / "noted").mkdir()
-    driver = _drive(tmp_path, 0, "stubborn")
-    assert until(lambda: bool(living(tmp_path)))
-    _kill(driver)
-    client = Client(open_program(tmp_path, "stubborn"))
-    assert living(tmp_path) == []
-    client.control.close()
-
-
-@pytest.mark.parametrize("seed", range(2))
-def test_each_running_actor_has_exactly_one_process(tmp_path: Path, seed: int) -> None:
-    dice = random.Random(seed)
-    (tmp_path / "noted").mkdir()
-    states: Counter[str] = Counter()
-    for completed in range(5 * ROUNDS):
-        if completed >= ROUNDS and states["RUNNING"] and states["SUSPENDED"]:
-            break  # A slow machine can need more rounds to reach both states.
-        _drive_and_kill(tmp_path, dice)
-        client = Client(open_program(tmp_path, "serve"))
-        assert until(lambda: not living(tmp_path)), "an actor outlived its Control"
-        actors = client.call("ListActors", ateapi_v1_pb2.ListActorsRequest(atespace=TEAM)).actors
-        assert len({actor.metadata.name for actor in actors}) == len(actors)
-        expected: Counter[str] = Counter()
-        for actor in actors:
-            state = ateapi_v1_pb2.ActorState.Name(actor.status.state).removeprefix("ACTOR_STATE_")
-            states[state] += 1
-            assert state in ("RESUMING", "RUNNING", "SUSPENDED")
-            noted = (tmp_path / "noted" / actor.metadata.uid).exists()
-            if state in ("RUNNING", "RESUMING") or noted:
-                again = client.resume(actor.metadata.name).actor
-                assert (again.metadata.uid, again.status.crash.message) == (actor.metadata.uid, "")
-                expected[actor.metadata.uid] = 1
-            if noted:
-                note = client.control.directories.data(actor.metadata.uid) / "note"
-                assert note.read_text() == actor.metadata.uid
-        assert _living(tmp_path) == expected
-        directories = {path.name for path in (tmp_path / "control" / "actors").iterdir()}
-        assert directories <= {actor.metadata.uid for actor in actors}
-        client.control.close()
-    assert states["RUNNING"]
-    assert states["SUSPENDED"]
+if __name__ == "__main__":
+    work(Path(sys.argv[1]), *sys.argv[2:])

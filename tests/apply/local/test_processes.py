@@ -4,404 +4,218 @@ from __future__ import annotations
 
 import os
 import signal
-import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from pathlib import Path
-from typing import Any, Protocol
-from unittest.mock import patch
 
 import pytest
 
-from kagent_apply.local.commands import parse_commands
-from kagent_apply.local.database import ControlError
-from kagent_apply.local.driver import open_processes
-from kagent_apply.local.processes import Crash
-from kagent_render.target.messages import ateapi_v1_pb2
-from tests.apply.local.calls import IMAGE, TEAM, Client, code_of, template
-from tests.apply.local.processes import daemons, is_alive, living, open_program, recorded_pids, until
+from kagent_apply.local.driver import LocalDriver
+from kagent_apply.local.processes import find_free_ports
+from kagent_apply.model.errors import DriverRejectedError, DriverUnavailableError
+from kagent_apply.substrate.driver import Actor, ActorState
+from tests.apply.local.processes import (
+    PROGRAM,
+    TIMEOUT,
+    create,
+    daemons,
+    living,
+    member,
+    open_driver,
+    recorded_pids,
+    until,
+)
 
 pytestmark = pytest.mark.server
 
-_PROBE_SECONDS = 20
-
-_Resume = Callable[[Client, str], Any]
-
-
-class _Opening(Protocol):
-    def __call__(
-        self,
-        *behaviour: str,
-        created: ateapi_v1_pb2.ActorTemplate | None = None,
-        grace: float = 5.0,
-        **env: str,
-    ) -> Client: ...
+Open = Callable[..., LocalDriver]
 
 
 @pytest.fixture
-def opened(tmp_path: Path) -> Iterator[_Opening]:
-    clients: list[Client] = []
+def opened(tmp_path: Path) -> Iterator[Open]:
+    drivers: list[LocalDriver] = []
 
-    def open_it(
-        *behaviour: str, created: ateapi_v1_pb2.ActorTemplate | None = None, grace: float = 5.0, **env: str
-    ) -> Client:
-        created = created or template()
-        created.containers[0].env.add(name="KAGENT_NAME", value="agent")
-        client = Client(open_program(tmp_path, *behaviour, env=env, grace=grace)).begin(created)
-        clients.append(client)
-        client.create("a")
-        return client
+    def open_one(*command: str) -> LocalDriver:
+        drivers.append(open_driver(tmp_path, command))
+        return drivers[-1]
 
-    yield open_it
-    for client in clients:
-        client.control.close()
+    yield open_one
+    for driver in drivers:
+        driver.close()
     assert until(lambda: not living(tmp_path)), "processes were left behind"
 
 
-def _with_probe_timeout() -> ateapi_v1_pb2.ActorTemplate:
-    created = template()
-    created.containers[0].wakeup_probe.timeout_seconds = _PROBE_SECONDS
-    return created
+def _start(driver: LocalDriver, name: str = "a") -> Actor:
+    actor = driver.resume(create(driver, name), TIMEOUT)
+    assert actor.state is ActorState.RUNNING
+    return actor
 
 
-def _resume_past_probe_timeout(client: Client, name: str) -> Any:
-    """Start an actor, wait for its first output, and then advance the clock to its probe's timeout."""
-    impatient = Client(client.control, timeout=0.0)
-    assert code_of(lambda: impatient.resume(name)) == "DEADLINE_EXCEEDED"
-    log = client.control.directories.log(client.get(name).metadata.uid) / "actor.log"
-    assert until(lambda: log.exists() and log.read_text().endswith("\n"))
-    with patch("kagent_apply.local.processes.time", monotonic=lambda: time.monotonic() + _PROBE_SECONDS):
-        return impatient.resume(name)
+def _is_suspended(driver: LocalDriver, actor: Actor) -> bool:
+    return driver.actor(actor.name, TIMEOUT) == replace(actor, state=ActorState.SUSPENDED)
 
 
-def _supervisor_pid(directory: Path) -> int:
-    """Return the parent of the only running actor."""
-    (pid,) = living(directory)
-    return int(Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[1])
+def _crashes(caplog: pytest.LogCaptureFixture) -> list[str]:
+    return [vars(record)["how"] for record in caplog.records]
 
 
-def test_process_runs_between_resume_and_suspend(opened: _Opening, tmp_path: Path) -> None:
-    client = opened("serve")
-    assert not recorded_pids(tmp_path)
-    assert client.resume("a").resumed
+def test_process_runs_between_resume_and_suspend(
+    opened: Open, tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    driver = opened(*PROGRAM, "serve")
+    actor = _start(driver)
+    assert driver.resume(actor, TIMEOUT) == driver.actor(actor.name, TIMEOUT) == actor
     assert len(living(tmp_path)) == 1
-    assert not client.resume("a").resumed
-    client.suspend("a")
-    assert living(tmp_path) == []
-    client.resume("a")
-    assert len(living(tmp_path)) == 1
-    client.delete("a")
-    assert living(tmp_path) == []
-    assert list((tmp_path / "control" / "actors").iterdir()) == []
+    data, scratch = tmp_path / "backend/actors/a/data", tmp_path / "backend/actors/a/scratch"
+    for directory in (data, scratch):
+        (directory / "file").touch()
+        assert directory.stat().st_mode & 0o777 == 0o700
+    driver.suspend(actor, TIMEOUT)
+    assert (living(tmp_path), _is_suspended(driver, actor)) == ([], True)
+    driver.resume(actor, TIMEOUT)
+    assert ((data / "file").exists(), (scratch / "file").exists()) == (True, False)
+    driver.delete(actor, TIMEOUT)
+    assert living(tmp_path) == list(tmp_path.glob("backend/*/*")) == []
+    assert _crashes(caplog) == []
 
 
-@pytest.mark.parametrize("everything", [False, True])
-def test_snapshot_follows_scope(opened: _Opening, everything: bool) -> None:
-    created = template()
-    scope = ateapi_v1_pb2.SNAPSHOT_FIDELITY_MEMORY if everything else ateapi_v1_pb2.SNAPSHOT_FIDELITY_VOLUMES
-    created.snapshot_config.preferred_fidelity = scope
-    client = opened("serve", created=created)
-    uid = client.resume("a").actor.metadata.uid
-    directories = client.control.directories
-    (directories.data(uid) / "kept").write_text("data")
-    (directories.scratch(uid) / "tried").write_text("scratch")
-    assert client.suspend("a").status.snapshots[0].fidelity == scope
-    assert not directories.live(uid).exists()
-    client.resume("a")
-    assert (directories.data(uid) / "kept").read_text() == "data"
-    assert (directories.scratch(uid) / "tried").exists() is everything
-    modes = {
-        directory.stat().st_mode & 0o777
-        for directory in (directories.data(uid), directories.scratch(uid), directories.log(uid))
-    }
-    assert modes == {0o700}
-
-
-def test_exit_marks_actor_crashed_with_redacted_output(opened: _Opening, tmp_path: Path) -> None:
-    client = opened("die", "3", API_KEY="sk-0123456789abcdef")
-    uid = client.resume("a").actor.metadata.uid
-    (client.control.directories.data(uid) / "die").touch()
-    assert until(lambda: client.state("a") == "CRASHED")
-    assert client.get("a").status.crash.message == "the process exited with status 3: gone with ***"
-    assert code_of(lambda: client.resume("a")) == "FAILED_PRECONDITION"
-    assert code_of(lambda: client.control.endpoint(TEAM, "a", 1)) == "FAILED_PRECONDITION"
-    client.delete("a")
-    client.create("a")
-    assert client.resume("a").actor.status.state == ateapi_v1_pb2.ACTOR_STATE_RUNNING
-
-
-def test_kill_marks_actor_crashed(opened: _Opening, tmp_path: Path) -> None:
-    client = opened("serve")
-    client.resume("a")
+@pytest.mark.parametrize(
+    ("victim", "cause"),
+    [("actor", "the process was killed by signal 9"), ("supervisor", "the process supervisor exited")],
+)
+def test_killed_actor_restarts_on_next_use(
+    opened: Open, tmp_path: Path, caplog: pytest.LogCaptureFixture, victim: str, cause: str
+) -> None:
+    driver = opened(*PROGRAM, "serve")
+    actor = _start(driver)
     (pid,) = living(tmp_path)
-    os.kill(pid, signal.SIGKILL)
-    assert until(lambda: client.state("a") == "CRASHED")
-    assert client.get("a").status.crash.message == "the process was killed by signal 9"
+    parent = int(Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[1])
+    os.kill(pid if victim == "actor" else parent, signal.SIGKILL)
+    assert until(lambda: _is_suspended(driver, actor) and not living(tmp_path))
+    assert _crashes(caplog) == [cause]
+    driver.wake(actor, member(), TIMEOUT)
+    assert len(living(tmp_path)) == 1
 
 
 @pytest.mark.parametrize(
-    ("behaviour", "resume", "reported"),
+    ("command", "cause"),
     [
-        (("exit", "7"), Client.resume, "the process exited with status 7: the last words [31m"),
-        (("unready",), _resume_past_probe_timeout, "the process was not ready within 20 seconds: 503"),
+        (["/bin/sh", "-c", "exit 7"], "the process exited with status 7"),
+        (["/no/such/program"], "cannot start the command: No such file or directory"),
+        (["/bin/sh", "\0"], "cannot start the command: invalid command"),
     ],
 )
-def test_unready_process_marks_actor_crashed(
-    opened: _Opening, tmp_path: Path, behaviour: tuple[str, ...], resume: _Resume, reported: str
+def test_failed_start_is_a_crash(
+    opened: Open, caplog: pytest.LogCaptureFixture, command: list[str], cause: str
 ) -> None:
-    client = opened(*behaviour, created=_with_probe_timeout(), grace=5)
-    crashed = resume(client, "a").actor
-    assert crashed.status.state == ateapi_v1_pb2.ACTOR_STATE_CRASHED
-    assert crashed.status.crash.message == reported
-    assert living(tmp_path) == []
-    client.delete("a")
+    driver = opened(*command)
+    assert driver.resume(create(driver), TIMEOUT).state is ActorState.CRASHED
+    assert _crashes(caplog) == [cause]
 
 
-@pytest.mark.parametrize(
-    ("script", "resume", "cause", "written"),
-    [
-        (
-            "echo the last words; exit 7",
-            Client.resume,
-            "the process exited with status 7",
-            "the last words\n",
-        ),
-        (
-            "echo waiting; sleep 60",
-            _resume_past_probe_timeout,
-            "the process was not ready within 20 seconds",
-            "waiting\n",
-        ),
-    ],
-)
-def test_crash_is_reported_once_without_output(
-    tmp_path: Path, script: str, resume: _Resume, cause: str, written: str
+def test_output_goes_only_to_the_log_that_the_error_names(
+    opened: Open, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
-    reported: list[Crash] = []
-    commands = parse_commands({IMAGE: ["/bin/sh", "-c", script]})
-    client = Client(open_processes(tmp_path / "control", commands, {}, on_crash=reported.append)).begin(
-        _with_probe_timeout()
-    )
-    client.create("a")
-    crashed = resume(client, "a").actor
-    (crash,) = reported
-    assert (crash.atespace, crash.actor, crash.cause) == (TEAM, "a", cause)
-    assert crash.log.read_text() == written
-    assert crashed.status.crash.message == f"{cause}: {written.strip()}"
-    client.control.close()
+    driver, log = opened("/bin/sh", "-c", "echo private; exit 1"), tmp_path / "backend/logs/a.log"
+    with pytest.raises(DriverRejectedError) as raised:
+        driver.wake(create(driver), member(), TIMEOUT)
+    assert str(log) in raised.value.hint
+    assert log.read_text() == "private\n"
+    assert "private" not in str([vars(record) for record in caplog.records])
 
 
-def test_requested_stop_is_not_reported_as_crash(tmp_path: Path) -> None:
-    reported: list[Crash] = []
-    created = template()
-    created.containers[0].env.add(name="KAGENT_NAME", value="agent")
-    client = Client(open_program(tmp_path, "die", "3", on_crash=reported.append)).begin(created)
-    client.create("a")
-    client.resume("a")
-    client.suspend("a")
-    uid = client.resume("a").actor.metadata.uid
-    assert reported == []
-    (client.control.directories.data(uid) / "die").touch()
-    assert until(lambda: client.state("a") == "CRASHED")
-    client.control.close()
-    assert [crash.cause for crash in reported] == ["the process exited with status 3"]
+def test_process_that_misses_its_probe_is_killed(
+    opened: Open, tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    driver = opened(*PROGRAM, "late")
+    impatient = replace(member(), manifest=member().manifest.replace(b"Seconds: 300", b"Seconds: 1"))
+    actor = driver.restrict(create(driver), impatient, TIMEOUT)
+    assert driver.resume(actor, TIMEOUT).state is ActorState.CRASHED
+    assert (_crashes(caplog), living(tmp_path)) == (["the process was not ready within 1 seconds"], [])
 
 
-def test_missing_executable_marks_actor_crashed(tmp_path: Path) -> None:
-    commands = parse_commands({IMAGE: [str(tmp_path / "nothing")]})
-    client = Client(open_processes(tmp_path / "control", commands, {})).begin()
-    client.create("a")
-    crash = client.resume("a").actor.status.crash
-    assert crash.message == "cannot start the command: No such file or directory"
-    client.control.close()
-
-
-def test_resume_can_be_repeated_after_timeout(opened: _Opening, tmp_path: Path) -> None:
-    client = opened("late")
-    client.timeout = 0.0
-    assert code_of(lambda: client.resume("a")) == "DEADLINE_EXCEEDED"
-    client.timeout = 30.0
-    assert client.state("a") == "RESUMING"
-    (client.control.directories.data(client.get("a").metadata.uid) / "ready").touch()
-    assert client.resume("a").actor.status.state == ateapi_v1_pb2.ACTOR_STATE_RUNNING
+def test_resume_can_be_repeated_after_timeout(opened: Open, tmp_path: Path) -> None:
+    driver = opened(*PROGRAM, "late")
+    actor = create(driver)
+    with pytest.raises(DriverUnavailableError):
+        driver.resume(actor, 0)
+    (tmp_path / "backend/actors/a/data/ready").touch()
+    assert driver.resume(actor, TIMEOUT).state is ActorState.RUNNING
     assert len(recorded_pids(tmp_path)) == 1
 
 
-def test_process_that_ignores_sigterm_is_killed(opened: _Opening, tmp_path: Path) -> None:
-    client = opened("stubborn", grace=0.2)
-    client.resume("a")
-    client.timeout = 0.0
-    supervisor = _supervisor_pid(tmp_path)
-    os.kill(supervisor, signal.SIGSTOP)  # The grace period must not end during the first call.
-    assert code_of(lambda: client.suspend("a")) == "DEADLINE_EXCEEDED"
-    os.kill(supervisor, signal.SIGCONT)
-    client.timeout = 30.0
-    assert client.suspend("a").status.state == ateapi_v1_pb2.ACTOR_STATE_SUSPENDED
+def test_process_that_ignores_sigterm_is_killed(opened: Open, tmp_path: Path) -> None:
+    driver = opened(*PROGRAM, "stubborn")
+    driver.suspend(_start(driver), TIMEOUT)
     assert living(tmp_path) == []
 
 
-def test_suspend_kills_children_in_other_sessions(opened: _Opening, tmp_path: Path) -> None:
-    client = opened("fork")
-    client.resume("a")
-    assert until(lambda: len(living(tmp_path)) == 3)
-    client.suspend("a")
-    assert until(lambda: not living(tmp_path))
+@pytest.mark.parametrize("behaviour", ["fork", "daemon"])
+def test_suspend_kills_only_the_actors_own_descendants(opened: Open, tmp_path: Path, behaviour: str) -> None:
+    driver = opened(*PROGRAM, behaviour)
+    _start(driver)
+    of_first = set(living(tmp_path))
+    second = _start(driver, "b")
+    assert len(living(tmp_path)) == 2 * len(of_first) > 2
+    driver.suspend(second, TIMEOUT)
+    assert until(lambda: set(living(tmp_path)) == of_first)
 
 
-def test_suspend_spares_children_of_other_actors(opened: _Opening, tmp_path: Path) -> None:
-    client = opened("fork")
-    client.create("b")
-    client.resume("a")
-    (first,) = [pid for pid in living(tmp_path) if os.getsid(pid) == pid and os.getpgid(pid) == pid][:1]
-    before = set(living(tmp_path))
-    client.resume("b")
-    assert until(lambda: len(living(tmp_path)) == 6)
-    client.suspend("a")
-    assert until(lambda: not before & set(living(tmp_path)))
-    assert len(living(tmp_path)) == 3
-    assert client.state("b") == "RUNNING"
-    assert first in before
-
-
-def test_daemon_stops_with_its_actor(opened: _Opening, tmp_path: Path) -> None:
-    client = opened("daemon")
-    client.create("b")
-    client.resume("a")
-    (of_a,) = daemons(tmp_path)
-    client.resume("b")
-    client.suspend("b")
-    assert until(lambda: daemons(tmp_path) == [of_a])
-    client.suspend("a")
-    assert until(lambda: not daemons(tmp_path))
-
-
-def test_suspend_kills_nested_daemons(opened: _Opening, tmp_path: Path) -> None:
-    client = opened("generations")
-    client.resume("a")
+def test_suspend_and_shutdown_kill_nested_daemons(opened: Open, tmp_path: Path) -> None:
+    driver = opened(*PROGRAM, "generations")
+    actor = _start(driver)
     assert len(daemons(tmp_path)) == 3
-    client.suspend("a")
+    driver.suspend(actor, TIMEOUT)
     assert until(lambda: not daemons(tmp_path))
-
-
-def test_shutdown_kills_nested_daemons(opened: _Opening, tmp_path: Path) -> None:
-    client = opened("generations")
-    client.resume("a")
-    client.control.close()
-    assert len(list((tmp_path / "lives").glob("daemon.*"))) == 3
+    for record in tmp_path.glob("lives/daemon.*"):
+        record.unlink()
+    driver.resume(actor, TIMEOUT)
+    assert len(daemons(tmp_path)) == 3
+    driver.close()
     assert not daemons(tmp_path)
 
 
-def test_output_flood_is_rotated_and_does_not_block(opened: _Opening, tmp_path: Path) -> None:
-    client = opened("flood")
-    uid = client.resume("a").actor.metadata.uid
-    log = client.control.directories.log(uid)
-    assert until(lambda: (log / "actor.log.1").exists())
-    client.create("b")
-    client.resume("b")
-    client.suspend("a")  # Otherwise a rotation could rename a file while it is inspected.
-    assert {path.stat().st_mode & 0o777 for path in log.iterdir()} == {0o600}
-    assert sum(path.stat().st_size for path in log.iterdir()) <= 2 << 20
-    client.delete("a")
-    assert not log.exists()
+def test_output_flood_is_rotated_and_does_not_block(opened: Open, tmp_path: Path) -> None:
+    driver = opened(*PROGRAM, "flood")
+    actor = _start(driver)
+    assert until((tmp_path / "backend/logs/a.log.1").exists)
+    _start(driver, "b")
+    driver.suspend(actor, TIMEOUT)  # Otherwise a rotation could rename a file while it is inspected.
+    logs = list(tmp_path.glob("backend/logs/a.*"))
+    assert {path.stat().st_mode & 0o777 for path in logs} == {0o600}
+    assert sum(path.stat().st_size for path in logs) <= 2 << 20
+    driver.delete(actor, TIMEOUT)
+    assert not any(map(Path.exists, logs))
 
 
-def test_rejects_image_without_command(tmp_path: Path) -> None:
-    client = Client(open_processes(tmp_path / "control", parse_commands({}), {})).begin()
-    client.create("a")
-    with pytest.raises(ControlError) as raised:
-        client.resume("a")
-    assert (raised.value.code, client.state("a")) == ("FAILED_PRECONDITION", "SUSPENDED")
-    assert f"sha256:{'0' * 64}" in raised.value.text
-    assert client.control.missing_commands({"containers": [{"image": IMAGE}]}) == (IMAGE,)
-    client.control.close()
-
-
-@pytest.mark.parametrize("name", ["LD_PRELOAD", "BASH_ENV"])
-def test_unsafe_variables_are_dropped_with_a_warning(
-    opened: _Opening, tmp_path: Path, caplog: pytest.LogCaptureFixture, name: str
+def test_unsafe_variable_is_dropped_with_a_warning(
+    opened: Open, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
-    created = template()
-    created.containers[0].env.add(name=name, value="/data/evil")
-    opened("serve", created=created).resume("a")
+    driver = opened(*PROGRAM, "serve")
+    driver.resume(create(driver, LD_PRELOAD="/data/evil"), TIMEOUT)
     (pid,) = living(tmp_path)
     assert b"/data/evil" not in Path(f"/proc/{pid}/environ").read_bytes()
-    assert name in caplog.text
+    assert "LD_PRELOAD" in caplog.text
 
 
-def test_rejects_multiple_containers(opened: _Opening) -> None:
-    created = template()
-    created.containers.add().CopyFrom(created.containers[0])
-    created.containers[1].name = "other"
-    client = opened("serve", created=created)
-    assert code_of(lambda: client.resume("a")) == "FAILED_PRECONDITION"
-
-
-def test_shutdown_during_start_is_not_crash(opened: _Opening, tmp_path: Path) -> None:
-    client = opened("unready")
+def test_shutdown_during_start_is_not_a_crash(opened: Open, tmp_path: Path) -> None:
+    driver = opened(*PROGRAM, "late")
     with ThreadPoolExecutor(1) as pool:
-        resuming = pool.submit(lambda: code_of(lambda: client.resume("a")))
+        resuming = pool.submit(driver.resume, create(driver), TIMEOUT)
         assert until(lambda: bool(living(tmp_path)))
-        client.control.close()
-        assert resuming.result(30) == "UNAVAILABLE"
-    again = Client(open_program(tmp_path, "serve"))
-    assert again.state("a") == "RESUMING"
-    assert again.resume("a").actor.status.state == ateapi_v1_pb2.ACTOR_STATE_RUNNING
-    again.control.close()
-
-
-def test_running_actor_restarts_on_next_use(opened: _Opening, tmp_path: Path) -> None:
-    client = opened("serve")
-    running = client.resume("a").actor
-    (before,) = living(tmp_path)
-    (client.control.directories.data(running.metadata.uid) / "kept").write_text("data")
-    client.control.close()
-    assert not is_alive(before)
-    again = Client(open_program(tmp_path, "serve"))
-    assert again.get("a") == running
-    assert again.control.endpoint(TEAM, "a", 30).target.startswith("127.0.0.1:")
-    (now,) = living(tmp_path)
-    assert now != before
-    assert again.get("a") == running
-    assert (again.control.directories.data(running.metadata.uid) / "kept").read_text() == "data"
-    again.control.close()
-
-
-def test_killing_supervisor_crashes_its_actors(opened: _Opening, tmp_path: Path) -> None:
-    client = opened("serve")
-    client.resume("a")
-    os.kill(_supervisor_pid(tmp_path), signal.SIGKILL)
-    assert until(lambda: client.state("a") == "CRASHED")
-    assert until(lambda: not living(tmp_path))
-    client.create("b")
-    assert client.resume("b").actor.status.state == ateapi_v1_pb2.ACTOR_STATE_RUNNING
-
-
-def test_runs_fifty_actors(opened: _Opening, tmp_path: Path) -> None:
-    client = opened("serve")
-    names = [f"a{number}" for number in range(50)]
-    for name in names:
-        client.create(name)
-    with ThreadPoolExecutor(8) as pool:
-        states = [reply.actor.status.state for reply in pool.map(client.resume, names)]
-    assert states == [ateapi_v1_pb2.ACTOR_STATE_RUNNING] * 50
-    assert len(living(tmp_path)) == 50
-    assert len({client.control.endpoint(TEAM, name, 1).target for name in names}) == 50
-    started = time.monotonic()
-    with ThreadPoolExecutor(8) as pool:
-        list(pool.map(client.suspend, names))
+        driver.close()
+        assert isinstance(resuming.exception(TIMEOUT), DriverUnavailableError)
     assert living(tmp_path) == []
-    assert time.monotonic() - started < 3 * 20
 
 
-def test_oversized_environment_marks_actor_crashed(opened: _Opening) -> None:
-    client = opened("serve", created=template(**{f"V{number}": "v" * 131_000 for number in range(31)}))
-    crash = client.resume("a").actor.status.crash
-    assert crash.message == "cannot start the command: Argument list too long"
+def test_concurrent_starts_give_each_actor_one_process(opened: Open, tmp_path: Path) -> None:
+    driver = opened(*PROGRAM, "serve")
+    actors = [create(driver, name) for name in "abcd"] * 3
+    with ThreadPoolExecutor(len(actors)) as pool:
+        routes = set(pool.map(lambda actor: driver.wake(actor, member(), TIMEOUT), actors))
+    assert len(routes) == len(recorded_pids(tmp_path)) == 4
 
 
-def test_missing_directory_returns_unavailable(opened: _Opening, tmp_path: Path) -> None:
-    client = opened("serve")
-    (tmp_path / "control" / "actors").rename(tmp_path / "away")
-    assert code_of(lambda: client.resume("a")) == "UNAVAILABLE"
-    (tmp_path / "away").rename(tmp_path / "control" / "actors")
-    assert client.resume("a").actor.status.state == ateapi_v1_pb2.ACTOR_STATE_RUNNING
+def test_free_ports_exclude_taken_and_ephemeral_ones() -> None:
+    assert all(20_000 <= port < 30_000 for port in find_free_ports(50, range(20_000)))

@@ -1,25 +1,19 @@
-"""Test the echo agent over gRPC, both as a process and in-process."""
+"""Test the echo agent over gRPC, as a process of the local backend."""
 
 from __future__ import annotations
 
 import contextlib
-import os
 import sys
 from collections.abc import Iterator
-from functools import partial
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 
 import grpc
 import pytest
 from a2a.types import a2a_pb2, a2a_pb2_grpc
 
-from kagent_apply.local.commands import parse_commands
-from kagent_apply.local.driver import open_echo, open_processes
-from kagent_apply.runtime.protocol import ACTOR_HEADER
-from tests.apply.local.calls import IMAGE, TEAM, Client, template
-from tests.support import REPOSITORY
+from kagent_apply.local.driver import LocalDriver
+from tests.apply.local.processes import TIMEOUT, create, member, open_driver
 
 _CARD = (
     '{"name":"agent","version":"v1","supportedInterfaces":'
@@ -33,34 +27,21 @@ _VARIABLES = {
 }
 
 
-def _processes(directory: Path) -> Client:
+pytestmark = pytest.mark.process
+
+
+@pytest.fixture
+def driver(tmp_path: Path) -> Iterator[LocalDriver]:
     command = [sys.executable, "-m", "kagent_apply.runtime", "--engine", "echo"]
-    entry = {"command": command, "env": {"PYTHONPATH": str(REPOSITORY)}}
-    return Client(open_processes(directory, parse_commands({IMAGE: entry}), {"PATH": os.environ["PATH"]}))
-
-
-@pytest.fixture(params=[pytest.param("process", marks=pytest.mark.process), "echo"])
-def client(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Client]:
-    opened = _processes(tmp_path) if request.param == "process" else Client(open_echo(tmp_path))
-    opened.begin(template(**_VARIABLES))
-    for name in ("a", "b"):
-        opened.create(name)
-        opened.resume(name)
-    yield opened
-    opened.control.close()
+    with contextlib.closing(open_driver(tmp_path, command)) as opened:
+        yield opened
 
 
 @contextlib.contextmanager
-def _connect(target: str, actor: str) -> Iterator[Any]:
-    with grpc.insecure_channel(target) as channel:
-        methods = vars(a2a_pb2_grpc.A2AServiceStub(channel))  # type: ignore[no-untyped-call]
-        yield SimpleNamespace(
-            **{name: partial(method, metadata=[(ACTOR_HEADER, actor)]) for name, method in methods.items()}
-        )
-
-
-def _agent(client: Client, name: str) -> contextlib.AbstractContextManager[Any]:
-    return _connect(client.control.endpoint(TEAM, name, 30).target, f"{TEAM}/{name}")
+def _agent(driver: LocalDriver, name: str) -> Iterator[Any]:
+    route, _ = driver.wake(create(driver, name), member(**_VARIABLES), TIMEOUT)
+    with grpc.insecure_channel(route.target) as channel:
+        yield a2a_pb2_grpc.A2AServiceStub(channel)  # type: ignore[no-untyped-call]
 
 
 def _send(
@@ -74,49 +55,27 @@ def _send(
 
 def _code(call: Any, request: Any) -> str:
     with pytest.raises(grpc.RpcError) as failed:
-        call(request, timeout=10)
+        call(request, timeout=TIMEOUT)
     return str(failed.value.code().name)
 
 
-def test_tasks_survive_suspend_and_are_isolated_per_actor(client: Client) -> None:
-    with _agent(client, "a") as agent:
-        task = agent.SendMessage(_send("héllo"), timeout=10).task
+def test_tasks_survive_suspend_and_are_isolated_per_actor(driver: LocalDriver) -> None:
+    with _agent(driver, "a") as agent:
+        task = agent.SendMessage(_send("héllo"), timeout=TIMEOUT).task
         assert task.artifacts[0].parts[0].text == "héllo"
-        streamed = list(agent.SendStreamingMessage(_send("again", task_id="t", context_id="c"), timeout=10))
+        streamed = list(
+            agent.SendStreamingMessage(_send("again", task_id="t", context_id="c"), timeout=TIMEOUT)
+        )
         assert streamed[1].artifact_update.artifact.parts[0].text == "again"
-        assert agent.SendMessage(_send("again", task_id="t"), timeout=10).task.context_id == "c"
-    client.suspend("a")
-    client.resume("a")
-    with _agent(client, "a") as agent:
-        assert agent.GetTask(a2a_pb2.GetTaskRequest(id=task.id), timeout=10) == task
+        assert agent.SendMessage(_send("again", task_id="t"), timeout=TIMEOUT).task.context_id == "c"
+    driver.suspend(create(driver, "a"), TIMEOUT)
+    with _agent(driver, "a") as agent:
+        assert agent.GetTask(a2a_pb2.GetTaskRequest(id=task.id), timeout=TIMEOUT) == task
         assert list(agent.SubscribeToTask(a2a_pb2.SubscribeToTaskRequest(id="t"))) == streamed
-        card = agent.GetExtendedAgentCard(a2a_pb2.GetExtendedAgentCardRequest(), timeout=10)
+        card = agent.GetExtendedAgentCard(a2a_pb2.GetExtendedAgentCardRequest(), timeout=TIMEOUT)
         assert card.name == "agent"
         assert agent.CancelTask(a2a_pb2.CancelTaskRequest(id=task.id)) == task
         assert _code(agent.SendMessage, _send("x", "other", task_id="t")) == "FAILED_PRECONDITION"
         assert _code(agent.SendMessage, _send("x", "")) == "INVALID_ARGUMENT"
-    with _agent(client, "b") as agent:
+    with _agent(driver, "b") as agent:
         assert _code(agent.GetTask, a2a_pb2.GetTaskRequest(id=task.id)) == "NOT_FOUND"
-
-
-@pytest.mark.parametrize(
-    ("header", "code"),
-    [
-        ("agent-team/gone", "NOT_FOUND"),
-        ("other/a", "NOT_FOUND"),
-        ("agent-team/b", "UNAVAILABLE"),
-        ("", "INVALID_ARGUMENT"),
-        ("a", "INVALID_ARGUMENT"),
-        ("..", "INVALID_ARGUMENT"),
-    ],
-)
-def test_rejects_header_without_running_actor(tmp_path: Path, header: str, code: str) -> None:
-    client = Client(open_echo(tmp_path)).begin(template(**_VARIABLES))
-    for name in ("a", "b"):
-        client.create(name)
-    client.resume("a")
-    target = client.control.endpoint(TEAM, "a", 1).target
-    with _connect(target, header) as agent:
-        assert _code(agent.SendMessage, _send("x")) == code
-    client.control.close()
-    assert not Path(target.removeprefix("unix:")).exists()

@@ -74,7 +74,7 @@ class FakeControl:
         self._lock = threading.Lock()
         self.calls: list[str] = []
         self.faults: dict[str, Iterator[Fault | None]] = {}
-        self.changed: dict[str, Callable[[Any], None]] = {}
+        self.changed: dict[str, Callable[[Any], object]] = {}
         self.handlers: dict[str, tuple[type[Message], Callable[[Any], Message]]] = {}
 
     def fail(self, method: str, *faults: Fault | None, forever: bool = False) -> None:

@@ -50,6 +50,7 @@ class V1Control(FakeControl):
             ("GetActor", self._get_actor),
             ("ResumeActor", self._resume),
             ("SuspendActor", self._suspend),
+            ("RevertActor", self._revert),
             ("DeleteActor", self._delete_actor),
             ("CreateActorEgressPolicy", self._create_policy),
             ("GetActorEgressPolicy", self._get_policy),
@@ -142,7 +143,9 @@ class V1Control(FakeControl):
 
     def _get_actor(self, request: api.GetActorRequest) -> api.Actor:
         actor = _require(self.actors, _key(request.actor))
-        _put(actor, self.next_state(actor.status.state))
+        # Write only a change, so that a read cannot undo a concurrent call.
+        if (state := self.next_state(before := actor.status.state)) != before:
+            _put(actor, state)
         return actor
 
     def _resume(self, request: api.ResumeActorRequest) -> api.ResumeActorResponse:
@@ -162,11 +165,14 @@ class V1Control(FakeControl):
             )
         return api.SuspendActorResponse(actor=actor)
 
+    def _revert(self, request: api.RevertActorRequest) -> api.RevertActorResponse:
+        return api.RevertActorResponse(actor=self._move(request.actor, "RevertActor", {CRASHED}))
+
     def _move(self, ref: api.ObjectRef, method: str, allowed: set[int]) -> api.Actor:
         actor = _require(self.actors, _key(ref))
         if actor.status.state not in allowed:
             raise StatusError("FAILED_PRECONDITION", f"prerequisite not met: {actor.status.state}")
-        _put(actor, self.ends[method])
+        _put(actor, self.ends.get(method, SUSPENDED))
         return actor
 
     def _delete_actor(self, request: api.DeleteActorRequest) -> api.Actor:

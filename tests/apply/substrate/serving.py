@@ -58,7 +58,7 @@ class Served(grpc.GenericRpcHandler):  # type: ignore[misc] # grpcio has no type
             if error.code != HANG.code:
                 context.abort(getattr(grpc.StatusCode, error.code), error.text)
         self.hanging.release()
-        self.release.wait(30)
+        self.release.wait(300)
         return self._reply(path, request, context)
 
 

@@ -1,1 +1,0 @@
-"""Many callers at once, and many instances one after the other."""
