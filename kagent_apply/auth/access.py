@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
-from typing import Protocol
 
 from kagent_apply.auth.audit import AuditLog, AuditSink, NullAuditSink, open_audit_file
 from kagent_apply.auth.authn import (
@@ -19,8 +18,7 @@ from kagent_apply.auth.authn import (
 )
 from kagent_apply.auth.files import WatchedFile
 from kagent_apply.auth.limits import LimitSettings, RequestLimiter
-from kagent_apply.auth.model import AccessConfigError, Authenticator, Authorizer, Clock, Warn
-from kagent_apply.auth.oidc import Issuer, open_issuer, validate_issuers
+from kagent_apply.auth.model import Authenticator, Authorizer, Clock, Issuer, Warn
 from kagent_apply.auth.policy import PolicyFile, default_policy, parse_policy
 
 
@@ -28,12 +26,12 @@ from kagent_apply.auth.policy import PolicyFile, default_policy, parse_policy
 class AccessSettings:
     """Access control configuration. An empty value disables the corresponding feature.
 
-    Authentication tries static tokens, then OIDC issuers, then certificates. If none is configured, only
+    Authentication tries static tokens, then OIDC, then certificates. If none is configured, only
     loopback callers are accepted.
     """
 
     token_file: str = ""
-    issuers: tuple[Issuer, ...] = ()
+    issuer: Issuer | None = None
     certificates: tuple[CertificateField, ...] = ()
     certificate_prefix: str = ""
     policy_file: str = ""
@@ -43,13 +41,7 @@ class AccessSettings:
     @property
     def authenticated(self) -> bool:
         """Whether an authentication method is configured."""
-        return bool(self.token_file or self.issuers or self.certificates)
-
-
-class _Reloadable(Protocol):
-    @property
-    def problem(self) -> str: ...
-    def reload(self) -> None: ...
+        return bool(self.token_file or self.issuer or self.certificates)
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,7 +52,7 @@ class AccessControl:
     authorizer: Authorizer
     limits: RequestLimiter
     audit: AuditSink
-    _sources: tuple[_Reloadable, ...] = ()
+    _reloads: tuple[Callable[[], None], ...] = ()
     _log: AuditLog | None = None
 
     def reload(self) -> None:
@@ -68,14 +60,10 @@ class AccessControl:
 
         This takes locks, so do not call it directly from a signal handler.
         """
-        for source in self._sources:
-            source.reload()
+        for reload in self._reloads:
+            reload()
         if self._log:
             self._log.reopen()
-
-    def problems(self) -> list[str]:
-        """Return an error message for each token file, policy file or OIDC key set that failed to reload."""
-        return [source.problem for source in self._sources if source.problem]
 
     def close(self) -> None:
         """Close the audit log."""
@@ -89,32 +77,32 @@ def open_access_control(settings: AccessSettings, warn: Warn, clock: Clock = tim
     Raises:
         AccessConfigError: A file or an issuer setting is invalid. An unreachable issuer is not an error.
     """
-    if problems := validate_issuers(settings.issuers):
-        raise AccessConfigError("\n".join(str(problem) for problem in problems))
-    sources: list[_Reloadable] = []
-    methods = tuple(_open_methods(settings, warn, clock, sources))
+    reloads: list[Callable[[], None]] = []
+    methods = tuple(_open_methods(settings, warn, clock, reloads))
     authorizer: Authorizer = default_policy()
     if settings.policy_file:
         policy = WatchedFile(settings.policy_file, parse_policy, warn, clock, private=False)
-        sources.append(policy)
+        reloads.append(policy.reload)
         authorizer = PolicyFile(policy)
     log = AuditLog(lambda: open_audit_file(settings.audit_file), warn) if settings.audit_file else None
     limits = RequestLimiter(settings.limits, clock)
     return AccessControl(
-        AuthenticatorChain(methods), authorizer, limits, log or NullAuditSink(), tuple(sources), log
+        AuthenticatorChain(methods), authorizer, limits, log or NullAuditSink(), tuple(reloads), log
     )
 
 
 def _open_methods(
-    settings: AccessSettings, warn: Warn, clock: Clock, sources: list[_Reloadable]
+    settings: AccessSettings, warn: Warn, clock: Clock, reloads: list[Callable[[], None]]
 ) -> Iterator[AuthMethod]:
     if settings.token_file:
         tokens = WatchedFile(settings.token_file, parse_tokens, warn, clock, private=True)
-        sources.append(tokens)
+        reloads.append(tokens.reload)
         yield StaticTokenAuth(tokens)
-    for issuer in settings.issuers:
-        method, source = open_issuer(issuer, warn, clock)
-        sources.append(source)
+    if settings.issuer:
+        from kagent_apply.auth.oidc import open_issuer  # PyJWT takes 0.1 seconds to import.
+
+        method = open_issuer(settings.issuer, warn, clock)
+        reloads.append(method.reload)
         yield method
     if settings.certificates:
         yield CertificateAuth(settings.certificates, settings.certificate_prefix)

@@ -19,7 +19,7 @@ from kagent_apply.auth.audit import AuditRecord, AuditSink, request_digest
 from kagent_apply.auth.authn import CertificateField
 from kagent_apply.auth.files import InvalidFileError
 from kagent_apply.auth.limits import LimitSettings, Rate
-from kagent_apply.auth.oidc import Issuer
+from kagent_apply.auth.model import Issuer
 from kagent_apply.errors import ConfigError, describe_os_error
 from kagent_apply.gateway.actors import Actors
 from kagent_apply.gateway.conversations import Conversations
@@ -286,7 +286,7 @@ def open_access(settings: Settings, warn: Callable[[str], None]) -> AccessContro
         rate = Rate(settings.rate_limit, max(1, int(settings.rate_limit * _BURST_SECONDS)))
     access_settings = AccessSettings(
         token_file=str(settings.tokens or ""),
-        issuers=(issuer,) if settings.oidc_issuer else (),
+        issuer=issuer if settings.oidc_issuer else None,
         certificates=tuple(CertificateField(name) for name in settings.client_cert_identity),
         policy_file=str(settings.policy or ""),
         limits=LimitSettings(rate, settings.max_rpcs_per_caller),

@@ -8,9 +8,8 @@ from datetime import UTC, datetime
 
 from kagent_apply.auth.audit import AuditRecord, encode_record
 from kagent_apply.auth.authn import MIN_TOKEN_CHARS, parse_tokens
-from kagent_apply.auth.jwks import KeyCacheOptions
 from kagent_apply.auth.model import Caller, Verb
-from kagent_apply.auth.oidc import ALGORITHMS, Issuer
+from kagent_apply.auth.oidc import ALGORITHMS, CLOCK_SKEW_SECONDS, MAX_KEY_AGE_SECONDS, REFRESH_SECONDS
 from kagent_apply.auth.policy import parse_policy
 from tests.docs.markdown import code_blocks, read_page, sections
 
@@ -48,12 +47,11 @@ def test_audit_example() -> None:
 
 
 def test_oidc_figures() -> None:
-    options, text = KeyCacheOptions(), re.sub(r"\s+", " ", PAGE)
-    issuer = Issuer("https://issuer.example", ("a",))
+    text = re.sub(r"\s+", " ", PAGE)
     for figure in (
         ", ".join(f"`{name}`" for name in ALGORITHMS),
-        f"{issuer.clock_skew:.0f} seconds",
-        f"{options.refresh_after / 60:.0f} minutes",
-        f"{options.max_age / 3600:.0f} hours",
+        f"{CLOCK_SKEW_SECONDS} seconds",
+        f"{REFRESH_SECONDS / 60:.0f} minutes",
+        f"{MAX_KEY_AGE_SECONDS / 3600:.0f} hours",
     ):
         assert figure in text

@@ -16,7 +16,6 @@ from jwt.algorithms import get_default_algorithms
 
 ISSUER = "https://issuer.example"
 AUDIENCE = "kagent-apply"
-NOW = 1_800_000_000.0
 
 _CURVES: dict[str, Callable[[], ec.EllipticCurve]] = {
     "ES256": ec.SECP256R1,
@@ -62,15 +61,10 @@ def key_set(*members: Any) -> bytes:
     return json.dumps({"keys": list(members)}).encode()
 
 
-def claims(**overrides: Any) -> dict[str, Any]:
-    """Return claims that are valid at `NOW`. Override a claim with None to omit it."""
-    values = {"iss": ISSUER, "aud": AUDIENCE, "sub": "alice", "exp": NOW + 600, "iat": NOW, **overrides}
+def current_claims(issuer: str = ISSUER, **overrides: Any) -> dict[str, Any]:
+    """Return claims that are valid for a day. Override a claim with None to omit it."""
+    values = {"iss": issuer, "aud": AUDIENCE, "sub": "alice", "exp": time.time() + 86_400, **overrides}
     return {name: value for name, value in values.items() if value is not None}
-
-
-def current_claims(issuer: str, **overrides: Any) -> dict[str, Any]:
-    """Return claims that are valid at the real current time."""
-    return claims(**{"iss": issuer, "exp": time.time() + 600, "iat": time.time(), **overrides})
 
 
 def sign_token(
@@ -78,8 +72,8 @@ def sign_token(
 ) -> str:
     """Sign a token, with any extra header fields."""
     named = {} if kid is None else {"kid": kid}
-    return jwt.encode(
-        content, private_key(algorithm, number), algorithm=algorithm, headers={**named, **header}
+    return jwt.PyJWS().encode(
+        json.dumps(content).encode(), private_key(algorithm, number), algorithm, {**named, **header}
     )
 
 

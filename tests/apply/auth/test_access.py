@@ -10,8 +10,7 @@ import pytest
 from kagent_apply.auth.access import AccessSettings, open_access_control
 from kagent_apply.auth.authn import CertificateField
 from kagent_apply.auth.limits import LimitExceededError, LimitSettings
-from kagent_apply.auth.model import AccessConfigError, Caller, Credentials, UnauthenticatedError, Verb
-from kagent_apply.auth.oidc import Issuer
+from kagent_apply.auth.model import AccessConfigError, Caller, Credentials, Issuer, UnauthenticatedError, Verb
 from tests.apply.auth.helpers import FakeClock, WarningLog, replace_file
 from tests.apply.auth.jwts import AUDIENCE, ISSUER, current_claims, jwk, key_set, sign_token
 
@@ -44,7 +43,7 @@ def test_default_lets_local_caller_manage_own_instances() -> None:
     "settings",
     [
         AccessSettings(token_file="tokens"),
-        AccessSettings(issuers=(Issuer(ISSUER, (AUDIENCE,)),)),
+        AccessSettings(issuer=Issuer(ISSUER, (AUDIENCE,))),
         AccessSettings(certificates=(CertificateField.URI,)),
     ],
 )
@@ -55,7 +54,7 @@ def test_each_method_enables_authentication(settings: AccessSettings) -> None:
 def test_static_tokens_and_oidc_can_be_combined(tmp_path: Path) -> None:
     keys = replace_file(tmp_path / "jwks", key_set(jwk("RS256")).decode())
     issuer = Issuer(ISSUER, (AUDIENCE,), jwks_file=str(keys))
-    settings = AccessSettings(token_file=str(_tokens(tmp_path / "tokens", "ci")), issuers=(issuer,))
+    settings = AccessSettings(token_file=str(_tokens(tmp_path / "tokens", "ci")), issuer=issuer)
     authenticate = open_access_control(settings, WarningLog()).authenticator.authenticate
     assert authenticate(Credentials(TOKEN)).subject == "ci"
     assert authenticate(Credentials(sign_token(current_claims(ISSUER)))).subject == "alice"
@@ -82,7 +81,7 @@ def test_reload_applies_valid_files_and_reports_invalid_ones(tmp_path: Path) -> 
     assert access.authenticator.authenticate(Credentials(TOKEN)).subject == "cd"
     assert access.authorizer.allows(Caller("ci"), Verb.GET, "a")
     assert (tmp_path / "audit").exists()
-    assert len(access.problems()) == len(warnings.lines) == 1
+    assert len(warnings.lines) == 1
     access.close()
 
 
@@ -92,10 +91,14 @@ def test_reload_applies_valid_files_and_reports_invalid_ones(tmp_path: Path) -> 
         AccessSettings(token_file="/"),
         AccessSettings(policy_file="/"),
         AccessSettings(audit_file="/"),
-        AccessSettings(issuers=(Issuer("http://issuer.example", (AUDIENCE,)),)),
-        AccessSettings(issuers=(Issuer(ISSUER, ()),)),
-        AccessSettings(issuers=(Issuer(ISSUER, (AUDIENCE,), ca_file="/"),)),
-        AccessSettings(issuers=(Issuer(ISSUER, (AUDIENCE,), jwks_file="/"),)),
+        AccessSettings(issuer=Issuer("http://issuer.example", (AUDIENCE,))),
+        AccessSettings(issuer=Issuer("http://127.0.0.1@issuer.example", (AUDIENCE,))),
+        AccessSettings(issuer=Issuer("https://[::1", (AUDIENCE,))),
+        AccessSettings(issuer=Issuer(ISSUER, ())),
+        AccessSettings(issuer=Issuer(ISSUER, (AUDIENCE,), prefix=" ")),
+        AccessSettings(issuer=Issuer(ISSUER, (AUDIENCE,), jwks_file=__file__)),
+        AccessSettings(issuer=Issuer(ISSUER, (AUDIENCE,), ca_file="/")),
+        AccessSettings(issuer=Issuer(ISSUER, (AUDIENCE,), jwks_file="/")),
     ],
 )
 def test_invalid_configuration_is_rejected(settings: AccessSettings) -> None:

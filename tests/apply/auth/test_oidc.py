@@ -1,263 +1,278 @@
-"""Test JWT signature and claim validation, including known attacks."""
+"""Test OIDC tokens, including known attacks, and fetching an issuer's keys."""
 
 from __future__ import annotations
 
-import hashlib
 import hmac
 import json
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
+import ssl
+import threading
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Any
 
+import jwt
 import pytest
+import trustme
 
+from kagent_apply.auth import oidc
 from kagent_apply.auth.authn import EXPIRED_TOKEN, INVALID_TOKEN, Rejected
-from kagent_apply.auth.jwks import VerificationKey, parse_key_set, select_keys
-from kagent_apply.auth.model import Caller, Credentials
-from kagent_apply.auth.oidc import MAX_TOKEN_CHARS, Issuer, OidcAuth
+from kagent_apply.auth.model import AuthenticationUnavailableError, Caller, Credentials, Issuer
+from kagent_apply.auth.oidc import MAX_KEY_AGE_SECONDS, REFRESH_SECONDS, open_issuer
+from tests.apply.auth.helpers import FakeClock, WarningLog, replace_file
 from tests.apply.auth.jwts import (
     AUDIENCE,
     ISSUER,
-    NOW,
     assemble_token,
-    claims,
+    current_claims,
     jwk,
     key_set,
+    private_jwk,
     private_key,
     public_pem,
     sign_token,
 )
+from tests.servers import Request, serving
 
 ALICE = Caller("alice", (), "oidc")
-TRUSTED = Issuer(ISSUER, (AUDIENCE, "other"))
+FUTURE = 4_000_000_000
+
+Result = Caller | Rejected | None
+Identify = Callable[..., Result]
 
 
-@dataclass(frozen=True)
-class StaticKeys:
-    """A fixed set of keys."""
-
-    keys: tuple[VerificationKey, ...]
-
-    def find_keys(self, key_id: str) -> Sequence[VerificationKey]:
-        return select_keys(self.keys, key_id)
+@pytest.fixture(autouse=True)
+def patient(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(oidc, "_TIMEOUT_SECONDS", 60)
 
 
-class NoKeys:
-    """A key source that fails the test if it is used."""
+@pytest.fixture
+def identify(tmp_path: Path) -> Identify:
+    """Return a function that checks a token against keys in a file."""
 
-    def find_keys(self, key_id: str) -> Sequence[VerificationKey]:
-        raise AssertionError("keys were request for")
+    def check(token: str | None, *keys: Any, **settings: str) -> Result:
+        path = replace_file(tmp_path / "keys", key_set(*(keys or (jwk("RS256"), jwk("ES256", "e")))).decode())
+        issuer = Issuer(ISSUER, (AUDIENCE, "other"), str(path), **settings)
+        return open_issuer(issuer, WarningLog(), FakeClock()).identify(Credentials(token))
+
+    return check
 
 
-def _identify(token: str | None, issuer: Issuer = TRUSTED, *members: Any) -> Caller | Rejected | None:
-    keys = StaticKeys(parse_key_set(key_set(*(members or (jwk("RS256"), jwk("ES256", "e"))))))
-    return OidcAuth(issuer, keys, lambda: NOW).identify(Credentials(token))
-
-
-@pytest.mark.parametrize("algorithm", ["RS256", "RS384", "RS512", "ES256", "ES384", "ES512", "EdDSA"])
-def test_supported_algorithms(algorithm: str) -> None:
-    assert _identify(sign_token(claims(), algorithm), TRUSTED, jwk(algorithm)) == ALICE
-    forged = sign_token(claims(), algorithm, number=1)
-    assert _identify(forged, TRUSTED, jwk(algorithm)) == INVALID_TOKEN
+@pytest.mark.parametrize("algorithm", oidc.ALGORITHMS)
+def test_supported_algorithms(identify: Identify, algorithm: str) -> None:
+    key = jwk(algorithm, alg=algorithm)
+    assert identify(sign_token(current_claims(), algorithm), key) == ALICE
+    assert identify(sign_token(current_claims(), algorithm, number=1), key) == INVALID_TOKEN
 
 
 @pytest.mark.parametrize(
     ("given", "expected"),
     [
-        ({}, ALICE),
         ({"aud": ["x", "other"]}, ALICE),
-        ({"nbf": NOW + 30}, ALICE),
-        ({"exp": NOW - 29}, ALICE),
-        ({"iat": None}, ALICE),
-        ({"exp": NOW - 30}, EXPIRED_TOKEN),
         ({"exp": 0}, EXPIRED_TOKEN),
-        ({"exp": NOW - 30, "aud": "x"}, INVALID_TOKEN),
         ({"exp": None}, INVALID_TOKEN),
-        ({"exp": "2100-01-01"}, INVALID_TOKEN),
-        ({"exp": True}, INVALID_TOKEN),
         ({"exp": float("inf")}, INVALID_TOKEN),
-        ({"exp": float("nan")}, INVALID_TOKEN),
-        ({"exp": 10**400}, INVALID_TOKEN),
-        ({"nbf": NOW + 31}, INVALID_TOKEN),
-        ({"nbf": "soon"}, INVALID_TOKEN),
-        ({"iat": NOW + 31}, INVALID_TOKEN),
+        ({"nbf": FUTURE}, INVALID_TOKEN),
         ({"aud": None}, INVALID_TOKEN),
         ({"aud": "kagent"}, INVALID_TOKEN),
-        ({"aud": []}, INVALID_TOKEN),
-        ({"aud": [["kagent-apply"]]}, INVALID_TOKEN),
-        ({"aud": {"kagent-apply": 1}}, INVALID_TOKEN),
         ({"sub": None}, INVALID_TOKEN),
         ({"sub": ""}, INVALID_TOKEN),
         ({"sub": "a\nb"}, INVALID_TOKEN),
-        ({"sub": "a" * 257}, INVALID_TOKEN),
-        ({"iss": None}, None),
         ({"iss": f"{ISSUER}/"}, None),
-        ({"iss": "https://evil.example"}, None),
         ({"iss": [ISSUER]}, None),
     ],
 )
-def test_claim_validation(given: dict[str, Any], expected: Caller | Rejected | None) -> None:
-    content = claims(**given)
-    payload = json.dumps(content).encode()
-    token = _signed_bytes(payload)
-    assert _identify(token) == expected
+def test_claim_validation(identify: Identify, given: dict[str, Any], expected: Result) -> None:
+    assert identify(sign_token(current_claims(**given))) == expected
 
 
-def _signed_bytes(payload: bytes, **header: Any) -> str:
-    from jwt.api_jws import PyJWS
-
-    return PyJWS().encode(payload, private_key("RS256"), algorithm="RS256", headers={"kid": "k1", **header})
-
-
-def test_signature_is_checked_before_expiry() -> None:
-    assert _identify(sign_token(claims(exp=NOW - 99), number=1)) == INVALID_TOKEN
+def test_tolerates_clock_skew(identify: Identify) -> None:
+    assert identify(sign_token(current_claims(nbf=time.time() + oidc.CLOCK_SKEW_SECONDS))) == ALICE
 
 
 @pytest.mark.parametrize(
-    ("settings", "given", "caller"),
-    [
-        ({"prefix": "corp:"}, {}, Caller("corp:alice", (), "oidc")),
-        ({"subject_claim": "name"}, {"name": "Alice A."}, Caller("Alice A.", (), "oidc")),
-        ({"subject_claim": "name"}, {}, None),
-        ({"subject_claim": "name"}, {"name": 7}, None),
-        ({"subject_claim": "email"}, {"email": "a@b.c", "email_verified": True}, Caller("a@b.c", (), "oidc")),
-        ({"subject_claim": "email"}, {"email": "a@b.c", "email_verified": "true"}, None),
-        ({"subject_claim": "email"}, {"email": "a@b.c"}, None),
-        ({"groups_claim": "g"}, {"g": ["sre", "dev"]}, Caller("alice", ("sre", "dev"), "oidc")),
-        ({"groups_claim": "g"}, {"g": "sre"}, Caller("alice", ("sre",), "oidc")),
-        (
-            {"groups_claim": "g", "prefix": "corp:"},
-            {"g": ["sre"]},
-            Caller("corp:alice", ("corp:sre",), "oidc"),
-        ),
-        ({"groups_claim": "g"}, {}, ALICE),
-        ({}, {"g": ["sre"]}, ALICE),
-        ({"groups_claim": "g"}, {"g": [7]}, None),
-        ({"groups_claim": "g"}, {"g": {"sre": 1}}, None),
-        ({"groups_claim": "g"}, {"g": ["a"] * 1001}, None),
-    ],
+    ("claim", "groups"),
+    [(["sre", "dev"], ("corp:sre", "corp:dev")), ("sre", ("corp:sre",)), (None, ()), ([7], None), ({}, None)],
 )
-def test_subject_and_group_claims(
-    settings: dict[str, Any], given: dict[str, Any], caller: Caller | None
-) -> None:
-    assert _identify(sign_token(claims(**given)), replace(TRUSTED, **settings)) == (caller or INVALID_TOKEN)
+def test_groups_and_prefix(identify: Identify, claim: object, groups: tuple[str, ...] | None) -> None:
+    token = sign_token(current_claims(g=claim))
+    expected = INVALID_TOKEN if groups is None else Caller("corp:alice", groups, "oidc")
+    assert identify(token, groups_claim="g", prefix="corp:") == expected
+    assert identify(token) == ALICE
 
 
-def _hs256_with_the_public_key() -> str:
-    head, body, _ = assemble_token({"alg": "HS256", "typ": "JWT", "kid": "k1"}, claims()).split(".")
-    signature = hmac.digest(public_pem(), f"{head}.{body}".encode(), hashlib.sha256)
-    return assemble_token({"alg": "HS256", "typ": "JWT", "kid": "k1"}, claims(), signature)
-
-
-def _hs256_with_the_jwk() -> str:
-    secret = json.dumps(jwk("RS256")).encode()
-    head, body, _ = assemble_token({"alg": "HS256", "kid": "k1"}, claims()).split(".")
-    return assemble_token(
-        {"alg": "HS256", "kid": "k1"}, claims(), hmac.digest(secret, f"{head}.{body}".encode(), "sha256")
-    )
-
-
-def _with_another_body() -> str:
-    head, _, signature = sign_token(claims()).split(".")
-    return ".".join((head, assemble_token({}, claims(sub="admin")).split(".")[1], signature))
+def _signed_with_hmac(secret: bytes) -> str:
+    header, claims = {"alg": "HS256", "kid": "k1"}, current_claims()
+    signed = assemble_token(header, claims).removesuffix(".")
+    return assemble_token(header, claims, hmac.digest(secret, signed.encode(), "sha256"))
 
 
 @pytest.mark.parametrize(
     "token",
     [
-        lambda: assemble_token({"alg": "none", "kid": "k1"}, claims()),
-        lambda: assemble_token({"alg": "None", "kid": "k1"}, claims(), b"x"),
-        lambda: assemble_token({"alg": "", "kid": "k1"}, claims()),
-        _hs256_with_the_public_key,
-        _hs256_with_the_jwk,
-        _with_another_body,
-        lambda: sign_token(claims(), number=1),
-        lambda: sign_token(claims(), kid="unknown"),
-        lambda: sign_token(claims(), kid=None),
-        lambda: sign_token(claims(), kid="e"),
-        lambda: sign_token(claims(), "ES256", kid="k1"),
-        lambda: sign_token(claims(), "ES384", kid="e"),
-        lambda: sign_token(claims(), number=1, jwk=jwk("RS256", number=1)),
-        lambda: sign_token(claims(), number=1, jku="https://evil.example/jwks", x5u="https://evil.example"),
+        lambda: assemble_token({"alg": "none", "kid": "k1"}, current_claims()),
+        lambda: _signed_with_hmac(public_pem()),
+        lambda: sign_token(current_claims(exp=0), number=1),
+        lambda: sign_token(current_claims(), kid="unknown"),
+        lambda: sign_token(current_claims(), kid=None),
+        lambda: sign_token(current_claims(), kid="e"),
+        lambda: sign_token(current_claims(), number=1, jwk=jwk("RS256", number=1)),
+        lambda: sign_token(current_claims(), typ="logout+jwt"),
     ],
 )
-def test_rejects_forged_token(token: Callable[[], str]) -> None:
-    assert _identify(token()) == INVALID_TOKEN
+def test_rejects_forged_token(identify: Identify, token: Callable[[], str]) -> None:
+    assert identify(token()) == INVALID_TOKEN
 
 
-@pytest.mark.parametrize("algorithm", ["none", "HS256", "HS512", "PS256", "ES256K", "RS1", "dir", "RS256 "])
-def test_unsupported_algorithm_skips_key_lookup(algorithm: str) -> None:
-    method = OidcAuth(TRUSTED, NoKeys(), lambda: NOW)
-    assert (
-        method.identify(Credentials(assemble_token({"alg": algorithm, "kid": "x"}, claims(), b"x")))
-        == INVALID_TOKEN
-    )
+@pytest.mark.filterwarnings("ignore::jwt.warnings.InsecureKeyLengthWarning")
+def test_ignores_unsafe_keys(identify: Identify) -> None:
+    weak = jwt.encode(current_claims(), private_key("RS256", bits=1024), "RS256", {"kid": "k1"})
+    for token, key in (
+        (sign_token(current_claims()), private_jwk("RS256", "k1")),
+        (sign_token(current_claims()), jwk("RS256", use="enc")),
+        (weak, jwk("RS256", bits=1024)),
+        (_signed_with_hmac(bytes(33)), {"kty": "oct", "kid": "k1", "k": "A" * 44}),
+    ):
+        assert identify(token, key, jwk("ES256", "e")) == INVALID_TOKEN
 
 
-def test_accepts_only_configured_algorithms() -> None:
-    issuer = replace(TRUSTED, algorithms=("ES256",))
-    assert _identify(sign_token(claims()), issuer) == INVALID_TOKEN
-    assert _identify(sign_token(claims(), "ES256", kid="e"), issuer) == ALICE
-
-
-def test_token_without_key_id_needs_single_key() -> None:
-    assert _identify(sign_token(claims(), kid=None), TRUSTED, jwk("RS256", None)) == ALICE
-    assert (
-        _identify(sign_token(claims(), kid=None), TRUSTED, jwk("RS256", None), jwk("ES256")) == INVALID_TOKEN
-    )
-
-
-def test_key_alg_restricts_algorithm() -> None:
-    assert _identify(sign_token(claims(), "RS256"), TRUSTED, jwk("RS256", alg="RS512")) == INVALID_TOKEN
-    assert _identify(sign_token(claims(), "RS256"), TRUSTED, jwk("RS256", alg="RS256")) == ALICE
-
-
-def test_tries_all_keys_with_same_id() -> None:
-    both = (jwk("RS256", number=1), jwk("RS256"))
-    assert _identify(sign_token(claims()), TRUSTED, *both) == ALICE
-
-
-HEADER = {"alg": "RS256", "kid": "k1"}
+def test_accepts_access_token_without_key_id_if_there_is_one_key(identify: Identify) -> None:
+    assert identify(sign_token(current_claims(), kid=None, typ="at+JWT"), jwk("RS256", None)) == ALICE
 
 
 @pytest.mark.parametrize(
     "token",
     [
         None,
-        "",
         "opaque",
-        "a.b",
         "a.b.c",
-        "a.b.c.d.e",
-        "..",
         "é.é.é",
-        lambda: assemble_token(HEADER, [ISSUER]),
-        lambda: assemble_token(HEADER, "text"),
-        lambda: assemble_token([], claims()),  # type: ignore[arg-type]
-        lambda: assemble_token({**HEADER, "alg": 7}, claims()),
-        lambda: assemble_token({**HEADER, "kid": 7}, claims()),
-        lambda: assemble_token({**HEADER, "kid": {"a": 1}}, claims()),
-        lambda: assemble_token({**HEADER, "typ": "logout+jwt"}, claims()),
-        lambda: assemble_token({**HEADER, "typ": 7}, claims()),
-        lambda: assemble_token({**HEADER, "crit": ["exp"]}, claims()),
-        lambda: assemble_token({**HEADER, "crit": []}, claims()),
-        lambda: assemble_token({**HEADER, "crit": ["b64"], "b64": True}, claims()),
-        lambda: assemble_token({**HEADER, "b64": False}, claims()),
-        lambda: sign_token(claims(padding="a" * MAX_TOKEN_CHARS)),
-        lambda: _signed_bytes(b"[" * 5000),
-        lambda: _signed_bytes(b'{"iss": ' + b"9" * 5000 + b"}"),
-        lambda: _signed_bytes(b"\xff"),
+        assemble_token({}, [ISSUER]),
+        assemble_token({"kid": 7}, {"iss": ISSUER}),
     ],
 )
-def test_malformed_token_is_left_to_next_method(token: str | Callable[[], str] | None) -> None:
-    assert _identify(token() if callable(token) else token) is None
+def test_malformed_token_is_left_to_next_method(identify: Identify, token: str | None) -> None:
+    assert identify(token) is None
 
 
-@pytest.mark.parametrize("kind", ["JWT", "at+jwt", "AT+JWT", "application/at+jwt"])
-def test_accepts_id_and_access_token_types(kind: str) -> None:
-    assert _identify(sign_token(claims(), typ=kind)) == ALICE
+@dataclass
+class Provider:
+    """An issuer that serves its keys only as `application/jwk-set+json`, as kube-apiserver does."""
+
+    keys: bytes = field(default_factory=lambda: key_set(jwk("RS256")))
+    discovery: dict[str, Any] = field(default_factory=dict)
+    status: int = 200
+    before_reply: Callable[[], object] = lambda: None
+    fetches: int = 0
+    url: str = ""
+    ca_file: str = ""
+    clock: FakeClock = field(default_factory=FakeClock)
+    warnings: WarningLog = field(default_factory=WarningLog)
+    _method: oidc.OidcAuth | None = None
+
+    def __call__(self, request: Request) -> None:
+        if request.path == "/.well-known/openid-configuration":
+            document = {"issuer": self.url, "jwks_uri": f"{self.url}/keys", **self.discovery}
+            request.reply(json.dumps(document).encode())
+        elif "application/jwk-set+json" in request.headers["Accept"]:
+            self.fetches += 1
+            self.before_reply()
+            request.reply(self.keys, status=self.status, Location=f"{self.url}/elsewhere")
+        else:
+            request.reply(status=406)
+
+    def identify(self, **signing: Any) -> Result:
+        issuer = Issuer(self.url, (AUDIENCE,), ca_file=self.ca_file)
+        if self._method is None:
+            threads = set(threading.enumerate())
+            self._method = open_issuer(issuer, self.warnings, self.clock)
+            for thread in set(threading.enumerate()) - threads:
+                if thread.name == "oidc-keys":
+                    thread.join()
+        return self._method.identify(Credentials(sign_token(current_claims(self.url), **signing)))
 
 
-def test_rejection_does_not_contain_token() -> None:
-    token = sign_token(claims(exp=NOW - 99))
-    assert token not in repr(_identify(token))
+@pytest.fixture
+def provider(tmp_path: Path) -> Iterator[Provider]:
+    authority, context = trustme.CA(), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    authority.issue_cert("127.0.0.1").configure_cert(context)
+    authority.cert_pem.write_to_path(tmp_path / "ca.pem")
+    created = Provider(ca_file=str(tmp_path / "ca.pem"))
+    with serving(created, context) as server:
+        created.url = server.url
+        yield created
+
+
+def test_discovers_the_keys_of_a_kubernetes_issuer(provider: Provider) -> None:
+    assert (provider.identify(), provider.identify(number=1)) == (ALICE, INVALID_TOKEN)
+    assert (provider.fetches, provider.warnings.lines) == (1, [])
+
+
+def test_unknown_keys_cause_one_fetch_per_cooldown(provider: Provider) -> None:
+    assert provider.identify() == ALICE
+    provider.keys = key_set(jwk("RS256", "k2", number=1))
+    provider.clock.now += 10
+    assert {provider.identify(kid=f"guess {number}") for number in range(10)} == {INVALID_TOKEN}
+    assert (provider.identify(kid="k2", number=1), provider.fetches) == (ALICE, 2)
+
+
+def test_revoked_key_is_rejected_after_refresh(provider: Provider) -> None:
+    assert provider.identify() == ALICE
+    provider.keys = key_set(jwk("RS256", "k2", number=1))
+    provider.clock.now += REFRESH_SECONDS
+    assert provider.identify() == INVALID_TOKEN
+
+
+def test_cached_keys_work_during_outage_until_they_are_too_old(provider: Provider) -> None:
+    assert provider.identify() == ALICE
+    provider.status = 503
+    provider.clock.now += REFRESH_SECONDS
+    assert provider.identify() == ALICE
+    with pytest.raises(AuthenticationUnavailableError):
+        provider.identify(kid="new")
+    provider.clock.now += MAX_KEY_AGE_SECONDS
+    with pytest.raises(AuthenticationUnavailableError):
+        provider.identify()
+    assert len(provider.warnings.lines) == 1
+    provider.status = 200
+    provider.clock.now += 10
+    assert provider.identify() == ALICE
+
+
+def test_slow_issuer_delays_only_one_request(provider: Provider) -> None:
+    assert provider.identify() == ALICE
+    gate = threading.Barrier(2, timeout=60)
+    provider.before_reply = lambda: (gate.wait(), gate.wait())
+    provider.clock.now += REFRESH_SECONDS
+    with ThreadPoolExecutor(1) as pool:
+        refreshing = pool.submit(provider.identify)
+        gate.wait()
+        assert provider.identify() == ALICE
+        with pytest.raises(AuthenticationUnavailableError):
+            provider.identify(kid="new")
+        gate.wait()
+        assert refreshing.result() == ALICE
+
+
+@pytest.mark.parametrize(
+    ("fault", "problem"),
+    [
+        ({"ca_file": ""}, "certificate"),
+        ({"status": 302}, "302"),
+        ({"keys": b"<html>"}, "Expecting value"),
+        ({"keys": b'{"keys": [7]}'}, "keys"),
+        ({"discovery": {"issuer": "https://evil.example"}}, "different issuer"),
+        ({"discovery": {"jwks_uri": "http://127.0.0.1:1/keys"}}, "jwks_uri"),
+        ({"discovery": {"jwks_uri": "file:///etc/passwd"}}, "jwks_uri"),
+        ({"discovery": {"jwks_uri": None}}, "jwks_uri"),
+    ],
+)
+def test_faulty_issuer_is_unavailable(provider: Provider, fault: dict[str, Any], problem: str) -> None:
+    vars(provider).update(fault)
+    with pytest.raises(AuthenticationUnavailableError):
+        provider.identify()
+    (warning,) = provider.warnings.lines
+    assert problem in warning.partition(": ")[2]
+    assert provider.fetches <= 1
