@@ -16,7 +16,7 @@ from kagent_apply.errors import ConfigError, describe_os_error
 from kagent_apply.server.signals import SignalQueue, capture_signals
 from kagent_apply.settings.loader import ENV_PREFIX, ConfigFile, SettingsError, flag_name, load_settings
 from kagent_apply.settings.model import Settings, select_project, state_directory
-from kagent_render.console import ExitCode, print_error, use_color
+from kagent_render.console import ExitCode, print_error
 from kagent_render.diagnostics.text import printable
 from kagent_render.net import redact_url
 
@@ -94,7 +94,7 @@ def _run(settings: Settings, signals: SignalQueue) -> bool:
 
     directory = state_directory(settings, os.environ, Path.home(), Path.cwd())
     style, had_terminal = LogFormat(settings.log_format), sys.stderr.isatty()
-    with logging_to(sys.stderr, settings.log_level, style, color=use_color("auto", sys.stderr)):
+    with logging_to(sys.stderr, settings.log_level, style):
         print_banner(settings, directory, interactive=is_interactive(sys.stderr, style))
         with serve(settings, on_start=signals.mark_serving) as server:
             _LOGGER.info("A2A over HTTP: %s/agents/NAMESPACE/ID", server.http_url)

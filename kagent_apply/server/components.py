@@ -64,7 +64,7 @@ from kagent_apply.telemetry.instrumentation import (
     trace_methods,
 )
 from kagent_apply.telemetry.metrics import AuditMetrics, InstanceMetrics, Metrics, PairMetrics
-from kagent_apply.telemetry.probes import ProbeServer, ReadinessCheck, ReadinessChecker, Routes, probe_pages
+from kagent_apply.telemetry.probes import ReadinessCheck, ReadinessChecker, probe_app
 from kagent_apply.telemetry.tracing import open_tracer, outgoing_headers
 from kagent_render import __version__
 from kagent_render.net import Deadline
@@ -185,8 +185,10 @@ def _build_components(
         ]
     if settings.metrics_listen:
         checks = readiness_checks(store, driver, index, operations, *cluster_checks)
-        routes = probe_pages(metrics.registry, checks, revisions)
-        stack.callback(_open_probe_server(settings.metrics_listen, routes).close)
+        probes = HttpListener(settings.metrics_listen, "--metrics-listen", None)
+        stack.callback(probes.close)
+        run_on_loop(probes.start(probe_app(metrics.registry, checks, revisions)))
+        stack.callback(lambda: run_on_loop(probes.stop()))
     stack.callback(index.stop)
 
     async def start_gateway() -> None:
@@ -433,12 +435,3 @@ def _check_substrate(driver: ActorDriver) -> str:
         # Probes are unauthenticated, so omit Substrate's own error text, which follows the colon.
         return error.message.partition(": ")[0]
     return ""
-
-
-def _open_probe_server(listen: str, routes: Routes) -> ProbeServer:
-    host, _, port = listen.rpartition(":")
-    try:
-        return ProbeServer(host.strip("[]"), int(port), routes)
-    except OSError:
-        hint = "check whether the port is in use, or change `--metrics-listen`"
-        raise ConfigError(f"cannot listen on `{listen}`", hint) from None

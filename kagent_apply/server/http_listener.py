@@ -30,13 +30,13 @@ class ListenError(ConfigError):
 
 
 def max_connections() -> int:
-    """Return the connection limit for one listener: a quarter of the open file limit.
+    """Return the connection limit for one listener: a fifth of the open file limit.
 
-    The server has three listeners: gRPC, HTTP and sub-agent calls. That leaves a quarter of the file
+    The server has four listeners: gRPC, HTTP, sub-agent calls and probes. That leaves a fifth of the file
     descriptors for the store and Git.
     """
     files = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
-    return (files if 0 < files < _MAX_OPEN_FILES else _MAX_OPEN_FILES) // 4
+    return (files if 0 < files < _MAX_OPEN_FILES else _MAX_OPEN_FILES) // 5
 
 
 def describe_peer(scope: Scope) -> tuple[str, dict[str, list[bytes]]]:

@@ -9,7 +9,6 @@ from __future__ import annotations
 import json
 import logging
 import re
-import shutil
 import threading
 import time
 import traceback
@@ -21,7 +20,7 @@ from datetime import UTC, datetime
 from enum import StrEnum
 from functools import partial
 from types import TracebackType
-from typing import IO, Final
+from typing import IO, Any, Final
 
 from opentelemetry.trace import format_span_id, format_trace_id, get_current_span
 
@@ -32,15 +31,9 @@ from kagent_render.git.command import strip_credentials_in_text
 APP_LOGGER: Final = "kagent_apply"
 """The parent of all loggers in this package."""
 
-_DIGEST: Final = re.compile(r"(?:sha256:)?\b([0-9a-f]{12})[0-9a-f]{28,52}\b")
-_PAIR_FIELDS: Final = ("namespace", "harness", "agent_template")
-_INDENT: Final = "\n" + " " * len("12:34:56  ")
-_COLORS: Final = {"debug": "2", "info": "36", "warning": "33", "error": "31", "critical": "1;31"}
 
 _MAX_MESSAGE_CHARS: Final = 4096
 _MAX_VALUE_CHARS: Final = 1024
-_MAX_NAME_CHARS: Final = 64
-_MAX_FIELDS: Final = 32
 _STANDARD_ATTRIBUTES: Final = frozenset({*vars(logging.makeLogRecord({})), "message", "asctime", "taskName"})
 
 FieldValue = str | int | float | bool | None
@@ -72,11 +65,12 @@ class LogFormat(StrEnum):
 
 
 @contextmanager
-def logging_to(stream: IO[str], level: str, style: LogFormat, *, color: bool = True) -> Iterator[None]:
+def logging_to(stream: IO[str], level: str, style: LogFormat) -> Iterator[None]:
     """Send logs to `stream` during the block. Libraries log only warnings and errors."""
     handler = _Handler(stream)
-    handler.setFormatter(_choose_formatter(stream, style, color=color))
-    handler.addFilter(LibraryRepeatFilter(APP_LOGGER))
+    is_text = style is LogFormat.TEXT or is_interactive(stream, style)
+    handler.setFormatter(TextFormatter() if is_text else JsonFormatter())
+    handler.addFilter(_LibraryRepeatFilter())
     root, app = logging.getLogger(), logging.getLogger(APP_LOGGER)
     previous = root.level, app.level
     hook = threading.excepthook
@@ -114,29 +108,12 @@ def is_interactive(stream: IO[str], style: LogFormat) -> bool:
     return stream.isatty() and style is not LogFormat.JSON
 
 
-def _choose_formatter(stream: IO[str], style: LogFormat, *, color: bool) -> logging.Formatter:
-    if is_interactive(stream, style):
-        return TerminalFormatter(lambda: shutil.get_terminal_size().columns, color=color)
-    return TextFormatter() if style is LogFormat.TEXT else JsonFormatter()
-
-
 class JsonFormatter(logging.Formatter):
     """Formats a record as one line of ASCII JSON."""
 
     def format(self, record: logging.LogRecord) -> str:
         """Return the log record as redacted JSON, without a trailing newline."""
-        line = sanitize_record(record)
-        document: dict[str, object] = {
-            "time": line.time,
-            "level": line.level,
-            "logger": line.logger,
-            "message": line.message,
-        }
-        if line.trace_id:
-            document |= {"trace_id": line.trace_id, "span_id": line.span_id}
-        if line.fields:
-            document["fields"] = line.fields
-        return json.dumps(document, separators=(",", ":"))
+        return json.dumps(sanitize_record(record), separators=(",", ":"))
 
 
 class TextFormatter(logging.Formatter):
@@ -145,60 +122,13 @@ class TextFormatter(logging.Formatter):
     def format(self, record: logging.LogRecord) -> str:
         """Return the log record as one redacted line of text, with control characters replaced."""
         line = sanitize_record(record)
-        fields = [f"{printable(name)}={_quote_value(value)}" for name, value in line.fields.items()]
-        trace = [f"trace_id={line.trace_id}"] if line.trace_id else []
-        text = " ".join([printable(line.message), *fields, *trace])
-        return f"{line.time} {printable(line.level).upper():<7} {text}"
-
-
-class TerminalFormatter(logging.Formatter):
-    """Formats a record compactly for a terminal, with local time and 12-digit digests."""
-
-    def __init__(self, width: Callable[[], int], *, color: bool) -> None:
-        super().__init__()
-        self._width = width
-        self._color = color
-
-    def format(self, record: logging.LogRecord) -> str:
-        """Return the record wrapped to the terminal's width."""
-        line = sanitize_record(record)
         fields = [
-            f"{printable(name)}={_quote_value(value)}"
-            for name, value in _abbreviate_fields(line.fields).items()
+            f"{printable(name)}={_quote_value(value)}" for name, value in line.get("fields", {}).items()
         ]
-        level = "" if line.level == "info" else f"{printable(line.level)}: "
-        message = f"{level}{_abbreviate_digests(printable(line.message))}"
-        text = _wrap_words(" ".join([message, *fields]).split(" "), self._width() - len(_INDENT))
-        styled = f"{self._style_level(level, line.level)}{text[len(level) :]}"
-        return f"{datetime.fromtimestamp(record.created):%H:%M:%S}  {styled}"
-
-    def _style_level(self, text: str, level: str) -> str:
-        return f"\x1b[{_COLORS.get(level, '0')}m{text}\x1b[0m" if self._color and text else text
-
-
-def _abbreviate_fields(fields: Mapping[str, FieldValue]) -> dict[str, FieldValue]:
-    """Shorten digests, and merge namespace, Harness and AgentTemplate into one `pair` field."""
-    short = {
-        name: _abbreviate_digests(value) if isinstance(value, str) else value
-        for name, value in fields.items()
-    }
-    if all(name in short for name in _PAIR_FIELDS):
-        pair = "/".join(str(short.pop(name)) for name in _PAIR_FIELDS)
-        return {"pair": pair, **short}
-    return short
-
-
-def _abbreviate_digests(text: str) -> str:
-    return _DIGEST.sub(r"\1", text)
-
-
-def _wrap_words(words: list[str], width: int) -> str:
-    text = line = words[0]
-    for word in words[1:]:
-        fits = len(line) + 1 + len(word) <= width
-        text += f" {word}" if fits else f"{_INDENT}{word}"
-        line = f"{line} {word}" if fits else word
-    return text
+        trace = [f"trace_id={line['trace_id']}"] if "trace_id" in line else []
+        return " ".join(
+            [line["time"], f"{line['level'].upper():<7}", printable(line["message"]), *fields, *trace]
+        )
 
 
 def _quote_value(value: FieldValue) -> str:
@@ -207,38 +137,32 @@ def _quote_value(value: FieldValue) -> str:
     return printable(str(value) if plain else json.dumps(value, ensure_ascii=False))
 
 
-@dataclass(frozen=True, slots=True)
-class LogLine:
-    """A log record with credentials removed and long values truncated.
+def sanitize_record(record: logging.LogRecord) -> dict[str, Any]:
+    """Redact and truncate a record, and add the current trace IDs. Never raises.
 
+    The result has `time`, `level`, `logger` and `message`, and may have `trace_id`, `span_id` and `fields`.
     `fields` holds the values passed to the logger as `extra`, and the type and location of any exception.
     """
-
-    time: str
-    level: str
-    logger: str
-    message: str
-    trace_id: str
-    span_id: str
-    fields: Mapping[str, FieldValue]
-
-
-def sanitize_record(record: logging.LogRecord) -> LogLine:
-    """Redact and truncate a record, and add the current trace IDs. Never raises."""
-    span = get_current_span().get_span_context()
-    return LogLine(
-        time=_format_time(record.created),
-        level=record.levelname.lower(),
-        logger=record.name,
-        message=_redact_and_truncate(_format_message(record), _MAX_MESSAGE_CHARS, redact_text),
-        trace_id=format_trace_id(span.trace_id) if span.is_valid else "",
-        span_id=format_span_id(span.span_id) if span.is_valid else "",
-        fields={**_extra_fields(record), **_exception_fields(record)},
-    )
-
-
-def _format_time(seconds: float) -> str:
-    return datetime.fromtimestamp(seconds, UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+    created = datetime.fromtimestamp(record.created, UTC)
+    line: dict[str, Any] = {
+        "time": created.isoformat(timespec="milliseconds").replace("+00:00", "Z"),
+        "level": record.levelname.lower(),
+        "logger": record.name,
+        "message": _redact_and_truncate(_format_message(record), _MAX_MESSAGE_CHARS, redact_text),
+    }
+    if (span := get_current_span().get_span_context()).is_valid:
+        line |= {"trace_id": format_trace_id(span.trace_id), "span_id": format_span_id(span.span_id)}
+    fields = {
+        name: _sanitize_value(name, value)
+        for name, value in vars(record).items()
+        if name not in _STANDARD_ATTRIBUTES
+    }
+    if record.exc_info and (kind := record.exc_info[0]):
+        fields |= {
+            "exception": kind.__qualname__,
+            "raised_at": " < ".join(project_frames(record.exc_info[2])),
+        }
+    return {**line, "fields": fields} if fields else line
 
 
 def _format_message(record: logging.LogRecord) -> str:
@@ -263,14 +187,6 @@ def _hide_exception_text(value: object) -> object:
     return type(value).__qualname__ if isinstance(value, BaseException) else value
 
 
-def _extra_fields(record: logging.LogRecord) -> dict[str, FieldValue]:
-    extra = [(name, value) for name, value in vars(record).items() if name not in _STANDARD_ATTRIBUTES]
-    return {
-        _truncate(_safe_str(name), _MAX_NAME_CHARS): _sanitize_value(_safe_str(name), value)
-        for name, value in extra[:_MAX_FIELDS]
-    }
-
-
 def _sanitize_value(name: str, value: object) -> FieldValue:
     if value is None or isinstance(value, bool):
         return value
@@ -279,13 +195,6 @@ def _sanitize_value(name: str, value: object) -> FieldValue:
     if isinstance(value, float) and abs(value) < float("inf"):
         return float(value)
     return _redact_and_truncate(_safe_str(value), _MAX_VALUE_CHARS, partial(redact_field, name))
-
-
-def _exception_fields(record: logging.LogRecord) -> dict[str, FieldValue]:
-    if not record.exc_info or record.exc_info[0] is None:
-        return {}
-    kind, _, trace = record.exc_info
-    return {"exception": kind.__qualname__, "raised_at": " < ".join(project_frames(trace))}
 
 
 def _safe_str(value: object) -> str:
@@ -305,11 +214,8 @@ def _redact_and_truncate(text: str, max_chars: int, mask: Callable[[str], str]) 
     if len(window) < len(text):
         # Drop the last word: a truncated credential might no longer match its pattern.
         window = f"{window.rpartition(' ')[0]}…"
-    return _truncate(mask(window), max_chars)
-
-
-def _truncate(text: str, length: int) -> str:
-    return text if len(text) <= length else f"{text[: length - 1]}…"
+    masked = mask(window)
+    return masked if len(masked) <= max_chars else f"{masked[: max_chars - 1]}…"
 
 
 def redact_text(text: str) -> str:
@@ -373,17 +279,15 @@ class Deduplicator:
             return True
 
 
-class LibraryRepeatFilter(logging.Filter):
+class _LibraryRepeatFilter(logging.Filter):
     """Drops a third-party library's log message if the same one was logged within the last hour."""
 
-    def __init__(self, app_logger: str, clock: Callable[[], float] = time.monotonic) -> None:
+    def __init__(self) -> None:
         super().__init__()
-        self._app_logger = app_logger
-        self._deduplicator = Deduplicator(clock)
+        self._deduplicator = Deduplicator()
 
     def filter(self, record: logging.LogRecord) -> bool:
-        """Return whether to emit the record."""
-        if record.name == self._app_logger or record.name.startswith(f"{self._app_logger}."):
+        if record.name.partition(".")[0] == APP_LOGGER:
             return True
         # Compare the format string, so that changing arguments do not defeat the filter.
         return self._deduplicator.should_log(

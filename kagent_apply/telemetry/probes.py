@@ -1,23 +1,23 @@
-"""Readiness checks, and the HTTP server for `/livez`, `/readyz` and `/metrics`."""
+"""Readiness checks, and the HTTP handlers for `/livez`, `/readyz` and `/metrics`."""
 
 from __future__ import annotations
 
-import contextlib
 import json
 import logging
-import socket
 import threading
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future
 from dataclasses import dataclass, field
 from http import HTTPStatus
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from typing import Any, Final
-from urllib.parse import urlsplit
+from typing import Final
 
 from prometheus_client import CollectorRegistry
 from prometheus_client.exposition import choose_encoder
+from starlette.applications import Starlette
+from starlette.requests import Request
+from starlette.responses import PlainTextResponse, Response
+from starlette.routing import Route
 
 from kagent_apply.revisions.status import Revisions
 from kagent_apply.telemetry.logs import Deduplicator, redact_text
@@ -28,10 +28,6 @@ CHECK_TIMEOUT_SECONDS: Final = 2.0
 """The total time allowed for all checks. It must be shorter than the Kubernetes probe timeout."""
 
 MAX_REPORTED_PAIRS: Final = 100
-
-MAX_CONNECTIONS: Final = 16
-MAX_CONNECTION_SECONDS: Final = 10.0
-_POLL_SECONDS: Final = 0.25
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,32 +120,31 @@ def _run_check(future: Future[str], check: ReadinessCheck) -> None:
         future.set_result(f"the check failed with `{type(error).__name__}`")
 
 
-def probe_pages(registry: CollectorRegistry, checks: ReadinessChecker, revisions: Revisions | None) -> Routes:
-    """Return the HTTP handlers for `/metrics`, `/livez` and `/readyz`, by path."""
-    return {
-        "/metrics": lambda accept: _metrics_page(registry, accept),
-        "/livez": lambda _: ProbeResponse(b"ok\n", "text/plain; charset=utf-8"),
-        "/readyz": lambda _: _readiness_page(checks, revisions),
-    }
+def probe_app(registry: CollectorRegistry, checks: ReadinessChecker, revisions: Revisions) -> Starlette:
+    """Return the ASGI application for `/metrics`, `/livez` and `/readyz`."""
 
+    async def livez(_request: Request) -> Response:
+        return PlainTextResponse("ok\n")
 
-def _metrics_page(registry: CollectorRegistry, accept: str) -> ProbeResponse:
-    encode, media_type = choose_encoder(accept)
-    return ProbeResponse(encode(registry), media_type)
+    # These two can block, so they are not coroutines, and Starlette runs them in a thread.
 
+    def metrics(request: Request) -> Response:
+        encode, media_type = choose_encoder(request.headers.get("Accept", ""))
+        return Response(encode(registry), media_type=media_type)
 
-def _readiness_page(checks: ReadinessChecker, revisions: Revisions | None) -> ProbeResponse:
-    readiness = checks.run()
-    pairs = _pair_problems(revisions) if revisions is not None else {}
-    document = {
-        "ready": readiness.ready,
-        "missing": dict(readiness.missing),
-        "problems": dict(readiness.problems),
-        "pairs": dict(sorted(pairs.items())[:MAX_REPORTED_PAIRS]),
-        "pairsLeftOut": max(0, len(pairs) - MAX_REPORTED_PAIRS),
-    }
-    status = HTTPStatus.OK if readiness.ready else HTTPStatus.SERVICE_UNAVAILABLE
-    return ProbeResponse(json.dumps(document, indent=2).encode() + b"\n", "application/json", status)
+    def readyz(_request: Request) -> Response:
+        readiness, pairs = checks.run(), _pair_problems(revisions)
+        document = {
+            "ready": readiness.ready,
+            "missing": readiness.missing,
+            "problems": readiness.problems,
+            "pairs": dict(sorted(pairs.items())[:MAX_REPORTED_PAIRS]),
+            "pairsLeftOut": max(0, len(pairs) - MAX_REPORTED_PAIRS),
+        }
+        status = HTTPStatus.OK if readiness.ready else HTTPStatus.SERVICE_UNAVAILABLE
+        return Response(json.dumps(document, indent=2) + "\n", status, media_type="application/json")
+
+    return Starlette(routes=[Route("/metrics", metrics), Route("/livez", livez), Route("/readyz", readyz)])
 
 
 def _pair_problems(revisions: Revisions) -> Mapping[str, str]:
@@ -158,138 +153,3 @@ def _pair_problems(revisions: Revisions) -> Mapping[str, str]:
         for pair in revisions.pairs()
         if pair.problem
     }
-
-
-@dataclass(frozen=True, slots=True)
-class ProbeResponse:
-    """An HTTP response from the probe server."""
-
-    body: bytes
-    media_type: str
-    status: HTTPStatus = HTTPStatus.OK
-
-
-Routes = Mapping[str, Callable[[str], ProbeResponse]]
-"""Handlers by path. Each receives the request's `Accept` header."""
-
-
-class ProbeServer:
-    """Serves health probes and metrics over HTTP in background threads.
-
-    The constructor starts the server, and raises `OSError` if it cannot bind the port.
-    """
-
-    def __init__(self, host: str, port: int, pages: Routes) -> None:
-        family = socket.AF_INET6 if ":" in host else socket.AF_INET
-        self._server = _server_class(family)((host, port), pages)
-        self._thread = threading.Thread(
-            target=self._server.serve_forever, args=(_POLL_SECONDS,), name="probe-server", daemon=True
-        )
-        self._thread.start()
-
-    @property
-    def port(self) -> int:
-        """The port that the server is bound to."""
-        return int(self._server.server_address[1])
-
-    def close(self) -> None:
-        """Stop listening without waiting for open requests."""
-        self._server.shutdown()
-        self._server.server_close()
-        self._thread.join()
-
-
-class _Server(ThreadingHTTPServer):
-    daemon_threads = True
-    block_on_close = False
-    request_queue_size = 32
-
-    def __init__(self, address: tuple[str, int], pages: Routes) -> None:
-        self.pages = pages
-        self._open: dict[socket.socket, float] = {}
-        self._lock = threading.Lock()
-        super().__init__(address, _Handler)
-
-    def verify_request(self, request: Any, client_address: Any) -> bool:  # noqa: ARG002
-        """Accept a connection, closing the oldest one if too many are open.
-
-        This stops idle clients from blocking Kubernetes probes.
-        """
-        with self._lock:
-            if len(self._open) >= MAX_CONNECTIONS:
-                self._disconnect(min(self._open, key=self._open.__getitem__))
-            self._open[request] = time.monotonic()
-        return True
-
-    def service_actions(self) -> None:
-        """Close connections that have been open for longer than `MAX_CONNECTION_SECONDS`.
-
-        A socket timeout is not enough, because a client can avoid it by sending one byte at a time.
-        """
-        with self._lock:
-            cutoff = time.monotonic() - MAX_CONNECTION_SECONDS
-            for request in [found for found, since in self._open.items() if since < cutoff]:
-                self._disconnect(request)
-
-    def close_request(self, request: Any) -> None:
-        with self._lock:
-            self._open.pop(request, None)
-        super().close_request(request)
-
-    def handle_error(self, request: Any, client_address: Any) -> None:  # noqa: ARG002
-        """Log connection errors at debug level instead of printing them."""
-        _LOGGER.debug("probe connection failed", exc_info=True)
-
-    def _disconnect(self, request: socket.socket) -> None:
-        self._open.pop(request, None)
-        with contextlib.suppress(OSError):
-            request.shutdown(socket.SHUT_RDWR)
-
-
-def _server_class(family: socket.AddressFamily) -> type[_Server]:
-    return type("_FamilyServer", (_Server,), {"address_family": family})
-
-
-class _Handler(BaseHTTPRequestHandler):
-    """Handles GET requests. The base class responds to other methods with status 501."""
-
-    timeout = 5
-    server: _Server
-    server_version = "kagent-apply"
-    sys_version = ""
-    error_message_format = "%(code)d %(message)s\n"
-    error_content_type = "text/plain; charset=utf-8"
-
-    def do_GET(self) -> None:
-        make = self.server.pages.get(self._path())
-        if make is None:
-            self.send_error(HTTPStatus.NOT_FOUND)
-            return
-        try:
-            page = make(self.headers.get("Accept", ""))
-        except Exception:
-            _LOGGER.exception("probe handler failed", extra={"path": self._path()})
-            self.send_error(HTTPStatus.INTERNAL_SERVER_ERROR)
-            return
-        self._send(page)
-
-    def _path(self) -> str:
-        with contextlib.suppress(ValueError):
-            return urlsplit(self.path).path
-        return ""
-
-    def _send(self, page: ProbeResponse) -> None:
-        self.send_response(page.status)
-        for name, value in self._headers(page):
-            self.send_header(name, value)
-        self.end_headers()
-        self.wfile.write(page.body)
-
-    def _headers(self, page: ProbeResponse) -> Iterator[tuple[str, str]]:
-        yield "Content-Type", page.media_type
-        yield "Content-Length", str(len(page.body))
-        yield "Cache-Control", "no-store"
-        yield "X-Content-Type-Options", "nosniff"
-
-    def log_message(self, format: str, *args: object) -> None:  # noqa: A002
-        """Disable access logging, because probes would flood the log."""

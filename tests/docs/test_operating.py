@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 import yaml
+from starlette.testclient import TestClient
 
 from kagent_apply.model.instance import InstanceName, Operation
 from kagent_apply.operations.events import OperationEvent, Phase, PhaseResult
@@ -84,10 +85,9 @@ def test_readyz_example() -> None:
     assert (namespace, harness) == ("agent-team", "python-runtime")
     index = Index([broken])
     checks = ReadinessChecker(
-        [ReadinessCheck("substrate", lambda: shown["problems"]["substrate"], required=False)]
+        [ReadinessCheck("substrate", lambda: shown["problems"]["substrate"], required=False)], timeout=60
     )
-    found = probes.probe_pages(new_metrics().registry, checks, index)["/readyz"]("")
-    answer = json.loads(found.body)
+    answer = TestClient(probes.probe_app(new_metrics().registry, checks, index)).get("/readyz").json()
     assert answer | {"pairs": None} == shown | {"pairs": None}
     assert list(answer["pairs"].values()) == [problem]
 

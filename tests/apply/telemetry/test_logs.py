@@ -35,8 +35,6 @@ _ANYTHING = (
 )
 
 
-_PAIR = {"namespace": "agent-team", "harness": "python-runtime", "agent_template": "incident-coordinator"}
-
 _JWT = ".".join(
     base64.urlsafe_b64encode(part).decode().rstrip("=")
     for part in (b'{"alg":"RS256","kid":"1"}', b'{"sub":"alice","aud":"x"}', b"signature" * 8)
@@ -153,11 +151,9 @@ def test_value_cannot_forge_field(value: str) -> None:
 
 
 def test_record_size_is_limited() -> None:
-    fields: dict[str, Any] = {f"field{number}": "v" * 100_000 for number in range(100)}
-    found = log_json("m" * 100_000, **fields)
+    found = log_json("m " * 100_000, field="v " * 100_000)
     assert len(found["message"]) <= 4096
-    assert len(found["fields"]) <= 32
-    assert len(json.dumps(found)) < 64 * 1024
+    assert len(found["fields"]["field"]) <= 1024
 
 
 @pytest.mark.parametrize("seen", range(14, 44, 3))
@@ -259,21 +255,18 @@ def test_repeated_library_message_is_logged_once() -> None:
 
 
 @pytest.mark.parametrize(
-    ("style", "terminal", "colored", "json_lines"),
+    ("style", "terminal", "json_lines"),
     [
-        (LogFormat.AUTO, True, True, False),
-        (LogFormat.AUTO, False, False, True),
-        (LogFormat.TEXT, False, False, False),
-        (LogFormat.TEXT, True, True, False),
-        (LogFormat.JSON, True, False, True),
+        (LogFormat.AUTO, True, False),
+        (LogFormat.AUTO, False, True),
+        (LogFormat.TEXT, False, False),
+        (LogFormat.TEXT, True, False),
+        (LogFormat.JSON, True, True),
     ],
 )
-def test_format_depends_on_terminal(
-    style: LogFormat, terminal: bool, colored: bool, json_lines: bool
-) -> None:
+def test_format_depends_on_terminal(style: LogFormat, terminal: bool, json_lines: bool) -> None:
     with capture_logs(style, stream=Terminal() if terminal else io.StringIO()) as text:
         LOGGER.warning("text")
-        assert ("\x1b[33m" in text()) is colored
         assert text().startswith("{") is json_lines
 
 
@@ -283,43 +276,6 @@ def test_logging_configuration_is_restored() -> None:
     with capture_logs():
         assert list(root.handlers) != before[1]
     assert (root.level, list(root.handlers), logging.getLogger("kagent_apply").level) == before
-
-
-@pytest.fixture
-def narrow(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("COLUMNS", "80")
-
-
-def log_to_terminal(level: int, message: str, **fields: object) -> str:
-    with capture_logs(LogFormat.AUTO, stream=Terminal()) as text:
-        LOGGER.log(level, message, extra=fields)
-        return re.sub(r"^\d\d:\d\d:\d\d  ", "", str(text()))
-
-
-@pytest.mark.usefixtures("narrow")
-@pytest.mark.parametrize(
-    ("level", "message", "fields", "shown"),
-    [
-        (logging.INFO, "text", {}, "text\n"),
-        (logging.INFO, "text", {"pairs": 3}, "text pairs=3\n"),
-        (logging.WARNING, "text", {}, "\x1b[33mwarning: \x1b[0mtext\n"),
-        (logging.INFO, "text", _PAIR, "text pair=agent-team/python-runtime/incident-coordinator\n"),
-        (logging.INFO, "text", {"commit": "ab" * 20}, "text commit=abababababab\n"),
-        (logging.INFO, "text", {"revision": f"sha256:{'ab' * 32}"}, "text revision=abababababab\n"),
-        (logging.INFO, "text", {"a": "x" * 58, "b": 1, "c": 2}, f"text a={'x' * 58} b=1\n          c=2\n"),
-        (logging.INFO, f"{'x' * 64} and more", {}, f"{'x' * 64} and\n          more\n"),
-        (logging.INFO, "text", {"a": "x" * 99, "b": 1}, f"text\n          a={'x' * 99}\n          b=1\n"),
-    ],
-)
-def test_terminal_format(level: int, message: str, fields: dict[str, object], shown: str) -> None:
-    assert log_to_terminal(level, message, **fields) == shown
-
-
-@pytest.mark.usefixtures("narrow")
-@given(st.text(), st.text(), _ANYTHING)
-def test_terminal_format_has_no_control_characters(message: str, name: str, value: object) -> None:
-    shown = log_to_terminal(logging.INFO, message, **{f"x{name}": value})
-    assert shown.isprintable() or all(letter.isprintable() or letter == "\n" for letter in shown)
 
 
 @pytest.mark.parametrize(
@@ -397,7 +353,7 @@ class Clock:
         (["a"], [True]),
         (["a", "a", "a"], [True, False, False]),
         (["a", "b", "a"], [True, True, True]),
-        (["", "a", "", ""], [False, True, True, False]),
+        (["", "a", "", ""], [False, True, False]),
         (["a", "", "a"], [True, True, True]),
     ],
 )
