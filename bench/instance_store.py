@@ -36,7 +36,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from kagent_apply.store.database import Work
-    from kagent_apply.store.interface import Store
+    from kagent_apply.store.sql import SqlStore
 
 
 T = TypeVar("T")
@@ -92,7 +92,7 @@ def new_instance() -> Instance:
     )
 
 
-def create(store: Store) -> Instance:
+def create(store: SqlStore) -> Instance:
     """Reserve an instance, issue its creation and finish it: three transactions."""
     new = new_instance()
     store.reserve(new, REVISION, _LEASE)
@@ -119,7 +119,7 @@ def unbatched_timer(directory: Path, count: int) -> Callable[[], float]:
     return measure
 
 
-def _seconds(store: Store, count: int) -> float:
+def _seconds(store: SqlStore, count: int) -> float:
     with closing(store), ThreadPoolExecutor(CALLERS) as pool:
         start = time.perf_counter()
         list(pool.map(lambda _: create(store), range(count)))
@@ -151,7 +151,7 @@ def measure_growth(directory: Path, cycles: int) -> tuple[float, int]:
         return _memory() / memory, _open_files() - files
 
 
-def _create_and_delete(store: Store, cycles: int) -> None:
+def _create_and_delete(store: SqlStore, cycles: int) -> None:
     for _ in range(cycles):
         ready = create(store)
         store.replace(ready, replace(ready, status=LifecycleStatus(State.DELETED, claim=1)), None)

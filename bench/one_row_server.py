@@ -21,7 +21,7 @@ from kagent_apply.store.sql import open_store
 
 if TYPE_CHECKING:
     from kagent_apply.model.instance import Instance
-    from kagent_apply.store.interface import Store
+    from kagent_apply.store.sql import SqlStore
 
 
 SERVICE = "bench.OneRow"
@@ -41,7 +41,7 @@ def main(url: str) -> None:
         server.stop(None).wait()
 
 
-def _handler(store: Store, instance: Instance) -> Any:
+def _handler(store: SqlStore, instance: Instance) -> Any:
     def commit(_request: bytes, _context: grpc.ServicerContext) -> bytes:
         assert store.add_share(_share(instance))
         return b""

@@ -17,12 +17,12 @@ from kagent_apply.api.v1alpha1.common_pb2 import PageRequest
 from kagent_apply.model.instance import LifecycleStatus, State
 from kagent_apply.model.requests import encode_page_token
 from kagent_apply.store.interface import LeaseRequest
-from kagent_apply.store.sql import open_store
+from kagent_apply.store.sql import SqlStore, open_store
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
-    from kagent_apply.store.interface import Store
+    from kagent_apply.store.sql import SqlStore
 
 
 LIMIT: Final = 50
@@ -40,7 +40,7 @@ def fill(url: str, count: int) -> Sequence[str]:
         return sorted(pool.map(lambda _: _put(store), range(count)))
 
 
-def _put(store: Store) -> str:
+def _put(store: SqlStore) -> str:
     new = replace(new_instance(), creator="local", status=LifecycleStatus(State.READY, claim=1))
     assert store.reserve(new, REVISION, _EXPIRED_LEASE)
     return new.id

@@ -20,7 +20,8 @@ from kagent_apply.controller.objects import LiveTemplate
 from kagent_apply.model.errors import DriverError
 from kagent_apply.model.instance import AgentName, PreparedRevision
 from kagent_apply.revisions.status import NotServed, Revisions
-from kagent_apply.store.interface import Store, StoreError
+from kagent_apply.store.interface import StoreError
+from kagent_apply.store.sql import SqlStore
 from kagent_render.target.base import base_name
 
 _NAME_PREFIX_CHARS: Final = 50
@@ -174,7 +175,7 @@ class GarbageCollector:
         api: KubernetesApi,
         cache: ClusterCache,
         revisions: Revisions,
-        store: Store,
+        store: SqlStore,
         on_event: EventHandler,
         options: GcOptions,
         templates: SubstrateTemplates | None = None,

@@ -35,7 +35,7 @@ from kagent_apply.operations.steps import DriverLookup
 from kagent_apply.revisions.index import RevisionIndex, local_path
 from kagent_apply.revisions.status import CommitRead, RevisionEvent, RevisionPromoted, Revisions
 from kagent_apply.settings.model import Settings
-from kagent_apply.store.interface import Store
+from kagent_apply.store.sql import SqlStore
 from kagent_apply.substrate.driver import Actor, ActorDriver, ActorName
 from kagent_apply.substrate.v1 import V1Driver
 from kagent_render.target.ate_v1alpha1 import TARGET
@@ -84,7 +84,7 @@ class Controller:
         api: KubernetesApi,
         cache: ClusterCache,
         revisions: Revisions,
-        store: Store,
+        store: SqlStore,
         read_committed: CommitStatusReader,
         on_event: EventHandler,
         options: ControllerOptions,
@@ -342,7 +342,7 @@ class Cluster:
         return "; ".join(list(problems)[:3])
 
     def create_controller(
-        self, settings: Settings, directory: Path, index: RevisionIndex, store: Store, driver: ActorDriver
+        self, settings: Settings, directory: Path, index: RevisionIndex, store: SqlStore, driver: ActorDriver
     ) -> Controller:
         """Create the controller without starting it."""
         templates = driver if isinstance(driver, V1Driver) and not settings.embedded else None

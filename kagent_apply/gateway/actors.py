@@ -26,7 +26,7 @@ from kagent_apply.operations.lease import system_clock
 from kagent_apply.operations.steps import DriverLookup
 from kagent_apply.operations.workers import start_together
 from kagent_apply.runtime.protocol import ACTOR_HEADER, ActorClient
-from kagent_apply.store.interface import Store
+from kagent_apply.store.sql import SqlStore
 from kagent_apply.substrate.driver import Actor, ActorDriver, ActorName, ActorState, ActorWaker, Route
 from kagent_apply.substrate.transport import FileStamp, open_async_channel, tls_stamp
 
@@ -64,7 +64,9 @@ class Actors:
     of Substrate's workers while they wait for sub-agents that cannot get one.
     """
 
-    def __init__(self, store: Store, drivers: DriverLookup, *, timeout: float, whole_instances: bool) -> None:
+    def __init__(
+        self, store: SqlStore, drivers: DriverLookup, *, timeout: float, whole_instances: bool
+    ) -> None:
         self._timeout = timeout
         self._whole_instances = whole_instances
         self._store = store

@@ -36,7 +36,8 @@ from kagent_apply.runtime.protocol import (
     message_position,
     set_event_number,
 )
-from kagent_apply.store.interface import LeaseRequest, Store
+from kagent_apply.store.interface import LeaseRequest
+from kagent_apply.store.sql import SqlStore
 from kagent_apply.store.tasks import Conflict, Event, MemberTask, NewTask, Status, StoredTask, TaskStore
 from kagent_apply.substrate.templates import template_variables
 
@@ -61,7 +62,7 @@ class Conversations:
     """
 
     def __init__(
-        self, tasks: TaskStore, store: Store, actors: Actors, limits: TaskLimits | None = None
+        self, tasks: TaskStore, store: SqlStore, actors: Actors, limits: TaskLimits | None = None
     ) -> None:
         self._tasks, self._store = tasks, store
         self._limits = limits or TaskLimits()

@@ -43,7 +43,8 @@ from kagent_apply.operations.steps import (
     instance_name,
     leased_operation,
 )
-from kagent_apply.store.interface import LeaseRequest, Store, StoreError
+from kagent_apply.store.interface import LeaseRequest, StoreError
+from kagent_apply.store.sql import SqlStore
 from kagent_render.net import Backoff
 
 Submit = Callable[[Callable[[], None]], object]
@@ -66,7 +67,7 @@ class OperationExecutor:
     An operation continues even if the request that started it times out.
     """
 
-    store: Store
+    store: SqlStore
     drivers: DriverLookup
     holder: str
     limits: OperationLimits

@@ -15,7 +15,8 @@ from typing import Final
 from kagent_apply.background import FailureLog
 from kagent_apply.errors import ApplyError
 from kagent_apply.model.instance import Instance, LifecycleStatus, Member
-from kagent_apply.store.interface import LeaseRequest, Store, StoreError
+from kagent_apply.store.interface import LeaseRequest, StoreError
+from kagent_apply.store.sql import SqlStore
 from kagent_apply.substrate.calls import SystemClock
 
 _RENEWAL_FAILURES: Final = FailureLog("cannot renew the lease of an operation")
@@ -106,7 +107,7 @@ class HeldLease:
 
     def __init__(
         self,
-        store: Store,
+        store: SqlStore,
         lease_request: LeaseRequest,
         clock: Clock,
         limits: OperationLimits,

@@ -55,7 +55,8 @@ from kagent_apply.operations.lease import Clock, OperationLimits, system_clock
 from kagent_apply.operations.steps import DrainTasks, DriverLookup, instance_name
 from kagent_apply.operations.waiting import Waiter, await_claim, await_operation, start_waiter
 from kagent_apply.revisions.status import NotServed, Revisions
-from kagent_apply.store.interface import CheckpointGoneError, LeaseRequest, Store
+from kagent_apply.store.interface import CheckpointGoneError, LeaseRequest
+from kagent_apply.store.sql import SqlStore
 from kagent_apply.substrate.driver import RevisionCheck
 
 _ReserveError = OperationError | DriverError
@@ -76,7 +77,7 @@ class Operations:
 
     def __init__(
         self,
-        store: Store,
+        store: SqlStore,
         revisions: Revisions,
         drivers: DriverLookup,
         *,

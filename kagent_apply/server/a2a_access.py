@@ -15,7 +15,8 @@ from kagent_apply.model.instance import Instance, InstanceName, Permission, Shar
 from kagent_apply.model.requests import parse_instance_name
 from kagent_apply.server.errors import RpcError, RpcFailure, instance_not_found, invalid_argument
 from kagent_apply.server.rpc import Incoming, RpcContext, require_valid
-from kagent_apply.store.interface import Store, StoreError
+from kagent_apply.store.interface import StoreError
+from kagent_apply.store.sql import SqlStore
 
 NAMESPACE_HEADER: Final = "x-kagent-agent-instance-namespace"
 ID_HEADER: Final = "x-kagent-agent-instance-id"
@@ -44,7 +45,7 @@ class ConversationAccess:
     The constructor must be called on the server's event loop.
     """
 
-    def __init__(self, store: Store) -> None:
+    def __init__(self, store: SqlStore) -> None:
         self._store = store
         self._loop = asyncio.get_running_loop()
         self._shared: dict[str, tuple[asyncio.Task[None], set[RpcContext]]] = {}

@@ -50,8 +50,8 @@ from kagent_apply.server.tls import ServerTls
 from kagent_apply.settings.loader import SettingProblem, SettingsError
 from kagent_apply.settings.model import Settings, store_url
 from kagent_apply.store.checkpoints import CheckpointStore
-from kagent_apply.store.interface import Store, StoreError
-from kagent_apply.store.sql import open_store
+from kagent_apply.store.interface import StoreError
+from kagent_apply.store.sql import SqlStore, open_store
 from kagent_apply.store.tasks import TaskStore
 from kagent_apply.substrate import v1, v1alpha1
 from kagent_apply.substrate.driver import ActorDriver, Route
@@ -403,7 +403,7 @@ def _open_index(
 
 
 def readiness_checks(
-    store: Store,
+    store: SqlStore,
     driver: ActorDriver,
     index: RevisionIndex,
     operations: Operations,
@@ -420,7 +420,7 @@ def readiness_checks(
     return ReadinessChecker([*checks, *extra])
 
 
-def _check_store(store: Store) -> str:
+def _check_store(store: SqlStore) -> str:
     try:
         store.ping()
     except StoreError as error:

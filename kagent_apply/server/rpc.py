@@ -32,7 +32,7 @@ from kagent_apply.server.errors import (
     invalid_argument,
     permission_denied,
 )
-from kagent_apply.store.interface import Store
+from kagent_apply.store.sql import SqlStore
 from kagent_apply.telemetry.instrumentation import Headers, RpcOutcome
 
 Admit = Callable[[str], AbstractContextManager[None]]
@@ -115,7 +115,7 @@ def _new_id() -> str:
 class Dependencies:
     """The server components that RPC handlers use. Tests can replace `now`, `new_id` and `random_bytes`."""
 
-    store: Store
+    store: SqlStore
     revisions: Revisions
     operations: LifecycleOperations
     authenticator: Authenticator

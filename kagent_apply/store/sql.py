@@ -1,4 +1,4 @@
-"""Open a store from its URL and implement the `Store` protocol on an SQL database."""
+"""Open a store from its URL, and keep instances, shares and revisions in it."""
 
 from __future__ import annotations
 
@@ -59,12 +59,22 @@ def _sqlite_path(url: str) -> Path:
 
 @dataclass(frozen=True, slots=True)
 class SqlStore:
-    """A `Store` that runs each call as one database transaction."""
+    """Thread-safe storage for instances, shares and revisions.
+
+    Each call is one transaction and is durable on return. Any method may raise StoreError. Lease expiry uses
+    the database clock.
+    """
 
     database: Database
 
     def reserve(self, instance: Instance, revision: PreparedRevision, lease_request: LeaseRequest) -> bool:
-        """Insert a new instance together with its revision."""
+        """Insert a new instance and its revision. Return False if the `request_id` is already used.
+
+        A `request_id` is unique per creator and namespace, even after the instance is deleted.
+
+        Raises:
+            CheckpointGoneError: The instance is a fork of a checkpoint that has been deleted.
+        """
         return self.database.write(
             partial(_reserve, instance=instance, revision=revision, lease_request=lease_request)
         )
@@ -72,11 +82,15 @@ class SqlStore:
     def replace(
         self, before: Instance, after: Instance, lease_request: LeaseRequest | None
     ) -> Instance | None:
-        """Update an instance, or return None if it was modified since `before` was read.
+        """Replace `before` with `after` and set the lease, or release it if `lease_request` is None.
 
-        If the new state is DELETED, also remove the instance's shares, and its tasks and revision unless
-        another instance or a checkpoint uses them. If the update ends a CHECKPOINT operation, also publish or
-        discard the checkpoint.
+        Returns the stored instance, or None if the stored version no longer matches `before`. If the new
+        state is DELETED, this also removes the instance's shares, and its tasks and revision unless another
+        instance or a checkpoint uses them. If a CHECKPOINT operation ends, it publishes or discards the
+        checkpoint.
+
+        Raises:
+            ValueError: `after` changes an immutable field or restores a deleted instance.
         """
         _check_replacement(before, after)
         if after.status.state is State.DELETED:
@@ -91,17 +105,20 @@ class SqlStore:
         return self.database.write_one(statement)
 
     def renew(self, instance: Instance, lease_request: LeaseRequest) -> Instance | None:
-        """Extend the lease on an instance's operation."""
+        """Extend the lease on an instance's operation, and return the instance with its new `version`.
+
+        Return None if the instance was modified since it was read, or another replica holds a valid lease.
+        """
         return self.database.write_one(
             partial(queries.renew_lease, instance=instance, lease_request=lease_request)
         )
 
     def instance(self, name: InstanceName) -> Instance | None:
-        """Look up an instance by namespace and ID."""
+        """Look up an instance, including deleted instances and those of any creator."""
         return self.database.read(partial(queries.find_instance, name=name))
 
     def find_by_request(self, creator: str, namespace: str, request_id: str) -> Instance | None:
-        """Look up the instance that was created with `request_id`."""
+        """Look up the instance that was created with `request_id`, even if it is deleted."""
         return self.database.read(
             lambda connection: queries.find_by_request(connection, creator, namespace, request_id)
         )
@@ -109,13 +126,16 @@ class SqlStore:
     def instances(
         self, namespace: str, creator: str | None, match_labels: Mapping[str, str], page: Page
     ) -> Sequence[Instance]:
-        """Return a page of instances."""
+        """Return a page of non-deleted instances ordered by ID. A `creator` of None matches all.
+
+        The result has `page.limit + 1` items if there is a next page.
+        """
         return self.database.read(
             lambda connection: queries.list_instances(connection, namespace, creator, match_labels, page)
         )
 
     def list_orphaned(self, limit: int) -> Sequence[InstanceName]:
-        """List instances with an unfinished operation and no valid lease."""
+        """List instances with an unfinished operation and no valid lease, oldest first."""
         return self.database.read(partial(queries.list_orphaned, limit=limit))
 
     def release(self, holder: str) -> int:
@@ -123,7 +143,7 @@ class SqlStore:
         return self.database.write_one(partial(queries.release_leases, holder=holder))
 
     def revision(self, agent: AgentName, revision: str) -> PreparedRevision | None:
-        """Look up a stored revision."""
+        """Look up a revision. Revisions are kept until their last instance or checkpoint is deleted."""
         return self.database.read(partial(queries.find_revision, agent=agent, revision=revision))
 
     def skill(self, agent: AgentName, revision: str, digest: str) -> bytes | None:
@@ -131,19 +151,19 @@ class SqlStore:
         return self.database.read(partial(queries.find_skill, agent=agent, revision=revision, digest=digest))
 
     def actor_templates(self) -> Mapping[str, Sequence[str]]:
-        """Return the names of the ActorTemplates in use, by namespace."""
+        """Return the names of the ActorTemplates that instances and checkpoints use, by namespace."""
         return self.database.read(queries.list_actor_templates)
 
     def add_share(self, share: Share) -> bool:
-        """Insert a share."""
+        """Insert a share. Return False if its instance is unknown or deleted."""
         return self.database.write(partial(queries.insert_share, share=share))
 
     def shares(self, instance: InstanceName, page: Page) -> Sequence[Share]:
-        """Return a page of an instance's shares."""
+        """Return a page of shares ordered by ID, with one extra item if there is a next page."""
         return self.database.read(partial(queries.list_shares, instance=instance, page=page))
 
     def revoke_share(self, name: ShareName, creator: str) -> bool:
-        """Delete a share owned by `creator`."""
+        """Delete a share owned by `creator`. Return False if there is no such share."""
         return self.database.write_one(partial(queries.delete_share, name=name, creator=creator))
 
     def share(self, digest: bytes) -> Share | None:
@@ -159,7 +179,7 @@ class SqlStore:
         self.database.read(lambda connection: connection.execute(select(1)).first())
 
     def close(self) -> None:
-        """Close the database."""
+        """Close all files and connections. The store cannot be used afterwards."""
         self.database.close()
 
 

@@ -14,7 +14,7 @@ from kagent_apply.store.interface import StoreOpenError
 
 
 def migrate(connection: Connection) -> None:
-    """Upgrade the schema in the current transaction. Raise StoreOpenError if the schema is too new."""
+    """Upgrade the schema in the current transaction. Raise StoreOpenError if the schema is unknown."""
     config = Config(attributes={"connection": connection})
     config.set_main_option("script_location", str(Path(__file__).parent).replace("%", "%%"))
     config.set_main_option("path_separator", "os")
@@ -22,8 +22,8 @@ def migrate(connection: Connection) -> None:
     found = set(MigrationContext.configure(connection).get_current_heads())
     if found - {step.revision for step in steps.walk_revisions()}:
         raise StoreOpenError(
-            "the store was written by a newer version of kagent-apply",
-            "upgrade kagent-apply",
+            "the store was written by an incompatible version of kagent-apply",
+            "upgrade kagent-apply, or use another store",
         )
     if found != set(steps.get_heads()):
         command.upgrade(config, "head")

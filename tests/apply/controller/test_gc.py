@@ -23,7 +23,7 @@ from kagent_apply.controller.gc import (
 )
 from kagent_apply.controller.informer import ClusterCache, Scope, ScopeState, SyncState
 from kagent_apply.model.instance import AgentName, PreparedMember, PreparedRevision
-from kagent_apply.store.interface import Store
+from kagent_apply.store.sql import SqlStore
 from tests.apply.controller.fakes import (
     MemoryRevisions,
     MemoryStore,
@@ -62,7 +62,7 @@ class Scenario:
             self.api,
             self.cache,
             self.revisions,
-            cast("Store", self.store),
+            cast("SqlStore", self.store),
             self.events.append,
             GcOptions(GRACE, max_deletions),
             templates,

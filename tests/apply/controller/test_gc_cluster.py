@@ -12,7 +12,7 @@ from kagent_apply.controller.events import ControllerEvent, EventKind
 from kagent_apply.controller.gc import GarbageCollector, GcOptions
 from kagent_apply.controller.informer import ClusterCache, Scope, ScopeState, SyncState
 from kagent_apply.controller.objects import parse_resource
-from kagent_apply.store.interface import Store
+from kagent_apply.store.sql import SqlStore
 from tests.apply.controller.api_server import RestartableApiServer
 from tests.apply.controller.fakes import MemoryRevisions, MemoryStore
 from tests.apply.controller.objects import variant
@@ -37,7 +37,7 @@ class Scenario:
             server.api,
             cache,
             MemoryRevisions(),
-            cast("Store", self.store),
+            cast("SqlStore", self.store),
             self.events.append,
             GcOptions(0.0, exclusive_namespaces=frozenset({namespace})),
         )

@@ -21,7 +21,7 @@ from kagent_apply.controller.informer import ClusterCache
 from kagent_apply.controller.leader import LeaseConfig, LeaseElector
 from kagent_apply.controller.run import Controller, ControllerOptions
 from kagent_apply.model.instance import AgentName
-from kagent_apply.store.interface import Store
+from kagent_apply.store.sql import SqlStore
 from tests.apply.controller.api_server import RestartableApiServer, eventually
 from tests.apply.controller.fakes import MemoryRevisions, MemoryStore, make_revision
 from tests.apply.controller.objects import COORDINATOR, NAMESPACE, actor_template, variant
@@ -151,7 +151,7 @@ class Replica:
             self.api,
             self.cache,
             self.revisions,
-            cast("Store", self.store),
+            cast("SqlStore", self.store),
             CommitCheck(directory, "main"),
             self.events.append,
             ControllerOptions(

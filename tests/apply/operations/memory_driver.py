@@ -7,7 +7,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from enum import StrEnum
 from threading import RLock
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from kagent_apply.model.errors import (
     ActorGoneError,
@@ -25,7 +25,7 @@ from kagent_apply.model.instance import (
 )
 from kagent_apply.substrate.driver import Actor, ActorName, ActorState
 from tests.apply.operations.clocks import ManualClock
-from tests.apply.operations.memory_store import Hook, MemoryStore, no_hook
+from tests.apply.operations.observed_store import Hook, no_hook
 
 T = TypeVar("T")
 
@@ -51,7 +51,7 @@ STOPPED_STATES = {ActorState.SUSPENDED, ActorState.CRASHED, ActorState.DELETING}
 class MemoryDriver:
     """A fake driver that checks each call against the stored instance."""
 
-    def __init__(self, store: MemoryStore, seconds: ManualClock) -> None:
+    def __init__(self, store: Any, seconds: ManualClock) -> None:
         self.actors: dict[ActorName, Actor] = {}
         self.created: Counter[ActorName] = Counter()
         self.calls: list[tuple[str, str]] = []

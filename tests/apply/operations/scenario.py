@@ -23,7 +23,7 @@ from kagent_apply.revisions.status import NotServed, PairStatus
 from kagent_apply.substrate.driver import ActorName, ActorState
 from tests.apply.operations.clocks import ManualClock
 from tests.apply.operations.memory_driver import MemoryDriver
-from tests.apply.operations.memory_store import MemoryStore, no_hook
+from tests.apply.operations.observed_store import no_hook, observed_store
 
 AGENT = AgentName("payments", "python", "triage")
 PATHS = ("", "billing", "billing/ledger", "search")
@@ -92,7 +92,7 @@ class Scenario:
     limits: OperationLimits = field(default_factory=OperationLimits)
 
     def __post_init__(self) -> None:
-        self.store = MemoryStore(self.seconds)
+        self.store = observed_store(self.seconds)
         self.driver = MemoryDriver(self.store, self.seconds)
         self.revisions = MemoryRevisions(revision(self.members))
 

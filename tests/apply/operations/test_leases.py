@@ -15,7 +15,7 @@ from kagent_apply.operations.lease import OperationLimits
 from kagent_apply.operations.service import Operations
 from kagent_apply.store.interface import StoreError
 from tests.apply.operations.memory_driver import Fault
-from tests.apply.operations.memory_store import no_hook
+from tests.apply.operations.observed_store import no_hook
 from tests.apply.operations.scenario import CREATION, ENDS, OPERATIONS, Scenario
 
 

@@ -10,7 +10,7 @@ from kagent_apply.operations.errors import OperationError
 from kagent_apply.operations.service import Operations
 from kagent_apply.substrate.driver import ActorName
 from tests.apply.operations.memory_driver import Fault
-from tests.apply.operations.memory_store import no_hook
+from tests.apply.operations.observed_store import no_hook
 from tests.apply.operations.scenario import AGENT, Scenario
 
 ISSUED_CALLS = {Operation.CREATE: range(7), Operation.SUSPEND: range(2, 4), Operation.RESUME: range(2, 6)}

@@ -11,7 +11,7 @@ from kagent_apply.model.errors import StatusCode
 from kagent_apply.model.instance import Instance, Operation, State
 from kagent_apply.operations.errors import OperationError
 from tests.apply.operations.clocks import Scheduler
-from tests.apply.operations.memory_store import no_hook
+from tests.apply.operations.observed_store import no_hook
 from tests.apply.operations.scenario import ENDS, OPERATIONS, Kill, Killed, Scenario, arm, disarm
 
 CREATE, SUSPEND, RESUME, DELETE = OPERATIONS

@@ -21,7 +21,8 @@ from kagent_apply.model.instance import (
     plan_members,
 )
 from kagent_apply.model.requests import Page
-from kagent_apply.store.interface import LeaseRequest, Store
+from kagent_apply.store.interface import LeaseRequest
+from kagent_apply.store.sql import SqlStore
 
 AGENT = AgentName("payments", "python-runtime", "triage")
 LABELS = {"team": "payments", "tier": "gold"}
@@ -85,7 +86,9 @@ def share(source: Instance, digest: bytes, creator: str = "ann") -> Share:
     return Share(new_id(), namespace, source.id, creator, read_only, NOON + timedelta(microseconds=1), digest)
 
 
-def insert_creating(store: Store, prepared: PreparedRevision | None = None, creator: str = "ann") -> Instance:
+def insert_creating(
+    store: SqlStore, prepared: PreparedRevision | None = None, creator: str = "ann"
+) -> Instance:
     """Store a CREATING instance and return it."""
     prepared = prepared or revision()
     new = instance(prepared, creator=creator)
@@ -99,7 +102,7 @@ def with_state(source: Instance, state: State, operation: Operation | None = Non
     return replace(source, status=LifecycleStatus(state, operation, claim=source.status.claim))
 
 
-def insert_ready(store: Store, prepared: PreparedRevision | None = None, creator: str = "ann") -> Instance:
+def insert_ready(store: SqlStore, prepared: PreparedRevision | None = None, creator: str = "ann") -> Instance:
     """Store a READY instance and return it."""
     before = insert_creating(store, prepared, creator)
     after = store.replace(before, with_state(before, State.READY), None)
@@ -107,5 +110,5 @@ def insert_ready(store: Store, prepared: PreparedRevision | None = None, creator
     return after
 
 
-def delete(store: Store, found: Instance) -> Instance | None:
+def delete(store: SqlStore, found: Instance) -> Instance | None:
     return store.replace(found, with_state(found, State.DELETED), None)

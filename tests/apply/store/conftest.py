@@ -9,8 +9,7 @@ from pathlib import Path
 import psycopg
 import pytest
 
-from kagent_apply.store.interface import Store
-from kagent_apply.store.sql import open_store
+from kagent_apply.store.sql import SqlStore, open_store
 from tests.postgresql import PostgreSQL
 
 BOTH = ["sqlite", pytest.param("postgresql", marks=pytest.mark.server)]
@@ -43,18 +42,18 @@ def url(request: pytest.FixtureRequest, tmp_path: Path, empty_file: Path) -> str
 
 
 @pytest.fixture
-def store(url: str) -> Iterator[Store]:
+def store(url: str) -> Iterator[SqlStore]:
     opened = open_store(url)
     yield opened
     opened.close()
 
 
 @pytest.fixture
-def open_peer(url: str, store: Store) -> Iterator[Callable[[], Store]]:
+def open_peer(url: str, store: SqlStore) -> Iterator[Callable[[], SqlStore]]:
     """Return a factory for more stores on the same database. With SQLite it reuses the first store."""
-    opened: list[Store] = []
+    opened: list[SqlStore] = []
 
-    def open_another() -> Store:
+    def open_another() -> SqlStore:
         if url.startswith("sqlite"):
             return store
         opened.append(open_store(url))

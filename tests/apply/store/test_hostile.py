@@ -9,7 +9,8 @@ import pytest
 
 from kagent_apply.model.instance import InstanceName
 from kagent_apply.model.requests import Page, ShareName
-from kagent_apply.store.interface import LeaseRequest, Store, StoreError
+from kagent_apply.store.interface import LeaseRequest, StoreError
+from kagent_apply.store.sql import SqlStore
 from tests.apply.store.builders import FIRST_PAGE, LEASE, delete, instance, name, revision, share
 
 STORABLE = {
@@ -25,7 +26,7 @@ UNSTORABLE = {"null": "a\0b", "high half": "a\ud800", "low half": "\udfffb"}
 
 
 @pytest.mark.parametrize("text", STORABLE.values(), ids=list(STORABLE))
-def test_hostile_text_round_trips(store: Store, text: str) -> None:
+def test_hostile_text_round_trips(store: SqlStore, text: str) -> None:
     prepared = revision(labels={text: text, "team": text})
     new = instance(prepared, creator=text, request_id=text or "r")
     assert store.reserve(new, prepared, LeaseRequest(text, 60.0))
@@ -48,7 +49,7 @@ def test_hostile_text_round_trips(store: Store, text: str) -> None:
 
 @pytest.mark.parametrize("text", UNSTORABLE.values(), ids=list(UNSTORABLE))
 @pytest.mark.parametrize("field", ["creator", "request_id"])
-def test_both_databases_reject_unstorable_text(store: Store, field: str, text: str) -> None:
+def test_both_databases_reject_unstorable_text(store: SqlStore, field: str, text: str) -> None:
     new = instance(creator=text) if field == "creator" else instance(request_id=text)
     with pytest.raises(StoreError, match="null character"):
         store.reserve(new, revision(), LEASE)
@@ -57,7 +58,7 @@ def test_both_databases_reject_unstorable_text(store: Store, field: str, text: s
 
 
 @pytest.mark.parametrize("text", UNSTORABLE.values(), ids=list(UNSTORABLE))
-def test_json_labels_accept_unstorable_text(store: Store, text: str) -> None:
+def test_json_labels_accept_unstorable_text(store: SqlStore, text: str) -> None:
     prepared = revision(labels={"team": text})
     new = instance(prepared)
     assert store.reserve(new, prepared, LEASE)
@@ -65,7 +66,7 @@ def test_json_labels_accept_unstorable_text(store: Store, text: str) -> None:
     assert store.revision(new.agent, new.revision) == prepared
 
 
-QUERIES: list[Callable[[Store, str], object]] = [
+QUERIES: list[Callable[[SqlStore, str], object]] = [
     lambda store, text: store.instance(InstanceName("payments", text)),
     lambda store, text: store.instances("payments", None, {}, Page(50, text)),
     lambda store, text: store.shares(InstanceName("payments", text), FIRST_PAGE),
@@ -77,7 +78,7 @@ QUERIES: list[Callable[[Store, str], object]] = [
 @pytest.mark.parametrize("text", UNSTORABLE.values(), ids=list(UNSTORABLE))
 @pytest.mark.parametrize("run_query", QUERIES)
 def test_queries_reject_unstorable_text(
-    store: Store, run_query: Callable[[Store, str], object], text: str
+    store: SqlStore, run_query: Callable[[SqlStore, str], object], text: str
 ) -> None:
     with pytest.raises(StoreError) as raised:
         run_query(store, text)

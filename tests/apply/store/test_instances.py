@@ -21,7 +21,7 @@ from kagent_apply.model.instance import (
     Operation,
     State,
 )
-from kagent_apply.store.interface import LeaseRequest, Store, StoreError
+from kagent_apply.store.interface import LeaseRequest, StoreError
 from kagent_apply.store.sql import SqlStore, open_store
 from tests.apply.store.builders import (
     ABSENT,
@@ -43,7 +43,7 @@ from tests.apply.store.builders import (
 )
 
 
-def test_reserve_stores_instance_with_lease(store: Store) -> None:
+def test_reserve_stores_instance_with_lease(store: SqlStore) -> None:
     new = instance()
     assert store.reserve(new, revision(), LEASE)
     assert store.instance(name(new)) == replace(new, lease=Lease("here"))
@@ -61,7 +61,7 @@ def test_data_survives_reopening(url: str) -> None:
 
 
 @pytest.mark.parametrize("query", [InstanceName("other", ""), InstanceName("payments", ABSENT)])
-def test_lookup_requires_matching_namespace_and_id(store: Store, query: InstanceName) -> None:
+def test_lookup_requires_matching_namespace_and_id(store: SqlStore, query: InstanceName) -> None:
     found = insert_creating(store)
     assert store.instance(replace(query, id=query.id or found.id)) is None
 
@@ -77,7 +77,7 @@ def test_lookup_requires_matching_namespace_and_id(store: Store, query: Instance
     ],
 )
 def test_request_id_is_unique_per_creator_and_namespace(
-    store: Store, creator: str, namespace: str, request_id: str, taken: bool
+    store: SqlStore, creator: str, namespace: str, request_id: str, taken: bool
 ) -> None:
     assert store.reserve(instance(request_id="once"), revision(), LEASE)
     there = revision(agent=replace(AGENT, namespace=namespace))
@@ -87,7 +87,7 @@ def test_request_id_is_unique_per_creator_and_namespace(
     assert (store.instance(name(new)) is None) == taken
 
 
-def test_request_id_stays_used_after_deletion(store: Store) -> None:
+def test_request_id_stays_used_after_deletion(store: SqlStore) -> None:
     found = insert_ready(store)
     delete(store, found)
     assert not store.reserve(instance(request_id=found.request_id), revision(), LEASE)
@@ -96,7 +96,7 @@ def test_request_id_stays_used_after_deletion(store: Store) -> None:
     assert tombstone.status.state is State.DELETED
 
 
-def test_duplicate_request_id_stores_nothing(store: Store) -> None:
+def test_duplicate_request_id_stores_nothing(store: SqlStore) -> None:
     found = insert_creating(store)
     assert not store.reserve(instance(revision(SECOND), request_id=found.request_id), revision(SECOND), LEASE)
     assert store.revision(AGENT, SECOND) is None
@@ -117,7 +117,7 @@ STATUSES = [
 
 
 @pytest.mark.parametrize("status", STATUSES, ids=lambda found: found.state.name)
-def test_replace_stores_all_mutable_fields(store: Store, status: LifecycleStatus) -> None:
+def test_replace_stores_all_mutable_fields(store: SqlStore, status: LifecycleStatus) -> None:
     before = insert_creating(store)
     members = (
         replace(before.members[0], uid="u-1", progress=MemberProgress.FENCED),
@@ -130,14 +130,14 @@ def test_replace_stores_all_mutable_fields(store: Store, status: LifecycleStatus
     assert store.instance(name(before)) == stored
 
 
-def test_replace_with_stale_version_changes_nothing(store: Store) -> None:
+def test_replace_with_stale_version_changes_nothing(store: SqlStore) -> None:
     before = insert_creating(store)
     after = store.replace(before, with_state(before, State.READY), None)
     assert store.replace(before, with_state(before, State.FAILED), LEASE) is None
     assert store.instance(name(before)) == after
 
 
-def test_replace_does_not_insert(store: Store) -> None:
+def test_replace_does_not_insert(store: SqlStore) -> None:
     new = instance()
     assert store.replace(new, with_state(new, State.READY), None) is None
     assert store.instance(name(new)) is None
@@ -156,7 +156,7 @@ IMMUTABLE_CHANGES = [
 
 @pytest.mark.parametrize("change", IMMUTABLE_CHANGES)
 def test_replace_rejects_change_to_immutable_field(
-    store: Store, change: Callable[[Instance], Instance]
+    store: SqlStore, change: Callable[[Instance], Instance]
 ) -> None:
     before = insert_creating(store)
     with pytest.raises(ValueError, match="immutable"):
@@ -164,7 +164,7 @@ def test_replace_rejects_change_to_immutable_field(
     assert store.instance(name(before)) == before
 
 
-def test_one_concurrent_replace_wins(store: Store, open_peer: Callable[[], Store]) -> None:
+def test_one_concurrent_replace_wins(store: SqlStore, open_peer: Callable[[], SqlStore]) -> None:
     before, stores = insert_creating(store), [store, open_peer()]
 
     def attempt(number: int) -> bool:
@@ -175,7 +175,7 @@ def test_one_concurrent_replace_wins(store: Store, open_peer: Callable[[], Store
         assert sum(pool.map(attempt, range(100))) == 1
 
 
-def test_one_concurrent_reserve_wins(store: Store, open_peer: Callable[[], Store]) -> None:
+def test_one_concurrent_reserve_wins(store: SqlStore, open_peer: Callable[[], SqlStore]) -> None:
     stores = [store, open_peer()]
     new = [instance(request_id="once") for _ in range(60)]
     with ThreadPoolExecutor(16) as pool:
@@ -186,7 +186,7 @@ def test_one_concurrent_reserve_wins(store: Store, open_peer: Callable[[], Store
     assert found.id == new[won.index(True)].id
 
 
-def test_timestamps_are_returned_in_utc(store: Store) -> None:
+def test_timestamps_are_returned_in_utc(store: SqlStore) -> None:
     tokyo = datetime(2026, 1, 1, 3, 4, 5, 678901, tzinfo=timezone(timedelta(hours=9)))
     new = instance(at=tokyo)
     store.reserve(new, revision(), LEASE)
@@ -196,13 +196,13 @@ def test_timestamps_are_returned_in_utc(store: Store) -> None:
     assert found.created_at.tzinfo is UTC
 
 
-def test_rejects_naive_timestamp(store: Store) -> None:
+def test_rejects_naive_timestamp(store: SqlStore) -> None:
     with pytest.raises((ValueError, StoreError)):
         store.reserve(instance(at=datetime(2026, 1, 1)), revision(), LEASE)
     assert not store.instances("payments", None, {}, FIRST_PAGE)
 
 
-def test_deleted_instance_cannot_be_restored(store: Store) -> None:
+def test_deleted_instance_cannot_be_restored(store: SqlStore) -> None:
     tombstone = delete(store, insert_ready(store))
     assert tombstone is not None
     with pytest.raises(ValueError, match="deleted instance"):
@@ -210,7 +210,7 @@ def test_deleted_instance_cannot_be_restored(store: Store) -> None:
     assert store.instance(name(tombstone)) == tombstone
 
 
-def test_deletion_removes_shares(store: Store) -> None:
+def test_deletion_removes_shares(store: SqlStore) -> None:
     found, other = insert_ready(store), insert_ready(store)
     saved_share = share(other, b"2")
     assert store.add_share(share(found, b"1"))
@@ -222,7 +222,7 @@ def test_deletion_removes_shares(store: Store) -> None:
     assert store.shares(name(other), FIRST_PAGE) == [saved_share]
 
 
-def test_ping_succeeds(store: Store) -> None:
+def test_ping_succeeds(store: SqlStore) -> None:
     store.ping()
 
 

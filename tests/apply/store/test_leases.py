@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from kagent_apply.model.instance import Instance, Lease, Operation, State
-from kagent_apply.store.interface import LeaseRequest, Store
-from kagent_apply.store.sql import open_store
+from kagent_apply.store.interface import LeaseRequest
+from kagent_apply.store.sql import SqlStore, open_store
 from tests.apply.store.builders import (
     LEASE,
     insert_creating,
@@ -26,7 +26,7 @@ from tests.apply.store.builders import (
 EXPIRED_LEASE = LeaseRequest("here", 0.0)
 
 
-def test_lease_expires_by_database_clock(store: Store) -> None:
+def test_lease_expires_by_database_clock(store: SqlStore) -> None:
     new = instance()
     store.reserve(new, revision(), EXPIRED_LEASE)
     found = store.instance(name(new))
@@ -36,7 +36,9 @@ def test_lease_expires_by_database_clock(store: Store) -> None:
 
 
 @pytest.mark.parametrize(("lease_request", "expired"), [(LEASE, False), (EXPIRED_LEASE, True)])
-def test_replace_returns_same_lease_as_read(store: Store, lease_request: LeaseRequest, expired: bool) -> None:
+def test_replace_returns_same_lease_as_read(
+    store: SqlStore, lease_request: LeaseRequest, expired: bool
+) -> None:
     before = insert_creating(store)
     stored = store.replace(before, before, lease_request)
     assert stored is not None
@@ -44,7 +46,7 @@ def test_replace_returns_same_lease_as_read(store: Store, lease_request: LeaseRe
     assert store.instance(name(before)) == stored
 
 
-def test_replace_without_lease_request_releases_lease(store: Store) -> None:
+def test_replace_without_lease_request_releases_lease(store: SqlStore) -> None:
     before = insert_creating(store)
     stored = store.replace(before, before, None)
     assert stored is not None
@@ -52,12 +54,12 @@ def test_replace_without_lease_request_releases_lease(store: Store) -> None:
     assert store.list_orphaned(10) == [name(before)]
 
 
-def test_idle_instance_is_not_orphaned(store: Store) -> None:
+def test_idle_instance_is_not_orphaned(store: SqlStore) -> None:
     insert_ready(store)
     assert store.list_orphaned(10) == []
 
 
-def test_orphans_are_listed_oldest_first_up_to_limit(store: Store) -> None:
+def test_orphans_are_listed_oldest_first_up_to_limit(store: SqlStore) -> None:
     new = [instance() for _ in range(4)]
     for one, seconds in zip(new, (-30.0, -10.0, 60.0, -20.0), strict=True):
         store.reserve(one, revision(), LeaseRequest("here", seconds))
@@ -65,7 +67,7 @@ def test_orphans_are_listed_oldest_first_up_to_limit(store: Store) -> None:
     assert store.list_orphaned(2) == [name(new[0]), name(new[3])]
 
 
-def _reserve_expired(store: Store) -> Instance:
+def _reserve_expired(store: SqlStore) -> Instance:
     new = instance()
     store.reserve(new, revision(), EXPIRED_LEASE)
     found = store.instance(name(new))
@@ -73,7 +75,7 @@ def _reserve_expired(store: Store) -> Instance:
     return found
 
 
-def test_renewal_increments_version(store: Store) -> None:
+def test_renewal_increments_version(store: SqlStore) -> None:
     found = _reserve_expired(store)
     renewed = store.renew(found, LEASE)
     assert renewed == replace(found, version=found.version + 1, lease=Lease("here"))
@@ -81,7 +83,7 @@ def test_renewal_increments_version(store: Store) -> None:
     assert store.list_orphaned(10) == []
 
 
-def test_renewal_prevents_takeover_based_on_stale_read(store: Store) -> None:
+def test_renewal_prevents_takeover_based_on_stale_read(store: SqlStore) -> None:
     seen = _reserve_expired(store)
     renewed = store.renew(seen, LEASE)
     assert store.replace(seen, seen, LeaseRequest("there", 60.0)) is None
@@ -89,7 +91,7 @@ def test_renewal_prevents_takeover_based_on_stale_read(store: Store) -> None:
     assert store.instance(name(seen)) == renewed
 
 
-def test_one_concurrent_renewal_or_takeover_wins(store: Store, open_peer: Callable[[], Store]) -> None:
+def test_one_concurrent_renewal_or_takeover_wins(store: SqlStore, open_peer: Callable[[], SqlStore]) -> None:
     stores = [store, open_peer()]
     with ThreadPoolExecutor(8) as pool:
         for _ in range(10):
@@ -104,7 +106,7 @@ def test_one_concurrent_renewal_or_takeover_wins(store: Store, open_peer: Callab
             assert [one for one in results if one is not None] == [store.instance(name(seen))]
 
 
-def test_stale_version_cannot_be_renewed(store: Store) -> None:
+def test_stale_version_cannot_be_renewed(store: SqlStore) -> None:
     before = insert_creating(store)
     after = store.replace(before, with_state(before, State.READY, Operation.SUSPEND), None)
     assert not store.renew(before, LEASE)
@@ -121,7 +123,7 @@ def test_stale_version_cannot_be_renewed(store: Store) -> None:
     ],
 )
 def test_valid_lease_cannot_be_taken_over(
-    store: Store, first: LeaseRequest | None, second: LeaseRequest, renewed: bool
+    store: SqlStore, first: LeaseRequest | None, second: LeaseRequest, renewed: bool
 ) -> None:
     before = insert_creating(store)
     stored = store.replace(before, before, first)
@@ -132,7 +134,7 @@ def test_valid_lease_cannot_be_taken_over(
     assert found.lease == Lease(second.holder if renewed else "here")
 
 
-def test_release_affects_only_given_holder(store: Store) -> None:
+def test_release_affects_only_given_holder(store: SqlStore) -> None:
     own, theirs = [instance(), instance()], instance()
     for one in own:
         store.reserve(one, revision(), LEASE)

@@ -9,7 +9,7 @@ import pytest
 
 from kagent_apply.model.instance import Instance
 from kagent_apply.model.requests import Page
-from kagent_apply.store.interface import Store
+from kagent_apply.store.sql import SqlStore
 from tests.apply.store.builders import ABSENT, FIRST_PAGE, delete, insert_ready, revision
 
 SETS: list[dict[str, str]] = [
@@ -24,7 +24,7 @@ SETS: list[dict[str, str]] = [
 
 
 @pytest.fixture
-def stored(store: Store) -> list[Instance]:
+def stored(store: SqlStore) -> list[Instance]:
     """Store instances for each creator and label set, plus a deleted one. Return the live ones by ID."""
     found = [
         insert_ready(store, revision(labels=labels), creator)
@@ -35,7 +35,7 @@ def stored(store: Store) -> list[Instance]:
     return sorted(found, key=lambda one: one.id)
 
 
-def pages(store: Store, creator: str | None, labels: Mapping[str, str], limit: int) -> Iterator[str]:
+def pages(store: SqlStore, creator: str | None, labels: Mapping[str, str], limit: int) -> Iterator[str]:
     """Yield the instance IDs from all pages."""
     after = ""
     while True:
@@ -47,7 +47,7 @@ def pages(store: Store, creator: str | None, labels: Mapping[str, str], limit: i
         after = found[limit - 1].id
 
 
-def test_pages_contain_exactly_the_matching_instances(store: Store, stored: list[Instance]) -> None:
+def test_pages_contain_exactly_the_matching_instances(store: SqlStore, stored: list[Instance]) -> None:
     for creator, labels, limit in itertools.product((None, "ann", "bob", "eve"), SETS, (1, 3, 100)):
         expected = [
             one.id
@@ -57,12 +57,12 @@ def test_pages_contain_exactly_the_matching_instances(store: Store, stored: list
         assert list(pages(store, creator, labels, limit)) == expected, (creator, labels, limit)
 
 
-def test_page_contains_complete_instances(store: Store, stored: list[Instance]) -> None:
+def test_page_contains_complete_instances(store: SqlStore, stored: list[Instance]) -> None:
     assert store.instances("payments", None, {}, FIRST_PAGE) == stored
     assert store.instances("billing", None, {}, FIRST_PAGE) == []
 
 
 @pytest.mark.parametrize("after", ["", "00000000-0000-0000-0000-000000000000", ABSENT, "zz", "'"])
-def test_page_can_start_after_unknown_id(store: Store, stored: list[Instance], after: str) -> None:
+def test_page_can_start_after_unknown_id(store: SqlStore, stored: list[Instance], after: str) -> None:
     expected = [one for one in stored if one.id > after]
     assert store.instances("payments", None, {}, Page(50, after)) == expected

@@ -58,7 +58,7 @@ def test_newer_schema_is_rejected_and_unchanged(url: str) -> None:
     store.close()
     with connected(url) as connection:
         connection.execute(text("UPDATE alembic_version SET version_num = '9999'"))
-    with pytest.raises(StoreOpenError, match="newer version"):
+    with pytest.raises(StoreOpenError, match="incompatible version"):
         open_store(url)
     with connected(url) as connection:
         assert connection.scalar(text("SELECT version_num FROM alembic_version")) == "9999"

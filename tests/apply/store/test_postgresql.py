@@ -15,9 +15,9 @@ import psycopg
 import pytest
 
 from kagent_apply.model.instance import Instance, State
-from kagent_apply.store.interface import Store, StoreError
+from kagent_apply.store.interface import StoreError
 from kagent_apply.store.postgresql import TimeoutConnection
-from kagent_apply.store.sql import open_store
+from kagent_apply.store.sql import SqlStore, open_store
 from tests import postgresql
 from tests.apply.store.builders import (
     LEASE,
@@ -113,7 +113,7 @@ def test_reconnects_after_connections_are_terminated(postgresql_server: PostgreS
 class Client:
     """Creates instances in a loop and records the acknowledged ones."""
 
-    def __init__(self, store: Store, stop: threading.Event) -> None:
+    def __init__(self, store: SqlStore, stop: threading.Event) -> None:
         self.store = store
         self.stop = stop
         self.acknowledged: list[Instance] = []
@@ -188,7 +188,7 @@ def test_calls_to_frozen_server_time_out() -> None:
         assert store.replace(now, with_state(now, State.SUSPENDED), None) is not None
 
 
-def _is_reachable(store: Store) -> bool:
+def _is_reachable(store: SqlStore) -> bool:
     try:
         store.ping()
     except StoreError:

@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
 from kagent_apply.model.instance import State
-from kagent_apply.store.interface import Store
+from kagent_apply.store.sql import SqlStore
 from tests.apply.store.builders import (
     AGENT,
     FIRST,
@@ -28,14 +28,14 @@ from tests.apply.store.builders import (
 ELSEWHERE = replace(AGENT, namespace="billing")
 
 
-def test_revision_round_trips(store: Store) -> None:
+def test_revision_round_trips(store: SqlStore) -> None:
     insert_creating(store)
     assert store.revision(AGENT, FIRST) == revision()
     assert store.revision(AGENT, SECOND) is None
     assert store.revision(ELSEWHERE, FIRST) is None
 
 
-def test_missing_and_empty_egress_stay_distinct(store: Store) -> None:
+def test_missing_and_empty_egress_stay_distinct(store: SqlStore) -> None:
     prepared = revision()
     root, leaf = prepared.members
     prepared = replace(prepared, members=(replace(root, egress=()), replace(leaf, egress=None)))
@@ -43,7 +43,7 @@ def test_missing_and_empty_egress_stay_distinct(store: Store) -> None:
     assert store.revision(AGENT, FIRST) == prepared
 
 
-def test_revision_keeps_labels_of_first_instance(store: Store) -> None:
+def test_revision_keeps_labels_of_first_instance(store: SqlStore) -> None:
     insert_creating(store, revision(labels={"team": "a"}))
     later = insert_creating(store, revision(labels={"team": "b"}))
     found = store.revision(AGENT, FIRST)
@@ -52,7 +52,7 @@ def test_revision_keeps_labels_of_first_instance(store: Store) -> None:
     assert later.labels == {"team": "b"}
 
 
-def test_revision_is_deleted_with_last_instance(store: Store) -> None:
+def test_revision_is_deleted_with_last_instance(store: SqlStore) -> None:
     first, second, other = insert_ready(store), insert_ready(store), insert_ready(store, revision(SECOND))
     delete(store, first)
     assert store.revision(AGENT, FIRST) == revision()
@@ -65,7 +65,7 @@ def test_revision_is_deleted_with_last_instance(store: Store) -> None:
     delete(store, other)
 
 
-def test_stale_deletion_removes_nothing(store: Store) -> None:
+def test_stale_deletion_removes_nothing(store: SqlStore) -> None:
     found = insert_ready(store)
     store.replace(found, with_state(found, State.SUSPENDED), None)
     assert delete(store, found) is None
@@ -73,7 +73,7 @@ def test_stale_deletion_removes_nothing(store: Store) -> None:
     assert store.instances("payments", None, {}, FIRST_PAGE)
 
 
-def test_actor_templates_exclude_deleted_instances(store: Store) -> None:
+def test_actor_templates_exclude_deleted_instances(store: SqlStore) -> None:
     assert store.actor_templates() == {}
     found = insert_ready(store, revision(agent=ELSEWHERE))
     for prepared in (revision(), revision(), revision(SECOND)):
@@ -86,7 +86,7 @@ def test_actor_templates_exclude_deleted_instances(store: Store) -> None:
 
 
 def test_concurrent_deletion_never_removes_revision_in_use(
-    store: Store, open_peer: Callable[[], Store]
+    store: SqlStore, open_peer: Callable[[], SqlStore]
 ) -> None:
     stores = [store, open_peer()]
     wrong: list[str] = []
@@ -107,7 +107,9 @@ def test_concurrent_deletion_never_removes_revision_in_use(
     assert store.actor_templates() == {}
 
 
-def test_concurrent_deletion_leaves_no_share_behind(store: Store, open_peer: Callable[[], Store]) -> None:
+def test_concurrent_deletion_leaves_no_share_behind(
+    store: SqlStore, open_peer: Callable[[], SqlStore]
+) -> None:
     other = open_peer()
     for number in range(20):
         found, start = insert_ready(store), threading.Barrier(2)
