@@ -121,7 +121,7 @@ def _serving(access: AccessControl, authority: trustme.CA | None) -> Iterator[Id
         metadata = [("authorization", f"Bearer {token}")] if token else []
         with _channel(target, authority, identity) as channel:
             try:
-                reply: bytes = channel.unary_unary("/any/Call")(b"", metadata=metadata, timeout=20)
+                reply: bytes = channel.unary_unary("/any/Call")(b"", metadata=metadata, timeout=60)
             except grpc.RpcError as error:
                 return f"{error.code().name}: {error.details()}"
         return reply.decode()

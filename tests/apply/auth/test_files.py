@@ -117,7 +117,7 @@ def test_readers_do_not_wait_for_reload(tmp_path: Path) -> None:
     def slow(path: str, data: bytes) -> int:
         if data == b"2":
             reading.set()
-            assert go_on.wait(10)
+            assert go_on.wait(300)
         return _number(path, data)
 
     watched = WatchedFile(str(path), slow, WarningLog(), clock, private=False)
@@ -125,7 +125,7 @@ def test_readers_do_not_wait_for_reload(tmp_path: Path) -> None:
     clock.now += 1
     reader = threading.Thread(target=watched.current)
     reader.start()
-    assert reading.wait(10)
+    assert reading.wait(60)
     assert watched.current() == 1
     go_on.set()
     reader.join()

@@ -8,6 +8,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 import yaml
@@ -154,9 +155,11 @@ def test_create_does_not_retry_permanent_error(fakes: Fakes) -> None:
 
 
 def test_create_stops_retrying_at_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
-    # Without the pauses, every attempt has seconds to finish. Retries end when the next pause is too long.
-    monkeypatch.setattr("kagent_apply.client.time", SimpleNamespace(sleep=lambda _: None))
-    result = call(*CREATE, "--server", "127.0.0.1:1", "--timeout", "5", "--request-id", "once")
+    # Retry once. The second pause would exceed the timeout.
+    monkeypatch.setattr(
+        "kagent_apply.client.Backoff", lambda *_, **__: Mock(next_delay=iter([0, 3600]).__next__)
+    )
+    result = call(*CREATE, "--server", "127.0.0.1:1", "--timeout", "60", "--request-id", "once")
     assert result.status == 2
     assert "cannot connect to `127.0.0.1:1`" in result.err.splitlines()[-2]
 
@@ -196,7 +199,7 @@ def test_timeout_warns_that_operation_continues(fakes: Fakes) -> None:
     go = threading.Event()
 
     def act(*args: Any) -> Any:
-        assert go.wait(30)
+        assert go.wait(300)
         return succeed(*args)
 
     fakes.operations.act = act

@@ -115,7 +115,7 @@ def serving(
 
 @pytest.mark.process
 def test_sigterm_drains_requests(tmp_path: Path) -> None:
-    with serving(tmp_path, *HERE) as served:
+    with serving(tmp_path, *HERE, "--drain", "600") as served:
         address = served.address
         serving_line, http, ready = (line.partition("INFO    ")[2] for line in served.lines)
         assert serving_line.startswith('serving repository=. ref=HEAD commits="polled every 30 s')
@@ -176,7 +176,7 @@ def test_exits_when_drain_times_out(tmp_path: Path) -> None:
 
 @pytest.mark.process
 def test_second_signal_exits_immediately(tmp_path: Path) -> None:
-    with serving(tmp_path, *HERE) as served:
+    with serving(tmp_path, *HERE, "--drain", "600") as served:
         thread = threading.Thread(target=call, args=(*SUSPEND, "--server", served.address))
         thread.start()
         served.wait_for("requested")
@@ -196,7 +196,7 @@ def test_second_signal_exits_as_pid_1(tmp_path: Path) -> None:
     if unshare is None or os.geteuid():
         skip_or_fail("requires `unshare` and root")
     alone = (str(unshare), "--pid", "--fork", "--kill-child")
-    with serving(tmp_path, *HERE, wrapper=alone) as served:
+    with serving(tmp_path, *HERE, "--drain", "600", wrapper=alone) as served:
         thread = threading.Thread(target=call, args=(*SUSPEND, "--server", served.address))
         thread.start()
         served.wait_for("requested")

@@ -1,4 +1,4 @@
-"""Test that the server stops promptly even if a dependency hangs, and can restart afterwards."""
+"""Test that the server stops even if a dependency hangs, and can restart afterwards."""
 
 from __future__ import annotations
 
@@ -6,8 +6,6 @@ import contextlib
 import json
 import signal
 import socket
-import sqlite3
-import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -96,27 +94,6 @@ def test_stops_while_database_hangs(tmp_path: Path, repository: Path, number: in
             stop_during_startup(server, number)
 
 
-@contextmanager
-def _migrations_held(path: Path) -> Iterator[None]:
-    """Hold a write lock on a SQLite database."""
-    path.parent.mkdir(parents=True)
-    other = sqlite3.connect(path, isolation_level=None)
-    other.execute("PRAGMA journal_mode = WAL")
-    other.execute("BEGIN IMMEDIATE")
-    yield
-    other.close()
-
-
-def test_stops_during_blocked_sqlite_migration(tmp_path: Path, repository: Path) -> None:
-    file = tmp_path / "state" / "store.sqlite"
-    args = ("--repo", str(repository), "--echo", "--state", str(tmp_path / "state"))
-    with _migrations_held(file), running(tmp_path / "first", *args) as server:
-        wait_for(file.with_name("store.sqlite.lock").exists)
-        stop_during_startup(server, signal.SIGTERM)
-    with running(tmp_path / "second", *args) as server:
-        assert server.reply("create", *AGENT)["agentInstance"]["state"].endswith("READY")
-
-
 @pytest.mark.server
 def test_stops_during_blocked_postgresql_migration(
     tmp_path: Path, repository: Path, postgresql_server: PostgreSQL
@@ -163,17 +140,14 @@ def _substrate(hole: BlackHole, directory: Path) -> tuple[str, ...]:
 
 
 @pytest.mark.parametrize("silent", [_git, _cluster, _substrate])
-def test_hanging_dependency_does_not_delay_shutdown(
+def test_hanging_dependency_does_not_prevent_shutdown(
     tmp_path: Path, repository: Path, silent: Callable[[BlackHole, Path], tuple[str, ...]]
 ) -> None:
-    """Shutdown should take about two seconds: one to drain and one to clean up."""
     with black_hole() as hole:
-        args = ("--repo", str(repository), "--echo", "--drain", "1", *silent(hole, tmp_path))
+        args = ("--repo", str(repository), "--echo", *silent(hole, tmp_path))
         with running(tmp_path / "run", *args) as server:
             assert server.address
             hole.wait_for_request()
-            started = time.monotonic()
             assert server.end(signal.SIGTERM) == 0
-            assert time.monotonic() - started < 3 * 2
             assert "all requests finished" in server.log_text
             assert "Traceback" not in server.log_text

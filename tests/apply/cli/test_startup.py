@@ -8,7 +8,7 @@ import signal
 import socket
 from collections.abc import Iterator
 from pathlib import Path
-from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 import trustme
@@ -145,8 +145,10 @@ UNREAD = [
 def test_starts_unready_without_git_ref(
     tmp_path: Path, repository: Path, given: tuple[str, ...], problem: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    # Without the pauses, every attempt has seconds to finish. Retries end when the next pause is too long.
-    monkeypatch.setattr("kagent_apply.client.time", SimpleNamespace(sleep=lambda _: None))
+    # Retry once. The second pause would exceed the timeout.
+    monkeypatch.setattr(
+        "kagent_apply.client.Backoff", lambda *_, **__: Mock(next_delay=iter([0, 3600]).__next__)
+    )
     names = {"NONE": str(tmp_path / "none"), "REPO": str(repository)}
     args = [names.get(text, text) for text in given]
     for name, path in names.items():
@@ -156,7 +158,7 @@ def test_starts_unready_without_git_ref(
         assert "agentInstances" not in server.reply("list", "-n", "agent-team")
         server.until("cannot read the Git ref")
         assert problem in server.reply("revisions")["problem"]
-        done = server.call("create", *AGENT, "--timeout", "5")
+        done = server.call("create", *AGENT, "--timeout", "60")
         assert (done.status, "`agent-team/" in done.err) == (1, True)
         status, text = get_probe(probes, "/readyz")
         found = json.loads(text)

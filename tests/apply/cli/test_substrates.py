@@ -14,7 +14,6 @@ import grpc
 import pytest
 import trustme
 
-from tests.apply.cli.calling import call
 from tests.apply.cli.real_server import (
     AGENT,
     TIMEOUT,
@@ -25,6 +24,7 @@ from tests.apply.cli.real_server import (
     running,
     wait_for,
 )
+from tests.apply.e2e.client import Client
 from tests.apply.substrate.fake_control import HANG, FakeControl
 from tests.apply.substrate.fake_v1 import V1Control
 from tests.apply.substrate.fake_v1alpha1 import V1Alpha1Control
@@ -152,10 +152,11 @@ def test_interrupted_creation_resumes_after_restart(tmp_path: Path) -> None:
 
 def _stop_during_creation(server: ServerProcess, control: V1Control, served: Served) -> None:
     control.fail("ResumeActor", HANG, forever=True)
-    args = ("create", *AGENT, "--server", server.address, "--timeout", "8")
-    thread = threading.Thread(target=call, args=args)
+    client = Client(server.address)
+    thread = threading.Thread(target=client.create, args=("coordinator", "first"))
     thread.start()
     assert served.hanging.acquire(timeout=TIMEOUT)
     assert server.end(signal.SIGTERM) == 0
     control.faults.clear()
     thread.join(TIMEOUT)
+    client.close()

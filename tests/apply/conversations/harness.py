@@ -118,11 +118,9 @@ class Harness:
         self.channel = await self.stack.enter_async_context(grpc.aio.insecure_channel(f"127.0.0.1:{port}"))
 
     async def replica(self, **limits: Any) -> Conversations:
-        quick = replace(TaskLimits(poll_interval=0.01), **limits)
+        quick = replace(TaskLimits(poll_interval=0.01, lease_seconds=120, stop_timeout=120), **limits)
         gateway = Conversations(self.tasks, self.store, cast("Actors", self), quick)
-        # Check leases often instead of shortening them, so that a slow replica does not lose its tasks.
-        with patch("kagent_apply.gateway.scheduler._CHECKS_PER_TIMEOUT", 75):
-            await gateway.start()
+        await gateway.start()
         self.stack.push_async_callback(gateway.close)
         return gateway
 
@@ -167,6 +165,8 @@ def with_harness(test: Callable[[Harness], Awaitable[None]]) -> Callable[[str, P
 
     async def run(url: str, directory: Path) -> None:
         async with AsyncExitStack() as stack, asyncio.timeout(60):
+            # Check leases often instead of shortening them, so that a slow replica does not lose its tasks.
+            stack.enter_context(patch("kagent_apply.gateway.scheduler._CHECKS_PER_TIMEOUT", 1200))
             harness = Harness(url, directory, stack)
             await harness.listen(create_server(harness.resolve))
             harness.gateway = await harness.replica()

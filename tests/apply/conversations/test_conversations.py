@@ -196,7 +196,6 @@ async def test_replica_cannot_write_after_losing_its_lease(h: Harness) -> None:
 
 @with_harness
 async def test_failed_and_unconfirmed_commits_lose_nothing(h: Harness) -> None:
-    await h.restart(lease_seconds=0.3)
     append, commits = TaskStore.append, [False, True]
 
     def unreliable(*arguments: Any) -> set[int]:

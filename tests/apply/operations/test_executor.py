@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from threading import Event
+from threading import Event, current_thread
 
 import pytest
 
@@ -13,34 +13,31 @@ from kagent_apply.model.errors import StatusCode
 from kagent_apply.model.instance import Operation, State
 from kagent_apply.model.requests import CreateRequest
 from kagent_apply.operations.errors import OperationError
-from kagent_apply.operations.lease import Clock, OperationLimits, system_clock
+from kagent_apply.operations.lease import OperationLimits
 from tests.apply.operations.clocks import ManualClock
 from tests.apply.operations.memory_driver import Fault
 from tests.apply.operations.scenario import AGENT, CREATION, CREATOR, Scenario
 
-WAIT_SECONDS = 20.0
+WAIT_SECONDS = 60.0
 """A generous timeout for a busy machine."""
 
-QUICK = OperationLimits(
-    lease_seconds=0.6, rpc_timeout=0.4, recovery_interval=0.05, max_backoff=0.1, workers=4
-)
+LIMITS = OperationLimits(lease_seconds=600, recovery_interval=0.05, max_backoff=0.1, workers=4)
 
 
 class RealClock(ManualClock):
-    """Adapts the system clock for the in-memory store."""
+    """The system clock, plus the seconds that a test has `skipped`. Leases are checked constantly."""
+
+    skipped = 0.0
 
     def __getattribute__(self, attribute: str) -> object:
-        return time.monotonic() if attribute == "now" else super().__getattribute__(attribute)
+        return time.monotonic() + self.skipped if attribute == "now" else super().__getattribute__(attribute)
 
-    def clock(self) -> Clock:
-        return system_clock()
+    def wait(self, event: Event, seconds: float) -> bool:
+        return event.wait(0.01 if current_thread().name == "leases" else max(0.0, seconds))
 
 
-def _scenario(limits: OperationLimits = QUICK) -> Scenario:
-    scenario = Scenario(2, limits=limits)
-    scenario.seconds = RealClock()
-    scenario.store._seconds = scenario.driver._seconds = scenario.seconds
-    return scenario
+def _scenario() -> Scenario:
+    return Scenario(2, RealClock(), LIMITS)
 
 
 def _until(condition: Callable[[], bool]) -> None:
@@ -86,8 +83,9 @@ def test_lease_is_renewed_during_slow_call() -> None:
     with ThreadPoolExecutor(1) as callers:
         result = callers.submit(process.create, CREATOR, CREATION, WAIT_SECONDS)
         assert gate.reached.wait(WAIT_SECONDS)
-        first = scenario.store.left() + time.monotonic()
-        _until(lambda: scenario.store.left() + time.monotonic() > first + QUICK.lease_seconds)
+        assert isinstance(scenario.seconds, RealClock)
+        scenario.seconds.skipped = LIMITS.lease_seconds * 0.6
+        _until(lambda: scenario.store.left() > LIMITS.lease_seconds * 0.5)
         gate.open.set()
         assert result.result().status.state is State.READY
     assert process.drain(WAIT_SECONDS)
@@ -110,6 +108,8 @@ def test_startup_recovers_and_retries_orphaned_operation() -> None:
     scenario.driver.faults = dict.fromkeys(range(2), Fault.REQUEST_LOST)
     with pytest.raises(OperationError):
         scenario.request(scenario.process(), Operation.CREATE)
+    assert isinstance(scenario.seconds, RealClock)
+    scenario.seconds.skipped = LIMITS.lease_seconds
     process = scenario.process(submit=None)
     process.start()
     _until(lambda: scenario.instance().status.operation is None)
@@ -139,7 +139,7 @@ def test_drain_rejects_new_operations_and_finishes_running_ones() -> None:
 
 
 def test_drain_stops_slow_operation_between_calls() -> None:
-    scenario = _scenario(OperationLimits())
+    scenario = _scenario()
     process = scenario.process(submit=None)
     gate = Gate(scenario, "create")
     with ThreadPoolExecutor(2) as callers:
@@ -166,7 +166,7 @@ def _check_takeover(scenario: Scenario, *, released: bool) -> None:
 
 
 def test_drain_ends_wait_for_other_replica() -> None:
-    scenario = _scenario(OperationLimits())
+    scenario = _scenario()
     gate = Gate(scenario, "create")
     with ThreadPoolExecutor(2) as callers:
         theirs, ours = scenario.process(submit=None), scenario.process(submit=None)
@@ -183,7 +183,7 @@ def test_drain_ends_wait_for_other_replica() -> None:
 
 
 def test_drain_keeps_lease_while_call_is_in_flight() -> None:
-    scenario = _scenario(OperationLimits())
+    scenario = _scenario()
     process = scenario.process(submit=None)
     gate = Gate(scenario, "create")
     with ThreadPoolExecutor(1) as callers:

@@ -237,7 +237,7 @@ class Records:
     def wait(self, number: int) -> RpcRecord:
         """Wait for `number` records and return the last."""
         with self._more:
-            assert self._more.wait_for(lambda: len(self.rows) >= number, 30)
+            assert self._more.wait_for(lambda: len(self.rows) >= number, 60)
             return self.rows[-1]
 
     @property

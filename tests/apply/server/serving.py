@@ -38,7 +38,7 @@ class Client:
         self.channel = channel
 
     def call(
-        self, name: str, *, token: str | None = None, timeout: float | None = 10, **fields: Any
+        self, name: str, *, token: str | None = None, timeout: float | None = 60, **fields: Any
     ) -> Reply:
         """Call a method with the given request fields."""
         method = CALLS[name]
@@ -51,7 +51,7 @@ class Client:
         data: bytes,
         *,
         token: str | None = None,
-        timeout: float | None = 10,
+        timeout: float | None = 60,
         metadata: tuple[tuple[str, str], ...] = (),
     ) -> Reply:
         """Call a method with raw request bytes."""

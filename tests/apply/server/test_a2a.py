@@ -27,6 +27,7 @@ from kagent_apply.model.requests import ShareName
 from kagent_apply.runtime.protocol import reply_text
 from kagent_apply.server import a2a_access
 from kagent_apply.server.components import Components
+from kagent_apply.server.dispatch import Dispatcher
 from kagent_apply.server.listener import build_server
 from tests.apply.server.a2a_calls import BINDINGS, Caller, RejectedError, message
 from tests.apply.server.serving import wait_until
@@ -304,8 +305,14 @@ def test_stream_limit_rejects_new_streams_until_a_client_leaves(
     }
 
 
-def test_drain_tells_streams_to_reconnect(agent: Agent, binding: str, held: str) -> None:
-    settings, dependencies = Settings(listen="127.0.0.1:0", drain=0.5), agent.server._components.dependencies
+def test_drain_tells_streams_to_reconnect(
+    agent: Agent, binding: str, held: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # End the grace period at once, but leave plenty of time to send the error.
+    drain = Dispatcher.drain
+    monkeypatch.setattr(Dispatcher, "drain", lambda dispatcher, _deadline: drain(dispatcher, 0))
+    monkeypatch.setattr("kagent_apply.server.grpc_listener._FLUSH_SECONDS", 60)
+    settings, dependencies = Settings(listen="127.0.0.1:0", drain=60), agent.server._components.dependencies
     listener = build_server(dependencies, settings)
     listener.start()
     second = RunningServer(settings, listener, Components(dependencies))

@@ -279,7 +279,7 @@ def test_rejects_two_tokens(client: Client) -> None:
 )
 def test_unimplemented_method(client: Client, path: str, expected: str) -> None:
     with pytest.raises(grpc.RpcError) as caught:
-        client.channel.unary_unary(f"/{path}")(b"", timeout=10)
+        client.channel.unary_unary(f"/{path}")(b"", timeout=60)
     assert caught.value.code().name == "UNIMPLEMENTED"
     assert caught.value.details().startswith(expected)
 

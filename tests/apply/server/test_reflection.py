@@ -37,7 +37,7 @@ def test_client_can_discover_and_call_method(fakes: Fakes, client: Client) -> No
     method = service.FindMethodByName("GetAgentInstance")
     request = GetMessageClass(method.input_type)(namespace="payments", agent_instance_id=uuid(1))
     call = client.channel.unary_unary(f"/{service.full_name}/{method.name}")
-    reply: Any = GetMessageClass(method.output_type).FromString(call(request.SerializeToString(), timeout=10))
+    reply: Any = GetMessageClass(method.output_type).FromString(call(request.SerializeToString(), timeout=60))
     assert reply.agent_instance.agent_template.name == "triage"
 
 
@@ -48,7 +48,7 @@ def reflect(client: Client, version: str, *requests: Any) -> Iterator[Any]:
         request_serializer=reflection_pb2.ServerReflectionRequest.SerializeToString,
         response_deserializer=reflection_pb2.ServerReflectionResponse.FromString,
     )
-    replies: Iterator[Any] = stream(iter(requests), timeout=10)
+    replies: Iterator[Any] = stream(iter(requests), timeout=60)
     return replies
 
 
@@ -98,13 +98,13 @@ def test_idle_reflection_streams_do_not_block_rpcs() -> None:
         silent = [grpc.insecure_channel(f"127.0.0.1:{server.port}") for _ in range(2)]
         streams = [
             channel.stream_stream("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo")(
-                _never(), timeout=30
+                _never(), timeout=60
             )
             for channel in silent
             for _ in range(12)
         ]
         assert client.call("ListAgentInstances", namespace="payments").code == "OK"
-        assert client.channel.unary_unary("/grpc.health.v1.Health/Check")(b"", timeout=10) == b"\x08\x01"
+        assert client.channel.unary_unary("/grpc.health.v1.Health/Check")(b"", timeout=60) == b"\x08\x01"
         for stream in streams:
             stream.cancel()
         for channel in silent:

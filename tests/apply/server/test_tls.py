@@ -60,7 +60,7 @@ def call_status(server: Server, ca: trustme.CA, client: trustme.LeafCert | None 
         client.configure_cert(context)
     url = f"{server.http_url.replace('127.0.0.1', 'localhost')}/agents/payments/{uuid(404)}"
     with nullcontext() if code == "OK" else pytest.raises(httpx.TransportError):
-        assert httpx.get(url, verify=context, trust_env=False, timeout=30).status_code == 404
+        assert httpx.get(url, verify=context, trust_env=False, timeout=60).status_code == 404
     return code
 
 

@@ -22,17 +22,17 @@ def main(directory: str, address: str) -> None:
             api.CreateAgentInstanceRequest(
                 namespace="payments", harness="python-runtime", agent_template="triage", request_id="once"
             ),
-            timeout=10,
+            timeout=60,
         ).agent_instance
-        listed = stub.ListAgentInstances(api.ListAgentInstancesRequest(namespace="payments"), timeout=10)
+        listed = stub.ListAgentInstances(api.ListAgentInstancesRequest(namespace="payments"), timeout=60)
         name = {"namespace": made.namespace, "agent_instance_id": made.id}
         share = stub.CreateAgentInstanceShare(
             api.CreateAgentInstanceShareRequest(
                 **name, permission=api.AGENT_INSTANCE_SHARE_PERMISSION_READ_ONLY
             ),
-            timeout=10,
+            timeout=60,
         )
-        gone = stub.DeleteAgentInstance(api.DeleteAgentInstanceRequest(**name), timeout=10).agent_instance
+        gone = stub.DeleteAgentInstance(api.DeleteAgentInstanceRequest(**name), timeout=60).agent_instance
         print(made.agent_template.name, api.AgentInstanceState.Name(made.state))
         print(len(listed.agent_instances), len(share.token), api.AgentInstanceState.Name(gone.state))
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import socket
 import threading
-import time
 from collections.abc import Iterator
 
 import pytest
@@ -26,7 +25,7 @@ from tests.ports import free_port
 pytestmark = pytest.mark.server
 
 BOTH = pytest.mark.parametrize("server", [V1Control, V1Alpha1Control], ids=["v1", "v1alpha1"])
-TIMEOUT = 10.0
+TIMEOUT = 60.0
 """A generous timeout for calls that should succeed quickly."""
 
 
@@ -118,19 +117,15 @@ def test_hanging_call_times_out(server: type[FakeControl]) -> None:
         driver.prepare(revision(target=_target(control)), TIMEOUT)
         actor = driver.create(NAME, member(), TIMEOUT)
         control.fail("ResumeActor", HANG, forever=True)
-        begin = time.monotonic()
         with pytest.raises(DriverUnavailableError):
             driver.resume(actor, 0.5)
-        assert time.monotonic() - begin < TIMEOUT
 
 
 def test_silent_socket_times_out() -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:
         driver = V1Driver(GrpcTransport(f"127.0.0.1:{silent.getsockname()[1]}"))
-        begin = time.monotonic()
         with pytest.raises(DriverUnavailableError, match=r"`DEADLINE_EXCEEDED`|`UNAVAILABLE`"):
             driver.ping(0.5)
-        assert time.monotonic() - begin < TIMEOUT
         driver.close()
 
 

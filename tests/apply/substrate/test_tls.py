@@ -21,7 +21,7 @@ from tests.apply.substrate.serving import serve, wire
 
 pytestmark = pytest.mark.server
 
-TIMEOUT = 10.0
+TIMEOUT = 60.0
 
 
 @dataclass

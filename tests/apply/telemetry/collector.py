@@ -27,7 +27,7 @@ class Collector(TraceServiceServicer):
     port: int = 0
 
     def Export(self, request: Any, context: Any) -> Any:  # noqa: N802
-        self.answering.wait(30)
+        self.answering.wait(600)
         for found in request.resource_spans:
             self.resources.append({item.key: item.value.string_value for item in found.resource.attributes})
             for scope in found.scope_spans:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import threading
-import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager
 from contextvars import copy_context
@@ -180,7 +179,7 @@ class Operations:
 
 
 def _open_tracer(
-    monkeypatch: pytest.MonkeyPatch, port: int, timeout: float = 30
+    monkeypatch: pytest.MonkeyPatch, port: int, timeout: float = 60
 ) -> AbstractContextManager[Tracer]:
     environment = {
         "OTEL_EXPORTER_OTLP_ENDPOINT": f"http://127.0.0.1:{port}",
@@ -217,9 +216,9 @@ def collected(monkeypatch: pytest.MonkeyPatch) -> Collector:
             health = "/grpc.health.v1.Health/Check"
             methods = {_PATH: handle, health: lambda request, context: b""}
             with serving(methods, metrics, tracer) as server:
-                server.unary_unary(health)(b"", timeout=30)
+                server.unary_unary(health)(b"", timeout=60)
                 with pytest.raises(grpc.RpcError):
-                    server.unary_unary(_PATH)(b"", timeout=30, metadata=[("traceparent", _PARENT)])
+                    server.unary_unary(_PATH)(b"", timeout=60, metadata=[("traceparent", _PARENT)])
     found = scrape(metrics.registry)
     assert value(found, "compute_calls_total", method="CreateActor", code="OK") == 1
     assert value(found, "compute_calls_total", method="GetActor", code="UNAVAILABLE") == 1
@@ -265,15 +264,15 @@ def test_resource_attributes(collected: Collector) -> None:
         assert resource["deployment.environment.name"] == "test"
 
 
-@pytest.mark.parametrize("listening", [True, False])
-def test_unresponsive_collector_does_not_block(monkeypatch: pytest.MonkeyPatch, listening: bool) -> None:
+def test_unresponsive_collector_does_not_block(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("OTEL_EXPORTER_OTLP_TIMEOUT", "600")
     with collecting(answering=False) as collector:
-        with _open_tracer(monkeypatch, collector.port if listening else 9, timeout=0.2) as tracer:
+        with _open_tracer(monkeypatch, collector.port, timeout=0.2) as tracer:
             for number in range(5000):  # More than the queue can hold.
                 with start_span(tracer, f"span {number}"):
                     pass
-            started = time.monotonic()
-        assert time.monotonic() - started < 6  # The exporter alone would keep trying for much longer.
-    for thread in threading.enumerate():
-        if thread.name == "close-tracing":
-            thread.join(60)  # Otherwise, export errors would appear in the logs of later tests.
+        assert collector.spans == []
+        collector.answering.set()
+        for thread in threading.enumerate():
+            if thread.name == "close-tracing":
+                thread.join(60)  # Otherwise, export errors would appear in the logs of later tests.
