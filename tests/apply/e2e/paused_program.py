@@ -16,10 +16,11 @@ from google.protobuf.message import Message
 from kagent_apply.model.instance import AgentName, PreparedRevision
 from kagent_apply.model.requests import CreateRequest
 from kagent_apply.operations.errors import OperationError
-from kagent_apply.operations.lease import Clock, system_clock
+from kagent_apply.operations.lease import system_clock
 from kagent_apply.operations.service import Operations
 from kagent_apply.revisions.status import PairStatus
 from kagent_apply.store.sql import open_store
+from kagent_apply.substrate.calls import SystemClock
 from kagent_apply.substrate.transport import GrpcTransport, ReplyT
 from kagent_apply.substrate.v1 import V1Driver
 from tests.apply.e2e.composition import LIMITS
@@ -60,31 +61,35 @@ class OneRevision:
         return ""
 
 
-def replica(
-    store: str, address: str, on_call: Callable[[str], None], clock: Clock | None = None
-) -> Operations:
+class SkippingClock(SystemClock):
+    """The system's clock, plus the seconds that were `skipped`."""
+
+    skipped = 0.0
+
+    def now(self) -> float:
+        return super().now() + self.skipped
+
+
+def replica(store: str, address: str, on_call: Callable[[str], None], clock: SkippingClock) -> Operations:
     """Create a replica that uses the shared store and Substrate."""
-    driver = V1Driver(ObservedTransport(address, on_call))
-    return Operations(
-        open_store(store), OneRevision(), lambda _: driver, limits=LIMITS, clock=clock or system_clock()
-    )
+    driver = V1Driver(ObservedTransport(address, on_call), clock)
+    skipping = replace(system_clock(), monotonic=clock.now)
+    return Operations(open_store(store), OneRevision(), lambda _: driver, limits=LIMITS, clock=skipping)
 
 
 def main(store: str, address: str, calls: int) -> None:
     """Print each call, and then the result."""
-    counted, clock, frozen_for = iter(range(1, 1000)), system_clock(), [0.0]
+    counted, clock = iter(range(1, 1000)), SkippingClock()
 
     def on_call(method: str) -> None:
         print(method, flush=True)
         if next(counted) == calls:
-            frozen_for[0] = LIMITS.lease_seconds  # The test expires the lease instead of waiting.
+            clock.skipped = LIMITS.lease_seconds  # The test expires the lease instead of waiting.
             print("stopped", flush=True)
             # Signal this thread. A signal sent to the process could let this thread run a little further.
             signal.pthread_kill(threading.get_ident(), signal.SIGSTOP)
 
-    operations = replica(
-        store, address, on_call, replace(clock, monotonic=lambda: clock.monotonic() + frozen_for[0])
-    )
+    operations = replica(store, address, on_call, clock)
     operations.start()
     try:
         created = operations.create(CREATOR, CREATION, 2 * LIMITS.lease_seconds)

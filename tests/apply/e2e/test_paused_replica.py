@@ -14,7 +14,7 @@ import pytest
 from kagent_apply.model.instance import State
 from tests.apply.e2e import actors
 from tests.apply.e2e.fork_server_program import expire_leases
-from tests.apply.e2e.paused_program import CREATION, CREATOR, replica
+from tests.apply.e2e.paused_program import CREATION, CREATOR, SkippingClock, replica
 from tests.apply.substrate.fake_v1 import V1Control
 from tests.postgresql import PostgreSQL
 from tests.support import REPOSITORY
@@ -48,7 +48,7 @@ def test_frozen_replica_only_reads_after_takeover(postgresql_server: PostgreSQL,
     with actors.substrate(control) as address, frozen(url, address, calls) as first:
         expire_leases(url, "instance")
         theirs: list[str] = []
-        other = replica(url, address, theirs.append)
+        other = replica(url, address, theirs.append, SkippingClock())
         created = other.create(CREATOR, CREATION, 60.0)
         assert created.status.state is State.READY
         assert "ResumeActor" in theirs

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Any, cast
 from unittest.mock import patch
 
 import pytest
@@ -33,11 +34,18 @@ class Scene:
 
     control: FaultyControl
     address: str
+    executor: Any
     _numbers: Iterator[int] = field(default_factory=itertools.count)
 
     def caller(self) -> Client:
         """Return a client for a new caller."""
         return Client(self.address, token(next(self._numbers)))
+
+    def heal(self) -> None:
+        """Stop injecting faults, and release the leases that failed attempts keep until they expire."""
+        self.control.begin(lambda _method, _count: None)
+        self.control.faults.clear()
+        self.executor.store.release(self.executor.holder)
 
     def actors(self) -> dict[str, ActorStatus]:
         """Return all actors in Substrate."""
@@ -57,8 +65,12 @@ def scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
     )
     with ExitStack() as stack:
         backend = {"substrate": stack.enter_context(substrate(faulty)), "substrate_plaintext": True}
-        served, _ = stack.enter_context(run_in_process(settings.model_copy(update=backend), place / "state"))
-        created = Scene(faulty, f"127.0.0.1:{served.port}")
+        served, components = stack.enter_context(
+            run_in_process(settings.model_copy(update=backend), place / "state")
+        )
+        created = Scene(
+            faulty, f"127.0.0.1:{served.port}", cast("Any", components.dependencies.operations).executor
+        )
         caller = created.caller()
         # The server may still be loading the revision.
         for reply in retrying(
@@ -73,8 +85,7 @@ def caller(scene: Scene) -> Iterator[Client]:
     """Yield a client for a new caller, and clear the fault plan afterwards."""
     client = scene.caller()
     yield client
-    scene.control.begin(lambda _method, _count: None)
-    scene.control.faults.clear()
+    scene.heal()
     client.close()
 
 
@@ -136,7 +147,7 @@ def test_concurrent_clients_survive_random_faults(scene: Scene, caller: Client) 
     scene.control.begin(storm(1, share=0.15))
     with run_workload(clients, seed=1) as working:
         working.until_each(lambda member: member.done, 6)
-    scene.control.begin(lambda _method, _count: None)
+    scene.heal()
     theirs = {instance_id for member in working.members for instance_id in member.own}
 
     def actors() -> dict[str, ActorStatus]:
@@ -158,7 +169,7 @@ def test_recovers_after_outage(scene: Scene, caller: Client) -> None:
     assert late.code in RETRYABLE
     (creating,) = [found for found in caller.listed() if found.id != created.id]
     assert state(creating) == "CREATING CREATE"
-    scene.control.begin(lambda _method, _count: None)
+    scene.heal()
     assert {state(found) for found in caller.settled().values()} == {"READY"}  # No client retry needed.
 
 
@@ -166,7 +177,7 @@ def test_recovers_after_outage(scene: Scene, caller: Client) -> None:
 def test_permanent_rejection_fails_creation(method: str, scene: Scene, caller: Client) -> None:
     scene.control.fail(method, fake_control.Fault("INVALID_ARGUMENT"), forever=True)
     refused = caller.create("coordinator", "first")
-    scene.control.faults.clear()
+    scene.heal()
     assert (refused.code, refused.details["ErrorInfo"].reason) == ("FAILED_PRECONDITION", "ActorRefused")
     (failed,) = caller.listed()
     assert (state(failed), failed.failure.reason) == ("FAILED", "ActorRefused")
@@ -188,7 +199,7 @@ def test_denied_creation_stays_pending_and_can_be_deleted(scene: Scene, caller: 
         # The server answers ABORTED at moments when it is retrying the creation in the background.
         (deleted,) = retrying(lambda: _retry_on("ABORTED", caller.act("Delete", given_up.id)))
         assert state(instance_of(deleted)) == "DELETED"
-    scene.control.faults.clear()
+    scene.heal()
     settled = caller.settled()
     assert {instance_id: state(found) for instance_id, found in settled.items()} == {kept.id: "READY"}
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sqlite3
 from collections.abc import Callable
 from functools import cache
 from typing import Any
@@ -32,7 +31,7 @@ def _engine() -> tuple[Engine, bytes]:
     engine = create_engine("sqlite://", poolclass=NullPool, connect_args=arguments)
     with engine.connect() as connection:
         METADATA.create_all(connection)
-        assert isinstance(raw := connection.connection.driver_connection, sqlite3.Connection)
+        raw: Any = connection.connection.driver_connection
         return engine, raw.serialize()
 
 
@@ -40,7 +39,7 @@ class _Database:
     def __init__(self, seconds: ManualClock) -> None:
         engine, empty = _engine()
         connection = engine.connect()
-        assert isinstance(raw := connection.connection.driver_connection, sqlite3.Connection)
+        raw: Any = connection.connection.driver_connection
         raw.deserialize(empty)
         raw.create_function("julianday", 1, lambda _: 2440587.5 + seconds.now / 86400)
         commits = GroupCommit(connection)

@@ -108,11 +108,16 @@ def test_startup_recovers_and_retries_orphaned_operation() -> None:
     scenario.driver.faults = dict.fromkeys(range(2), Fault.REQUEST_LOST)
     with pytest.raises(OperationError):
         scenario.request(scenario.process(), Operation.CREATE)
-    assert isinstance(scenario.seconds, RealClock)
-    scenario.seconds.skipped = LIMITS.lease_seconds
     process = scenario.process(submit=None)
     process.start()
-    _until(lambda: scenario.instance().status.operation is None)
+
+    def is_finished() -> bool:
+        assert isinstance(scenario.seconds, RealClock)
+        if process.executor.runs.idle.is_set():  # A failed attempt keeps its lease until it expires.
+            scenario.seconds.skipped += LIMITS.lease_seconds
+        return scenario.instance().status.operation is None
+
+    _until(is_finished)
     assert process.drain(WAIT_SECONDS)
     scenario.assert_consistent()
 

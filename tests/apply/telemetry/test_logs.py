@@ -353,7 +353,7 @@ class Clock:
         (["a"], [True]),
         (["a", "a", "a"], [True, False, False]),
         (["a", "b", "a"], [True, True, True]),
-        (["", "a", "", ""], [False, True, False]),
+        (["", "a", "", ""], [False, True, True, False]),
         (["a", "", "a"], [True, True, True]),
     ],
 )
