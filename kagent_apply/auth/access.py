@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
-from kagent_apply.auth.audit import AuditLog, AuditSink, NullAuditSink, open_audit_file
+from kagent_apply.auth.audit import AuditLog, open_audit_file
 from kagent_apply.auth.authn import (
     AuthenticatorChain,
     AuthMethod,
@@ -17,31 +17,10 @@ from kagent_apply.auth.authn import (
     parse_tokens,
 )
 from kagent_apply.auth.files import WatchedFile
-from kagent_apply.auth.limits import LimitSettings, RequestLimiter
+from kagent_apply.auth.limits import RequestLimiter
 from kagent_apply.auth.model import Authenticator, Authorizer, Clock, Issuer, Warn
 from kagent_apply.auth.policy import PolicyFile, default_policy, parse_policy
-
-
-@dataclass(frozen=True, slots=True)
-class AccessSettings:
-    """Access control configuration. An empty value disables the corresponding feature.
-
-    Authentication tries static tokens, then OIDC, then certificates. If none is configured, only
-    loopback callers are accepted.
-    """
-
-    token_file: str = ""
-    issuer: Issuer | None = None
-    certificates: tuple[CertificateField, ...] = ()
-    certificate_prefix: str = ""
-    policy_file: str = ""
-    limits: LimitSettings = field(default_factory=LimitSettings)
-    audit_file: str = ""
-
-    @property
-    def authenticated(self) -> bool:
-        """Whether an authentication method is configured."""
-        return bool(self.token_file or self.issuer or self.certificates)
+from kagent_apply.settings.model import Settings
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,9 +30,8 @@ class AccessControl:
     authenticator: Authenticator
     authorizer: Authorizer
     limits: RequestLimiter
-    audit: AuditSink
+    audit: AuditLog | None
     _reloads: tuple[Callable[[], None], ...] = ()
-    _log: AuditLog | None = None
 
     def reload(self) -> None:
         """Reload the configuration files and OIDC keys, and reopen the audit log.
@@ -62,16 +40,16 @@ class AccessControl:
         """
         for reload in self._reloads:
             reload()
-        if self._log:
-            self._log.reopen()
+        if self.audit:
+            self.audit.reopen()
 
     def close(self) -> None:
         """Close the audit log."""
-        if self._log:
-            self._log.close()
+        if self.audit:
+            self.audit.close()
 
 
-def open_access_control(settings: AccessSettings, warn: Warn, clock: Clock = time.monotonic) -> AccessControl:
+def open_access_control(settings: Settings, warn: Warn, clock: Clock = time.monotonic) -> AccessControl:
     """Load the token and policy files, open the audit log, and start fetching OIDC keys in the background.
 
     Raises:
@@ -80,31 +58,38 @@ def open_access_control(settings: AccessSettings, warn: Warn, clock: Clock = tim
     reloads: list[Callable[[], None]] = []
     methods = tuple(_open_methods(settings, warn, clock, reloads))
     authorizer: Authorizer = default_policy()
-    if settings.policy_file:
-        policy = WatchedFile(settings.policy_file, parse_policy, warn, clock, private=False)
+    if settings.policy:
+        policy = WatchedFile(str(settings.policy), parse_policy, warn, clock, private=False)
         reloads.append(policy.reload)
         authorizer = PolicyFile(policy)
-    log = AuditLog(lambda: open_audit_file(settings.audit_file), warn) if settings.audit_file else None
-    limits = RequestLimiter(settings.limits, clock)
-    return AccessControl(
-        AuthenticatorChain(methods), authorizer, limits, log or NullAuditSink(), tuple(reloads), log
-    )
+    audit = AuditLog(lambda: open_audit_file(str(settings.audit)), warn) if settings.audit else None
+    limits = RequestLimiter(settings.rate_limit, settings.max_rpcs_per_caller, clock)
+    return AccessControl(AuthenticatorChain(methods), authorizer, limits, audit, tuple(reloads))
 
 
 def _open_methods(
-    settings: AccessSettings, warn: Warn, clock: Clock, reloads: list[Callable[[], None]]
+    settings: Settings, warn: Warn, clock: Clock, reloads: list[Callable[[], None]]
 ) -> Iterator[AuthMethod]:
-    if settings.token_file:
-        tokens = WatchedFile(settings.token_file, parse_tokens, warn, clock, private=True)
+    """Yield the authentication methods in the order in which they are tried."""
+    if settings.tokens:
+        tokens = WatchedFile(str(settings.tokens), parse_tokens, warn, clock, private=True)
         reloads.append(tokens.reload)
         yield StaticTokenAuth(tokens)
-    if settings.issuer:
+    if settings.oidc_issuer:
         from kagent_apply.auth.oidc import open_issuer  # PyJWT takes 0.1 seconds to import.
 
-        method = open_issuer(settings.issuer, warn, clock)
+        issuer = Issuer(
+            settings.oidc_issuer,
+            settings.oidc_audiences,
+            jwks_file=str(settings.oidc_jwks or ""),
+            ca_file=str(settings.oidc_ca or ""),
+            groups_claim=settings.oidc_groups_claim,
+            prefix=settings.oidc_prefix,
+        )
+        method = open_issuer(issuer, warn, clock)
         reloads.append(method.reload)
         yield method
-    if settings.certificates:
-        yield CertificateAuth(settings.certificates, settings.certificate_prefix)
+    if settings.client_cert_identity:
+        yield CertificateAuth(tuple(map(CertificateField, settings.client_cert_identity)))
     if not settings.authenticated:
         yield LoopbackAuth()

@@ -13,7 +13,7 @@ import threading
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Final, Protocol
+from typing import Final
 
 from kagent_apply.auth.model import AccessConfigError, Caller, Verb, Warn
 
@@ -24,31 +24,32 @@ _UNSAFE_MODE_BITS: Final = stat.S_IWGRP | stat.S_IRWXO
 
 
 @dataclass(frozen=True, slots=True)
-class AuditRecord:
-    """The audit log entry for one completed request.
+class RpcRecord:
+    """A completed request, for the audit log and the server log.
+
+    Optional fields are empty if the request failed before they were known.
 
     Attributes:
-        time: When the request started.
-        caller: The authenticated caller, or None if the request failed before or during authentication.
-        call: The RPC method.
-        verb: The permission that was checked, such as `create`, or None if the request failed before
-            authorization.
-        target: The instance, share or agent that the request refers to.
+        method: The RPC, as `Service/Method`.
         status: The name of the gRPC status code.
-        duration: The time taken, in seconds.
-        request: The `request_digest()` of the request ID, if there is one.
+        verb: The permission that was checked, such as `create`.
+        name: The instance, share or agent that the request refers to.
+        incident: For an internal error, an ID that appears in both the response and the server log.
+        cause: For an internal error, the exception's type and location.
     """
 
-    time: datetime
-    caller: Caller | None
-    call: str
-    verb: Verb | None
-    namespace: str
-    target: str
+    method: str
     status: str
-    duration: float
+    started_at: datetime
+    seconds: float
     peer: str
-    request: str = ""
+    caller: Caller | None = None
+    verb: Verb | None = None
+    namespace: str = ""
+    name: str = ""
+    request_id: str = ""
+    incident: str = ""
+    cause: str = ""
 
 
 def request_digest(request_id: str) -> str:
@@ -56,21 +57,21 @@ def request_digest(request_id: str) -> str:
     return hashlib.sha256(request_id.encode(errors="surrogatepass")).hexdigest()[:16]
 
 
-def encode_record(record: AuditRecord) -> bytes:
+def encode_record(record: RpcRecord) -> bytes:
     """Encode a record as one line of ASCII JSON."""
     caller = record.caller
     return _encode_line(
         {
-            "time": record.time.astimezone(UTC).isoformat(timespec="milliseconds"),
+            "time": record.started_at.astimezone(UTC).isoformat(timespec="milliseconds"),
             "subject": caller.subject if caller else "",
             "method": caller.method if caller else "",
-            "call": record.call,
+            "call": record.method,
             "verb": record.verb.value if record.verb else "",
             "namespace": record.namespace,
-            "target": record.target,
-            "request": record.request,
+            "target": record.name,
+            "request": request_digest(record.request_id) if record.request_id else "",
             "status": record.status,
-            "duration": round(record.duration, 6),
+            "duration": round(record.seconds, 6),
             "peer": record.peer,
         }
     )
@@ -91,28 +92,6 @@ def _truncate(value: str | float) -> str | float:
 
 class AuditFileError(AccessConfigError):
     """The audit log cannot be opened or has unsafe permissions."""
-
-
-class AuditSink(Protocol):
-    """A destination for audit records."""
-
-    @property
-    def lost(self) -> int:
-        """The number of records that could not be written."""
-        ...
-
-    def write(self, record: AuditRecord) -> None:
-        """Write a record. Never raises."""
-        ...
-
-
-class NullAuditSink:
-    """The sink used when audit logging is disabled."""
-
-    lost = 0
-
-    def write(self, record: AuditRecord) -> None:
-        """Discard the record."""
 
 
 def open_audit_file(path: str) -> int:
@@ -156,7 +135,7 @@ class AuditLog:
         """The number of records that could not be written."""
         return self._lost
 
-    def write(self, record: AuditRecord) -> None:
+    def write(self, record: RpcRecord) -> None:
         """Append a record, or count it as lost if the write fails."""
         line = encode_record(record)
         with self._lock:

@@ -257,11 +257,10 @@ class CertificateField(StrEnum):
 class CertificateAuth:
     """Authenticates callers by client certificate.
 
-    The caller's name is `prefix` followed by the first field in `sources` that the certificate has.
+    The caller's name is the first field in `sources` that the certificate has.
     """
 
     sources: tuple[CertificateField, ...] = (CertificateField.URI, CertificateField.COMMON_NAME)
-    prefix: str = ""
     name: str = "certificate"
     accepts: str = "a client certificate"
     uses_token: bool = False
@@ -272,8 +271,7 @@ class CertificateAuth:
             return None
         for source in self.sources:
             if (found := _read_identity(credentials.certificate, source)) is not None:
-                subject = self.prefix + found
-                return Caller(subject, (), self.name) if found and is_valid_name(subject) else _NO_IDENTITY
+                return Caller(found, (), self.name) if is_valid_name(found) else _NO_IDENTITY
         return _NO_IDENTITY
 
 

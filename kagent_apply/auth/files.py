@@ -167,11 +167,6 @@ class WatchedFile(Generic[T]):
         self._next_poll = clock() + _POLL_SECONDS
         self._problem = ""
 
-    @property
-    def problem(self) -> str:
-        """The error from the last reload, or an empty string if it succeeded."""
-        return self._problem
-
     def current(self) -> T:
         """Return the parsed contents, checking for changes at most once a second. Thread-safe."""
         if self._clock() >= self._next_poll and self._lock.acquire(blocking=False):

@@ -14,12 +14,9 @@ from typing import TYPE_CHECKING, Final
 
 from opentelemetry.trace import NoOpTracer
 
-from kagent_apply.auth.access import AccessControl, AccessSettings, open_access_control
-from kagent_apply.auth.audit import AuditRecord, AuditSink, request_digest
-from kagent_apply.auth.authn import CertificateField
+from kagent_apply.auth.access import open_access_control
+from kagent_apply.auth.audit import AuditLog, RpcRecord
 from kagent_apply.auth.files import InvalidFileError
-from kagent_apply.auth.limits import LimitSettings, Rate
-from kagent_apply.auth.model import Issuer
 from kagent_apply.errors import ConfigError, describe_os_error
 from kagent_apply.gateway.actors import Actors
 from kagent_apply.gateway.conversations import Conversations
@@ -45,7 +42,7 @@ from kagent_apply.revisions.index import PREPARE_SECONDS, RevisionIndex, is_loca
 from kagent_apply.revisions.status import Revisions
 from kagent_apply.revisions.verified import RevisionCache
 from kagent_apply.server.http_listener import HttpListener
-from kagent_apply.server.rpc import Dependencies, RpcRecord
+from kagent_apply.server.rpc import Dependencies
 from kagent_apply.server.tls import ServerTls
 from kagent_apply.settings.loader import SettingProblem, SettingsError
 from kagent_apply.settings.model import Settings, store_url
@@ -77,7 +74,6 @@ if TYPE_CHECKING:
 
 _LOGGER: Final = logging.getLogger(__name__)
 
-_BURST_SECONDS: Final = 10
 _PING_TIMEOUT_SECONDS: Final = 1.5
 
 # The controller needs time to release its Lease, but an unresponsive API server must not block shutdown.
@@ -125,7 +121,7 @@ def _build_components(
     metrics = Metrics(__version__)
     reporter = EventReporter(metrics)
     tracer = stack.enter_context(open_tracer(os.environ, __version__))
-    access = open_access(settings, _LOGGER.warning)
+    access = open_access_control(settings, _LOGGER.warning)
     stack.callback(access.close)
 
     database = open_store(store_url(settings, directory))
@@ -172,7 +168,7 @@ def _build_components(
 
     metrics.registry.register(InstanceMetrics(store.counts))
     metrics.registry.register(PairMetrics(revisions))
-    metrics.registry.register(AuditMetrics(lambda: access.audit.lost))
+    metrics.registry.register(AuditMetrics(lambda: access.audit.lost if access.audit else 0))
 
     workers: list[_Worker] = [checkpoints]
     cluster_checks = []
@@ -270,48 +266,9 @@ def _convert_startup_errors() -> Iterator[None]:
         raise ConfigError(message or str(error), getattr(error, "hint", None)) from None
 
 
-def open_access(settings: Settings, warn: Callable[[str], None]) -> AccessControl:
-    """Set up authentication, the access policy, rate limits and the audit log from the server's settings.
-
-    Raises `AccessConfigError` if a setting, or a file that it names, is invalid.
-    """
-    issuer = Issuer(
-        settings.oidc_issuer,
-        settings.oidc_audiences,
-        jwks_file=str(settings.oidc_jwks or ""),
-        groups_claim=settings.oidc_groups_claim,
-        prefix=settings.oidc_prefix,
-        ca_file=str(settings.oidc_ca or ""),
-    )
-    rate = None
-    if settings.rate_limit is not None:
-        rate = Rate(settings.rate_limit, max(1, int(settings.rate_limit * _BURST_SECONDS)))
-    access_settings = AccessSettings(
-        token_file=str(settings.tokens or ""),
-        issuer=issuer if settings.oidc_issuer else None,
-        certificates=tuple(CertificateField(name) for name in settings.client_cert_identity),
-        policy_file=str(settings.policy or ""),
-        limits=LimitSettings(rate, settings.max_rpcs_per_caller),
-        audit_file=str(settings.audit or ""),
-    )
-    return open_access_control(access_settings, warn)
-
-
-def _record_rpc(audit: AuditSink, reporter: EventReporter, record: RpcRecord) -> None:
-    audit.write(
-        AuditRecord(
-            time=record.started_at,
-            caller=record.caller,
-            call=record.method,
-            verb=record.verb,
-            namespace=record.namespace,
-            target=record.name,
-            status=record.status,
-            duration=record.seconds,
-            peer=record.peer,
-            request=request_digest(record.request_id) if record.request_id else "",
-        )
-    )
+def _record_rpc(audit: AuditLog | None, reporter: EventReporter, record: RpcRecord) -> None:
+    if audit:
+        audit.write(record)
     reporter.on_rpc(record.method, record.status, record.seconds, record.incident, record.cause)
 
 

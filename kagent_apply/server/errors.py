@@ -162,12 +162,9 @@ class GrpcStatus:
 
 
 def to_status(failure: RpcFailure, a2a_reason: str = "") -> GrpcStatus:
-    """Encode a failure as a gRPC status. Raise `ValueError` if its status name is unknown."""
-    try:
-        code = grpc.StatusCode[failure.status]
-    except KeyError:
-        raise ValueError(f"no gRPC status has the name {failure.status}") from None
+    """Encode a failure as a gRPC status."""
     rich = rich_status(failure, a2a_reason)
+    code = grpc.StatusCode[failure.status]
     return GrpcStatus(code, rich.message, ((_DETAILS_HEADER, rich.SerializeToString()),))
 
 

@@ -15,17 +15,18 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 from contextlib import AbstractContextManager, ExitStack, nullcontext
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
-from typing import Any, Protocol, TypeVar
+from typing import Any, TypeVar
 
 from google.protobuf.message import Message
 
+from kagent_apply.auth.audit import RpcRecord
 from kagent_apply.auth.authn import read_credentials
 from kagent_apply.auth.model import Authenticator, Authorizer, Caller, Verb
 from kagent_apply.gateway.conversations import Conversations
 from kagent_apply.model.errors import FieldViolation
-from kagent_apply.model.instance import Instance, InstanceName, RandomBytes
-from kagent_apply.model.requests import CreateRequest
+from kagent_apply.model.instance import RandomBytes
 from kagent_apply.operations.checkpoints import Checkpoints
+from kagent_apply.operations.service import Operations
 from kagent_apply.revisions.status import Revisions
 from kagent_apply.server.errors import (
     deadline_exceeded,
@@ -43,52 +44,6 @@ Raises `LimitExceededError` if a limit is reached.
 
 Valid = TypeVar("Valid")
 Request = TypeVar("Request", bound=Message)
-
-
-class LifecycleOperations(Protocol):
-    """Creates, suspends, resumes and deletes instances on behalf of the user `creator`. Thread-safe.
-
-    Each method waits up to `timeout` seconds, and can raise `OperationError` or `StoreError`.
-    """
-
-    def create(self, creator: str, request: CreateRequest, timeout: float) -> Instance:
-        """Create an instance, or find the one with the same request ID, and return it once READY."""
-        ...
-
-    def suspend(self, creator: str, name: InstanceName, timeout: float) -> Instance:
-        """Suspend an instance and return it."""
-        ...
-
-    def resume(self, creator: str, name: InstanceName, timeout: float) -> Instance:
-        """Resume an instance and return it."""
-        ...
-
-    def delete(self, creator: str, name: InstanceName, timeout: float) -> Instance:
-        """Delete an instance and return its final state."""
-        ...
-
-
-@dataclass(frozen=True, slots=True)
-class RpcRecord:
-    """A completed RPC, for the server log and the audit log.
-
-    `method` has the form `Service/Method`. Optional fields are empty if the RPC failed before they were
-    known.
-    See `RpcFailure` for `status`, `incident` and `cause`.
-    """
-
-    method: str
-    status: str
-    started_at: datetime
-    seconds: float
-    peer: str
-    caller: Caller | None = None
-    verb: Verb | None = None
-    namespace: str = ""
-    name: str = ""
-    request_id: str = ""
-    incident: str = ""
-    cause: str = ""
 
 
 Observe = Callable[[RpcRecord], None]
@@ -117,7 +72,7 @@ class Dependencies:
 
     store: SqlStore
     revisions: Revisions
-    operations: LifecycleOperations
+    operations: Operations
     authenticator: Authenticator
     authorizer: Authorizer
     observe: Observe

@@ -528,14 +528,14 @@ def _read_member(value: Mapping[str, Any]) -> Member:
 
 
 def _read_prepared_member(row: RowMapping) -> PreparedMember:
-    egress, runtime = row["egress"], row["runtime"] or {}
+    egress, runtime = row["egress"], row["runtime"]
     return PreparedMember(
         row["path"],
         row["actor_template"],
         row["spec_digest"],
         row["manifest"],
         None if egress is None else tuple(egress),
-        runtime.get("adapter", ""),
-        tuple(Credential(**credential) for credential in runtime.get("credentials", ())),
-        runtime.get("skills", {}),
+        runtime["adapter"],
+        tuple(Credential(**credential) for credential in runtime["credentials"]),
+        runtime["skills"],
     )

@@ -139,13 +139,11 @@ class ClientTLS:
     """TLS settings for connecting to Substrate.
 
     `ca_bundle` defaults to the system trust store. If `key` is None, `certificate` must also contain the key.
-    `server_name` overrides the name expected in the server's certificate.
     """
 
     ca_bundle: Path | None = None
     certificate: Path | None = None
     key: Path | None = None
-    server_name: str = ""
 
     @property
     def files(self) -> tuple[Path, ...]:
@@ -331,10 +329,7 @@ def _wait(future: Any, check: Callable[[], object]) -> Any:
 def _open_channel(address: Address, tls: ClientTLS | None) -> Any:
     if tls is None:
         return grpc.insecure_channel(str(address), options=_CHANNEL_OPTIONS)
-    # This option sets both `:authority` and the name expected in the server's certificate.
-    name = [("grpc.default_authority", tls.server_name)] if tls.server_name else []
-    options = [*_CHANNEL_OPTIONS, *name]
-    return grpc.secure_channel(str(address), read_credentials(tls), options=options)
+    return grpc.secure_channel(str(address), read_credentials(tls), options=_CHANNEL_OPTIONS)
 
 
 def open_async_channel(target: str, tls: ClientTLS | None) -> grpc.aio.Channel:

@@ -114,19 +114,16 @@ class V1Driver(ControlDriver):
                 "the address of Substrate's router is not configured",
                 "start the server with `--substrate-router`",
             )
-        if not self._start(actor, member, timeout):
-            raise DriverRejectedError(
-                "the agent crashed while starting", "check the Actor's log in Substrate"
-            )
-        return self._router, actor.state in {ActorState.CRASHED, ActorState.REVERTING}
-
-    def _start(self, actor: Actor, member: PreparedMember, timeout: float) -> bool:
-        """Start an actor, restoring its last snapshot first if it crashed. Return whether it is running."""
+        reverted = actor.state in {ActorState.CRASHED, ActorState.REVERTING}
         if actor.state is ActorState.CRASHED:
             actor = self._revert(actor, self._begin(timeout))
         if actor.state is not ActorState.RUNNING:
             actor = self.resume(self.restrict(actor, member, timeout), timeout)
-        return actor.state is ActorState.RUNNING
+        if actor.state is not ActorState.RUNNING:
+            raise DriverRejectedError(
+                "the agent crashed while starting", "check the Actor's log in Substrate"
+            )
+        return self._router, reverted
 
     def _revert(self, actor: Actor, deadline: RetryBudget) -> Actor:
         """Restore a crashed actor to its last snapshot.

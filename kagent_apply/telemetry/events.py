@@ -100,7 +100,7 @@ class EventReporter:
             case revisions.RevisionPromoted() | revisions.PairProblem():
                 self._log_pair(event)
             case revisions.PairWithdrawn(agent, commit):
-                log.info("pair was removed", extra=_pair_fields(agent) | {"commit": commit})
+                log.info("agent was removed", extra=_pair_fields(agent) | {"commit": commit})
             case revisions.RefProblem(""):
                 log.info("the Git ref is readable again")
             case revisions.RefProblem(problem):
@@ -129,7 +129,7 @@ class EventReporter:
             level = logging.WARNING
             message, fields["problem"] = "cannot serve the committed revision", event.problem
         else:
-            message = "pair recovered"
+            message = "agent recovered"
         fields["commit"] = event.commit
         # At startup, a single summary replaces the lines for individual pairs.
         _REVISION_LOG.log(level if self._synced else logging.DEBUG, message, extra=fields)
@@ -140,12 +140,12 @@ class EventReporter:
             return
         fields: dict[str, object] = {"commit": event.commit, "pairs": event.current + event.behind}
         if event.example is None:
-            _REVISION_LOG.info("all pairs are up to date", extra=fields)
+            _REVISION_LOG.info("all agents are up to date", extra=fields)
         else:
             fields |= {"behind": event.behind, "problem": event.example.problem}
             fields |= _pair_fields(event.example.agent)
             _REVISION_LOG.warning(
-                "some pairs do not serve their committed revision; showing one", extra=fields
+                "some agents do not serve their committed revision; showing one", extra=fields
             )
 
     def on_controller(self, event: ControllerEvent) -> None:

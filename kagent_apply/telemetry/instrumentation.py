@@ -13,7 +13,7 @@ from google.protobuf.message import Message
 from opentelemetry.trace import NoOpTracer, SpanKind, Tracer
 
 from kagent_apply.substrate.transport import Transport
-from kagent_apply.telemetry.metrics import OTHER, Metrics
+from kagent_apply.telemetry.metrics import Metrics
 from kagent_apply.telemetry.tracing import continue_trace, mark_failed, start_span
 from kagent_render.target.messages import call_path
 
@@ -48,7 +48,7 @@ def measure_rpc(
     `system` is the protocol: `grpc`, `jsonrpc` or `http`. `path` is `/package.Service/Method`. Pass None for
     an unknown method, which is recorded as `other` so that clients cannot create new time series.
     """
-    path = path or f"/{OTHER}/{OTHER}"
+    path = path or "/other/other"
     name, outcome, started = path.lstrip("/"), RpcOutcome(), time.monotonic()
     tracer = NoOpTracer() if path.startswith(_UNTRACED) else tracer
     attributes = {"rpc.system.name": system, "rpc.method": name}

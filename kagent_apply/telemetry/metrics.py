@@ -30,13 +30,6 @@ _SHORT_BUCKETS: Final = (0.001, 0.005, 0.02, 0.1, 0.5, 2, 10)
 _LONG_BUCKETS: Final = (0.01, 0.05, 0.2, 1, 5, 20, 60)
 """Histogram buckets, in seconds, for RPCs, operations and other work that may wait for Substrate."""
 
-_MAX_METHOD_LABELS: Final = 64
-_MAX_ENUM_LABELS: Final = 24
-"""The maximum number of distinct values for a metric label such as `code` or `outcome`."""
-
-OTHER: Final = "other"
-
-_MAX_LABEL_CHARS: Final = 128
 
 COUNT_CACHE_SECONDS: Final = 15.0
 """How long instance counts are reused between scrapes."""
@@ -62,18 +55,16 @@ class _Registry(CollectorRegistry):
 
 
 class Metrics:
-    """The thread-safe counters, gauges and histograms of one server."""
+    """The thread-safe counters, gauges and histograms of one server.
+
+    Every label value must come from a fixed set in the code, such as an enum, and never from a request.
+    """
 
     def __init__(self, version: str) -> None:
         self.registry = _Registry()
         ProcessCollector(registry=self.registry)
         GCCollector(registry=self.registry)
         self._series: dict[tuple[Any, tuple[str, ...]], Any] = {}
-        self._paths, self._methods, self._calls = (LabelLimiter(_MAX_METHOD_LABELS) for _ in range(3))
-        self._codes, self._kinds, self._steps, self._outcomes = (
-            LabelLimiter(_MAX_ENUM_LABELS) for _ in range(4)
-        )
-        self._events = LabelLimiter(_MAX_ENUM_LABELS)
         self._gauge("build_info", "Always 1, labeled with the server version.", "version").labels(
             version
         ).set(1)
@@ -122,35 +113,31 @@ class Metrics:
 
     def record_rpc(self, path: str, code: str, seconds: float) -> None:
         """Record a completed RPC. `path` has the form `/package.Service/Method`."""
-        service, _, method = self._paths.label(path.lstrip("/")).rpartition("/")
+        service, _, method = path.lstrip("/").rpartition("/")
         self._in_flight.dec()
-        self._get_series(self._rpcs, service, method, self._codes.label(code)).inc()
+        self._get_series(self._rpcs, service, method, code).inc()
         self._get_series(self._rpc_seconds, service, method).observe(seconds)
 
     def record_substrate_call(self, method: str, code: str, seconds: float) -> None:
         """Record the status and duration of a Substrate call."""
-        label = self._methods.label(method)
-        self._get_series(self._substrate_calls, label, self._codes.label(code)).inc()
-        self._get_series(self._substrate_seconds, label).observe(seconds)
+        self._get_series(self._substrate_calls, method, code).inc()
+        self._get_series(self._substrate_seconds, method).observe(seconds)
 
     def record_store_call(self, call: str, seconds: float, *, failed: bool) -> None:
         """Record the duration of a store call and whether it failed."""
-        label = self._calls.label(call)
-        self._get_series(self._store_seconds, label).observe(seconds)
+        self._get_series(self._store_seconds, call).observe(seconds)
         if failed:
-            self._get_series(self._store_errors, label).inc()
+            self._get_series(self._store_errors, call).inc()
 
     def record_operation(self, kind: str, outcome: str, seconds: float) -> None:
         """Record the outcome and duration of one attempt to create, suspend, resume or delete an instance."""
-        label = self._kinds.label(kind)
-        self._get_series(self._operations, label, self._outcomes.label(outcome)).inc()
-        self._get_series(self._operation_seconds, label).observe(seconds)
+        self._get_series(self._operations, kind, outcome).inc()
+        self._get_series(self._operation_seconds, kind).observe(seconds)
 
     def record_step(self, kind: str, step: str, outcome: str, seconds: float) -> None:
         """Record the outcome and duration of one step of a create, suspend, resume or delete operation."""
-        labels = self._kinds.label(kind), self._steps.label(step)
-        self._get_series(self._steps_ended, *labels, self._outcomes.label(outcome)).inc()
-        self._get_series(self._step_seconds, *labels).observe(seconds)
+        self._get_series(self._steps_ended, kind, step, outcome).inc()
+        self._get_series(self._step_seconds, kind, step).observe(seconds)
 
     def record_takeover(self) -> None:
         """Count an operation that was taken over from another process."""
@@ -162,7 +149,7 @@ class Metrics:
 
     def record_cluster_event(self, kind: str) -> None:
         """Count an event from the Kubernetes controller, such as a status update or a failed watch."""
-        self._cluster.labels(self._events.label(kind)).inc()
+        self._cluster.labels(kind).inc()
 
     def _get_series(self, metric: Any, *labels: str) -> Any:
         """Return `metric.labels(*labels)`, caching the result because that call is slow."""
@@ -179,29 +166,6 @@ class Metrics:
 
     def _histogram(self, name: str, description: str, buckets: tuple[Any, ...], *labels: str) -> Histogram:
         return Histogram(name, description, labels, PREFIX, buckets=buckets, registry=self.registry)
-
-
-class LabelLimiter:
-    """Limits a label's cardinality to the first `max_values` values seen."""
-
-    def __init__(self, max_values: int) -> None:
-        self._max_values = max_values
-        self._known: set[str] = set()
-        self._lock = threading.Lock()
-
-    def label(self, name: str) -> str:
-        """Return the label value to record for `name`, which is normally `name` itself.
-
-        Return `other` if `name` is too long or unprintable, or if `max_values` different values are already
-        in use.
-        """
-        if name in self._known:
-            return name
-        with self._lock:
-            if len(self._known) >= self._max_values or len(name) > _MAX_LABEL_CHARS or not name.isprintable():
-                return OTHER
-            self._known.add(name)
-            return name
 
 
 class InstanceMetrics(Collector):
@@ -280,7 +244,7 @@ def pair_state(pair: PairStatus) -> str:
 
 def _collect_pair_states(pairs: Sequence[PairStatus]) -> Metric:
     states = [pair_state(pair) for pair in pairs]
-    family = GaugeMetricFamily(f"{PREFIX}_pairs", "Pairs by serving state.", labels=["state"])
+    family = GaugeMetricFamily(f"{PREFIX}_pairs", "Agents by serving state.", labels=["state"])
     for state in _PAIR_STATES:
         family.add_metric([state], states.count(state))
     return family
@@ -288,12 +252,12 @@ def _collect_pair_states(pairs: Sequence[PairStatus]) -> Metric:
 
 def _collect_pair_problems(pairs: Sequence[PairStatus]) -> Iterator[Metric]:
     labels = ["namespace", "harness", "agent_template"]
-    family = GaugeMetricFamily(f"{PREFIX}_pair_problem", "1 for a pair that has a problem.", labels=labels)
+    family = GaugeMetricFamily(f"{PREFIX}_pair_problem", "1 for an agent that has a problem.", labels=labels)
     for pair in pairs[:MAX_PAIR_SERIES]:
         family.add_metric([pair.agent.namespace, pair.agent.harness, pair.agent.agent_template], 1)
     yield family
     omitted = GaugeMetricFamily(
-        f"{PREFIX}_pair_problems_left_out", "Pairs with a problem that exceed the series limit."
+        f"{PREFIX}_pair_problems_left_out", "Agents with a problem that exceed the series limit."
     )
     omitted.add_metric([], max(0, len(pairs) - MAX_PAIR_SERIES))
     yield omitted

@@ -6,7 +6,7 @@ import json
 import re
 from datetime import UTC, datetime
 
-from kagent_apply.auth.audit import AuditRecord, encode_record
+from kagent_apply.auth.audit import RpcRecord, encode_record
 from kagent_apply.auth.authn import MIN_TOKEN_CHARS, parse_tokens
 from kagent_apply.auth.model import Caller, Verb
 from kagent_apply.auth.oidc import ALGORITHMS, CLOCK_SKEW_SECONDS, MAX_KEY_AGE_SECONDS, REFRESH_SECONDS
@@ -42,7 +42,7 @@ def test_every_verb_has_a_row() -> None:
 def test_audit_example() -> None:
     (example,) = code_blocks(sections(PAGE, 2)["Keep an audit log"], "json")
     caller = Caller("alice", (), "oidc")
-    record = AuditRecord(datetime.now(UTC), caller, "c", Verb.GET, "n", "t", "OK", 1.0, "p")
+    record = RpcRecord("c", "OK", datetime.now(UTC), 1.0, "p", caller, Verb.GET)
     assert list(json.loads(example.text)) == list(json.loads(encode_record(record)))
 
 

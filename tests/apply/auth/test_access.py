@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from kagent_apply.auth.access import AccessSettings, open_access_control
-from kagent_apply.auth.authn import CertificateField
-from kagent_apply.auth.limits import LimitExceededError, LimitSettings
-from kagent_apply.auth.model import AccessConfigError, Caller, Credentials, Issuer, UnauthenticatedError, Verb
+from kagent_apply.auth.access import open_access_control
+from kagent_apply.auth.limits import LimitExceededError
+from kagent_apply.auth.model import AccessConfigError, Caller, Credentials, UnauthenticatedError, Verb
+from kagent_apply.settings.model import Settings
 from tests.apply.auth.helpers import FakeClock, WarningLog, replace_file
 from tests.apply.auth.jwts import AUDIENCE, ISSUER, current_claims, jwk, key_set, sign_token
 
@@ -31,30 +31,21 @@ def _policy(path: Path, spec: str) -> Path:
 
 
 def test_default_lets_local_caller_manage_own_instances() -> None:
-    access = open_access_control(AccessSettings(), WarningLog())
+    access = open_access_control(Settings(), WarningLog())
     caller = access.authenticator.authenticate(Credentials(peer=HERE))
     assert caller == Caller("local", (), "local")
     assert access.authorizer.allows(caller, Verb.DELETE, "anywhere")
     assert not access.authorizer.allows(caller, Verb.ALL_CREATORS, "anywhere")
-    assert not AccessSettings().authenticated
-
-
-@pytest.mark.parametrize(
-    "settings",
-    [
-        AccessSettings(token_file="tokens"),
-        AccessSettings(issuer=Issuer(ISSUER, (AUDIENCE,))),
-        AccessSettings(certificates=(CertificateField.URI,)),
-    ],
-)
-def test_each_method_enables_authentication(settings: AccessSettings) -> None:
-    assert settings.authenticated
 
 
 def test_static_tokens_and_oidc_can_be_combined(tmp_path: Path) -> None:
     keys = replace_file(tmp_path / "jwks", key_set(jwk("RS256")).decode())
-    issuer = Issuer(ISSUER, (AUDIENCE,), jwks_file=str(keys))
-    settings = AccessSettings(token_file=str(_tokens(tmp_path / "tokens", "ci")), issuer=issuer)
+    settings = Settings(
+        tokens=_tokens(tmp_path / "tokens", "ci"),
+        oidc_issuer=ISSUER,
+        oidc_audiences=(AUDIENCE,),
+        oidc_jwks=keys,
+    )
     authenticate = open_access_control(settings, WarningLog()).authenticator.authenticate
     assert authenticate(Credentials(TOKEN)).subject == "ci"
     assert authenticate(Credentials(sign_token(current_claims(ISSUER)))).subject == "alice"
@@ -65,10 +56,10 @@ def test_static_tokens_and_oidc_can_be_combined(tmp_path: Path) -> None:
 
 
 def test_reload_applies_valid_files_and_reports_invalid_ones(tmp_path: Path) -> None:
-    settings = AccessSettings(
-        token_file=str(_tokens(tmp_path / "tokens", "ci")),
-        policy_file=str(_policy(tmp_path / "policy", RULES)),
-        audit_file=str(tmp_path / "audit"),
+    settings = Settings(
+        tokens=_tokens(tmp_path / "tokens", "ci"),
+        policy=_policy(tmp_path / "policy", RULES),
+        audit=tmp_path / "audit",
     )
     warnings = WarningLog()
     access = open_access_control(settings, warnings, FakeClock())
@@ -86,28 +77,31 @@ def test_reload_applies_valid_files_and_reports_invalid_ones(tmp_path: Path) -> 
 
 
 @pytest.mark.parametrize(
-    "settings",
+    "given",
     [
-        AccessSettings(token_file="/"),
-        AccessSettings(policy_file="/"),
-        AccessSettings(audit_file="/"),
-        AccessSettings(issuer=Issuer("http://issuer.example", (AUDIENCE,))),
-        AccessSettings(issuer=Issuer("http://127.0.0.1@issuer.example", (AUDIENCE,))),
-        AccessSettings(issuer=Issuer("https://[::1", (AUDIENCE,))),
-        AccessSettings(issuer=Issuer(ISSUER, ())),
-        AccessSettings(issuer=Issuer(ISSUER, (AUDIENCE,), prefix=" ")),
-        AccessSettings(issuer=Issuer(ISSUER, (AUDIENCE,), jwks_file=__file__)),
-        AccessSettings(issuer=Issuer(ISSUER, (AUDIENCE,), ca_file="/")),
-        AccessSettings(issuer=Issuer(ISSUER, (AUDIENCE,), jwks_file="/")),
+        {"tokens": "/"},
+        {"policy": "/"},
+        {"audit": "/"},
+        {"oidc_issuer": "http://issuer.example"},
+        {"oidc_issuer": "http://127.0.0.1@issuer.example"},
+        {"oidc_issuer": "https://[::1"},
+        {"oidc_audiences": ()},
+        {"oidc_prefix": " "},
+        {"oidc_ca": "/"},
+        {"oidc_jwks": "/"},
+        {"oidc_jwks": __file__},
     ],
 )
-def test_invalid_configuration_is_rejected(settings: AccessSettings) -> None:
+def test_invalid_configuration_is_rejected(given: dict[str, object]) -> None:
+    settings = Settings.model_validate(
+        {"oidc_issuer": "https://127.0.0.1:1", "oidc_audiences": (AUDIENCE,), **given}
+    )
     with pytest.raises(AccessConfigError) as caught:
         open_access_control(settings, WarningLog())
     assert caught.value.hint or "; " in caught.value.message
 
 
 def test_limits_are_applied() -> None:
-    access = open_access_control(AccessSettings(limits=LimitSettings(per_caller=1)), WarningLog())
+    access = open_access_control(Settings(max_rpcs_per_caller=1), WarningLog())
     with access.limits.admit("a"), pytest.raises(LimitExceededError), access.limits.admit("a"):
         pass

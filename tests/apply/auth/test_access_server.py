@@ -19,12 +19,12 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from kagent_apply.auth.access import AccessControl, AccessSettings, open_access_control
-from kagent_apply.auth.authn import CertificateField, read_credentials
+from kagent_apply.auth.access import AccessControl, open_access_control
+from kagent_apply.auth.authn import read_credentials
 from kagent_apply.auth.model import UnauthenticatedError
+from kagent_apply.settings.model import Settings
 from tests.apply.auth.helpers import WarningLog, replace_file
 
-BOTH = (CertificateField.URI, CertificateField.COMMON_NAME)
 TOKEN = "0123456789abcdef0123456789abcdef"
 TOKENS = f"""\
 apiVersion: apply.kagent.dev/v1alpha1
@@ -143,7 +143,7 @@ def _channel(target: str, authority: trustme.CA | None, identity: Identity | Non
 @pytest.fixture
 def identify(authority: trustme.CA, tmp_path: Path) -> Iterator[Identify]:
     tokens = replace_file(tmp_path / "tokens", TOKENS)
-    settings = AccessSettings(token_file=str(tokens), certificates=BOTH)
+    settings = Settings(tokens=tokens, client_cert_identity=("uri", "common-name"))
     with _serving(open_access_control(settings, WarningLog()), authority) as ask:
         yield ask
 
@@ -182,12 +182,12 @@ def test_missing_untrusted_or_expired_certificate_fails_handshake(
 
 
 def test_loopback_caller_is_local_by_default() -> None:
-    with _serving(open_access_control(AccessSettings(), WarningLog()), None) as ask:
+    with _serving(open_access_control(Settings(), WarningLog()), None) as ask:
         assert ask() == ask(None, TOKEN) == "local local"
 
 
 def test_token_list_disables_loopback_access(tmp_path: Path) -> None:
-    settings = AccessSettings(token_file=str(replace_file(tmp_path / "tokens", TOKENS)))
+    settings = Settings(tokens=replace_file(tmp_path / "tokens", TOKENS))
     with _serving(open_access_control(settings, WarningLog()), None) as ask:
         assert ask(None, TOKEN) == "tokens ci"
         assert ask() == "UNAUTHENTICATED: authentication is required"

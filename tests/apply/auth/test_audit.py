@@ -19,7 +19,7 @@ from hypothesis import strategies as st
 from kagent_apply.auth.audit import (
     AuditFileError,
     AuditLog,
-    AuditRecord,
+    RpcRecord,
     encode_record,
     open_audit_file,
     request_digest,
@@ -30,20 +30,20 @@ from tests.apply.auth.helpers import WarningLog
 STARTED = datetime(2026, 11, 30, 12, 0, 0, 123456, UTC)
 
 
-def _record(target: str = "7e0c", **given: Any) -> AuditRecord:
+def _record(target: str = "7e0c", **given: Any) -> RpcRecord:
     values: dict[str, Any] = {
-        "time": STARTED,
+        "started_at": STARTED,
         "caller": Caller("alice", ("sre",), "oidc"),
-        "call": "CreateAgentInstance",
+        "method": "CreateAgentInstance",
         "verb": Verb.CREATE,
         "namespace": "payments",
-        "target": target,
+        "name": target,
         "status": "OK",
-        "duration": 0.25,
+        "seconds": 0.25,
         "peer": "ipv4:192.0.2.1:5000",
-        "request": request_digest("r-1"),
+        "request_id": "r-1",
     }
-    return AuditRecord(**{**values, **given})
+    return RpcRecord(**{**values, **given})
 
 
 def _lines(path: Path) -> list[Any]:
@@ -68,7 +68,7 @@ def log(path: Path, warnings: WarningLog) -> Iterator[AuditLog]:
 
 
 def test_record_format() -> None:
-    line = encode_record(_record(time=STARTED.astimezone(timezone(timedelta(hours=2)))))
+    line = encode_record(_record(started_at=STARTED.astimezone(timezone(timedelta(hours=2)))))
     assert line.endswith(b"\n")
     assert json.loads(line) == {
         "time": "2026-11-30T12:00:00.123+00:00",
@@ -91,7 +91,7 @@ def test_records_unauthenticated_request() -> None:
 
 
 @example("\x7f\x1b[2J\r\n\u2028\ud800", "payments")
-@given(st.text(st.characters(codec=None), max_size=40), st.text(max_size=20))
+@given(st.text(max_size=40), st.text(max_size=20))
 def test_control_characters_are_escaped(value: str, namespace: str) -> None:
     line = encode_record(_record(value, namespace=namespace, peer=value, caller=Caller(value)))
     assert line.count(b"\n") == 1
@@ -104,7 +104,7 @@ def test_long_values_are_truncated() -> None:
 
 
 def test_request_id_is_hashed() -> None:
-    assert b"hunter2" not in encode_record(_record(request=request_digest("hunter2")))
+    assert b"hunter2" not in encode_record(_record(request_id="hunter2"))
     assert request_digest("hunter2") == request_digest("hunter2") != request_digest("hunter3")
 
 

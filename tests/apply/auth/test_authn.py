@@ -141,11 +141,6 @@ def test_certificate_identity(
     assert found is not None
 
 
-def test_certificate_subject_prefix() -> None:
-    found = CertificateAuth(prefix="tls:").identify(Credentials(None, ALICE))
-    assert found == Caller("tls:alice", (), "certificate")
-
-
 @pytest.mark.parametrize(
     ("value", "token"),
     [

@@ -42,11 +42,9 @@ def test_invalid_file_warns_once_and_keeps_previous_value(tmp_path: Path) -> Non
     watched.reload()
     assert len(warnings.lines) == 1
     assert f"{path}:1: not a number" in warnings.lines[0]
-    assert "not a number" in watched.problem
     replace_file(path, "3")
     clock.now += 1
     assert watched.current() == 3
-    assert watched.problem == ""
 
 
 def test_deleted_file_keeps_previous_value(tmp_path: Path) -> None:
@@ -55,7 +53,7 @@ def test_deleted_file_keeps_previous_value(tmp_path: Path) -> None:
     path.unlink()
     clock.now += 1
     assert watched.current() == 1
-    assert "no such file" in watched.problem
+    assert "no such file" in warnings.lines[0]
     replace_file(path, "2")
     clock.now += 1
     assert watched.current() == 2

@@ -104,7 +104,7 @@ def test_serves_only_matching_target(tmp_path: Path, name: str) -> None:
     with _substrate(name, tmp_path) as flags:
         args = ("--repo", str(repository), "--target", version.target, "--poll", "3600", *flags)
         with running(tmp_path / "run", *args) as server:
-            server.until("some pairs do not serve their committed revision")
+            server.until("some agents do not serve their committed revision")
             pairs = server.pairs()
             (problem,) = {pair["problem"] for pair in pairs.values()}
             mismatch = f"the server uses `{version.target}`"

@@ -13,7 +13,9 @@ from kagent_apply.server.components import Components
 from kagent_apply.server.listener import Server, build_server
 from kagent_apply.settings.model import Settings
 
-LIMITS = OperationLimits(lease_seconds=120, rpc_timeout=60, recovery_interval=0.1, max_backoff=0.2)
+LIMITS = OperationLimits(
+    lease_seconds=120, rpc_timeout=60, step_timeout=600, recovery_interval=0.1, max_backoff=0.2
+)
 """Quick retries, and timeouts that even a busy machine does not reach."""
 
 

@@ -76,7 +76,7 @@ def test_process_runs_between_resume_and_suspend(
     driver.resume(actor, TIMEOUT)
     assert ((data / "file").exists(), (scratch / "file").exists()) == (True, False)
     driver.delete(actor, TIMEOUT)
-    assert living(tmp_path) == list(tmp_path.glob("backend/*/*")) == []
+    assert (living(tmp_path), list(tmp_path.glob("backend/*/*"))) == ([], [])
     assert _crashes(caplog) == []
 
 

@@ -164,7 +164,8 @@ class MemoryDriver:
 
     def _owner(self, name: ActorName) -> Instance:
         """Return the actor's instance, which must have an operation in progress."""
-        for instance in self._store.all():
+        instances: list[Instance] = self._store.all()
+        for instance in instances:
             if name.name in {member.actor for member in instance.members}:
                 assert instance.status.operation in set(Operation), "actor changed outside an operation"
                 return instance

@@ -6,10 +6,10 @@ from collections.abc import Callable
 from functools import cache
 from typing import Any
 
-from sqlalchemy import Engine, NullPool, create_engine, select
+from sqlalchemy import Engine, NullPool, create_engine, event, select
 
 from kagent_apply.model.instance import Instance, InstanceName, State
-from kagent_apply.store.schema import INSTANCE, METADATA
+from kagent_apply.store.schema import INSTANCE, METADATA, Now
 from kagent_apply.store.sql import SqlStore
 from kagent_apply.store.sqlite import GroupCommit
 from tests.apply.operations.clocks import ManualClock
@@ -29,6 +29,12 @@ def _engine() -> tuple[Engine, bytes]:
     """Return an engine whose connections are separate databases, and the content of an empty store."""
     arguments = {"check_same_thread": False, "isolation_level": None}
     engine = create_engine("sqlite://", poolclass=NullPool, connect_args=arguments)
+    now = str(Now().compile(engine))
+
+    @event.listens_for(engine, "before_cursor_execute", retval=True, named=True)
+    def use_manual_clock(statement: str, parameters: Any, **_: Any) -> tuple[str, Any]:
+        return statement.replace(now, "manual_now()"), parameters
+
     with engine.connect() as connection:
         METADATA.create_all(connection)
         raw: Any = connection.connection.driver_connection
@@ -41,7 +47,7 @@ class _Database:
         connection = engine.connect()
         raw: Any = connection.connection.driver_connection
         raw.deserialize(empty)
-        raw.create_function("julianday", 1, lambda _: 2440587.5 + seconds.now / 86400)
+        raw.create_function("manual_now", 0, lambda: seconds.now)
         commits = GroupCommit(connection)
         self.read = self.write = self.write_one = commits.run
         self.close = commits.close
@@ -86,7 +92,7 @@ class _ObservedStore:
         until: float = self._database.read(
             lambda connection: connection.scalar(select(INSTANCE.c.held_until))
         )
-        return round(until - self._seconds.now, 3)
+        return until - self._seconds.now
 
 
 def _assert_invariants(stored: Instance, after: Instance) -> None:

@@ -103,6 +103,7 @@ class Scenario:
 
     def instance(self) -> Instance:
         """Return the only stored instance."""
+        instance: Instance
         (instance,) = self.store.all()
         return instance
 

@@ -81,7 +81,7 @@ def test_lease_is_renewed_during_slow_call() -> None:
     process.start()
     gate = Gate(scenario, "prepare")
     with ThreadPoolExecutor(1) as callers:
-        result = callers.submit(process.create, CREATOR, CREATION, WAIT_SECONDS)
+        result = callers.submit(process.create, CREATOR, CREATION, LIMITS.lease_seconds)
         assert gate.reached.wait(WAIT_SECONDS)
         assert isinstance(scenario.seconds, RealClock)
         scenario.seconds.skipped = LIMITS.lease_seconds * 0.6

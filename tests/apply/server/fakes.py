@@ -7,8 +7,10 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
+from typing import Any, cast
 from unittest.mock import Mock
 
+from kagent_apply.auth.audit import RpcRecord
 from kagent_apply.auth.limits import LimitExceededError
 from kagent_apply.auth.model import Caller, Credentials, UnauthenticatedError, Verb
 from kagent_apply.model.instance import (
@@ -23,7 +25,7 @@ from kagent_apply.model.instance import (
 )
 from kagent_apply.model.requests import CreateRequest, Page, ShareName
 from kagent_apply.revisions.status import NotServed, PairStatus
-from kagent_apply.server.rpc import Dependencies, RpcRecord
+from kagent_apply.server.rpc import Dependencies
 from kagent_apply.store.interface import LeaseRequest, StoreError
 
 NOW = datetime(2026, 9, 1, 12, tzinfo=UTC)
@@ -280,9 +282,9 @@ class Fakes:
     def dependencies(self) -> Dependencies:
         """Return the fakes as server dependencies."""
         return Dependencies(
-            self.store,
+            cast("Any", self.store),
             self.revisions,
-            self.operations,
+            cast("Any", self.operations),
             self.tokens,
             self.policy,
             self.records,
@@ -297,9 +299,9 @@ class Fakes:
     def reset(self) -> None:
         """Reset every fake in place, so that the next test can reuse the server."""
         for part in (
-            self.store,
+            cast("Any", self.store),
             self.revisions,
-            self.operations,
+            cast("Any", self.operations),
             self.tokens,
             self.policy,
             self.records,

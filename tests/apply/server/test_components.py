@@ -9,10 +9,10 @@ from typing import Any
 
 import pytest
 
-from kagent_apply.auth.access import AccessControl
+from kagent_apply.auth.access import AccessControl, open_access_control
 from kagent_apply.auth.model import Credentials, UnauthenticatedError
 from kagent_apply.model.errors import DriverDeniedError, DriverUnavailableError
-from kagent_apply.server.components import open_access, readiness_checks
+from kagent_apply.server.components import readiness_checks
 from kagent_apply.settings.loader import load_settings
 from kagent_apply.store.interface import StoreError
 from tests.apply.auth.jwts import AUDIENCE, ISSUER, current_claims, jwk, key_set, sign_token
@@ -25,7 +25,7 @@ def access(tmp_path: Path) -> AccessControl:
     """Configure OIDC with a JWKS file, so that no network is needed."""
     (tmp_path / "keys.json").write_bytes(key_set(jwk("RS256")))
     flags = {"oidc_issuer": ISSUER, "oidc_audiences": AUDIENCE, "oidc_jwks": str(tmp_path / "keys.json")}
-    return open_access(load_settings(flags, {}, None)[0], pytest.fail)
+    return open_access_control(load_settings(flags, {}, None)[0], pytest.fail)
 
 
 def test_oidc_settings_enable_authentication(access: AccessControl) -> None:

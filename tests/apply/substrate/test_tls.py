@@ -83,15 +83,12 @@ def test_certificate_and_key_can_share_file(authority: Authority) -> None:
     assert served.peers == ["bundle.clients.example"]
 
 
-def test_different_server_name_requires_override(authority: Authority) -> None:
+def test_rejects_certificate_for_another_name(authority: Authority) -> None:
     with serve(V1Control(), authority.server("api.ate-system.svc")) as (_, port):
         wrong = V1Driver(GrpcTransport(f"localhost:{port}", authority.tls()))
         with pytest.raises(DriverUnavailableError):
             wrong.ping(0.5)
-        right = V1Driver(GrpcTransport(f"localhost:{port}", authority.tls(server_name="api.ate-system.svc")))
-        right.ping(TIMEOUT)
-        for driver in (wrong, right):
-            driver.close()
+        wrong.close()
 
 
 @pytest.mark.parametrize("wrong", ["another authority", "no certificate", "another client", "clear text"])

@@ -3,11 +3,8 @@
 from __future__ import annotations
 
 import re
-import threading
 
 import pytest
-from hypothesis import given
-from hypothesis import strategies as st
 
 from kagent_apply.model.instance import InstanceName, Operation, State
 from kagent_apply.operations.events import OperationEvent, Phase, PhaseResult
@@ -17,10 +14,8 @@ from kagent_apply.telemetry.events import EventReporter
 from kagent_apply.telemetry.metrics import (
     COUNT_CACHE_SECONDS,
     MAX_PAIR_SERIES,
-    OTHER,
     AuditMetrics,
     InstanceMetrics,
-    LabelLimiter,
     PairMetrics,
 )
 from tests.apply.telemetry.pairs import Index, pair
@@ -148,48 +143,6 @@ def test_pair_series_are_limited() -> None:
     found = scrape(metrics.registry)
     assert sum(name == "kagent_apply_pair_problem" for name, _ in found) == MAX_PAIR_SERIES
     assert value(found, "pair_problems_left_out") == 3000 - MAX_PAIR_SERIES
-
-
-def test_label_cardinality_is_limited() -> None:
-    metrics = new_metrics()
-    for number in range(3000):
-        word = f"w{number}\n{'x' * (number % 300)}" if number % 2 else f"w{number}"
-        metrics.record_rpc_start()
-        metrics.record_rpc(f"/{word}/{word}", word, 1)
-        metrics.record_substrate_call(word, word, 1)
-        metrics.record_store_call(word, 1, failed=True)
-        metrics.record_step("CREATE", word, word, 1)
-    found = scrape(metrics.registry)
-    families = {re.sub(r"_(bucket|sum|count|total)$", "", name) for name, _ in found}
-    for family in families:
-        count = len([name for name, _ in found if name.startswith(family)])
-        assert count <= 64 * 24 + 64, family
-
-
-@given(st.lists(st.text(), max_size=50), st.integers(0, 8))
-def test_label_limiter_is_stable(names: list[str], limit: int) -> None:
-    limiter = LabelLimiter(limit)
-    labels = [limiter.label(name) for name in names]
-    assert len(set(labels) - {OTHER}) <= limit
-    assert all(label in (name, OTHER) for name, label in zip(names, labels, strict=True))
-    assert [limiter.label(name) for name, label in zip(names, labels, strict=True) if label == name] == [
-        name for name, label in zip(names, labels, strict=True) if label == name
-    ]
-
-
-def test_label_limiter_is_thread_safe() -> None:
-    limiter = LabelLimiter(8)
-    labels: list[str] = []
-
-    def ask(start: int) -> None:
-        labels.extend(limiter.label(str(start + number)) for number in range(200))
-
-    threads = [threading.Thread(target=ask, args=(number * 200,)) for number in range(8)]
-    for thread in threads:
-        thread.start()
-    for thread in threads:
-        thread.join()
-    assert len(set(labels) - {OTHER}) == 8
 
 
 def test_registries_are_independent() -> None:
