@@ -203,7 +203,8 @@ async def test_failed_and_unconfirmed_commits_lose_nothing(h: Harness) -> None:
             append(*arguments)
         raise StoreError("connection lost")
 
-    with patch.object(TaskStore, "append", unreliable):
+    # A task whose commit failed continues when its lease is renewed, so renew at every check.
+    with patch.object(TaskStore, "append", unreliable), patch("kagent_apply.store.tasks._RENEW_FRACTION", 1):
         task = await h.gateway.send(h.instance, message("hello"))
         stream = h.gateway.follow(h.instance, task.id, after=1)
         assert event_number(await anext(stream)) == 2
