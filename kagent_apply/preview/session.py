@@ -97,7 +97,7 @@ def open_session(
             stack.enter_context(_lock(directory))
             stack.callback(_remove_if_unused, directory)
             log = stack.enter_context((directory / "server.log").open("a"))
-            stack.enter_context(logging_to(log, "info", LogFormat("text"), color=False))
+            stack.enter_context(logging_to(log, "info", LogFormat("text")))
             token, tokens = _write_token(directory)
             settings = Settings(
                 listen="127.0.0.1:0", state=directory, secrets=secrets_file, tokens=tokens, drain=0
