@@ -68,7 +68,7 @@ class Service:
     address: str = ""
     dependencies: Any = None
 
-    def with_hook(self, name: str) -> Callable[..., Any]:
+    def with_hook(self, name: str) -> Any:
         method = getattr(LocalDriver, name)
 
         def call(driver: LocalDriver, *arguments: Any) -> Any:
@@ -347,7 +347,7 @@ def test_partial_checkpoint_is_removed(
 
 def test_missing_actor_prevents_a_checkpoint(service: Service, client: Client) -> None:
     source = start(client)
-    shutil.rmtree(*service.files(f"actors/ai-{source}"))
+    shutil.rmtree(service.files(f"actors/ai-{source}")[0])
     with rejected("FAILED_PRECONDITION", "ACTOR_UNUSABLE"):
         save(client, source)
 
