@@ -12,10 +12,10 @@ import click
 
 from kagent_render.cli.options import CliOptions, shared_options
 from kagent_render.cli.report import format_subject_counts, print_diagnostics, print_summary
-from kagent_render.cli.termination import handle_sigterm
 from kagent_render.console import ExitCode
 from kagent_render.diagnostics.text import printable
 from kagent_render.diagnostics.wording import plural
+from kagent_render.errors import RenderError
 from kagent_render.gitops.argocd import (
     announce_parameters,
     discover_roots,
@@ -46,23 +46,33 @@ def command(options: CliOptions, allow_empty: bool, argocd: bool, discover: bool
     """
     if discover + parameters + argocd > 1:
         raise click.UsageError("`--argocd`, `--discover` and `--parameters` are mutually exclusive")
-    with handle_sigterm() as termination:
-        if discover or parameters:
-            lines = (
-                map(printable, discover_roots(options.path))
-                if discover
-                else [announce_parameters(options.path)]
-            )
-            termination.write_output("".join(f"{line}\n" for line in lines).encode())
-            return
-        options = dataclasses.replace(options, locked=True, offline=True, ignore_file_modes=True)
-        if argocd:
-            options, allow_empty = _apply_argocd_parameters(options, allow_empty=allow_empty)
-        generated = generate_objects(options)
-        data = generated.serialize(options.format, allow_empty=allow_empty) if not generated.status else b""
-        _print_reports(generated, options)
-        termination.write_output(data)
+    if discover or parameters:
+        lines = (
+            map(printable, discover_roots(options.path)) if discover else [announce_parameters(options.path)]
+        )
+        _write_stdout("".join(f"{line}\n" for line in lines).encode())
+        return
+    options = dataclasses.replace(options, locked=True, offline=True, ignore_file_modes=True)
+    if argocd:
+        options, allow_empty = _apply_argocd_parameters(options, allow_empty=allow_empty)
+    generated = generate_objects(options)
+    data = generated.serialize(options.format, allow_empty=allow_empty) if not generated.status else b""
+    _print_reports(generated, options)
+    _write_stdout(data)
     sys.exit(generated.status)
+
+
+def _write_stdout(data: bytes) -> None:
+    """Write `data` or raise `RenderError`. Argo CD would prune the objects that are missing from it."""
+    if sys.stdout is None:  # The descriptor was closed at startup.
+        raise RenderError("stdout is closed", "redirect stdout to a file or a pipe")
+    try:
+        sys.stdout.buffer.write(data)
+        sys.stdout.buffer.flush()
+    except BrokenPipeError:
+        raise
+    except OSError as error:
+        raise RenderError(f"cannot write to stdout: {(error.strerror or 'unknown error').lower()}") from None
 
 
 def _apply_argocd_parameters(options: CliOptions, *, allow_empty: bool) -> tuple[CliOptions, bool]:

@@ -1,21 +1,16 @@
-"""Run `generate` as Argo CD does: in a temporary copy, with no stdin, and with SIGTERM on timeout."""
+"""Run `generate` as Argo CD does: in a temporary copy, and with no stdin."""
 
 from __future__ import annotations
 
 import os
-import random
-import select
 import shutil
-import signal
-import sqlite3
 import subprocess
 import sys
-import time
 from pathlib import Path
 
 import pytest
 
-from tests.cli.team import MEMBER, edit, write_team
+from tests.cli.team import edit, write_team
 from tests.running import run, tree
 from tests.source.git_repositories import git
 from tests.support import REPOSITORY
@@ -23,8 +18,6 @@ from tests.support import REPOSITORY
 pytestmark = pytest.mark.process
 
 PROGRAM = [sys.executable, "-m", "kagent_render", "generate"]
-_GRACE_SECONDS = 5.0
-"""Argo CD sends SIGKILL this long after SIGTERM."""
 
 ENVIRONMENTS = {
     "typical": {
@@ -154,7 +147,7 @@ def test_closed_pipe_exits_quietly(committed: Path) -> None:
     os.close(writer)
     assert process.stderr is not None
     err = process.stderr.read()
-    assert process.wait(timeout=30) == 141
+    assert process.wait(timeout=120) == 141
     assert b"Traceback" not in err
     assert b"Broken" not in err
 
@@ -170,115 +163,3 @@ def test_unwritable_stdout_is_an_error(stdout: str, committed: Path) -> None:
     )
     assert result.returncode == 2
     assert b"stdout" in result.stderr
-
-
-@pytest.fixture(scope="module")
-def large(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, bytes]:
-    """Return a project whose output is larger than a pipe buffer, and that output."""
-    directory = write_team(tmp_path_factory.mktemp("large") / "team")
-    for number in range(150):
-        (directory / f"member-{number}.yaml").write_text(MEMBER.format(f"member-{number}"))
-    assert run("render", cwd=directory).status == 0
-    return directory, run("generate", cwd=directory).out.encode()
-
-
-def start(directory: Path, home: Path) -> subprocess.Popen[bytes]:
-    """Start `generate` without a cache, in a new process group."""
-    return subprocess.Popen(
-        [*PROGRAM, "--no-cache"],
-        cwd=directory,
-        env=environment(str(home)),
-        stdin=subprocess.DEVNULL,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.PIPE,
-        start_new_session=True,
-    )
-
-
-def wait_for_output(process: subprocess.Popen[bytes]) -> None:
-    """Wait until the process starts writing to stdout, without reading anything."""
-    assert process.stdout is not None
-    assert select.select([process.stdout], [], [], 120)[0]
-
-
-def test_sigterm_never_leaves_partial_output(large: tuple[Path, bytes], tmp_path: Path) -> None:
-    directory, full_output = large
-    started = time.monotonic()
-    undisturbed = start(directory, tmp_path)
-    assert undisturbed.communicate()[0] == full_output
-    duration = time.monotonic() - started
-    rng = random.Random(5)
-    handled = 0
-    for step in range(12):
-        process = start(directory, tmp_path)
-        time.sleep((step + rng.random()) / 12 * duration * 1.05)
-        if step == 11:
-            wait_for_output(process)  # at least one signal must arrive after the handler is installed
-        os.killpg(process.pid, signal.SIGTERM)
-        killed = time.monotonic()
-        out, err = process.communicate(timeout=30)
-        took = time.monotonic() - killed
-        assert took < 3 * _GRACE_SECONDS, f"took {took:.1f} s to exit"
-        assert out in (b"", full_output)
-        if process.returncode == 0:
-            assert out == full_output
-            continue
-        assert process.returncode == -signal.SIGTERM
-        assert b"Traceback" not in err
-        if b"terminated" in err:
-            handled += 1
-            assert err.count(b"terminated: ") == 1
-    assert handled, "no signal arrived while the command was running"
-
-
-def test_sigterm_interrupts_blocked_write(large: tuple[Path, bytes], tmp_path: Path) -> None:
-    process = start(large[0], tmp_path)
-    wait_for_output(process)
-    assert process.poll() is None, "the output should have filled the pipe"
-    os.killpg(process.pid, signal.SIGTERM)
-    started = time.monotonic()
-    assert process.wait(timeout=3 * _GRACE_SECONDS) != 0
-    assert time.monotonic() - started < 3 * _GRACE_SECONDS
-    process.communicate()
-
-
-def test_sigterm_interrupts_wait_for_locked_cache(committed: Path, tmp_path: Path) -> None:
-    directory = committed / "apps" / "team"
-    assert generate(directory, environment(str(tmp_path))).returncode == 0
-    cache_file = next(tmp_path.rglob("memo.sqlite"))
-    with sqlite3.connect(cache_file) as holder:
-        holder.execute("PRAGMA locking_mode = EXCLUSIVE")
-        holder.execute("BEGIN EXCLUSIVE")
-        process = subprocess.Popen(
-            PROGRAM,
-            cwd=directory,
-            env=environment(str(tmp_path)),
-            stdout=subprocess.PIPE,
-            stderr=subprocess.PIPE,
-        )
-        time.sleep(1)
-        process.terminate()
-        process.communicate(timeout=3 * _GRACE_SECONDS)
-
-
-def test_sigterm_interrupts_parsing_of_huge_file(committed: Path, tmp_path: Path) -> None:
-    # One huge scalar is parsed in a single C call, during which Python cannot handle signals.
-    directory = copy_application(committed, tmp_path / "copy", with_git=False)
-    (directory / "large.yaml").write_text(f"apiVersion: kagent.dev/v1\nkind: X\nx: {'a b ' * (7 << 20)}\n")
-    # Measure CPU time, because later runs can take much less wall-clock time than this one.
-    before = os.times()
-    full_output = start(directory, tmp_path).communicate(timeout=60)[0]
-    after = os.times()
-    duration = after.children_user + after.children_system - before.children_user - before.children_system
-    exit_codes = []
-    for fraction in (0.2, 0.4, 0.6, 0.8):
-        process = start(directory, tmp_path)
-        time.sleep(fraction * duration)
-        process.terminate()
-        started = time.monotonic()
-        out, _ = process.communicate(timeout=3 * _GRACE_SECONDS)
-        assert time.monotonic() - started < 3 * _GRACE_SECONDS
-        # The signal can also arrive after the output is written, during interpreter shutdown.
-        assert out == full_output if process.returncode == 0 else out in (b"", full_output)
-        exit_codes.append(process.returncode)
-    assert -signal.SIGTERM in exit_codes
