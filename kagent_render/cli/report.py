@@ -30,7 +30,6 @@ from kagent_render.diagnostics.text import (
     printable,
 )
 from kagent_render.diagnostics.wording import plural
-from kagent_render.lock.inputs import CompiledPair
 from kagent_render.pipeline.results import AgentResult, RootReport
 from kagent_render.source.config import config_path
 
@@ -396,7 +395,8 @@ def _print_columns(lines: Sequence[tuple[str, str]], options: CliOptions) -> Non
 
 
 def _pair_lines(agent: AgentResult, names: AgentNames) -> Iterator[tuple[str, str]]:
-    if isinstance(compiled := agent.outcome.compiled, CompiledPair):
+    compiled = agent.outcome.compiled
+    if compiled is not None and not isinstance(compiled, CompiledAgent):
         yield names.format(agent.owner), abbreviate_hashes(agent.revision or "")
         yield from _child_lines(compiled.nodes[0], "")
 

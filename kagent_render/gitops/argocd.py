@@ -78,7 +78,7 @@ def announce_parameters(path: Path) -> str:
     announced = {
         "name": "path",
         "title": "Directory",
-        "tooltip": f"Subdirectory to deploy. Project roots: {names or 'none'}{more}",
+        "tooltip": f"Subdirectory to deploy. Projects: {names or 'none'}{more}",
         "itemType": "string",
         "collectionType": "string",
         "string": ".",

@@ -245,7 +245,7 @@ def _check_text(text: bytes, path: str) -> LockProblem[Any] | None:
             LockProblemKind.CONFLICT,
             path,
             "the lock contains merge conflict markers",
-            f"keep either side, then {_RENDER_AGAIN}",
+            _RENDER_AGAIN,
             line=_line_at(text, marker.start()),
         )
     if b"\r" in text:

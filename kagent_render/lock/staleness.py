@@ -41,7 +41,9 @@ RENDERER_CHANGED: Final = StaleCause("this version of kagent-render renders the 
 def find_causes(old: Lock, new: Lock) -> list[StaleCause]:
     """List the reasons why the `old` lock differs from `new`, starting with edits to manifests."""
     causes = list(dict.fromkeys((*_source_causes(old, new), *_renderer_causes(old, new))))
-    return causes or list(_bookkeeping_causes(old, new)) or [RENDERER_CHANGED]
+    if not causes and old.schema != new.schema:
+        return [StaleCause("the lock was written in a different version of the lock format")]
+    return causes or [RENDERER_CHANGED]
 
 
 def only_renderer_changed(old: Lock, new: Lock, custom_records: Collection[str] = ()) -> bool:
@@ -260,9 +262,3 @@ def _renderer_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
     elif old_record != record:
         message = f"the capability record `{record.record}` changed"
         yield StaleCause(message, "CapabilityRecord", record.record, ("spec",))
-
-
-def _bookkeeping_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
-    """Yield a change to the version of the lock file format."""
-    if old.schema != new.schema:
-        yield StaleCause("the lock was written in a different version of the lock format")

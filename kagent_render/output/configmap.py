@@ -8,13 +8,14 @@ from __future__ import annotations
 
 import functools
 import hashlib
-from collections.abc import Iterable, Mapping
+import posixpath
+from collections.abc import Mapping
 from typing import Any, Final
 
 from kagent_render.diagnostics.model import PairRef
 from kagent_render.formats.json import canonical_json
 from kagent_render.formats.yaml_writer import dump_yaml
-from kagent_render.target.base import NO_SUBSTITUTION, flux_annotations
+from kagent_render.target.base import flux_annotations
 from kagent_render.values import value_class
 
 MAX_CONFIG_MAP_BYTES: Final = 1_048_576
@@ -50,18 +51,18 @@ class PairConfigMap:
     @property
     def generator(self) -> dict[str, Any]:
         """The `configMapGenerator` entry that produces this ConfigMap."""
-        return build_generator(self.pair, self.files, substitution=self._allows_substitution)
+        return {
+            "name": self.name,
+            "namespace": self.pair.namespace,
+            "options": {"disableNameSuffixHash": True, **self._metadata},
+            "files": sorted(self.files),
+        }
 
     @property
     def document(self) -> dict[str, Any]:
         """The ConfigMap exactly as kustomize generates it."""
-        metadata = {
-            "name": self.name,
-            "namespace": self.pair.namespace,
-            "labels": _labels(self.pair),
-            "annotations": _annotations(self.pair, self._allows_substitution),
-        }
-        data = {_data_key(path): content.decode() for path, content in sorted(self.files.items())}
+        metadata = {"name": self.name, "namespace": self.pair.namespace, **self._metadata}
+        data = {posixpath.basename(path): content.decode() for path, content in sorted(self.files.items())}
         return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}
 
     @property
@@ -70,27 +71,11 @@ class PairConfigMap:
         return dump_yaml(self.document).encode()
 
     @property
-    def _allows_substitution(self) -> bool:
-        """True if no file contains `${`, which Flux variable substitution would otherwise rewrite."""
-        return not flux_annotations(content.decode() for content in self.files.values())
-
-
-def build_generator(pair: PairRef, paths: Iterable[str], *, substitution: bool) -> dict[str, Any]:
-    """Build the kustomize `configMapGenerator` entry that puts a pair's files in a ConfigMap.
-
-    If `substitution` is false, an annotation stops Flux from expanding `${...}` in those files.
-    """
-    options = {
-        "disableNameSuffixHash": True,
-        "labels": _labels(pair),
-        "annotations": _annotations(pair, substitution),
-    }
-    return {
-        "name": config_map_name(pair),
-        "namespace": pair.namespace,
-        "options": options,
-        "files": sorted(paths),
-    }
+    def _metadata(self) -> dict[str, dict[str, str]]:
+        """The labels and annotations. One annotation stops Flux from expanding `${...}` in the files."""
+        flux = flux_annotations(content.decode() for content in self.files.values())
+        annotations = {**_ARGOCD_ANNOTATIONS, PAIR_ANNOTATION: str(self.pair), **flux}
+        return {"labels": _labels(self.pair), "annotations": annotations}
 
 
 @functools.lru_cache(maxsize=65_536)
@@ -116,13 +101,3 @@ def _labels(pair: PairRef) -> dict[str, str]:
         **{label: name for label, name in names.items() if len(name) <= _MAX_LABEL_LENGTH},
         CONTENT_LABEL: "actortemplates",
     }
-
-
-def _annotations(pair: PairRef, substitution: bool) -> dict[str, str]:
-    flux = {} if substitution else {NO_SUBSTITUTION: "disabled"}
-    return {**_ARGOCD_ANNOTATIONS, PAIR_ANNOTATION: str(pair), **flux}
-
-
-def _data_key(path: str) -> str:
-    """Return the file's base name, which kustomize uses as its ConfigMap key."""
-    return path.rpartition("/")[2]

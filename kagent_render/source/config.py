@@ -10,7 +10,6 @@ import fnmatch
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import field
-from itertools import takewhile
 from typing import Final
 
 from kagent_render.formats.document import Document
@@ -256,12 +255,6 @@ def config_path(root: str) -> str:
 def output_path(root: str, output: str) -> str:
     """Return the path of a root's output directory."""
     return f"{root}/{output}" if root else output
-
-
-def _common_suffix_length(one: Sequence[str], other: Sequence[str]) -> int:
-    """Count the trailing components that two paths share."""
-    pairs = zip(reversed(one), reversed(other), strict=False)
-    return sum(1 for _ in takewhile(lambda pair: pair[0] == pair[1], pairs))
 
 
 def _walk_up(directory: str) -> Iterator[str]:

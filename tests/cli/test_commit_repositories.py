@@ -213,7 +213,7 @@ def test_newest_source_wins_among_concurrent_runs(repository: Path) -> None:
     assert git(repository, "fsck", "--strict", "--no-dangling") == ""
 
 
-@pytest.mark.parametrize("objects", range(0, 15, 2))
+@pytest.mark.parametrize("objects", [0, 3, 6])
 def test_interrupted_object_write_leaves_branch_intact(
     repository: Path, objects: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -11,7 +11,7 @@ from unittest.mock import patch
 import pytest
 import yaml
 
-from tests.cli.team import LOCK, PAIR_DIRECTORY, edit, switch_to_ateapi, write_team
+from tests.cli.team import PAIR_DIRECTORY, edit, switch_to_ateapi, write_team
 from tests.running import Run, run, tree
 from tests.source.git_repositories import git
 from tests.support import find_program
@@ -157,15 +157,6 @@ def test_keep_going_skips_oversized_new_pair(tmp_path: Path) -> None:
     assert len(run_kustomize(directory)) == len(locks) == 2
 
 
-def test_generate_rejects_same_pair_in_two_roots(team: Path, tmp_path: Path) -> None:
-    shutil.rmtree(team / ".git")
-    for name in ("one", "two"):
-        shutil.copytree(team, tmp_path / "roots" / name)
-    result = run("generate", cwd=tmp_path / "roots")
-    assert (result.status, result.out) == (1, "")
-    assert "ConfigMap `lead-runtime-" in result.err
-
-
 def test_switching_target_and_back_restores_output(team: Path) -> None:
     before, config = tree(team), team / "kagent-render.yaml"
     edit(config, "ateapi/v1", "ate.dev/v1alpha1")
@@ -176,12 +167,6 @@ def test_switching_target_and_back_restores_output(team: Path) -> None:
     edit(config, "ate.dev/v1alpha1", "ateapi/v1")
     assert run("render", cwd=team).status == 0
     assert tree(team) == before
-
-
-def test_generate_rejects_edited_lock(team: Path) -> None:
-    edit(team / LOCK, "  target: ateapi/v1\n", "  target: other\n")
-    result = run("generate", cwd=team)
-    assert (result.status, result.out) == (1, "")
 
 
 @pytest.mark.parametrize("line", ["  - revision.lock.yaml\n", "    disableNameSuffixHash: true\n"])

@@ -371,7 +371,7 @@ def test_announced_parameter_is_valid_and_lists_roots(team: Path, tmp_path: Path
     (announced,) = run("generate", "--parameters", cwd=tmp_path).json
     assert announced["name"] == "path"
     assert announced["collectionType"] == announced["itemType"] == "string"
-    assert "roots: team" in announced["tooltip"]
+    assert "Projects: team" in announced["tooltip"]
     environment = parameters(parameter(announced["name"], announced["string"]))
     assert run("generate", "--argocd", cwd=tmp_path, env=environment).status == 0
     assert team.exists()

@@ -19,7 +19,7 @@ FORMATTERS: dict[str, Callable[[str], str]] = {
     "indented": lambda text: yaml.safe_dump(yaml.safe_load(text), indent=4, sort_keys=False),
     "JSON": lambda text: json.dumps(yaml.safe_load(text)),
     "document marker": lambda text: f"---\n{text}",
-    "quoted": lambda text: re.sub(r"- revision: (.*)", r'- revision: "\1"', text),
+    "quoted": lambda text: re.sub(r"  revision: (sha256:.*)", r'  revision: "\1"', text),
 }
 
 

@@ -137,7 +137,7 @@ def test_removing_every_agent_needs_a_flag(project: Path, mode: tuple[str, ...])
     assert refused.status == 2
     assert "--allow-empty" in refused.err
     assert tree(project / "rendered") == before
-    assert "team/runtime/extra" in run(*mode, "--allow-empty", cwd=project).err
+    assert "removed team/extra" in run(*mode, "--allow-empty", cwd=project).err
     commit(project)
     assert run(*mode, "--locked", cwd=project).status == 0
     git(project, "cat-file", "-e", f"{'deploy' if mode == COMMIT else 'HEAD'}:rendered/kustomization.yaml")

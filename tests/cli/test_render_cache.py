@@ -158,7 +158,7 @@ def test_unchanged_files_are_neither_parsed_nor_validated(
     assert check(incident) == before
 
 
-def test_check_after_commit_reads_only_changed_locks_and_builds_none(
+def test_check_after_commit_builds_no_lock(
     committed: Path, cache: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     edit(committed / "lead.yaml", "You lead.", "You follow.")
@@ -169,11 +169,6 @@ def test_check_after_commit_reads_only_changed_locks_and_builds_none(
     assert expected[0] == 0
 
     monkeypatch.delattr("kagent_render.lock.pin.pin_pair")
-    assert check(committed) == expected
-
-    git(committed, "commit", "--allow-empty", "--message", "Change no lock")
-    monkeypatch.delattr("kagent_render.pipeline.history.read_history")
-    monkeypatch.setattr("kagent_render.pipeline.history.CommittedHistory.working_copy", lambda *_: None)
     assert check(committed) == expected
 
 

@@ -24,7 +24,7 @@ def test_generated_tables_are_current() -> None:
 def test_switching_example(tmp_path: Path) -> None:
     for command, expected in console_commands(TEXT, "switch"):
         status, output = run_command(command, tmp_path)
-        assert status == int(output.startswith(("error[", "Auto-merging"))), output
+        assert status == int(output.startswith(("error[", "Auto-merging", "CONFLICT"))), output
         assert matches_output(expected, output), f"{command}\n{output}"
 
 

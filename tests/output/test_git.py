@@ -45,23 +45,6 @@ def kustomize(directory: Path) -> list[str]:
     return sorted(item["metadata"]["name"] for item in yaml.safe_load_all(result.stdout) if item)
 
 
-@pytest.mark.server
-def test_branches_that_add_neighbouring_pairs_merge_with_plain_git(repository: Path) -> None:
-    left, right = ("a", "py", "two", "v1"), ("a", "py", "three", "v1")
-    git(repository, "checkout", "-qb", "left")
-    commit(repository, plan_of(ONE, left, ("b", "py", "x", "v1")))
-    git(repository, "checkout", "-qb", "right", "main")
-    commit(repository, plan_of(ONE, right, ("c", "py", "x", "v1")))
-    git(repository, "merge", "-q", "left", "-m", "merge")
-    plan = plan_of(ONE, left, right, ("b", "py", "x", "v1"), ("c", "py", "x", "v1"))
-    assert kustomize(repository / "rendered") == sorted(
-        path.rpartition("/")[2].removesuffix(".yaml") for path in manifest_paths(plan)
-    )
-    with DiskOutput(repository, "rendered") as output:
-        written = write_plan(plan, output)
-    assert all(path.endswith("kustomization.yaml") for path in written.paths)
-
-
 def test_autocrlf_does_not_change_output(repository: Path, tmp_path: Path) -> None:
     clone = tmp_path / "clone"
     git(

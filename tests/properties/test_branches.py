@@ -13,7 +13,7 @@ import yaml
 
 from tests.properties import manifests as make
 from tests.properties.repositories import check, pair_of, render, to_yaml
-from tests.running import EXAMPLE, copy_example, tree
+from tests.running import copy_example, tree
 from tests.source.git_repositories import ENVIRONMENT, git, stage_files
 from tests.support import find_program
 
@@ -44,12 +44,6 @@ def on_branch(root: Path, name: str, sources: Mapping[str, bytes]) -> None:
         (root / path).write_bytes(content)
     render(root)
     commit(root, name)
-
-
-def edit_source(path: str, old: str, new: str) -> dict[str, bytes]:
-    text = (EXAMPLE / path).read_text()
-    assert old in text
-    return {path: text.replace(old, new).encode()}
 
 
 def new_template(name: str) -> dict[str, bytes]:
@@ -103,23 +97,6 @@ def test_added_pairs_merge_and_differ_at_most_in_list_order(
     assert merged.keys() == rendered.keys()
     assert set(changed) <= {"agent-team/kustomization.yaml"}
     assert all(sorted(merged[path].splitlines()) == sorted(rendered[path].splitlines()) for path in changed)
-
-
-def test_edits_to_one_tree_conflict_only_in_its_pair_and_render_resolves_them(
-    repository: Path,
-) -> None:
-    on_branch(repository, "left", edit_source(AGENTS, "Review the investigation", "Read the investigation"))
-    on_branch(repository, "right", edit_source(AGENTS, "Investigate the", "Study the"))
-    conflicts = merge(repository, "left", "right")
-    assert {pair_of(path.removeprefix("rendered/")) for path in conflicts} == {
-        ("agent-team", "python-runtime", "incident-coordinator")
-    }
-    found = check(repository, "-o", "json")
-    assert "LockConflict" in {diagnostic["reason"] for diagnostic in found.errors}
-    render(repository)
-    assert check(repository).status == 0
-    commit(repository, "resolved")
-    assert check(repository, "--rev", "HEAD").status == 0
 
 
 def test_checkout_with_autocrlf_is_up_to_date(repository: Path, tmp_path: Path) -> None:

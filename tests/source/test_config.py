@@ -1,4 +1,4 @@
-"""Project roots, previous output directories and source glob patterns."""
+"""Project roots and source glob patterns."""
 
 from __future__ import annotations
 
