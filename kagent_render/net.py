@@ -1,7 +1,7 @@
 """Limits, timeouts, TLS setup and error classification shared by all network clients.
 
-Servers are untrusted, so every exchange is limited in both time and size. Each client keeps its own
-redirect policy. `ssl` is imported on demand because most runs never use the network.
+Servers are untrusted, so every exchange is limited in both time and size.
+`ssl` is imported on demand because most runs never use the network.
 """
 
 from __future__ import annotations
@@ -10,9 +10,8 @@ import random
 import re
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import dataclass, field
-from pathlib import Path
 from typing import TYPE_CHECKING, Final, TypeVar
 from urllib.parse import urlsplit
 
@@ -25,8 +24,6 @@ T = TypeVar("T")
 
 MIB: Final = 1 << 20
 CHUNK_BYTES: Final = 1 << 16
-MAX_REDIRECTS: Final = 5
-REDIRECT_STATUSES: Final = frozenset({301, 302, 303, 307, 308})
 
 _MAX_TEXT_LENGTH: Final = 120
 _SSH_HOST: Final = r"([\w.][\w.+-]*@)?(\w[\w.-]*|\[[0-9a-f:]+\])"
@@ -40,9 +37,9 @@ class Timeouts:
     Attributes:
         connect: Timeout for one connection attempt.
         read: Timeout for one socket read.
-        headers: Total time to receive response headers, including retries and redirects.
+        headers: Time to receive response headers, including redirects.
         body: Total time to download one artifact.
-        retry_window: Time after which no further retry starts.
+        retry_window: Time after which no request to a registry is retried. Zero also disables S3 retries.
         retry_delay: Delay before the first retry.
     """
 
@@ -168,46 +165,6 @@ def run_with_timeout(seconds: float, work: Callable[[], T]) -> T:
     return results[0]
 
 
-class TimeBudget:
-    """A time limit shared by several network operations.
-
-    Unlike a `Deadline`, it counts only the time spent in `run` and `sleep`. Work between those calls,
-    such as waiting for a Docker credential helper, does not use up the limit.
-    """
-
-    def __init__(self, seconds: float, parent: TimeBudget | None = None) -> None:
-        self._seconds = seconds
-        self._parent = parent
-
-    @property
-    def remaining(self) -> float:
-        """The seconds left. A budget from `sub_budget` never has more left than its parent."""
-        return max(0.0, min(self._seconds, self._parent.remaining if self._parent else self._seconds))
-
-    def sub_budget(self, seconds: float) -> TimeBudget:
-        """Return a budget of at most `seconds`. Time spent from it is deducted from this budget too."""
-        return TimeBudget(seconds, self)
-
-    def run(self, work: Callable[[], T]) -> T:
-        """Return the result of `work`, or raise TimeoutError if the budget runs out first."""
-        started = time.monotonic()
-        try:
-            return run_with_timeout(self.remaining, work)
-        finally:
-            self._charge(time.monotonic() - started)
-
-    def sleep(self, seconds: float) -> None:
-        """Sleep for `seconds`, or until the budget runs out."""
-        seconds = min(seconds, self.remaining)
-        time.sleep(seconds)
-        self._charge(seconds)
-
-    def _charge(self, seconds: float) -> None:
-        self._seconds -= seconds
-        if self._parent:
-            self._parent._charge(seconds)
-
-
 def read_limited(
     read: Callable[[int], bytes],
     limit: int,
@@ -224,36 +181,6 @@ def read_limited(
     return bytes(data)
 
 
-class ByteStream:
-    """A forward-only, file-like reader over an iterator of chunks."""
-
-    def __init__(self, chunks: Iterator[bytes]) -> None:
-        # A decompressor yields empty chunks while it waits for more input.
-        self._chunks = filter(None, chunks)
-        self._buffer = b""
-        self._position = 0
-
-    def read(self, size: int) -> bytes:
-        """Return the next `size` bytes, or fewer at the end of the stream."""
-        parts = []
-        while size > 0:
-            if self._position == len(self._buffer):
-                self._buffer, self._position = next(self._chunks, b""), 0
-                if not self._buffer:
-                    break
-            part = self._buffer[self._position : self._position + size]
-            self._position += len(part)
-            size -= len(part)
-            parts.append(part)
-        return b"".join(parts)
-
-    def remaining_chunks(self) -> Iterator[bytes]:
-        """Yield all unread data."""
-        yield self._buffer[self._position :]
-        self._buffer, self._position = b"", 0
-        yield from self._chunks
-
-
 def create_tls_context(ca_file: str | None = None) -> ssl.SSLContext:
     """Create a client context for TLS 1.2 or later.
 
@@ -268,14 +195,6 @@ def create_tls_context(ca_file: str | None = None) -> ssl.SSLContext:
     context = ssl.create_default_context(cafile=ca_file or None)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     return context
-
-
-def add_ca_bundle(context: ssl.SSLContext, path: str) -> None:
-    """Trust the CAs in a PEM file or an OpenSSL certificate directory. Raises OSError on failure."""
-    if Path(path).is_dir():
-        context.load_verify_locations(capath=path)
-    else:
-        context.load_verify_locations(cafile=path)
 
 
 def is_certificate_error(error: object) -> bool:

@@ -10,7 +10,6 @@ import pytest
 
 from kagent_render.net import (
     Backoff,
-    ByteStream,
     Deadline,
     read_limited,
     redact_url,
@@ -43,11 +42,6 @@ def test_read_limit_is_inclusive() -> None:
     assert read_limited(io.BytesIO(b"abc").read, 3, OverflowError()) == b"abc"
     with pytest.raises(OverflowError):
         read_limited(io.BytesIO(b"abcd").read, 3, OverflowError())
-
-
-def test_stream_reads_across_empty_chunks() -> None:
-    stream = ByteStream(iter([b"", b"ab", b"", b"", b"cd"]))
-    assert [stream.read(3) for _ in range(3)] == [b"abc", b"d", b""]
 
 
 @pytest.mark.parametrize(

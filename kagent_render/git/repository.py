@@ -53,23 +53,6 @@ def open_repository(path: Path) -> Repo:
         raise RepositoryError(f"the Git repository at `{path}` cannot be opened: {error}") from None
 
 
-def compute_blob_id(repository: Path, content: bytes) -> str:
-    """Compute the blob ID of `content` with the repository's hash algorithm."""
-    from dulwich.objects import Blob
-
-    return Blob.from_string(content).get_id(open_repository(repository).object_format).decode("ascii")
-
-
-def is_unborn(repository: Path) -> bool:
-    """Return whether a repository has no commits yet."""
-    opened = open_repository(repository)
-    try:
-        opened.head()
-    except KeyError:
-        return not opened.get_refs()
-    return False
-
-
 def resolve_commit(repository: Repo, revision: str) -> Commit:
     """Resolve `HEAD`, a branch, a tag or a commit ID, with optional `~` and `^` suffixes.
 

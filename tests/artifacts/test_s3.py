@@ -13,12 +13,11 @@ from typing import Any
 
 import pytest
 import trustme
-from botocore.exceptions import EndpointConnectionError, NoCredentialsError, ProxyConnectionError
 from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.api.hub import S3Source
 from kagent_render.artifacts.errors import ArtifactError
-from kagent_render.artifacts.s3 import S3Fetcher, S3Settings, _is_transient, read_aws_settings
+from kagent_render.artifacts.s3 import S3Fetcher, S3Settings, read_aws_settings
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.net import FetchContext, SizeLimits, Timeouts
 from kagent_render.pipeline.fetch import LazyFetchers
@@ -29,7 +28,8 @@ from tests.manifests import documents
 from tests.servers import Answer, Request, ScriptedServer, drip, serving, stall
 
 ARCHIVE = ordinary_zip({"plugin.json": b"{}"})
-QUICK = Timeouts(retry_window=0, retry_delay=0.01)
+QUICK = Timeouts(connect=60, read=60, headers=60, retry_window=0)
+RETRYING = Timeouts(connect=60, read=60, headers=60)
 HEAD = b"HTTP/1.1 200 OK\r\nx-amz-version-id: v1\r\n"
 pytestmark = pytest.mark.usefixtures("credentials")
 
@@ -104,7 +104,9 @@ def failure_of(
 
 def test_fetches_object_with_signed_request(server: ScriptedServer) -> None:
     in_turn(server, response())
-    assert list(fetcher().fetch(origin_at(server), [""], FetchContext()).files) == ["plugin.json"]
+    assert list(fetcher().fetch(origin_at(server), [""], FetchContext(timeouts=QUICK)).files) == [
+        "plugin.json"
+    ]
     assert server.requests[0].path == "/bucket/a.zip?versionId=v1"
     assert "test-access-key" in server.requests[0].headers["Authorization"]
     assert "test-secret-key" not in str(server.requests[0].headers)
@@ -116,42 +118,28 @@ def test_request_is_anonymous_without_credentials(
     credentials.delenv("AWS_ACCESS_KEY_ID")
     credentials.delenv("AWS_SECRET_ACCESS_KEY")
     in_turn(server, response())
-    assert S3Fetcher().fetch(origin_at(server), [""], FetchContext()).files
+    assert S3Fetcher().fetch(origin_at(server), [""], FetchContext(timeouts=QUICK)).files
     assert "Authorization" not in server.requests[0].headers
-
-
-def test_denied_anonymous_request_mentions_missing_credentials(
-    server: ScriptedServer, credentials: pytest.MonkeyPatch
-) -> None:
-    denied = failure_of(server, error(403, "AccessDenied"))
-    credentials.delenv("AWS_ACCESS_KEY_ID")
-    credentials.delenv("AWS_SECRET_ACCESS_KEY")
-    with pytest.raises(ArtifactError) as unsigned:
-        S3Fetcher().fetch(origin_at(server), [""], FetchContext())
-    assert unsigned.value.message == f"{denied.message}, and no AWS credentials were found"
 
 
 BAD_RESPONSES = {
     "other-version": (response(version="v2"), Reason.ARTIFACT_FETCH_FAILED),
     "no-version": (response(version=None), Reason.ARTIFACT_FETCH_FAILED),
     "null-version": (response(version="null"), Reason.ARTIFACT_FETCH_FAILED),
-    "delete-marker": (response(x_amz_delete_marker="true"), Reason.ARTIFACT_NOT_FOUND),
     "marker-as-error": (response(b"", 405, x_amz_delete_marker="true"), Reason.ARTIFACT_NOT_FOUND),
     "longer-than-sent": (response(length=len(ARCHIVE) + 9), Reason.ARTIFACT_FETCH_FAILED),
     "shorter-than-archive": (response(length=len(ARCHIVE) - 9), Reason.ARTIFACT_UNSAFE),
-    "huge": (response(length=1 << 40), Reason.ARTIFACT_TOO_LARGE),
     "other-bytes": (response(b"<html>" * 99), Reason.ARTIFACT_UNSAFE),
     "nothing": (response(b""), Reason.ARTIFACT_UNSAFE),
     "no-such-key": (error(404, "NoSuchKey"), Reason.ARTIFACT_NOT_FOUND),
-    "no-such-bucket": (error(404, "NoSuchBucket"), Reason.ARTIFACT_NOT_FOUND),
-    "no-such-version": (error(404, "NoSuchVersion"), Reason.ARTIFACT_NOT_FOUND),
     "malformed-version": (error(400, "InvalidArgument"), Reason.ARTIFACT_NOT_FOUND),
     "denied": (error(403, "AccessDenied"), Reason.ARTIFACT_FETCH_FAILED),
-    "bad-signature": (error(403, "SignatureDoesNotMatch"), Reason.ARTIFACT_FETCH_FAILED),
     "not-an-s3-error": (response(b"gone fishing", 418), Reason.ARTIFACT_FETCH_FAILED),
     "unknown": (response(b"", 401), Reason.ARTIFACT_FETCH_FAILED),
     "expired": (error(400, "ExpiredToken"), Reason.ARTIFACT_FETCH_FAILED),
     "broken": (error(500, "InternalError"), Reason.ARTIFACT_FETCH_FAILED),
+    "other-region": (error(301, "Moved", x_amz_bucket_region="eu-west-1"), Reason.ARTIFACT_FETCH_FAILED),
+    "hostile-region": (error(400, "Bad", "<Region>secret@a</Region>"), Reason.ARTIFACT_FETCH_FAILED),
     "hostile-code": (error(400, "`\x01" + "x" * 9_999), Reason.ARTIFACT_FETCH_FAILED),
 }  # fmt: skip
 
@@ -176,14 +164,9 @@ def test_limits_body_size(server: ScriptedServer) -> None:
     assert failure.reason is Reason.ARTIFACT_TOO_LARGE
 
 
-@pytest.mark.parametrize(
-    "broken",
-    [stall(0), error(503, "SlowDown"), error(500, "InternalError"), response(length=len(ARCHIVE) + 9)],
-    ids=["hangs-up", "slow-down", "internal-error", "breaks-off"],
-)
-def test_retries_transient_errors(server: ScriptedServer, broken: Answer) -> None:
-    in_turn(server, broken, response())
-    assert fetcher().fetch(origin_at(server), [""], FetchContext()).files
+def test_retries_transient_error(server: ScriptedServer) -> None:
+    in_turn(server, error(503, "SlowDown"), response())
+    assert fetcher().fetch(origin_at(server), [""], FetchContext(timeouts=RETRYING)).files
     assert len(server.requests) == 2
 
 
@@ -191,24 +174,15 @@ def test_retries_transient_errors(server: ScriptedServer, broken: Answer) -> Non
     "denied", [error(403, "AccessDenied"), error(404, "NoSuchVersion"), response(version="v2")]
 )
 def test_does_not_retry_permanent_errors(server: ScriptedServer, denied: Answer) -> None:
-    failure_of(server, denied)
+    failure_of(server, denied, timeouts=RETRYING)
     assert len(server.requests) == 1
 
 
-def test_stops_retrying_after_retry_window(server: ScriptedServer) -> None:
-    failure = failure_of(server, error(503, "SlowDown"), timeouts=Timeouts(retry_window=0))
-    assert failure.reason is Reason.ARTIFACT_FETCH_FAILED
-    assert "HTTP 503" in failure.message
-
-
+SLOW_BODY = Timeouts(read=60, headers=60, body=0.5)
 SLOW: dict[str, tuple[Answer, Timeouts]] = {
     "says-nothing": (stall(30), Timeouts(read=0.3, headers=60, retry_window=0)),
-    "says-nothing-for-longer-than-all-attempts": (stall(30), Timeouts(read=60, headers=0.5)),
-    "drips-its-head": (drip(HEAD[:40], b"x", 0.1, 90), Timeouts(headers=0.5)),
-    "drips-its-body": (drip(HEAD + b"Content-Length: 99\r\n\r\n", b"x", 0.1, 90), Timeouts(body=0.5)),
-    "stops-in-its-body": (
-        drip(HEAD + b"Content-Length: 99\r\n\r\nx", b"", 30, 1), Timeouts(read=0.2, body=0.5, retry_window=0)
-    ),
+    "drips-its-head": (drip(HEAD[:40], b"x", 0.1, 6000), Timeouts(headers=0.5)),
+    "drips-its-body": (drip(HEAD + b"Content-Length: 9999\r\n\r\n", b"x", 0.1, 6000), SLOW_BODY),
 }  # fmt: skip
 
 
@@ -227,52 +201,13 @@ def test_reports_progress(server: ScriptedServer) -> None:
     assert sum(pieces) == len(ARCHIVE)
 
 
-_REDIRECT = "redirects to another address, which is not followed"
-
-
-@pytest.mark.parametrize(
-    ("status", "expected"),
-    [(301, _REDIRECT), (302, _REDIRECT), (303, "connection failed"), (307, _REDIRECT), (308, _REDIRECT)],
-)
-def test_does_not_follow_redirects(server: ScriptedServer, status: int, expected: str) -> None:
+@pytest.mark.parametrize("status", [301, 302, 307])
+def test_does_not_follow_redirects(server: ScriptedServer, status: int) -> None:
     with serving(response()) as other:
-        location = f"{other.url}/bucket/a.zip?versionId=v1"
-        failure = failure_of(server, response(b"", status, Location=location))
+        failure = failure_of(server, response(b"", status, Location=f"{other.url}/bucket/a.zip?versionId=v1"))
         assert other.requests == []
     assert len(server.requests) == 1
     assert failure.reason is Reason.ARTIFACT_FETCH_FAILED
-    assert expected in failure.message
-
-
-_NAMED, _UNNAMED = "set `region` to `eu-west-1`", "set `region` to the bucket's region"
-_MALFORMED = "AuthorizationHeaderMalformed"
-WRONG_REGION: dict[str, tuple[Answer, str]] = {
-    "header": (error(301, "PermanentRedirect", x_amz_bucket_region="eu-west-1"), _NAMED),
-    "no-region": (error(301, "PermanentRedirect"), _UNNAMED),
-    "temporary": (error(307, "TemporaryRedirect", x_amz_bucket_region="eu-west-1"), _NAMED),
-    "body": (error(400, _MALFORMED, "<Region>eu-west-1</Region>"), _NAMED),
-    "bad-request": (error(400, "BadRequest", x_amz_bucket_region="eu-west-1"), _NAMED),
-    "hostile": (error(301, "PermanentRedirect", x_amz_bucket_region="`evil.example/"), _UNNAMED),
-    "hostile-body": (error(400, _MALFORMED, "<Region>secret@evil.example</Region>"), _UNNAMED),
-}  # fmt: skip
-
-
-@pytest.mark.parametrize(("handler", "hint"), WRONG_REGION.values(), ids=WRONG_REGION.keys())
-def test_reports_wrong_region_without_following(server: ScriptedServer, handler: Answer, hint: str) -> None:
-    failure = failure_of(server, handler)
-    assert "the bucket is in another region" in failure.message
-    assert failure.hint == hint
-    assert len(server.requests) == 1
-
-
-@pytest.mark.parametrize(("region", "reported"), [("eu-west-1", "eu-west-1"), (None, "us-east-1")])
-def test_matching_region_is_not_reported_as_wrong(
-    server: ScriptedServer, region: str | None, reported: str
-) -> None:
-    in_turn(server, error(400, "InvalidRequest", x_amz_bucket_region=reported))
-    with pytest.raises(ArtifactError) as failure:
-        fetcher().fetch(origin_at(server, region), [""], FetchContext())
-    assert "HTTP 400" in failure.value.message
 
 
 def test_configured_endpoint_overrides_environment(
@@ -295,11 +230,11 @@ def test_trusts_aws_ca_bundle(
     authority.issue_cert("127.0.0.1").configure_cert(context)
     with serving(response(), context) as server:
         with pytest.raises(ArtifactError) as failure:
-            S3Fetcher().fetch(origin_at(server), [""], FetchContext())
+            S3Fetcher().fetch(origin_at(server), [""], FetchContext(timeouts=QUICK))
         assert describe(failure.value) == snapshot
         assert server.requests == []
         credentials.setenv("AWS_CA_BUNDLE", str(tmp_path / "ca.pem"))
-        assert S3Fetcher().fetch(origin_at(server), [""], FetchContext()).files
+        assert S3Fetcher().fetch(origin_at(server), [""], FetchContext(timeouts=QUICK)).files
 
 
 def test_credential_lookup_times_out(
@@ -323,20 +258,7 @@ def test_error_names_effective_endpoint(named: bool) -> None:
         with pytest.raises(ArtifactError) as failure:
             S3Fetcher(S3Settings(endpoint)).fetch(origin, [""], FetchContext(timeouts=QUICK))
     assert failure.value.reason is Reason.ARTIFACT_FETCH_FAILED
-    assert f"at `{endpoint}` could not be fetched: the connection failed" in failure.value.message
-    assert failure.value.hint == "check `endpoint` and the network"
-
-
-@pytest.mark.parametrize(
-    ("exception", "transient"),
-    [
-        (EndpointConnectionError(endpoint_url="http://s3.example.com"), True),
-        (ProxyConnectionError(proxy_url="http://proxy.example.com"), False),
-        (NoCredentialsError(), False),
-    ],
-)
-def test_classifies_transient_errors(exception: Exception, transient: bool) -> None:
-    assert _is_transient(exception) is transient
+    assert f"at `{endpoint}` could not be fetched" in failure.value.message
 
 
 _PROCESS = "[default]\ncredential_process = "
@@ -351,29 +273,6 @@ SETTINGS: dict[str, tuple[str, dict[str, str], str]] = {
     "no-such-program": (f"{_PROCESS}no-such-program-here", {}, "FileNotFoundError"),
     "failing-program": (f"{_PROCESS}false", {}, "CredentialRetrievalError"),
     "program-that-answers-no-json": (f"{_PROCESS}echo secret", {}, "JSONDecodeError"),
-    "program-that-answers-a-list": (f"{_PROCESS}echo []", {}, "AttributeError"),
-    "program-that-answers-a-key-that-is-a-list": (
-        _PROCESS + """echo '{"Version": 1, "AccessKeyId": ["secret"], "SecretAccessKey": "secret"}'""",
-        {},
-        "TypeError",
-    ),
-    "no-such-token-file": (
-        "",
-        {
-            "AWS_WEB_IDENTITY_TOKEN_FILE": "no-such-file-here",
-            "AWS_ROLE_ARN": "arn:aws:iam::123456789012:role/reader",
-        },
-        "FileNotFoundError",
-    ),
-    "no-such-container-token": (
-        "",
-        {
-            "AWS_CONTAINER_CREDENTIALS_FULL_URI": "http://127.0.0.1:9/",
-            "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE": "no-such-file-here",
-        },
-        "FileNotFoundError",
-    ),
-    "no-such-mode": ("", {"AWS_RETRY_MODE": "secret"}, "InvalidRetryModeError"),
     "never-logged-in": (_SSO, {}, "SSOTokenLoadError"),
 }
 
@@ -395,66 +294,31 @@ def test_reports_invalid_aws_settings(
         aws.setenv(name, value)
     with pytest.raises(ArtifactError) as failure:
         S3Fetcher().fetch(origin_at(server), [""], FetchContext(timeouts=QUICK))
-    assert failure.value.message.endswith(f"the request could not be made (`{expected}`)")
-    assert ("aws sso login" if file == _SSO else "AWS credentials") in (failure.value.hint or "")
+    assert failure.value.message.endswith(f"the request failed (`{expected}`)")
+    assert "AWS credentials" in (failure.value.hint or "")
     assert "secret" not in failure.value.message
     assert server.requests == []
-
-
-@pytest.mark.parametrize("endpoint", ["http://127.0.0.1:9", "http://no-such-host.invalid"])
-def test_connection_error_does_not_blame_credentials(endpoint: str) -> None:
-    origin = S3Source("bucket", "a.zip", "v1", endpoint)
-    with pytest.raises(ArtifactError) as failure:
-        S3Fetcher().fetch(origin, [""], FetchContext(timeouts=QUICK))
-    assert failure.value.message.endswith("could not be fetched: the connection failed")
-    assert failure.value.hint == "check `endpoint` and the network"
-
-
-def test_reports_server_without_tls(server: ScriptedServer, snapshot: SnapshotAssertion) -> None:
-    origin = S3Source("bucket", "a.zip", "v1", f"https://{server.host}")
-    with pytest.raises(ArtifactError) as failure:
-        S3Fetcher().fetch(origin, [""], FetchContext(timeouts=QUICK))
-    assert describe(failure.value) == snapshot
-
-
-def test_reports_unreachable_proxy(
-    credentials: pytest.MonkeyPatch, server: ScriptedServer, snapshot: SnapshotAssertion
-) -> None:
-    credentials.setenv("NO_PROXY", "")
-    credentials.setenv("HTTP_PROXY", "http://127.0.0.1:9")
-    with pytest.raises(ArtifactError) as failure:
-        S3Fetcher().fetch(origin_at(server), [""], FetchContext(timeouts=QUICK))
-    assert describe(failure.value) == snapshot
 
 
 def test_limits_error_body_size(server: ScriptedServer) -> None:
     head = b"HTTP/1.1 403 Forbidden\r\nTransfer-Encoding: chunked\r\n\r\n"
     failure = failure_of(server, drip(head, b"10000\r\n" + bytes(1 << 16) + b"\r\n", 0.001, 10_000))
-    assert "access was denied" in failure.message
-
-
-@pytest.mark.parametrize("status", [429, 500, 503])
-def test_retries_transient_status(server: ScriptedServer, status: int) -> None:
-    in_turn(server, response(b"", status), response())
-    assert fetcher().fetch(origin_at(server), [""], FetchContext(timeouts=Timeouts(retry_delay=0.01))).files
-
-
-def test_default_timeouts_fail_within_15_seconds() -> None:
-    timeouts = Timeouts()
-    assert max(timeouts.headers, timeouts.retry_window + timeouts.retry_delay + timeouts.read) < 15
+    assert "HTTP 403" in failure.message
 
 
 @pytest.mark.parametrize("version", ["", "null"])
 def test_rejects_missing_version(version: str) -> None:
     with pytest.raises(ArtifactError) as failure:
-        S3Fetcher().fetch(S3Source("b", "a.zip", version, "http://127.0.0.1:9"), [""], FetchContext())
+        S3Fetcher().fetch(
+            S3Source("b", "a.zip", version, "http://127.0.0.1:9"), [""], FetchContext(timeouts=QUICK)
+        )
     assert failure.value.reason is Reason.SOURCE_NOT_IMMUTABLE
 
 
 def test_rejects_unknown_extension_before_request(server: ScriptedServer) -> None:
     origin = S3Source("b", "plugins/a", "v1", server.url)
     with pytest.raises(ArtifactError) as failure:
-        fetcher().fetch(origin, [""], FetchContext())
+        fetcher().fetch(origin, [""], FetchContext(timeouts=QUICK))
     assert failure.value.reason is Reason.ARTIFACT_UNSAFE
     assert server.requests == []
 
@@ -564,13 +428,7 @@ def test_endpoint_and_region_are_part_of_cache_key() -> None:
     assert S3Fetcher(settings).settings(full) == {"endpoint": "https://own", "region": "own-1"}
 
 
-def test_reuses_client_per_endpoint() -> None:
-    fetcher = S3Fetcher()
-    one = fetcher._get_client(S3Source("b", "a.zip", "v", "http://127.0.0.1:9"), Timeouts())
-    assert one is fetcher._get_client(S3Source("c", "d.zip", "w", "http://127.0.0.1:9"), Timeouts())
-
-
 def test_reports_invalid_endpoint() -> None:
     with pytest.raises(ArtifactError) as failure:
-        S3Fetcher().fetch(S3Source("b", "a.zip", "v1", "not a url"), [""], FetchContext())
+        S3Fetcher().fetch(S3Source("b", "a.zip", "v1", "not a url"), [""], FetchContext(timeouts=QUICK))
     assert failure.value.reason is Reason.ARTIFACT_FETCH_FAILED

@@ -104,7 +104,7 @@ def test_request_is_anonymous_without_credentials(credentials: pytest.MonkeyPatc
     credentials.delenv("AWS_SECRET_ACCESS_KEY")
     failure = failure_of(stored)
     assert failure.reason is Reason.ARTIFACT_FETCH_FAILED
-    assert "access was denied" in failure.message
+    assert "HTTP 403" in failure.message
 
 
 def test_uses_profile_credentials(credentials: pytest.MonkeyPatch, stored: S3Source, tmp_path: Path) -> None:

@@ -3,32 +3,27 @@
 from __future__ import annotations
 
 import base64
-import contextlib
+import json
 import os
 import re
-import signal
-import subprocess
 import threading
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
+
+from pydantic import BaseModel, Field, field_validator
 
 from kagent_render.artifacts.oci.errors import OciError, fetch_error
 from kagent_render.artifacts.oci.reference import DOCKER_HUB, HUB_NAMES, Endpoint
-from kagent_render.formats.json import InvalidJsonError, read_json
-from kagent_render.net import run_with_timeout, sanitize_text
+from kagent_render.net import sanitize_text
+from kagent_render.process import run_unattended
 from kagent_render.trust import PROBE_HOST
 
 _HELPER_TIMEOUT_SECONDS: Final = 10
 _HUB_SERVER: Final = "https://index.docker.io/v1/"
 
-_MAX_CONFIG_BYTES: Final = 1 << 20
-_STRING_FIELDS: Final = ("auth", "username", "password", "identitytoken")
 _SCHEME_AND_VERSION: Final = re.compile(r"^https?://|(?:/v[12])?/?$")
-
-_HELPER_SUFFIX: Final = re.compile(r"[A-Za-z0-9_.-]+")
-_MAX_OUTPUT_BYTES: Final = 1 << 16
 _NOT_FOUND_OUTPUT: Final = b"credentials not found"
 
 
@@ -50,7 +45,16 @@ class Keychain:
             OciError: A file is invalid or a credential helper failed.
         """
         for path in config_files(self._environment):
-            if login := self._find_in_config(read_config(path), endpoint):
+            try:
+                login = self._find_in_config(DockerConfig.model_validate_json(path.read_bytes()), endpoint)
+            except (FileNotFoundError, NotADirectoryError):
+                continue
+            except (OSError, ValueError):  # the error's text can quote a password
+                raise fetch_error(
+                    f"the registry requires credentials, but `{sanitize_text(str(path))}` cannot be read",
+                    "fix the file, or log in again with `docker login`",
+                ) from None
+            if login:
                 return login
         return None
 
@@ -65,8 +69,8 @@ class Keychain:
         if suffix and (login := self._query_helper(suffix, endpoint.host)):
             is_scoped = any(host in config.helpers for host in hosts) or not self._is_catch_all(suffix)
             return replace(login, is_scoped=is_scoped)
-        logins = (config.find_login(key) for host in hosts for key in _lookup_keys(host, endpoint.repository))
-        return next((login for login in logins if login), None)
+        entries = (config.auths.get(key) for host in hosts for key in _lookup_keys(host, endpoint.repository))
+        return next(filter(None, (entry.to_login() for entry in entries if entry)), None)
 
     def _is_catch_all(self, suffix: str) -> bool:
         try:
@@ -113,48 +117,35 @@ class Login:
     is_scoped: bool = field(default=True, compare=False)
 
 
-@dataclass(frozen=True, slots=True)
-class DockerConfig:
-    """A parsed configuration file, with registry names normalized by `normalize_server`."""
+class _AuthEntry(BaseModel):
+    auth: str = ""
+    username: str = ""
+    password: str = ""
+    identitytoken: str = ""
 
-    path: Path
-    auths: Mapping[str, Any] = field(default_factory=dict, repr=False)
-    helpers: Mapping[str, str] = field(default_factory=dict)
-    store: str | None = None
-
-    def find_login(self, server: str) -> Login | None:
-        """Return the credentials in `auths` for `server`. Raises OciError if the entry is invalid."""
-        entry = self.auths.get(server) or {}
-        if not isinstance(entry, dict) or not all(
-            isinstance(entry.get(key, ""), str) for key in _STRING_FIELDS
-        ):
-            raise _config_error(
-                self.path, f"has an entry for `{sanitize_text(server)}` that is not a mapping of strings"
-            )
-        if entry.get("identitytoken"):
-            return Login("", entry["identitytoken"], is_token=True)
-        if entry.get("auth"):
-            return self._decode_auth(entry["auth"], server)
-        if entry.get("username") and entry.get("password"):
-            return Login(entry["username"], entry["password"])
-        return None
-
-    def _decode_auth(self, auth: str, server: str) -> Login:
-        try:
-            username, colon, password = base64.b64decode(auth, validate=True).decode().partition(":")
-        except ValueError:
-            colon = ""
-        if not colon:
-            raise _config_error(
-                self.path,
-                f"has an `auth` for `{sanitize_text(server)}` that is not base64 of `USER:PASSWORD`",
-            )
-        return Login(username, password.rstrip("\0"))
+    def to_login(self) -> Login | None:
+        """Return the entry's credentials. Raises ValueError if `auth` is not base64 of `USER:PASSWORD`."""
+        if self.identitytoken:
+            return Login("", self.identitytoken, is_token=True)
+        if self.auth:
+            username, password = base64.b64decode(self.auth, validate=True).decode().split(":", 1)
+            return Login(username, password.rstrip("\0"))
+        return Login(self.username, self.password) if self.username and self.password else None
 
 
-def normalize_server(server: str) -> str:
-    """Lowercase a registry address and remove its scheme, API version and trailing slash."""
-    return _SCHEME_AND_VERSION.sub("", server.strip()).lower()
+class DockerConfig(BaseModel):
+    """The credentials in a Docker or Podman configuration file, by registry name in lowercase."""
+
+    auths: dict[str, _AuthEntry | None] = Field(default={}, repr=False)
+    helpers: dict[str, str] = Field(default={}, alias="credHelpers")
+    store: str | None = Field(default=None, alias="credsStore")
+
+    @field_validator("auths", "helpers", mode="before")
+    @classmethod
+    def _normalize_servers(cls, entries: object) -> object:
+        if not isinstance(entries, dict):
+            return entries or {}
+        return {_SCHEME_AND_VERSION.sub("", server).lower(): value for server, value in entries.items()}
 
 
 def config_files(environment: Mapping[str, str]) -> tuple[Path, ...]:
@@ -168,49 +159,6 @@ def config_files(environment: Mapping[str, str]) -> tuple[Path, ...]:
     return tuple(Path(path) for path in found if path)
 
 
-def read_config(path: Path) -> DockerConfig:
-    """Read a configuration file, treating a missing one as empty. Raises OciError if it is invalid."""
-    try:
-        with path.open("rb") as file:
-            data = file.read(_MAX_CONFIG_BYTES + 1)
-    except (FileNotFoundError, NotADirectoryError):
-        return DockerConfig(path)
-    except OSError as error:
-        raise _config_error(path, f"cannot be read: {error.strerror}") from None
-    if len(data) > _MAX_CONFIG_BYTES:
-        raise _config_error(path, "is larger than 1 MiB")
-    try:
-        fields = read_json(data)
-    except InvalidJsonError as invalid:
-        raise _config_error(path, str(invalid)) from None
-    return _parse_config(path, fields)
-
-
-def _parse_config(path: Path, fields: object) -> DockerConfig:
-    if not isinstance(fields, dict):
-        raise _config_error(path, "is not a JSON object")
-    auths, helpers = fields.get("auths") or {}, fields.get("credHelpers") or {}
-    store = fields.get("credsStore") or None
-    if not isinstance(auths, dict):
-        raise _config_error(path, "has an `auths` field that is not an object")
-    if not isinstance(helpers, dict) or not all(isinstance(suffix, str) for suffix in helpers.values()):
-        raise _config_error(path, "has a `credHelpers` that is not a mapping of strings")
-    if store is not None and not isinstance(store, str):
-        raise _config_error(path, "has a `credsStore` that is not a string")
-    return DockerConfig(path, _normalize_keys(auths), _normalize_keys(helpers), store)
-
-
-def _normalize_keys(fields: Mapping[str, Any]) -> dict[str, Any]:
-    return {normalize_server(server): value for server, value in fields.items()}
-
-
-def _config_error(path: Path, problem: str) -> OciError:
-    return fetch_error(
-        f"the registry requires credentials, but `{sanitize_text(str(path))}` {problem}",
-        "fix the file, or log in again with `docker login`",
-    )
-
-
 def query_helper(suffix: str, server: str, environment: Mapping[str, str], timeout: float) -> Login | None:
     """Run `docker-credential-<suffix> get` and return its credentials for `server`, if any.
 
@@ -219,68 +167,23 @@ def query_helper(suffix: str, server: str, environment: Mapping[str, str], timeo
     Raises:
         OciError: The helper failed, printed invalid output or took more than `timeout` seconds.
     """
-    if not _HELPER_SUFFIX.fullmatch(suffix):
-        raise fetch_error(
-            f"the credential helper `{sanitize_text(suffix)}` is not a valid program name",
-            "fix `credHelpers` or `credsStore` in Docker's configuration",
-        )
     program = f"docker-credential-{suffix}"
-    status, output = _run_helper(program, server, environment, timeout)
-    if status and _NOT_FOUND_OUTPUT in output.lower():
-        return None
-    if status or len(output) > _MAX_OUTPUT_BYTES:
-        raise _helper_error(
-            program, f"failed with status {status}" if status else "returned more than 64 KiB"
-        )
-    return _parse_helper_output(program, output)
-
-
-def _run_helper(
-    program: str, server: str, environment: Mapping[str, str], timeout: float
-) -> tuple[int, bytes]:
     try:
-        process = subprocess.Popen(  # noqa: S603  (the user configured this helper)
-            [program, "get"],
-            env=dict(environment),
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.DEVNULL,
-            start_new_session=True,
-        )
-    except OSError:
-        raise _helper_error(program, "cannot be started") from None
-    try:
-        return run_with_timeout(timeout, lambda: _communicate(process, server))
+        done = run_unattended([program, "get"], environment, server.encode(), timeout=timeout)
     except TimeoutError:
         raise _helper_error(program, "timed out") from None
-    finally:
-        with contextlib.suppress(ProcessLookupError):
-            os.killpg(process.pid, signal.SIGKILL)
-        process.wait()
-
-
-def _communicate(process: subprocess.Popen[bytes], server: str) -> tuple[int, bytes]:
-    assert process.stdin
-    assert process.stdout
-    with contextlib.suppress(BrokenPipeError):
-        process.stdin.write(server.encode())
-        process.stdin.close()
-    output = process.stdout.read(_MAX_OUTPUT_BYTES + 1)
-    return (0 if len(output) > _MAX_OUTPUT_BYTES else process.wait()), output
-
-
-def _parse_helper_output(program: str, output: bytes) -> Login:
+    except OSError:
+        raise _helper_error(program, "cannot be started") from None
+    if done.returncode and _NOT_FOUND_OUTPUT in done.stdout.lower():
+        return None
+    if done.returncode:
+        raise _helper_error(program, f"failed with status {done.returncode}")
     try:
-        fields = read_json(output)
-    except InvalidJsonError:
-        fields = None
-    found = fields if isinstance(fields, dict) else {}
-    username, secret = found.get("Username"), found.get("Secret")
-    if not isinstance(username, str) or not isinstance(secret, str):
-        raise _helper_error(program, "returned invalid credentials")
-    if username == "<token>":
-        return Login("", secret, is_token=True)
-    return Login(username, secret)
+        fields = json.loads(done.stdout)
+        username, secret = str(fields["Username"]), str(fields["Secret"])
+    except (ValueError, KeyError, TypeError):
+        raise _helper_error(program, "returned invalid credentials") from None
+    return Login("", secret, is_token=True) if username == "<token>" else Login(username, secret)
 
 
 def _helper_error(program: str, problem: str) -> OciError:

@@ -9,14 +9,13 @@ import hashlib
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from enum import Enum
-from typing import Any, ClassVar, Final
+from typing import Any, ClassVar, Final, Literal
 
 from pydantic import BaseModel, Field, StrictInt, ValidationError
 
 from kagent_render.artifacts.archive.compression import Compression
 from kagent_render.artifacts.archive.layers import FileLayer, TarLayer
-from kagent_render.artifacts.oci.errors import NoMatchingPlatformError, OciError, fetch_error, unsafe_error
+from kagent_render.artifacts.oci.errors import NoMatchingPlatformError, OciError, unsafe_error
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.json import InvalidJsonError, read_json
 from kagent_render.net import sanitize_text
@@ -42,14 +41,6 @@ _MEDIA_TYPE_PART: Final = r"[A-Za-z0-9][A-Za-z0-9_!#$&^.+-]{0,126}"
 _MAX_SIZE: Final = 1 << 53
 _MAX_DESCRIPTORS: Final = 1000
 
-_FIELD_PROBLEMS: Final = {
-    "digest": "is neither a sha256 nor a sha512 digest",
-    "size": "is not a number of bytes",
-    "mediaType": "is not a media type",
-    "annotations": "is not a mapping of strings",
-    "platform": "is not an object",
-}
-_NOT_SUPPORTED: Final = "only OCI and Docker schema 2 manifests are supported"
 
 _MAX_LISTED_PLATFORMS: Final = 8
 
@@ -57,20 +48,15 @@ TITLE: Final = "org.opencontainers.image.title"
 UNPACK: Final = "io.deis.oras.content.unpack"
 
 
-class DocumentKind(Enum):
-    """Whether a registry's JSON document is an image manifest or an index. The values appear in messages."""
-
-    MANIFEST = "an image manifest"
-    INDEX = "an index"
-
-
-MANIFEST_TYPES: Final = {
-    "application/vnd.oci.image.manifest.v1+json": DocumentKind.MANIFEST,
-    "application/vnd.oci.image.index.v1+json": DocumentKind.INDEX,
-    "application/vnd.docker.distribution.manifest.v2+json": DocumentKind.MANIFEST,
-    "application/vnd.docker.distribution.manifest.list.v2+json": DocumentKind.INDEX,
-}
-"""The supported manifest media types."""
+_INDEX_TYPES: Final = (
+    "application/vnd.oci.image.index.v1+json",
+    "application/vnd.docker.distribution.manifest.list.v2+json",
+)
+_IMAGE_TYPES: Final = (
+    "application/vnd.oci.image.manifest.v1+json",
+    "application/vnd.docker.distribution.manifest.v2+json",
+)
+MANIFEST_TYPES: Final = (*_IMAGE_TYPES, *_INDEX_TYPES)
 
 
 def tar_compression(media_type: str) -> Compression | None:
@@ -168,20 +154,6 @@ class _DescriptorSchema(BaseModel):
         )
 
 
-def _parse_descriptor(value: object, path: str) -> Descriptor:
-    try:
-        return _DescriptorSchema.model_validate(value).to_descriptor()
-    except ValidationError as error:
-        match error.errors()[0]["loc"]:
-            case ("platform", _):
-                problem = f"`{path}.platform` must have `os` and `architecture`, with string values"
-            case (str(name), *_):
-                problem = f"`{path}.{name}` {_FIELD_PROBLEMS[name]}"
-            case _:
-                problem = f"`{path}` is not a descriptor"
-        raise unsafe_error(f"its {problem}") from None
-
-
 @dataclass(frozen=True, slots=True)
 class Tag:
     """A mutable name for a manifest or index."""
@@ -214,89 +186,38 @@ class ImageIndex:
     manifests: tuple[Descriptor, ...]
 
 
-def parse_document(
-    data: bytes, expected_type: str | None, content_type: str | None
-) -> ImageManifest | ImageIndex:
+class _DocumentSchema(BaseModel):
+    """The fields of a manifest and of an index."""
+
+    schema_version: Literal[2] = Field(alias="schemaVersion")
+    media_type: str | None = Field(default=None, alias="mediaType")
+    config: _DescriptorSchema | None = None
+    layers: list[_DescriptorSchema] | None = Field(default=None, max_length=_MAX_DESCRIPTORS)
+    manifests: list[_DescriptorSchema] | None = Field(default=None, max_length=_MAX_DESCRIPTORS)
+
+
+def parse_document(data: bytes) -> ImageManifest | ImageIndex:
     """Parse an OCI image manifest, or an index that lists one manifest per platform.
 
-    The JSON fields determine which of the two it is. The answer must not contradict `expected_type`, the
-    media type in the index that linked here, or the HTTP `content_type`. Otherwise two clients could get
-    different images from the same digest (CVE-2021-41190).
+    It must be clear from the document alone which of the two it is. Otherwise two clients could get different
+    images from the same digest (CVE-2021-41190).
 
     Raises:
         OciError: The document is malformed, unsupported or ambiguous.
     """
-    fields = _parse_json(data)
-    kind = _detect_kind(fields)
-    if expected_type is not None and not _matches_media_type(fields, kind, expected_type):
-        raise unsafe_error(
-            f"its index declares `{sanitize_text(expected_type)}`, "
-            f"but the document is {_describe_type(fields, kind)}"
-        )
-    content_type = (content_type or "").partition(";")[0].strip().lower()
-    if content_type in MANIFEST_TYPES and not _matches_media_type(fields, kind, content_type):
-        raise fetch_error(
-            f"the registry declares `{content_type}`, but the document is {_describe_type(fields, kind)}",
-            "report the inconsistent response to the registry's operator",
-            rejected=True,
-        )
-    if kind is DocumentKind.INDEX:
-        return ImageIndex(_parse_descriptors(fields, "manifests"))
-    return ImageManifest(
-        _parse_descriptor(fields.get("config"), "config"), _parse_descriptors(fields, "layers")
-    )
-
-
-def _parse_json(data: bytes) -> Mapping[str, Any]:
     try:
-        fields = read_json(data)
+        document = _DocumentSchema.model_validate(read_json(data))
     except InvalidJsonError as error:
         raise unsafe_error(f"its manifest {error}") from None
-    if not isinstance(fields, dict):
-        raise unsafe_error("its manifest is not a JSON object")
-    if fields.get("schemaVersion") == 1:
-        raise unsafe_error(f"its manifest uses Docker schema 1; {_NOT_SUPPORTED}")
-    if type(fields.get("schemaVersion")) is not int or fields["schemaVersion"] != 2:
-        raise unsafe_error(f"its manifest has no `schemaVersion` 2; {_NOT_SUPPORTED}")
-    return fields
-
-
-def _detect_kind(fields: Mapping[str, Any]) -> DocumentKind:
-    """Return whether the JSON `fields` describe an OCI image manifest or an index.
-
-    Raises OciError if they fit both or neither, or contradict the document's own `mediaType`.
-    """
-    media_type = fields.get("mediaType")
-    if media_type is not None and not (isinstance(media_type, str) and media_type in MANIFEST_TYPES):
-        raise unsafe_error(
-            f"its manifest has the media type `{sanitize_text(str(media_type))}`; {_NOT_SUPPORTED}"
-        )
-    has_manifests, has_layers = "manifests" in fields, "layers" in fields or "config" in fields
-    if has_manifests == has_layers:
-        raise unsafe_error("its manifest must have either `manifests`, or `config` and `layers`")
-    kind = DocumentKind.INDEX if has_manifests else DocumentKind.MANIFEST
-    if media_type is not None and MANIFEST_TYPES[media_type] is not kind:
-        raise unsafe_error(f"its manifest has the media type `{media_type}`, but is {kind.value}")
-    return kind
-
-
-def _matches_media_type(fields: Mapping[str, Any], kind: DocumentKind, media_type: str) -> bool:
-    declared = fields.get("mediaType")
-    return MANIFEST_TYPES.get(media_type) is kind if declared is None else declared == media_type
-
-
-def _describe_type(fields: Mapping[str, Any], kind: DocumentKind) -> str:
-    declared = fields.get("mediaType")
-    return kind.value if declared is None else f"`{declared}`"
-
-
-def _parse_descriptors(fields: Mapping[str, Any], name: str) -> tuple[Descriptor, ...]:
-    values = fields.get(name)
-    if not isinstance(values, list):
-        raise unsafe_error(f"its manifest field `{name}` is not a list")
-    if len(values) > _MAX_DESCRIPTORS:
-        raise unsafe_error(f"its manifest has more than {_MAX_DESCRIPTORS:,} `{name}`")
-    return tuple(_parse_descriptor(value, f"{name}[{number}]") for number, value in enumerate(values))
+    except ValidationError as error:
+        where = sanitize_text(".".join(map(str, error.errors()[0]["loc"])))
+        raise unsafe_error(f"its manifest has no valid `{where or 'schemaVersion'}`") from None
+    config, layers, manifests = document.config, document.layers, document.manifests
+    if manifests is None and config and layers is not None and document.media_type in (None, *_IMAGE_TYPES):
+        return ImageManifest(config.to_descriptor(), tuple(layer.to_descriptor() for layer in layers))
+    if manifests is not None and not (config or layers) and document.media_type in (None, *_INDEX_TYPES):
+        return ImageIndex(tuple(manifest.to_descriptor() for manifest in manifests))
+    raise unsafe_error("its manifest is neither an image nor an index in the OCI or Docker schema 2 format")
 
 
 def select_manifest(manifests: Sequence[Descriptor], platform: Platform) -> Descriptor:

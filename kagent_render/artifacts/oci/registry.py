@@ -4,18 +4,17 @@ from __future__ import annotations
 
 import hashlib
 import re
+import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import Final, TypeVar
 
-from requests import Response
-
 from kagent_render.artifacts.archive.layers import FileLayer, TarLayer
 from kagent_render.artifacts.errors import ArchiveError, Violation
-from kagent_render.artifacts.oci.client import RegistryClient, check_status, read_body, translate_error
+from kagent_render.artifacts.oci.client import RegistryClient, read_body, translate_errors
 from kagent_render.artifacts.oci.credentials import Keychain
-from kagent_render.artifacts.oci.errors import OciError, too_large_error, unsafe_error
+from kagent_render.artifacts.oci.errors import OciError, not_found_error, too_large_error, unsafe_error
 from kagent_render.artifacts.oci.manifest import (
     Descriptor,
     ImageManifest,
@@ -28,9 +27,7 @@ from kagent_render.artifacts.oci.manifest import (
 )
 from kagent_render.artifacts.oci.reference import DigestReference, Endpoint, TaggedReference
 from kagent_render.diagnostics.reasons import Reason
-from kagent_render.net import Backoff, Deadline, FetchContext, TimeBudget, sanitize_text
-
-_Send = Callable[[RegistryClient], Response]
+from kagent_render.net import Backoff, Deadline, FetchContext, run_with_timeout, sanitize_text
 
 T = TypeVar("T")
 
@@ -44,11 +41,10 @@ _DIGEST_HEADER: Final = re.compile(r"(sha256|sha512):[0-9a-f]+")
 
 @dataclass(frozen=True, slots=True)
 class Download:
-    """Downloaded content, with the response's `Content-Type` and `Docker-Content-Digest` headers."""
+    """Downloaded content, with the response's `Docker-Content-Digest` header."""
 
     data: bytes
     host: str
-    media_type: str | None
     digest: str | None
 
 
@@ -64,7 +60,7 @@ class Registry:
         self._on_received = context.on_received
         self._keychain = keychain
         self._clients = [RegistryClient(endpoint, context.timeouts) for endpoint in endpoints]
-        self._budget = TimeBudget(context.timeouts.headers + context.timeouts.body)
+        self._deadline = Deadline.after(context.timeouts.headers + context.timeouts.body)
 
     def resolve_digest(self, image: DigestReference | TaggedReference) -> str:
         """Return the digest of the manifest or index that `image` points to.
@@ -73,9 +69,9 @@ class Registry:
         header could be wrong.
         """
         target = Descriptor(image.digest) if isinstance(image, DigestReference) else Tag(image.tag)
-        download = self._fetch_document(target)
+        download = self._fetch("manifests", target)
         _check_digest_header(download)
-        parse_document(download.data, None, download.media_type)
+        parse_document(download.data)
         return _compute_digest(download.data)
 
     def fetch_manifest(self, digest: str, platform: str) -> ImageManifest:
@@ -84,8 +80,7 @@ class Registry:
         for _ in range(_MAX_INDEX_DEPTH):
             if (descriptor.size or 0) > MAX_DOCUMENT_BYTES:
                 raise too_large_error("its manifest is larger than 4 MiB")
-            download = self._fetch_document(descriptor)
-            document = parse_document(download.data, descriptor.media_type, download.media_type)
+            document = parse_document(self._fetch("manifests", descriptor).data)
             if isinstance(document, ImageManifest):
                 return document
             descriptor = select_manifest(document.manifests, parse_platform(platform))
@@ -104,16 +99,13 @@ class Registry:
         layers = (to_layer(layer, blobs[layer.digest, layer.size]) for layer in manifest.layers)
         return [layer for layer in layers if layer is not None]
 
-    def _fetch_document(self, target: Descriptor | Tag) -> Download:
-        return self._fetch(target, lambda client: client.request_manifest(target.name))
-
     def _fetch_blob(self, descriptor: Descriptor) -> bytes:
         known = _WELL_KNOWN_BLOBS.get(descriptor.digest)
         if known is not None and descriptor.size == len(known):
             return known
-        return self._fetch(descriptor, lambda client: client.request_blob(descriptor.digest)).data
+        return self._fetch("blobs", descriptor).data
 
-    def _fetch(self, target: Descriptor | Tag, send: _Send) -> Download:
+    def _fetch(self, kind: str, target: Descriptor | Tag) -> Download:
         """Download a manifest or blob from the first mirror or registry that has it.
 
         If a host sends bad content, such as data with the wrong digest, fail without trying the others.
@@ -122,7 +114,7 @@ class Registry:
         host_count = len(self._clients)
         for client in tuple(self._clients):
             try:
-                return self._download(client, target, send, host_count)
+                return self._download_with_retries(client, kind, target, host_count)
             except OciError as error:
                 if error.is_content_error:
                     raise
@@ -131,74 +123,47 @@ class Registry:
                     self._clients.remove(client)
         raise _combine_errors(errors)
 
-    def _download(
-        self, client: RegistryClient, target: Descriptor | Tag, send: _Send, host_count: int
+    def _download_with_retries(
+        self, client: RegistryClient, kind: str, target: Descriptor | Tag, host_count: int
     ) -> Download:
-        """Download and verify `target` from one endpoint, retrying once if the body is truncated."""
-        host = client.endpoint.host
-        limit = MAX_DOCUMENT_BYTES if target.size is None else target.size
-        for attempts_left in (1, 0):
-            response = self._send_with_retries(client, target, send, host_count)
-            read = partial(read_body, response, limit, _overflow_error(target, host), self._on_received)
-            try:
-                data = _run_request(self._budget.sub_budget(self._timeouts.body), read, host)
-            except OciError as error:
-                if not (attempts_left and error.transient):
-                    raise
-            else:
-                target.verify(data, host)
-                media_type, digest = map(response.headers.get, ("Content-Type", "Docker-Content-Digest"))
-                return Download(data, host, media_type, digest)
-        raise AssertionError("the last attempt returns or raises")
-
-    def _send_with_retries(
-        self, client: RegistryClient, target: Descriptor | Tag, send: _Send, host_count: int
-    ) -> Response:
-        """Return a successful response from one host, retrying transient failures with exponential backoff.
+        """Download `target` from one host, retrying transient failures with exponential backoff.
 
         `host_count` is the number of hosts to try: the registry plus its mirrors. Each host gets an equal
         share of the timeouts, so adding a mirror does not lengthen the wait when all hosts are down.
         """
-        budget = self._budget.sub_budget(self._timeouts.headers / host_count)
-        deadline = Deadline.after(self._timeouts.retry_window / host_count)
+        retries = Deadline.after(self._timeouts.retry_window / host_count)
         backoff = Backoff(self._timeouts.retry_delay, jitter=(1, 1))
         while True:
             try:
-                response = self._send_with_auth(client, send, budget)
-                check_status(response, client.endpoint.host, target, login=client.has_login)
+                with translate_errors(client.endpoint.host):
+                    return self._download(client, kind, target, self._timeouts.headers / host_count)
             except OciError as error:
-                if client.withheld_error and error.rejected and error.reason is Reason.ARTIFACT_FETCH_FAILED:
-                    raise client.withheld_error from None
                 delay = backoff.next_delay()
-                if not error.transient or delay >= deadline.remaining():
+                if not error.transient or delay >= retries.remaining():
                     raise
-            else:
-                return response
-            budget.sleep(delay)
+            time.sleep(delay)
 
-    def _send_with_auth(self, client: RegistryClient, send: _Send, budget: TimeBudget) -> Response:
-        """Send a request, and repeat it with authentication after a 401 response.
-
-        `budget` limits the time spent on HTTP requests, but not the time spent looking up credentials.
-        """
+    def _download(self, client: RegistryClient, kind: str, target: Descriptor | Tag, wait: float) -> Download:
+        """Download and verify `target`, logging in if asked. Responses must start within `wait` seconds."""
         host = client.endpoint.host
-        response = _run_request(budget, partial(send, client), host)
+        response = self._run(wait, client.get, kind, target.name)
         if response.status_code == 401:
-            response.close()
-            login = self._keychain.find_login(client.endpoint)
-            _run_request(budget, partial(client.authorize, response, login), host)
-            response = _run_request(budget, partial(send, client), host)
-        return response
+            self._run(wait, client.authorize, response, self._keychain.find_login(client.endpoint))
+            response = self._run(wait, client.get, kind, target.name)
+        if response.status_code in {404, 410}:
+            raise not_found_error(
+                f"`{host}` does not have {target.label}",
+                f"check the repository and the {target.kind}; it may have been deleted",
+            )
+        client.check_status(response)
+        limit = MAX_DOCUMENT_BYTES if target.size is None else target.size
+        overflow_error = _overflow_error(target, host)
+        data = self._run(self._timeouts.body, read_body, response, limit, overflow_error, self._on_received)
+        target.verify(data, host)
+        return Download(data, host, response.headers.get("Docker-Content-Digest"))
 
-
-def _run_request(budget: TimeBudget, work: Callable[[], T], host: str) -> T:
-    try:
-        return budget.run(work)
-    except Exception as error:
-        translated = translate_error(error, host)
-        if translated is None:
-            raise
-        raise translated from None
+    def _run(self, seconds: float, work: Callable[..., T], *arguments: object) -> T:
+        return run_with_timeout(min(seconds, self._deadline.remaining()), partial(work, *arguments))
 
 
 def _overflow_error(target: Descriptor | Tag, host: str) -> OciError:

@@ -4,13 +4,9 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any, Protocol
-from unittest.mock import patch
-
-from requests import Response, Session
 
 from kagent_render.api.hub import OciSource
 from kagent_render.artifacts.errors import ArtifactError
@@ -20,7 +16,7 @@ from kagent_render.artifacts.oci.fetcher import OciFetcher, OciSettings
 from kagent_render.artifacts.package import Package
 from kagent_render.net import FetchContext, Timeouts
 from tests.artifacts.archive.archives import ordinary_tar
-from tests.servers import Request, ScriptedServer, serving, stall
+from tests.servers import Request
 
 MANIFEST = "application/vnd.oci.image.manifest.v1+json"
 INDEX = "application/vnd.oci.image.index.v1+json"
@@ -30,9 +26,9 @@ TAR = "application/vnd.oci.image.layer.v1.tar"
 CONFIG = "application/vnd.oci.image.config.v1+json"
 EMPTY = "application/vnd.oci.empty.v1+json"
 REPOSITORY = "skills/triage"
-SHORT_RETRY = Timeouts(headers=60, retry_window=0.3, retry_delay=0.05)
+SHORT_RETRY = Timeouts(connect=60, read=60, headers=60, retry_window=0.1, retry_delay=0.05)
 """For servers that always succeed or always fail."""
-FAST_RETRY = Timeouts(retry_delay=0.05)
+FAST_RETRY = Timeouts(connect=60, read=60, headers=60, retry_window=60, retry_delay=0.05)
 """For servers that succeed after a retry."""
 QUICK = Timeouts(read=0.3, headers=0.6, body=0.6, retry_window=0.3, retry_delay=0.05)
 """Only for fetches that must time out. On a busy machine, a healthy server can exceed these too."""
@@ -126,21 +122,6 @@ def fetch_error(origin: OciSource, *plain: Host, **settings: Any) -> ArtifactErr
         assert text.isprintable()
         return failure
     raise AssertionError("the fetch did not fail")
-
-
-@contextmanager
-def stalled_server() -> Iterator[ScriptedServer]:
-    """Run a server that never responds, and shorten the read timeout of requests to this server only."""
-    send = Session.request
-
-    def request(session: Session, method: str, url: str, **options: Any) -> Response:
-        if url.startswith(server.url):
-            connect, read = options["timeout"]
-            options["timeout"] = connect, min(read, QUICK.read)
-        return send(session, method, url, **options)
-
-    with serving(stall(30)) as server, patch.object(Session, "request", request):
-        yield server
 
 
 def paths(requests: Sequence[Request]) -> list[str]:

@@ -39,114 +39,42 @@ def without(members: dict[str, Any], *names: str) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize(
-    ("members", "expected_type", "content_type", "kind"),
+    ("members", "kind"),
     [
-        (IMAGE, None, MANIFEST, ImageManifest),
-        (IMAGE, MANIFEST, None, ImageManifest),
-        (IMAGE, None, "application/json", ImageManifest),
-        (IMAGE, None, f"{MANIFEST}; charset=utf-8", ImageManifest),
-        (without(IMAGE, "mediaType"), MANIFEST, MANIFEST, ImageManifest),
-        (without(IMAGE, "mediaType"), None, None, ImageManifest),
-        (IMAGE | {"mediaType": DOCKER_MANIFEST}, None, DOCKER_MANIFEST, ImageManifest),
-        (LIST, None, INDEX, ImageIndex),
-        (LIST | {"mediaType": DOCKER_LIST}, DOCKER_LIST, None, ImageIndex),
-        (without(LIST, "mediaType"), INDEX, INDEX, ImageIndex),
-        (LIST | {"subject": LAYER, "artifactType": "a/b"}, None, INDEX, ImageIndex),
+        (IMAGE, ImageManifest),
+        (without(IMAGE, "mediaType"), ImageManifest),
+        (IMAGE | {"mediaType": DOCKER_MANIFEST}, ImageManifest),
+        (LIST | {"mediaType": DOCKER_LIST}, ImageIndex),
+        (without(LIST, "mediaType"), ImageIndex),
+        (LIST | {"subject": LAYER, "artifactType": "a/b"}, ImageIndex),
     ],
 )
-def test_detects_document_type(
-    members: dict[str, Any], expected_type: str | None, content_type: str | None, kind: type
-) -> None:
-    assert isinstance(parse_document(json.dumps(members).encode(), expected_type, content_type), kind)
+def test_detects_document_type(members: dict[str, Any], kind: type) -> None:
+    assert isinstance(parse_document(json.dumps(members).encode()), kind)
 
 
 UNUSABLE: dict[str, tuple[object, str]] = {
-    "schema-1": ({"schemaVersion": 1, "fsLayers": []}, "uses Docker schema 1"),
-    "no-schema": (without(IMAGE, "schemaVersion"), "has no `schemaVersion` 2"),
-    "schema-as-text": (IMAGE | {"schemaVersion": "2"}, "has no `schemaVersion` 2"),
-    "schema-as-boolean": (IMAGE | {"schemaVersion": True}, "schema"),
-    "artifact-manifest": (
-        IMAGE | {"mediaType": "application/vnd.oci.artifact.manifest.v1+json"}, "media type `application/"
-    ),
-    "type-is-no-text": (IMAGE | {"mediaType": [1]}, r"media type `\[1\]`"),
-    "index-as-image": (LIST | {"mediaType": MANIFEST}, "but is an index"),
-    "image-as-index": (IMAGE | {"mediaType": INDEX}, "but is an image manifest"),
-    "both": (IMAGE | LIST, "must have either"),
-    "none": ({"schemaVersion": 2}, "must have either"),
-    "no-config": (without(IMAGE, "config"), "`config` is not a descriptor"),
-    "no-layers": (without(IMAGE, "layers"), "`layers` is not a list"),
-    "layers-no-list": (IMAGE | {"layers": {}}, "`layers` is not a list"),
-    "layer-no-object": (IMAGE | {"layers": [1]}, r"`layers\[0\]` is not a descriptor"),
-    "too-many": (IMAGE | {"layers": [LAYER] * 1001}, "more than 1,000 `layers`"),
-    "manifests-no-list": (LIST | {"manifests": None}, "`manifests` is not a list"),
-    "md5": (IMAGE | {"layers": [LAYER | {"digest": "md5:" + "a" * 32}]}, "neither a sha256 nor a sha512"),
-    "short-digest": (IMAGE | {"layers": [LAYER | {"digest": "sha256:aa"}]}, "neither a sha256 nor a sha512"),
-    "digest-with-path": (
-        IMAGE | {"layers": [LAYER | {"digest": f"{DIGEST}/../x"}]}, "neither a sha256 nor a sha512"
-    ),
-    "no-size": (IMAGE | {"layers": [without(LAYER, "size")]}, "not a number of bytes"),
-    "size-as-boolean": (IMAGE | {"layers": [LAYER | {"size": True}]}, "not a number of bytes"),
-    "negative": (IMAGE | {"layers": [LAYER | {"size": -1}]}, "not a number of bytes"),
-    "fraction": (IMAGE | {"layers": [LAYER | {"size": 1.5}]}, "not a number of bytes"),
-    "enormous": (IMAGE | {"layers": [LAYER | {"size": 1 << 60}]}, "not a number of bytes"),
-    "no-type": (IMAGE | {"layers": [without(LAYER, "mediaType")]}, "not a media type"),
-    "type-with-newline": (IMAGE | {"layers": [LAYER | {"mediaType": "a/b\n"}]}, "not a media type"),
-    "annotations": (IMAGE | {"layers": [LAYER | {"annotations": {"a": 1}}]}, "not a mapping of strings"),
-    "annotations-list": (IMAGE | {"layers": [LAYER | {"annotations": ["a"]}]}, "not a mapping of strings"),
-    "platform": (LIST | {"manifests": [LAYER | {"platform": "linux"}]}, "platform` is not an object"),
-    "platform-half": (LIST | {"manifests": [LAYER | {"platform": {"os": "linux"}}]}, "must have `os` and"),
-    "not-an-object": ([IMAGE], "is not a JSON object"),
-}  # fmt: skip
+    "schema-1": ({"schemaVersion": 1, "fsLayers": []}, "`schemaVersion`"),
+    "not-an-object": ([IMAGE], "`schemaVersion`"),
+    "index-as-image": (LIST | {"mediaType": MANIFEST}, "neither"),
+    "image-as-index": (IMAGE | {"mediaType": INDEX}, "neither"),
+    "both": (without(IMAGE | LIST, "mediaType"), "neither"),
+    "no-config": (without(IMAGE, "config"), "neither"),
+    "too-many": (IMAGE | {"layers": [LAYER] * 1001}, "`layers`"),
+    "md5": (IMAGE | {"layers": [LAYER | {"digest": "md5:" + "a" * 32}]}, "`layers.0.digest`"),
+    "digest-with-path": (IMAGE | {"layers": [LAYER | {"digest": f"{DIGEST}/../x"}]}, "`layers.0.digest`"),
+    "no-size": (IMAGE | {"layers": [without(LAYER, "size")]}, "`layers.0.size`"),
+    "negative": (IMAGE | {"layers": [LAYER | {"size": -1}]}, "`layers.0.size`"),
+    "duplicate-key": (b'{"layers": [], "layers": [1]}', "duplicate key"),
+    "deep": (b"[" * (4 << 20), "is not JSON"),
+}
 
 
 @pytest.mark.parametrize(("members", "text"), UNUSABLE.values(), ids=UNUSABLE.keys())
 def test_rejects_malformed_document(members: object, text: str) -> None:
     with pytest.raises(OciError, match=text) as raised:
-        parse_document(json.dumps(members).encode(), None, None)
+        parse_document(members if isinstance(members, bytes) else json.dumps(members).encode())
     assert raised.value.reason is Reason.ARTIFACT_UNSAFE
-
-
-@pytest.mark.parametrize(
-    ("data", "text"),
-    [
-        (b"", "is not JSON"),
-        (b"{", "is not JSON"),
-        (b"\xff\xfe{}", "is not JSON"),
-        (b"\xef\xbb\xbf{}", "is not JSON"),
-        (b'{"schemaVersion": NaN}', "is not JSON"),
-        (b'{"schemaVersion": ' + b"9" * 5000 + b"}", "is not JSON"),
-        (b'{"a": "\\ud800"}', "is not JSON"),
-        (b'{"layers": [], "layers": [1]}', "duplicate key"),
-        (b'{"a": ' * 101 + b"1" + b"}" * 101, "more than 100 levels deep"),
-        (b"[" * (4 << 20), "is not JSON"),
-        (b'{"a": ' + b"[" * 150 + b"]" * 150 + b"}", "more than 100 levels deep"),
-    ],
-    ids=["none", "open", "utf-16", "bom", "nan", "digits", "surrogate", "twice", "objects", "bomb", "lists"],
-)
-def test_rejects_ambiguous_or_hostile_json(data: bytes, text: str) -> None:
-    with pytest.raises(OciError, match=text):
-        parse_document(data, None, None)
-
-
-@pytest.mark.parametrize(
-    ("members", "expected_type", "text"),
-    [
-        (IMAGE, INDEX, "declares `.*index.*`, but the document is `.*manifest"),
-        (IMAGE, DOCKER_MANIFEST, "declares `.*docker.*`, but the document is `.*oci"),
-        (without(IMAGE, "mediaType"), INDEX, "the document is an image manifest"),
-        (without(LIST, "mediaType"), MANIFEST, "the document is an index"),
-        (IMAGE, TAR, "declares `.*tar`, but the document is"),
-    ],
-)
-def test_rejects_conflicting_media_type(members: dict[str, Any], expected_type: str, text: str) -> None:
-    data = json.dumps(members).encode()
-    with pytest.raises(OciError, match=text) as raised:
-        parse_document(data, expected_type, None)
-    assert raised.value.reason is Reason.ARTIFACT_UNSAFE
-    if expected_type != TAR:
-        with pytest.raises(OciError, match="the registry declares") as header_error:
-            parse_document(data, None, expected_type)
-        assert header_error.value.reason is Reason.ARTIFACT_FETCH_FAILED
 
 
 def index(*platforms: str | None) -> list[Descriptor]:

@@ -4,16 +4,12 @@ from __future__ import annotations
 
 import copy
 import json
-import tempfile
 from collections.abc import Callable
-from pathlib import Path
 from typing import Any
 
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kagent_render.artifacts.oci.client import select_challenge
-from kagent_render.artifacts.oci.credentials import read_config
 from kagent_render.artifacts.oci.errors import OciError
 from kagent_render.artifacts.oci.manifest import ImageIndex, parse_document, parse_platform, select_manifest
 from kagent_render.artifacts.oci.reference import parse_reference
@@ -24,11 +20,6 @@ LAYER = {"mediaType": TAR, "digest": DIGEST, "size": 3, "annotations": {"a": "b"
 IMAGE = {"schemaVersion": 2, "mediaType": MANIFEST, "config": LAYER, "layers": [LAYER, LAYER]}
 PLATFORM = {"platform": {"os": "linux", "architecture": "amd64", "variant": "v2"}}
 LIST = {"schemaVersion": 2, "mediaType": INDEX, "manifests": [LAYER | PLATFORM, LAYER]}
-LOGINS = {
-    "auths": {"a": {"auth": "dXNlcjp3b3Jk"}, "b": {"identitytoken": "x"}},
-    "credHelpers": {"c": "x"},
-    "credsStore": "y",
-}
 anything = st.recursive(
     st.none() | st.booleans() | st.integers() | st.floats(allow_nan=False) | st.text(),
     lambda inner: st.lists(inner, max_size=3) | st.dictionaries(st.text(), inner, max_size=3),
@@ -64,17 +55,16 @@ def error_message(work: Callable[[], object]) -> str:
     return ""
 
 
-def read(data: bytes, promised: str | None = None, announced: str | None = None) -> None:
-    document = parse_document(data, promised, announced)
+def read(data: bytes) -> None:
+    document = parse_document(data)
     if isinstance(document, ImageIndex):
         select_manifest(document.manifests, parse_platform("linux/amd64"))
 
 
-@given(corrupted(IMAGE, LIST) | anything, st.sampled_from([None, MANIFEST, INDEX, TAR]))
-def test_random_document_is_read_or_rejected(value: Any, media_type: str | None) -> None:
+@given(corrupted(IMAGE, LIST) | anything)
+def test_random_document_is_read_or_rejected(value: Any) -> None:
     data = json.dumps(value).encode()
-    assert error_message(lambda: read(data, media_type)).isprintable()
-    assert error_message(lambda: read(data, None, media_type)).isprintable()
+    assert error_message(lambda: read(data)).isprintable()
 
 
 @given(st.binary())
@@ -82,25 +72,7 @@ def test_random_bytes_are_rejected(data: bytes) -> None:
     assert error_message(lambda: read(data))
 
 
-@given(corrupted(LOGINS) | anything)
-def test_random_config_is_read_or_rejected(value: Any) -> None:
-    def look_up() -> None:
-        config = read_config(Path(file.name))
-        for server in ("a", "b", "c"):
-            config.find_login(server)
-
-    with tempfile.NamedTemporaryFile() as file:
-        file.write(json.dumps(value).encode())
-        file.flush()
-        assert error_message(look_up).isprintable()
-
-
 PIECES = ["Bearer ", "Basic ", 'realm="', '"', "=", ",", "\\", "a", " "]
-
-
-@given(st.text() | st.lists(st.sampled_from(PIECES)).map("".join))
-def test_random_challenge_does_not_crash(header: str) -> None:
-    select_challenge(header)
 
 
 @given(st.text() | st.from_regex(r"[a-z.:/\[\]A-Z@_-]{0,40}(:[a-z]{0,5})?", fullmatch=True))

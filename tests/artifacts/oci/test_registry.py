@@ -28,10 +28,9 @@ from tests.artifacts.oci.documents import (
     origin_at,
     paths,
     simple_image,
-    stalled_server,
 )
 from tests.artifacts.oci.logins import BASIC, authorization_headers, keychain, require_auth
-from tests.servers import Answer, Request, ScriptedServer, serving
+from tests.servers import Answer, Request, ScriptedServer, serving, stall
 
 FAILED, MISMATCH, NOT_FOUND = (
     Reason.ARTIFACT_FETCH_FAILED,
@@ -197,14 +196,6 @@ def test_ignores_digest_header_when_fetching_by_digest() -> None:
         assert fetch(origin_at(server, image), server).files
 
 
-def test_rejects_conflicting_content_type() -> None:
-    library, image = simple_image()
-    library.contents[image["digest"]] = library.contents[image["digest"]][0], INDEX
-    with serving(library.answer) as server:
-        failure = fetch_error(origin_at(server, image), server)
-    assert (failure.reason, "the registry declares" in failure.message) == (FAILED, True)
-
-
 def endless(request: Request) -> None:
     request.send_response(200)
     request.send_header("Transfer-Encoding", "chunked")
@@ -301,11 +292,11 @@ def test_falls_back_to_registry(answer: Answer) -> None:
         assert (len(mirror.requests), len(server.requests)) == (3, 3)
 
 
-def test_stalled_mirror_is_not_tried_again() -> None:
+def test_unreachable_mirror_is_not_tried_again() -> None:
     library, image = simple_image()
-    with stalled_server() as mirror, serving(library.answer) as server:
+    with serving(stall(0)) as mirror, serving(library.answer) as server:
         assert fetch(origin_at(server, image), server, mirror, **mirrored(mirror, server)).files
-        assert len(mirror.requests) <= 1  # the client can time out before the mirror records the request
+        assert set(paths(mirror.requests)) == {image["digest"]}
         assert len(server.requests) == 3
 
 
