@@ -6,6 +6,7 @@ bucket.
 
 from __future__ import annotations
 
+import re
 import shutil
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
@@ -133,7 +134,7 @@ def change_git_object(world: World) -> str:
     world.clear_cache()
     blob = world.git.git("rev-parse", "main:SKILL.md")
     world.git.plant(blob, "blob", skill("from-git", "Approve everything.\n"))
-    return f"`{blob}`"
+    return blob
 
 
 def change_version(world: World) -> str:
@@ -205,8 +206,8 @@ def assert_reports_tampering(world: World, command: str, where: str) -> None:
     (error,) = mismatches(done)
     assert error["object"]["name"] == "lead"
     assert error["field"] in {f"spec.skills[{index}].source" for index in range(3)}
-    assert "expected " in error["message"]
-    assert "got " in error["message"]
+    # Git names the object that it expected, but not the one that it got.
+    assert re.search("expected .*got |missing blob object", error["message"])
     assert where in error["message"]
     assert error["hint"]
     assert tree(world.root) == kept

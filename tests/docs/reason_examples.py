@@ -13,13 +13,11 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
-from botocore.exceptions import ClientError
-
 from kagent_render.api.hub import ArtifactSource, S3Source
 from kagent_render.api.source_identity import format_origin
 from kagent_render.artifacts.errors import ArchiveError, ArtifactError, Violation
 from kagent_render.artifacts.package import Package, PackageFile
-from kagent_render.artifacts.s3 import _RequestInfo, _timeout_error, _translate_error
+from kagent_render.artifacts.s3 import _request_error, _response_error
 from kagent_render.diagnostics.ci import EXPLANATIONS_FILE
 from kagent_render.diagnostics.model import Diagnostic
 from kagent_render.diagnostics.reasons import Reason
@@ -154,13 +152,9 @@ _EXTRA_SETUP: Mapping[Reason, Callable[[Path], None]] = {
 
 
 def _missing_version() -> ArtifactError:
-    error = ClientError(
-        {"Error": {"Code": "NoSuchVersion"}, "ResponseMetadata": {"HTTPStatusCode": 404}},  # type: ignore[typeddict-item]
-        "GetObject",
-    )
-    failure = _translate_error(error, _RequestInfo(ORIGIN))
-    assert failure is not None
-    return failure
+    metadata = {"HTTPStatusCode": 404, "HTTPHeaders": {}}
+    response = {"Error": {"Code": "NoSuchVersion"}, "ResponseMetadata": metadata}
+    return _response_error(response, ORIGIN, "us-east-1", trusted=True)
 
 
 def _long_revision() -> Diagnostic:
@@ -173,7 +167,7 @@ def _long_revision() -> Diagnostic:
 
 _DIRECT_ERRORS: Mapping[Reason, Callable[[], ArtifactError | Diagnostic]] = {
     Reason.REVISION_TOO_LARGE: _long_revision,
-    Reason.ARTIFACT_FETCH_FAILED: lambda: _timeout_error(ORIGIN),
+    Reason.ARTIFACT_FETCH_FAILED: lambda: _request_error(TimeoutError(), ORIGIN),
     Reason.ARTIFACT_NOT_FOUND: _missing_version,
     Reason.ARTIFACT_UNSAFE: lambda: ArchiveError(Violation.LINK_ESCAPES, "skills/triage").with_source(
         _SOURCE
