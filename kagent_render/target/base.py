@@ -68,12 +68,8 @@ class Target(Protocol):
     INJECTS_CREDENTIALS: bool
     """Whether containers get placeholders, which the egress gateway replaces with credentials."""
 
-    CONTAINER: str
-    """The field path of the container."""
     SETTINGS: Mapping[Setting, str]
     """The field path of each configurable value."""
-    FIXED: Mapping[str, Any]
-    """The values that are identical in every manifest, keyed by field path."""
 
     RESERVED: Mapping[str, str]
     """Additional variables that a Harness cannot set, each with an explanation."""

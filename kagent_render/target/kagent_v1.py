@@ -7,7 +7,7 @@ The limits below follow kagent's documentation and source code. See `docs/refere
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from typing import Any, Final
+from typing import Final
 
 from kagent_render.api.hub import KAGENT_V1, ManifestObject
 from kagent_render.compile.env import EnvVar
@@ -22,15 +22,13 @@ IS_RESOURCE = False
 INJECTS_CREDENTIALS = True
 
 # There is no manifest, so only the keys of `SETTINGS` matter.
-CONTAINER = "runtime"
 SETTINGS: Mapping[Setting, str] = {
-    Setting.IMAGE: f"{CONTAINER}.image",
-    Setting.COMMAND: f"{CONTAINER}.command",
-    Setting.ARGS: f"{CONTAINER}.args",
+    Setting.IMAGE: "image",
+    Setting.COMMAND: "command",
+    Setting.ARGS: "args",
     Setting.WORKER_POOL: "workerPool",
     Setting.SNAPSHOT_LOCATION: "snapshotLocation",
 }
-FIXED: Mapping[str, Any] = {}
 VARIABLES: tuple[EnvVar, ...] = ()
 RESERVED: Mapping[str, str] = {
     **ateapi_v1.RESERVED,

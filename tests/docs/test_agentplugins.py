@@ -54,7 +54,7 @@ def test_console_examples(root: Path) -> None:
         status, actual = run_command(command, root)
         statuses.append(status)
         assert matches_output(output, actual), f"{command}\n{actual}"
-    assert statuses == [0, 0, 0, 0, 1]
+    assert statuses == [0, 0, 0, 1]
 
 
 def _names(section: str, after: str, pattern: str) -> list[str]:
