@@ -25,9 +25,8 @@ from kagent_render.migrate.fields import OLD_GROUP, OLD_VERSION
 from kagent_render.migrate.generated import SUBSTRATE_PLACEHOLDERS
 from kagent_render.migrate.rewrite import format_document
 from kagent_render.pipeline.roots import Root, open_directory
-from kagent_render.source.built import EntryPoint
 from kagent_render.source.checkout import CHART_FILE, is_within, parent_paths
-from kagent_render.source.config import DEFAULT_OUTPUT, EntryPointConfig
+from kagent_render.source.config import DEFAULT_OUTPUT, EntryPoint, EntryPointConfig
 from kagent_render.source.discovery import Sources, discover_sources
 from kagent_render.source.entrypoints import Candidate, Finder
 from kagent_render.source.external import is_external

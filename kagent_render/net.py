@@ -7,13 +7,11 @@ Servers are untrusted, so every exchange is limited in both time and size.
 from __future__ import annotations
 
 import random
-import re
 import threading
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, TypeVar
-from urllib.parse import urlsplit
 
 from kagent_render.values import value_class
 
@@ -24,10 +22,6 @@ T = TypeVar("T")
 
 MIB: Final = 1 << 20
 CHUNK_BYTES: Final = 1 << 16
-
-_MAX_TEXT_LENGTH: Final = 120
-_SSH_HOST: Final = r"([\w.][\w.+-]*@)?(\w[\w.-]*|\[[0-9a-f:]+\])"
-_SSH_ADDRESS: Final = rf"ssh://{_SSH_HOST}(:\d+)?/\S+|{_SSH_HOST}:(?!//|:)[^\s@]+"
 
 
 @value_class
@@ -215,26 +209,3 @@ def is_certificate_error(error: object) -> bool:
 def is_transient_status(status: int) -> bool:
     """Return whether a request that failed with this HTTP status is worth retrying."""
     return status == 429 or status >= 500
-
-
-def sanitize_text(text: str) -> str:
-    """Truncate untrusted text and replace backticks and control characters, for quoting in a message."""
-    shown = "".join(
-        char if char.isprintable() and char != "`" else "�" for char in text[: _MAX_TEXT_LENGTH + 1]
-    )
-    return shown if len(shown) <= _MAX_TEXT_LENGTH else f"{shown[:_MAX_TEXT_LENGTH]}…"
-
-
-def is_ssh_address(address: str) -> bool:
-    """Return whether Git reads `address` as `ssh://[USER@]HOST[:PORT]/PATH` or `[USER@]HOST:PATH`."""
-    return re.fullmatch(_SSH_ADDRESS, address) is not None
-
-
-def redact_url(url: str) -> str:
-    """Return `url` without its credentials, query and fragment, for quoting in a message."""
-    try:
-        parts = urlsplit(url)
-        host = parts.netloc.rpartition("@")[2]
-    except ValueError:
-        return "an unreadable URL"
-    return sanitize_text(f"{parts.scheme}://{host}{parts.path}" if host else parts.path)

@@ -8,14 +8,8 @@ import weakref
 
 import pytest
 
-from kagent_render.net import (
-    Backoff,
-    Deadline,
-    read_limited,
-    redact_url,
-    run_with_timeout,
-    sanitize_text,
-)
+from kagent_render.diagnostics.redaction import redact_url, sanitize_text
+from kagent_render.net import Backoff, Deadline, read_limited, run_with_timeout
 
 
 def test_deadline_follows_clock() -> None:

@@ -17,8 +17,8 @@ from kagent_apply.server.signals import SignalQueue, capture_signals
 from kagent_apply.settings.loader import ENV_PREFIX, ConfigFile, SettingsError, flag_name, load_settings
 from kagent_apply.settings.model import Settings, select_project, state_directory
 from kagent_render.console import ExitCode, print_error
+from kagent_render.diagnostics.redaction import redact_url
 from kagent_render.diagnostics.text import printable
-from kagent_render.net import redact_url
 
 _MAX_CONFIG_BYTES: Final = 1 << 20
 

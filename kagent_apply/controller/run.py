@@ -31,12 +31,11 @@ from kagent_apply.controller.objects import Readiness
 from kagent_apply.controller.status import StatusWriter
 from kagent_apply.model.errors import DriverRejectedError
 from kagent_apply.model.instance import PreparedMember, PreparedRevision
-from kagent_apply.operations.steps import DriverLookup
 from kagent_apply.revisions.index import RevisionIndex, local_path
 from kagent_apply.revisions.status import CommitRead, RevisionEvent, RevisionPromoted, Revisions
 from kagent_apply.settings.model import Settings
 from kagent_apply.store.sql import SqlStore
-from kagent_apply.substrate.driver import Actor, ActorDriver, ActorName
+from kagent_apply.substrate.driver import Actor, ActorDriver, ActorName, DriverLookup
 from kagent_apply.substrate.v1 import V1Driver
 from kagent_render.target.ate_v1alpha1 import TARGET
 

@@ -23,11 +23,18 @@ from kagent_apply.model.errors import (
 )
 from kagent_apply.model.instance import AgentName, Instance, PreparedMember, PreparedRevision
 from kagent_apply.operations.lease import system_clock
-from kagent_apply.operations.steps import DriverLookup
 from kagent_apply.operations.workers import start_together
 from kagent_apply.runtime.protocol import ACTOR_HEADER, ActorClient
 from kagent_apply.store.sql import SqlStore
-from kagent_apply.substrate.driver import Actor, ActorDriver, ActorName, ActorState, ActorWaker, Route
+from kagent_apply.substrate.driver import (
+    Actor,
+    ActorDriver,
+    ActorName,
+    ActorState,
+    ActorWaker,
+    DriverLookup,
+    Route,
+)
 from kagent_apply.substrate.transport import FileStamp, open_async_channel, tls_stamp
 
 T = TypeVar("T")

@@ -37,7 +37,6 @@ from kagent_apply.operations.steps import (
     ERROR_RESULTS,
     STEPS,
     DrainTasks,
-    DriverLookup,
     MemberFailedError,
     StepContext,
     instance_name,
@@ -45,6 +44,7 @@ from kagent_apply.operations.steps import (
 )
 from kagent_apply.store.interface import LeaseRequest, StoreError
 from kagent_apply.store.sql import SqlStore
+from kagent_apply.substrate.driver import DriverLookup
 from kagent_render.net import Backoff
 
 Submit = Callable[[Callable[[], None]], object]

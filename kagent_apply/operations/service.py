@@ -52,12 +52,12 @@ from kagent_apply.operations.executor import (
     Submit,
 )
 from kagent_apply.operations.lease import Clock, OperationLimits, system_clock
-from kagent_apply.operations.steps import DrainTasks, DriverLookup, instance_name
+from kagent_apply.operations.steps import DrainTasks, instance_name
 from kagent_apply.operations.waiting import Waiter, await_claim, await_operation, start_waiter
 from kagent_apply.revisions.status import NotServed, Revisions
 from kagent_apply.store.interface import CheckpointGoneError, LeaseRequest
 from kagent_apply.store.sql import SqlStore
-from kagent_apply.substrate.driver import RevisionCheck
+from kagent_apply.substrate.driver import DriverLookup, RevisionCheck
 
 _ReserveError = OperationError | DriverError
 

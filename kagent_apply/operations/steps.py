@@ -47,6 +47,7 @@ from kagent_apply.substrate.driver import (
     ActorName,
     ActorState,
     ActorWaker,
+    DriverLookup,
     SnapshotDriver,
 )
 from kagent_apply.substrate.transport import cancellable
@@ -58,8 +59,6 @@ _STOPPED_STATES: Final = {ActorState.SUSPENDED, ActorState.CRASHED, ActorState.D
 
 T = TypeVar("T")
 
-DriverLookup = Callable[[str], "ActorDriver"]
-"""Returns the driver for a target name, or raises DriverRejectedError if the target is unsupported."""
 
 DrainTasks = Callable[[str], bool]
 """Asks the open tasks of the instance with this ID to stop, and returns True if there are none."""

@@ -23,11 +23,11 @@ from kagent_render.api.paths import (
 )
 from kagent_render.api.renderconfig import is_valid_output
 from kagent_render.diagnostics.model import PairRef
+from kagent_render.diagnostics.redaction import sanitize_text
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.fs import CONFIG_FILE
 from kagent_render.git.errors import ObjectError
 from kagent_render.git.objects import Commit, Repository, TreeEntry, read_tree
-from kagent_render.net import sanitize_text
 from kagent_render.target import kagent_v1
 
 Key = TypeVar("Key")

@@ -19,9 +19,9 @@ from kagent_apply.revisions.skills import SkillLoader
 from kagent_apply.revisions.verified import VerifiedRevision, verify_pair
 from kagent_render import InvalidRevisionError, RenderError
 from kagent_render.api.paths import LOCK
+from kagent_render.diagnostics.redaction import sanitize_text
 from kagent_render.git.errors import ObjectError, RefError
 from kagent_render.git.objects import MAX_HISTORY_DEPTH, Commit, Repository
-from kagent_render.net import sanitize_text
 from kagent_render.target.base import manifest_path
 
 MAX_SNAPSHOT_BYTES: Final = 512 << 20

@@ -3,6 +3,8 @@
 from importlib.util import find_spec
 from typing import Final
 
+__version__ = "0.1.0"
+
 ENGINES: Final = {
     "python": ("runtime", "pydantic_ai"),
     "claude": ("claude", "claude_agent_sdk"),

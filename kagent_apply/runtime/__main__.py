@@ -2,9 +2,8 @@
 
 import argparse
 
-from kagent_apply.errors import ConfigError
-from kagent_apply.runtime import ENGINES
-from kagent_render import __version__
+from kagent_apply.runtime import ENGINES, __version__
+from kagent_apply.runtime.errors import ConfigError
 
 
 def main() -> None:

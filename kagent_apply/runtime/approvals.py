@@ -16,7 +16,7 @@ from a2a.types import a2a_pb2
 from a2a.types.a2a_pb2 import Message, Part
 from google.protobuf import json_format, struct_pb2
 
-from kagent_apply.errors import ApplyError
+from kagent_apply.runtime.errors import ActorError
 
 EXTENSION: Final = "https://kagent.dev/extensions/hitl/v1"
 
@@ -24,7 +24,7 @@ _REQUEST: Final = "tool_approval_request"
 _RESPONSE: Final = "tool_approval_response"
 
 
-class InvalidAnswerError(ApplyError):
+class InvalidAnswerError(ActorError):
     """A message does not approve or deny exactly the tool calls that are waiting."""
 
 

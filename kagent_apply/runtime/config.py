@@ -7,7 +7,7 @@ from typing import Any, Final, Literal
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
-from kagent_apply.errors import ConfigError
+from kagent_apply.runtime.errors import ConfigError
 
 CONFIG_VARIABLE: Final = "KAGENT_CONFIG_JSON"
 

@@ -9,8 +9,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final, Protocol
 
-from kagent_apply.errors import ApplyError
 from kagent_apply.runtime.approvals import Decision, ToolCall
+from kagent_apply.runtime.errors import ActorError
 from kagent_apply.runtime.protocol import Activity, Failure
 
 MAX_MODEL_REQUESTS: Final = 50
@@ -24,7 +24,7 @@ Shorter values, such as the dummy key `ollama`, also occur in ordinary text.
 """
 
 
-class TurnError(ApplyError):
+class TurnError(ActorError):
     """The agent could not answer a message, for a reason that can be shown to the user."""
 
     def __init__(self, reason: str, message: str, hint: str) -> None:

@@ -10,9 +10,9 @@ import signal
 from collections.abc import Mapping
 from pathlib import Path
 
-from kagent_apply.errors import ConfigError
 from kagent_apply.runtime import missing_extra
 from kagent_apply.runtime.engine import EchoEngine, Engine, redact
+from kagent_apply.runtime.errors import ConfigError
 from kagent_apply.runtime.server import CARD_VARIABLE, create_server
 from kagent_apply.runtime.tasks import Actor
 

@@ -37,7 +37,6 @@ from kagent_apply.model.instance import PreparedRevision
 from kagent_apply.operations.checkpoints import Checkpoints
 from kagent_apply.operations.lease import OperationLimits
 from kagent_apply.operations.service import Operations
-from kagent_apply.operations.steps import DriverLookup
 from kagent_apply.revisions.index import PREPARE_SECONDS, RevisionIndex, is_local, open_repository
 from kagent_apply.revisions.status import Revisions
 from kagent_apply.revisions.verified import RevisionCache
@@ -51,7 +50,7 @@ from kagent_apply.store.interface import StoreError
 from kagent_apply.store.sql import SqlStore, open_store
 from kagent_apply.store.tasks import TaskStore
 from kagent_apply.substrate import v1, v1alpha1
-from kagent_apply.substrate.driver import ActorDriver, Route
+from kagent_apply.substrate.driver import ActorDriver, DriverLookup, Route
 from kagent_apply.substrate.transport import ClientTLS, GrpcTransport, Transport
 from kagent_apply.telemetry.events import EventReporter
 from kagent_apply.telemetry.instrumentation import (

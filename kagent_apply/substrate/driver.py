@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import TYPE_CHECKING, Protocol, runtime_checkable
@@ -163,3 +164,7 @@ class SnapshotDriver(Protocol):
     def delete_snapshot(self, atespace: str, snapshot: Snapshot, timeout: float) -> None:
         """Delete a snapshot, unless it is already gone or was replaced by another with the same name."""
         ...
+
+
+DriverLookup = Callable[[str], ActorDriver]
+"""Returns the driver for a target name, or raises DriverRejectedError if the target is unsupported."""

@@ -25,8 +25,9 @@ from kagent_render.artifacts.oci.fetcher import OciFetcher
 from kagent_render.artifacts.oci.reference import DigestReference, parse_image, pin_reference
 from kagent_render.artifacts.package import Package
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.diagnostics.redaction import sanitize_text
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
-from kagent_render.net import FetchContext, sanitize_text
+from kagent_render.net import FetchContext
 
 _UNINSPECTED_NOTE: Final = "the image was pinned without being inspected"
 _NO_NETWORK: Final = "network access is disabled"

@@ -23,7 +23,7 @@ from kagent_render.api.base import (
     exactly_one,
 )
 from kagent_render.diagnostics.reasons import Reason
-from kagent_render.net import is_ssh_address
+from kagent_render.diagnostics.redaction import is_ssh_address
 
 ToolNames = Annotated[list[Name], Field(min_length=1, max_length=50), ListSet()]
 SkillNames = Annotated[list[Name], Field(max_length=50), ListSet()]

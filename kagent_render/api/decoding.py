@@ -28,6 +28,7 @@ from kagent_render.api.hub import (
     Resource,
     Secret,
 )
+from kagent_render.api.paths import MANIFEST_SUFFIXES
 from kagent_render.api.syntax import is_dns_label, is_dns_subdomain, is_label_key, is_label_value
 from kagent_render.api.unused import downgrade_unused
 from kagent_render.api.validation import validate_document
@@ -36,7 +37,6 @@ from kagent_render.diagnostics.reasons import Reason
 from kagent_render.diagnostics.wording import unknown_field_hint
 from kagent_render.formats.document import BuildOrigin, Document
 from kagent_render.source.objects import is_foreign_agent, suggest_kind, walk_strings
-from kagent_render.source.parsing import MANIFEST_SUFFIXES
 from kagent_render.values import value_class
 
 ObjectKey = tuple[str, str, str]

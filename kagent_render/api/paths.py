@@ -38,3 +38,6 @@ def has_valid_path(pair: PairRef) -> bool:
         and NAME_PATTERN.fullmatch(pair.template) is not None
         and pair.harness != KUSTOMIZATION
     )
+
+
+MANIFEST_SUFFIXES: Final = (".yaml", ".yml", ".json")

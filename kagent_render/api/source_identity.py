@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from kagent_render.api.hub import ArtifactSource, GitSource, OciSource, Origin, S3Source
 from kagent_render.api.syntax import has_userinfo
-from kagent_render.net import redact_url, sanitize_text
+from kagent_render.diagnostics.redaction import redact_url, sanitize_text
 
 SourceIdentity = dict[str, Any]
 

@@ -6,8 +6,8 @@ from enum import Enum
 from typing import Final
 
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.diagnostics.redaction import sanitize_text
 from kagent_render.errors import RenderError
-from kagent_render.net import sanitize_text
 
 _TOO_LARGE: Final = Reason.ARTIFACT_TOO_LARGE
 

@@ -19,8 +19,9 @@ from kagent_render.artifacts.cache import NoCache
 from kagent_render.artifacts.errors import ArtifactError
 from kagent_render.artifacts.package import Package
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.diagnostics.redaction import sanitize_text
 from kagent_render.diagnostics.wording import format_size
-from kagent_render.net import FetchContext, sanitize_text
+from kagent_render.net import FetchContext
 
 Outcome = Package | ArtifactError
 T = TypeVar("T")

@@ -27,12 +27,13 @@ from kagent_render.artifacts.archive.tree import (
 from kagent_render.artifacts.errors import ArchiveError, ArtifactError, Violation
 from kagent_render.artifacts.package import Package, PackageFile
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.diagnostics.redaction import sanitize_text
 from kagent_render.git.access import Access, read_user_settings
 from kagent_render.git.errors import GitFetchError, ObjectError
 from kagent_render.git.fetch import Clone
 from kagent_render.git.local import Objects
 from kagent_render.git.objects import TreeEntry, is_object_id, iter_tree, parse_commit
-from kagent_render.net import FetchContext, SizeLimits, sanitize_text
+from kagent_render.net import FetchContext, SizeLimits
 
 _MAX_BLOB_REQUESTS: Final = 10  # each level of symbolic links needs another request
 _MAX_LOOKUPS: Final = 1_000_000

@@ -8,11 +8,12 @@ from kagent_render.artifacts.oci.errors import OciError
 from kagent_render.artifacts.oci.fetcher import OciFetcher, OciSettings
 from kagent_render.artifacts.s3 import S3Fetcher, S3Settings
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.diagnostics.redaction import redact_url, sanitize_text
 from kagent_render.git.access import Access, is_http_url, read_user_settings
 from kagent_render.git.errors import GitFetchError
 from kagent_render.git.fetch import list_refs
 from kagent_render.git.objects import expand_ref
-from kagent_render.net import FetchContext, redact_url, sanitize_text
+from kagent_render.net import FetchContext
 from kagent_render.source.config import RenderConfig
 
 

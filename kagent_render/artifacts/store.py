@@ -18,11 +18,12 @@ from kagent_render.artifacts.archive.tree import SizeMeter
 from kagent_render.artifacts.errors import ArchiveError, ArtifactError
 from kagent_render.artifacts.package import Package, PackageFile, tree_digest
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.diagnostics.redaction import sanitize_text
 from kagent_render.formats.json import CanonicalFormError
 from kagent_render.formats.yaml_reader import YAMLDocument, YAMLInvalidError, read_yaml
 from kagent_render.formats.yaml_writer import dump_yaml
 from kagent_render.fs import Reader, ReadError
-from kagent_render.net import SizeLimits, sanitize_text
+from kagent_render.net import SizeLimits
 from kagent_render.values import value_class
 
 STORE_DIRECTORY: Final = ".kagent/artifacts"

@@ -15,6 +15,7 @@ from typing import NoReturn
 import click
 import watchfiles
 
+from kagent_render.api.paths import MANIFEST_SUFFIXES
 from kagent_render.cli.check import check_roots, format_check_summary
 from kagent_render.cli.options import SOURCE_FLAGS, CliOptions, shared_options, update_images_option
 from kagent_render.cli.render import format_render_summary, render_roots
@@ -25,7 +26,6 @@ from kagent_render.diagnostics.text import Style, format_counts, printable
 from kagent_render.errors import RenderError
 from kagent_render.fs import CONFIG_FILE
 from kagent_render.pipeline.results import RootReport
-from kagent_render.source.parsing import MANIFEST_SUFFIXES
 
 _CLEAR_SCREEN = "\033[2J\033[H"
 _QUIET_MS = 150

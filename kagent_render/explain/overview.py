@@ -28,8 +28,8 @@ from kagent_render.api.hub import (
 from kagent_render.compile.providers import Provider
 from kagent_render.compile.resolve import ResolvedTemplate
 from kagent_render.diagnostics.model import Diagnostic, PairRef, PlatformAgentRef
+from kagent_render.diagnostics.redaction import redact_url
 from kagent_render.lock.inputs import CompiledPair
-from kagent_render.net import redact_url
 from kagent_render.output.layout import Owner
 from kagent_render.pipeline.policy import effective_image, needs_pause_image
 from kagent_render.pipeline.prepare import PairOutcome, Preparation

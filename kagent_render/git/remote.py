@@ -13,12 +13,13 @@ from pathlib import Path
 from typing import Final
 
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.diagnostics.redaction import is_ssh_address, redact_url
 from kagent_render.git.access import Access, read_user_settings
 from kagent_render.git.errors import GitFetchError, RefError
 from kagent_render.git.fetch import FETCHED_REF, Clone, list_refs
 from kagent_render.git.local import LocalRepository
 from kagent_render.git.objects import MAX_HISTORY_DEPTH, Commit, expand_ref
-from kagent_render.net import MIB, FetchContext, SizeLimits, is_ssh_address, redact_url
+from kagent_render.net import MIB, FetchContext, SizeLimits
 
 _DEFAULT_CONTEXT: Final = FetchContext(SizeLimits(content=128 * MIB, archive=256 * MIB))
 _MAX_UPDATES: Final = 50

@@ -20,9 +20,9 @@ from kagent_render.diagnostics.model import ObjectRef
 from kagent_render.formats.document import Document
 from kagent_render.migrate.fields import OLD_VERSION
 from kagent_render.pipeline.roots import Root
-from kagent_render.source.built import EntryPoint, source_document, with_default_namespace
+from kagent_render.source.built import source_document, with_default_namespace
 from kagent_render.source.checkout import Checkout
-from kagent_render.source.config import RenderConfig
+from kagent_render.source.config import EntryPoint, RenderConfig
 from kagent_render.source.discovery import Sources, discover_sources
 from kagent_render.source.external import EXTERNAL_DIRECTORY
 

@@ -55,8 +55,7 @@ from kagent_render.pipeline.usage import (
     find_invalid_harnesses,
     find_invalid_templates,
 )
-from kagent_render.source.built import EntryPoint
-from kagent_render.source.config import RenderConfig
+from kagent_render.source.config import EntryPoint, RenderConfig
 from kagent_render.target.base import ActorTemplate, Manifest
 from kagent_render.target.boundary import CompiledBoundary, compile_boundary, container_command
 from kagent_render.target.registry import get_substrate_target, get_target

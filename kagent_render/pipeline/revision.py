@@ -11,12 +11,12 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from kagent_render.api.paths import LOCK
+from kagent_render.diagnostics.redaction import sanitize_text
 from kagent_render.errors import RenderError
 from kagent_render.formats.json import CanonicalFormError, canonical_json, text_digest
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.lock.io import LockProblem, read_lock
 from kagent_render.lock.model import Lock, LockedBoundary
-from kagent_render.net import sanitize_text
 from kagent_render.source.config import CONTROLLER_TARGET, TARGETS
 from kagent_render.target.ate_v1alpha1 import validate_resource
 from kagent_render.target.ateapi_validation import validate_rules, validate_template

@@ -15,9 +15,9 @@ from kagent_render.api.source_identity import format_source
 from kagent_render.compile.bundle import AgentConfiguration, Bundle, McpTool
 from kagent_render.compile.capabilities import CAPABILITY_TYPES
 from kagent_render.compile.policy import Policy
+from kagent_render.diagnostics.redaction import redact_url
 from kagent_render.graph.tree import AgentNode
 from kagent_render.lock.inputs import CompiledPair
-from kagent_render.net import redact_url
 from kagent_render.review import topics
 from kagent_render.review.changes import display_value
 from kagent_render.review.facts import Fact, agent_facts, pair_facts, tool_approvals

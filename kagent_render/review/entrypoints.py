@@ -23,9 +23,9 @@ from kagent_render.review.changes import Change, ChangeKind
 from kagent_render.review.topics import Effect
 from kagent_render.review.unverified import UnverifiedEdits
 from kagent_render.source.builder import Builder
-from kagent_render.source.built import EntryPoint, with_default_namespace
+from kagent_render.source.built import with_default_namespace
 from kagent_render.source.checkout import Checkout, is_kustomization, is_within
-from kagent_render.source.config import CONTROLLER_TARGET, compile_filter, output_path
+from kagent_render.source.config import CONTROLLER_TARGET, EntryPoint, compile_filter, output_path
 from kagent_render.source.discovery import discover_sources
 from kagent_render.source.entrypoints import Candidate, Finder
 from kagent_render.source.objects import (

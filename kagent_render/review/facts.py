@@ -36,10 +36,10 @@ from kagent_render.compile.bundle import AgentConfiguration, Bundle, DedicatedTo
 from kagent_render.compile.origins import s3_endpoint
 from kagent_render.compile.policy import Policy
 from kagent_render.compile.providers import Provider
+from kagent_render.diagnostics.redaction import redact_url
 from kagent_render.formats.json import compact_json
 from kagent_render.lock.inputs import CompiledPair
 from kagent_render.lock.model import Lock, LockedArtifact, LockedEgress
-from kagent_render.net import redact_url
 from kagent_render.pipeline.policy import effective_snapshot_location, effective_worker_pool
 from kagent_render.review import topics
 from kagent_render.review.topics import DEDICATED, EGRESS_ENFORCED, MOUNTED, PLACEHOLDER_SUFFIX, READY, Topic

@@ -13,7 +13,6 @@ from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.document import Document
 from kagent_render.source.built import (
     BuildError,
-    EntryPoint,
     SourceTrace,
     build_diagnostic,
     may_be_source,
@@ -21,6 +20,7 @@ from kagent_render.source.built import (
     with_metadata,
 )
 from kagent_render.source.checkout import is_within, parent_paths
+from kagent_render.source.config import EntryPoint
 from kagent_render.source.entrypoints import Candidate, Finder
 from kagent_render.source.helm import ChartBuild
 from kagent_render.source.kustomize import ORIGIN_ANNOTATION, BuildPlan, run_kustomize

@@ -15,38 +15,11 @@ from kagent_render.errors import RenderError
 from kagent_render.formats.document import BuildOrigin, Document
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.source.checkout import Checkout, resolve_path
+from kagent_render.source.config import EntryPoint
 from kagent_render.source.objects import get_field, unwrap_lists, walk_fields
 from kagent_render.source.selectors import may_select
-from kagent_render.values import value_class
 
 _SEPARATOR: Final = re.compile(r"^---[ \t]*\r?\n", re.MULTILINE)
-
-
-@value_class
-class EntryPoint:
-    """The result of building a kustomization, deployer or chart. Paths are relative to the project.
-
-    Attributes:
-        kind: "kustomize", "flux", "argocd" or "helm".
-        path: The directory of the kustomization or chart, or the file that defines the deployer.
-        label: The name to show in messages.
-        documents: The built objects that the renderer uses. Empty if the build failed.
-        inputs: The files that affect the build, including missing ones.
-        patches: The inputs that are kustomize patches.
-        origin: Identifies the repository and branch that a deployer reads.
-        values: The values files that are listed for a chart, in order.
-        substitutes: Whether Flux substitutes variables in the built objects.
-    """
-
-    kind: str
-    path: str
-    label: str
-    documents: tuple[Document, ...]
-    inputs: frozenset[str]
-    patches: tuple[str, ...] = ()
-    origin: str = ""
-    values: tuple[str, ...] = ()
-    substitutes: bool = False
 
 
 class BuildError(RenderError):

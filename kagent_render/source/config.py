@@ -262,3 +262,30 @@ def _walk_up(directory: str) -> Iterator[str]:
         yield directory
         directory = directory.rpartition("/")[0]
     yield ""
+
+
+@value_class
+class EntryPoint:
+    """The result of building a kustomization, deployer or chart. Paths are relative to the project.
+
+    Attributes:
+        kind: "kustomize", "flux", "argocd" or "helm".
+        path: The directory of the kustomization or chart, or the file that defines the deployer.
+        label: The name to show in messages.
+        documents: The built objects that the renderer uses. Empty if the build failed.
+        inputs: The files that affect the build, including missing ones.
+        patches: The inputs that are kustomize patches.
+        origin: Identifies the repository and branch that a deployer reads.
+        values: The values files that are listed for a chart, in order.
+        substitutes: Whether Flux substitutes variables in the built objects.
+    """
+
+    kind: str
+    path: str
+    label: str
+    documents: tuple[Document, ...]
+    inputs: frozenset[str]
+    patches: tuple[str, ...] = ()
+    origin: str = ""
+    values: tuple[str, ...] = ()
+    substitutes: bool = False

@@ -14,11 +14,12 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
+from kagent_render.api.paths import MANIFEST_SUFFIXES
 from kagent_render.diagnostics.model import Diagnostic, FieldPath
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.diagnostics.redaction import sanitize_text
 from kagent_render.formats.document import Document
 from kagent_render.fs import CONFIG_FILE
-from kagent_render.net import sanitize_text
 from kagent_render.source.built import build_diagnostic, with_default_namespace, with_metadata
 from kagent_render.source.checkout import (
     CHART_FILE,
@@ -30,7 +31,7 @@ from kagent_render.source.checkout import (
 )
 from kagent_render.source.kustomize import BuildPlan, Planner
 from kagent_render.source.objects import as_list, as_mapping, get_field
-from kagent_render.source.parsing import MANIFEST_SUFFIXES, mentions_deployer, mentions_primary_group
+from kagent_render.source.parsing import mentions_deployer, mentions_primary_group
 
 _SHARED_EDITS: Final = ("namePrefix", "nameSuffix", "patches", "components", "images")
 _ARGOCD_EDITS: Final = (*_SHARED_EDITS, "namespace", "commonLabels", "commonAnnotations")

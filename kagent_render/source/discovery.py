@@ -6,6 +6,7 @@ import posixpath
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
+from kagent_render.api.paths import MANIFEST_SUFFIXES
 from kagent_render.diagnostics.model import Diagnostic, Severity, SourcePosition
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.document import Document
@@ -21,14 +22,13 @@ from kagent_render.fs import (
     SkipReason,
     is_listed,
 )
-from kagent_render.source.built import EntryPoint, merge_entrypoints, with_default_namespace
+from kagent_render.source.built import merge_entrypoints, with_default_namespace
 from kagent_render.source.checkout import Checkout, is_kustomization
-from kagent_render.source.config import PathFilter, RenderConfig, compile_filter, roots_among
+from kagent_render.source.config import EntryPoint, PathFilter, RenderConfig, compile_filter, roots_among
 from kagent_render.source.external import EXTERNAL_DIRECTORY, check_not_deployed
 from kagent_render.source.objects import SUPPORTING_KINDS, is_foreign_agent, read_objects
 from kagent_render.source.overlays import Kustomizations
 from kagent_render.source.parsing import (
-    MANIFEST_SUFFIXES,
     ParsedFile,
     describe_read_error,
     describe_unreadable,

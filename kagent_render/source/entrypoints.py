@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from functools import cache, cached_property
 from typing import Final
 
+from kagent_render.api.paths import MANIFEST_SUFFIXES
 from kagent_render.diagnostics.model import Diagnostic, Severity, SourcePosition
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.document import Document
@@ -21,7 +22,7 @@ from kagent_render.source.checkout import Checkout, is_kustomization, parent_pat
 from kagent_render.source.deployers import Deployer, find_deployers, plan_deployer
 from kagent_render.source.kustomize import BuildPlan, Planner
 from kagent_render.source.objects import get_field, is_primary, walk_fields
-from kagent_render.source.parsing import MANIFEST_SUFFIXES, ParsedFile, is_unrelated_json, parse_file
+from kagent_render.source.parsing import ParsedFile, is_unrelated_json, parse_file
 
 _DEPENDENCY_KINDS: Final = ("ModelConfig", "RemoteMCPServer", "MCPServer")
 """Kinds that matter only if an agent refers to them."""

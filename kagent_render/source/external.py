@@ -13,7 +13,7 @@ from typing import Final
 from kagent_render.diagnostics.model import Diagnostic, FieldPath
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.document import Document
-from kagent_render.source.built import EntryPoint
+from kagent_render.source.config import EntryPoint
 
 EXTERNAL_DIRECTORY: Final = ".kagent/external"
 

@@ -10,9 +10,9 @@ from typing import Final
 
 from kagent_render.diagnostics.model import SourcePosition
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.diagnostics.redaction import sanitize_text
 from kagent_render.formats.document import Document
 from kagent_render.fs import ReadError
-from kagent_render.net import sanitize_text
 from kagent_render.source.built import (
     BuildError,
     SourceTrace,

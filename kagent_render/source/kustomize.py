@@ -16,12 +16,12 @@ from typing import Any, Final
 
 from kagent_render.diagnostics.model import Diagnostic, FieldPath, SourcePosition
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.diagnostics.redaction import sanitize_text
 from kagent_render.formats.document import Document
 from kagent_render.formats.json import CanonicalFormError
 from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.formats.yaml_writer import dump_yaml
 from kagent_render.fs import ReadError
-from kagent_render.net import sanitize_text
 from kagent_render.source.built import BuildError, build_diagnostic, split_stream
 from kagent_render.source.checkout import Checkout, is_kustomization, resolve_path
 from kagent_render.source.objects import PRIMARY_KINDS, as_list, walk_fields, walk_strings

@@ -17,9 +17,6 @@ from kagent_render.fs import STANDARD_INPUT, ReadError, TooLargeError
 from kagent_render.source.objects import read_objects
 from kagent_render.values import value_class
 
-MANIFEST_SUFFIXES: Final = (".yaml", ".yml", ".json")
-
-
 _PRIMARY_GROUPS: Final = (b"kagent.dev", b"kubeagents.x-k8s.io")  # also matches `render.kagent.dev`
 _COMPILED_VERSION: Final = re.compile(
     rb"(?<!\w\.|//)(?:(?:api\.|render\.)?kagent\.dev|kubeagents\.x-k8s\.io)"

@@ -14,8 +14,8 @@ from typing import Final
 from kagent_render.diagnostics.model import Diagnostic, Severity
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.formats.document import Document
-from kagent_render.source.built import EntryPoint
 from kagent_render.source.checkout import CHART_FILE, Checkout, resolve_path
+from kagent_render.source.config import EntryPoint
 from kagent_render.source.deployers import find_deployers
 from kagent_render.source.objects import as_list, get_field
 from kagent_render.source.parsing import mentions_agent

@@ -8,26 +8,19 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cache, cached_property
 from typing import Final
 
+from kagent_render.api.paths import MANIFEST_SUFFIXES
 from kagent_render.diagnostics.model import Diagnostic, Severity, SourcePosition
 from kagent_render.diagnostics.reasons import Reason
 from kagent_render.fs import CONFIG_FILE
 from kagent_render.source.builder import Builder, as_skipped
-from kagent_render.source.built import (
-    BuildError,
-    EntryPoint,
-    build_diagnostic,
-)
+from kagent_render.source.built import BuildError, build_diagnostic
 from kagent_render.source.checkout import Checkout, is_within, parent_paths, resolve_path
-from kagent_render.source.config import EntryPointConfig, RenderConfig, compile_filter
+from kagent_render.source.config import EntryPoint, EntryPointConfig, RenderConfig, compile_filter
 from kagent_render.source.entrypoints import Candidate, Finder
 from kagent_render.source.helm import ChartBuild
 from kagent_render.source.kustomize import BuildPlan
 from kagent_render.source.objects import PRIMARY_KINDS, find_config_map_names, is_primary
-from kagent_render.source.parsing import (
-    MANIFEST_SUFFIXES,
-    ParsedFile,
-    mentions_primary_group,
-)
+from kagent_render.source.parsing import ParsedFile, mentions_primary_group
 from kagent_render.source.releases import check_releases
 
 _NOUNS: Final = {"kustomize": "kustomization", "flux": "Flux Kustomization", "argocd": "Argo CD Application"}

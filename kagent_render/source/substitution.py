@@ -16,8 +16,8 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from kagent_render.diagnostics.model import FieldPath
+from kagent_render.diagnostics.redaction import sanitize_text
 from kagent_render.formats.document import Document
-from kagent_render.net import sanitize_text
 from kagent_render.source.objects import as_list, as_mapping, get_field
 
 MARKER_PREFIX: Final = "kagent-unresolved-"

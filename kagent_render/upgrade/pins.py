@@ -18,8 +18,9 @@ from kagent_render.api.syntax import has_userinfo
 from kagent_render.diagnostics.model import FieldPath, SourcePosition, format_field
 from kagent_render.formats.document import Document
 from kagent_render.formats.yaml_writer import dump_yaml
-from kagent_render.source.built import EntryPoint, SourceTrace
+from kagent_render.source.built import SourceTrace
 from kagent_render.source.checkout import Checkout
+from kagent_render.source.config import EntryPoint
 from kagent_render.source.external import is_external
 from kagent_render.source.objects import get_field, walk_fields
 

@@ -30,13 +30,13 @@ from kagent_render.artifacts.oci.credentials import Login
 from kagent_render.artifacts.oci.errors import OciError, fetch_error
 from kagent_render.artifacts.oci.manifest import MANIFEST_TYPES
 from kagent_render.artifacts.oci.reference import Endpoint
+from kagent_render.diagnostics.redaction import redact_url
 from kagent_render.net import (
     Timeouts,
     create_tls_context,
     is_certificate_error,
     is_transient_status,
     read_limited,
-    redact_url,
 )
 from kagent_render.trust import is_confidential, is_trusted, trust_hint
 

@@ -16,7 +16,7 @@ from pydantic import BaseModel, Field, field_validator
 
 from kagent_render.artifacts.oci.errors import OciError, fetch_error
 from kagent_render.artifacts.oci.reference import DOCKER_HUB, HUB_NAMES, Endpoint
-from kagent_render.net import sanitize_text
+from kagent_render.diagnostics.redaction import sanitize_text
 from kagent_render.process import run_unattended
 from kagent_render.trust import PROBE_HOST
 

@@ -8,7 +8,7 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from kagent_render.artifacts.oci.errors import OciError, fetch_error
-from kagent_render.net import sanitize_text
+from kagent_render.diagnostics.redaction import sanitize_text
 from kagent_render.values import value_class
 
 DOCKER_HUB: Final = "registry-1.docker.io"

@@ -27,7 +27,8 @@ from kagent_render.artifacts.oci.manifest import (
 )
 from kagent_render.artifacts.oci.reference import DigestReference, Endpoint, TaggedReference
 from kagent_render.diagnostics.reasons import Reason
-from kagent_render.net import Backoff, Deadline, FetchContext, run_with_timeout, sanitize_text
+from kagent_render.diagnostics.redaction import sanitize_text
+from kagent_render.net import Backoff, Deadline, FetchContext, run_with_timeout
 
 T = TypeVar("T")
 

@@ -28,8 +28,8 @@ from kagent_render.artifacts.skills.skill import (
 )
 from kagent_render.diagnostics.model import Severity
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.diagnostics.redaction import sanitize_text
 from kagent_render.formats.json import InvalidJsonError, read_json
-from kagent_render.net import sanitize_text
 
 _SKILLS: Final = "skills"
 _MCP_FILE: Final = "mcp.json"

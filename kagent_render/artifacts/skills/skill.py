@@ -14,8 +14,8 @@ from typing import Any, Final
 from kagent_render.artifacts.package import Package, tree_digest
 from kagent_render.diagnostics.model import Severity
 from kagent_render.diagnostics.reasons import Reason
+from kagent_render.diagnostics.redaction import sanitize_text
 from kagent_render.errors import RenderError
-from kagent_render.net import sanitize_text
 
 SKILL_FILE: Final = "SKILL.md"
 _KNOWN_FIELDS: Final = frozenset(

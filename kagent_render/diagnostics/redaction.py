@@ -1,0 +1,34 @@
+"""Make text and addresses from outside the project safe to show in a message."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+from urllib.parse import urlsplit
+
+_MAX_TEXT_LENGTH: Final = 120
+_SSH_HOST: Final = r"([\w.][\w.+-]*@)?(\w[\w.-]*|\[[0-9a-f:]+\])"
+_SSH_ADDRESS: Final = rf"ssh://{_SSH_HOST}(:\d+)?/\S+|{_SSH_HOST}:(?!//|:)[^\s@]+"
+
+
+def sanitize_text(text: str) -> str:
+    """Truncate untrusted text and replace backticks and control characters, for quoting in a message."""
+    shown = "".join(
+        char if char.isprintable() and char != "`" else "�" for char in text[: _MAX_TEXT_LENGTH + 1]
+    )
+    return shown if len(shown) <= _MAX_TEXT_LENGTH else f"{shown[:_MAX_TEXT_LENGTH]}…"
+
+
+def is_ssh_address(address: str) -> bool:
+    """Return whether Git reads `address` as `ssh://[USER@]HOST[:PORT]/PATH` or `[USER@]HOST:PATH`."""
+    return re.fullmatch(_SSH_ADDRESS, address) is not None
+
+
+def redact_url(url: str) -> str:
+    """Return `url` without its credentials, query and fragment, for quoting in a message."""
+    try:
+        parts = urlsplit(url)
+        host = parts.netloc.rpartition("@")[2]
+    except ValueError:
+        return "an unreadable URL"
+    return sanitize_text(f"{parts.scheme}://{host}{parts.path}" if host else parts.path)
