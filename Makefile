@@ -4,8 +4,12 @@ BIN := .venv/bin
 PIP := $(BIN)/pip install --quiet --disable-pip-version-check
 # With `--dist loadfile`, pytest-xdist can hang after it replaces a crashed worker.
 PYTEST := $(BIN)/pytest -n auto --dist loadfile --max-worker-restart 0
+# Integration tests often wait for other processes, so they get one more worker than there are cores.
+WORKERS ?= $(shell $(PYTHON) -c 'import os; print(os.cpu_count() + 1)')
 COMPILE := $(BIN)/uv pip compile --quiet --universal --generate-hashes --no-annotate --no-header \
-	--no-emit-index-url pyproject.toml build-requirements.txt
+	--no-emit-index-url
+PROJECT := pyproject.toml build-requirements.txt
+EXTRAS := $(BIN)/python -m scripts.extra_requirements
 
 # Many tests start Python processes. Without cached bytecode, each one would compile its imports again.
 unexport PYTHONDONTWRITEBYTECODE
@@ -20,7 +24,7 @@ help: ## List the targets
 
 # The demo skips the development tools and the Claude and Codex SDKs, which are large.
 .venv/.ready: LOCK := requirements.lock
-.venv/.demo: LOCK := kustomize/apply/requirements.lock
+.venv/.demo: LOCK := images/apply/requirements.lock
 .venv/.ready .venv/.demo: requirements.lock pyproject.toml
 	@echo "Installing dependencies into .venv"
 	$(PYTHON) -m venv .venv
@@ -44,10 +48,10 @@ unit test-integration: export RENDERED_TEMPLATES_DIR := build/actortemplates
 
 unit: .venv/.ready
 	rm -rf $(RENDERED_TEMPLATES_DIR)
-	$(PYTEST) -m "not (process or server or oracle)"
+	$(PYTEST) -m "not (process or server or oracle or slow)"
 
-test-integration: .venv/.ready ## Run the tests that use real servers or kill processes; TESTS=PATH selects some
-	$(PYTEST) -m "process or server or oracle" $(TESTS)
+test-integration: .venv/.ready ## Run the slow tests and those that use real servers or kill processes; TESTS=PATH selects some
+	$(PYTEST) -n $(WORKERS) -m "process or server or oracle or slow" $(TESTS)
 
 upstream-crds: ## Download the upstream CRDs that the integration tests compare with
 	$(PYTHON) -m scripts.upstream_crds
@@ -68,15 +72,15 @@ bench: .venv/.ready ## Measure speed and memory against the budgets
 	$(BIN)/python -m bench
 
 lock: ## Pin the dependencies for development and for each image
-	$(COMPILE) --extra dev --output-file requirements.lock
-	$(COMPILE) --constraint requirements.lock --output-file action/requirements.lock
-	$(COMPILE) --constraint requirements.lock --extra apply --output-file kustomize/apply/requirements.lock
-	$(COMPILE) --constraint requirements.lock --extra runtime --output-file images/runtime/requirements.lock
-	$(COMPILE) --constraint requirements.lock --extra claude --output-file images/runtime/claude.lock
-	$(COMPILE) --constraint requirements.lock --extra codex --output-file images/runtime/codex.lock
+	$(COMPILE) $(PROJECT) --extra dev --output-file requirements.lock
+	$(COMPILE) $(PROJECT) --constraint requirements.lock --output-file images/render/requirements.lock
+	$(COMPILE) $(PROJECT) --constraint requirements.lock --extra apply --output-file images/apply/requirements.lock
+	$(EXTRAS) runtime | $(COMPILE) - --constraint requirements.lock --output-file images/runtime/requirements.lock
+	$(EXTRAS) runtime claude | $(COMPILE) - --constraint requirements.lock --output-file images/runtime/claude.lock
+	$(EXTRAS) runtime codex | $(COMPILE) - --constraint requirements.lock --output-file images/runtime/codex.lock
 
 proto: .venv/.ready ## Regenerate the Python code for proto/
-	$(BIN)/python -m tests.target.generation
+	$(BIN)/python -m tests.compiler.targets.generation
 
 clean: ## Remove .venv, build output and caches
 	rm -rf build .venv .mypy_cache .ruff_cache .pytest_cache .hypothesis

@@ -15,10 +15,10 @@ from a2a.types import a2a_pb2
 from bench.instance_service import run_server
 from bench.measure import Result, Size, alternate, ratio_result
 from kagent_apply import Client
-from kagent_apply.runtime.protocol import text_event
 from kagent_apply.store.interface import LeaseRequest
 from kagent_apply.store.sql import open_store
 from kagent_apply.store.tasks import Event, NewTask, Status, StoredTask, TaskStore
+from kagent_runtime.protocol import text_event
 from tests import postgresql
 
 BUDGET = 1.5

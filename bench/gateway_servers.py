@@ -16,7 +16,7 @@ import grpc
 from a2a.types import a2a_pb2 as a2a
 
 from kagent_apply.loop import run_on_loop
-from kagent_apply.runtime.protocol import ActorClient, set_event_number, status_event, text_event
+from kagent_runtime.protocol import ActorClient, set_event_number, status_event, text_event
 
 NEXT_PHASE = "/bench.Source/NextPhase"
 _OPTIONS = [
@@ -107,8 +107,8 @@ async def sdk(address: str, database: str) -> list[Any]:
 def gateway(address: str, repository: str, state: str) -> None:
     """Run the real server, with the connection to every actor redirected to the source."""
     from kagent_apply import Settings, serve
-    from kagent_apply.local.driver import LocalDriver
-    from kagent_apply.substrate.driver import Route
+    from kagent_apply.backends.local.driver import LocalDriver
+    from kagent_apply.backends.substrate.driver import Route
 
     settings = Settings(repo=repository, state=Path(state), echo=True, listen="127.0.0.1:0", drain=0)
     with patch.object(LocalDriver, "wake", lambda *_: (Route(address), False)), serve(settings) as server:

@@ -17,7 +17,7 @@ from pathlib import Path
 from bench.measure import PROGRAM, PYTHON, run
 from bench.repositories import CONFIG, HARNESS
 from bench.workspace import IDENTITY
-from kagent_render.artifacts.skills.plugin import SCHEMA
+from kagent_render.manifests.packages.plugin import SCHEMA
 
 JOBS = 8
 FILES = 10
@@ -119,12 +119,12 @@ def _write_plugin(directory: Path, name: str) -> str:
 
 def main() -> int:
     """Fetch the listed plugins and return 1 if any is incomplete."""
-    from kagent_render.api.hub import ArtifactSource, GitSource
     from kagent_render.artifacts.fetch import FetchOptions, resolve_sources
     from kagent_render.artifacts.git import GitFetcher
-    from kagent_render.artifacts.package import Package
     from kagent_render.artifacts.store import VendoredStore
-    from kagent_render.fs import MemoryFiles
+    from kagent_render.common.fs import MemoryFiles
+    from kagent_render.manifests.hub import ArtifactSource, GitSource
+    from kagent_render.manifests.packages.package import Package
 
     origins = [GitSource(url, commit) for url, commit in json.loads(Path(sys.argv[1]).read_text())]
     options = FetchOptions(VendoredStore(MemoryFiles({}), {}), {GitSource: GitFetcher()}, jobs=JOBS)

@@ -16,6 +16,7 @@ from uuid import uuid4
 
 from sqlalchemy import event
 
+from kagent_apply.instances.service import new_instance_id
 from kagent_apply.model.instance import (
     AgentName,
     Instance,
@@ -27,7 +28,6 @@ from kagent_apply.model.instance import (
     plan_members,
 )
 from kagent_apply.model.requests import Page
-from kagent_apply.operations.service import new_instance_id
 from kagent_apply.store.interface import LeaseRequest
 from kagent_apply.store.sql import SqlStore, open_store
 from kagent_apply.store.sqlite import create_sqlite_engine, open_sqlite

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from yaml import CSafeLoader, load_all
 
-from kagent_render.formats.yaml_reader import read_yaml
+from kagent_render.common.formats.yaml_reader import read_yaml
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -18,13 +18,13 @@ from kagent_apply.api.v1alpha1 import agent_instances_pb2 as api
 from kagent_apply.api.v1alpha1 import checkpoints_pb2
 from kagent_apply.errors import ConfigError, RequestError, ServerUnreachableError, describe_os_error
 from kagent_apply.settings.loopback import is_loopback_address
-from kagent_render.diagnostics.text import printable
-from kagent_render.net import Backoff, Deadline
+from kagent_render.common.diagnostics.text import printable
+from kagent_render.common.net import Backoff, Deadline
 
 if TYPE_CHECKING:
     from a2a.types import a2a_pb2  # Slow to import, so only the conversation methods load it.
 
-    from kagent_apply.runtime.approvals import Decision
+    from kagent_runtime.approvals import Decision
 
 ResponseT = TypeVar("ResponseT", bound=Message)
 
@@ -209,7 +209,7 @@ class Client:
         """
         from a2a.types import a2a_pb2
 
-        from kagent_apply.runtime.protocol import apply_event
+        from kagent_runtime.protocol import apply_event
 
         task = a2a_pb2.Task()
         for event in self.stream(namespace, instance_id, content, message_id=message_id, task_id=task_id):
@@ -239,8 +239,8 @@ class Client:
         """
         from a2a.types import a2a_pb2
 
-        from kagent_apply.runtime.approvals import answer_message
-        from kagent_apply.runtime.protocol import event_number
+        from kagent_runtime.approvals import answer_message
+        from kagent_runtime.protocol import event_number
 
         if not isinstance(content, str):
             message = answer_message(content)

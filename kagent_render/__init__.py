@@ -7,8 +7,8 @@ from importlib import import_module
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from kagent_render.diagnostics.model import Diagnostic
-    from kagent_render.errors import RenderError
+    from kagent_render.common.diagnostics.model import Diagnostic
+    from kagent_render.common.errors import RenderError
     from kagent_render.pipeline.options import Options
     from kagent_render.pipeline.revision import InvalidRevisionError, Revision, load_revision
     from kagent_render.pipeline.skills import load_skill_directory, load_skills
@@ -34,12 +34,12 @@ __all__ = [
 
 _MODULES = {
     "CheckResult": "project",
-    "Diagnostic": "diagnostics.model",
+    "Diagnostic": "common.diagnostics.model",
     "InvalidRevisionError": "pipeline.revision",
     "Options": "pipeline.options",
     "Plan": "project",
     "Project": "project",
-    "RenderError": "errors",
+    "RenderError": "common.errors",
     "Review": "review.model",
     "Revision": "pipeline.revision",
     "load_revision": "pipeline.revision",

@@ -7,11 +7,11 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from kagent_render.diagnostics.model import Diagnostic
-from kagent_render.errors import RenderError
+from kagent_render.common.diagnostics.model import Diagnostic
+from kagent_render.common.errors import RenderError
+from kagent_render.compiler.preview import preview_config
 from kagent_render.pipeline.check import check_root
 from kagent_render.pipeline.options import Options, Progress, RunOptions, no_progress
-from kagent_render.pipeline.preview import preview_config
 from kagent_render.pipeline.render import plan_root, write_root
 from kagent_render.pipeline.results import AgentResult, RootReport
 from kagent_render.pipeline.roots import (

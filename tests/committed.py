@@ -6,15 +6,15 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from kagent_render.agentplugin.status import is_valid_name
-from kagent_render.api.decoding import decode_documents
-from kagent_render.formats.yaml_reader import YAMLInvalidError
-from kagent_render.source.objects import read_objects
+from kagent_render.common.formats.yaml_reader import YAMLInvalidError
+from kagent_render.compiler.agentplugin.status import is_valid_name
+from kagent_render.manifests.decoding import decode_documents
+from kagent_render.manifests.objects import read_objects
 from tests.docs.markdown import code_blocks, read_page
 from tests.support import REPOSITORY
 
 if TYPE_CHECKING:
-    from kagent_render.formats.document import Document
+    from kagent_render.common.formats.document import Document
 
 
 _DIRECTORIES = ("examples", "tests/golden/repositories")

@@ -15,6 +15,25 @@ settings.register_profile("loaded", settings(), deadline=None, suppress_health_c
 settings.load_profile("loaded")
 
 
+_SLOW = (
+    "tests/apply/checkpoints/",
+    "tests/apply/instances/test_faults.py",
+    "tests/apply/instances/test_kills.py",
+    "tests/apply/instances/test_races.py",
+    "tests/apply/runtime/",
+    "tests/compiler/gotemplate/test_limits.py",
+    "tests/faults/test_faults.py",
+    "tests/properties/",
+    "tests/review/test_v1_fields.py",
+)
+"""The suites that `make test` leaves to `make test-integration`."""
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    if item.nodeid.startswith(_SLOW):
+        item.add_marker(pytest.mark.slow)
+
+
 def pytest_sessionstart() -> None:
     """Let tests interrupt their subprocesses, even if pytest runs as a background job that ignores SIGINT."""
     if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:

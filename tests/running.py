@@ -16,7 +16,7 @@ from unittest.mock import patch
 from click.testing import CliRunner
 
 from kagent_render.cli.main import program
-from kagent_render.output.disk import DiskOutput
+from kagent_render.pipeline.disk import DiskOutput
 from tests.offline import network_guard
 from tests.support import REPOSITORY
 

@@ -1,28 +1,26 @@
 """The compiler core and the lifecycle rules do no I/O. import-linter checks the package layers."""
 
 import ast
+import re
 from collections.abc import Iterator
 
 import pytest
 
+import kagent_render
+import kagent_runtime
 from tests.support import REPOSITORY
 
 PURE = [
-    "kagent_render/api/**/*.py",
-    "kagent_render/compile/**/*.py",
-    "kagent_render/formats/*.py",
-    "kagent_render/gotemplate/*.py",
-    "kagent_render/graph/*.py",
-    "kagent_render/lock/*.py",
-    "kagent_render/pipeline/prepare.py",
-    "kagent_render/target/*.py",
+    "kagent_render/common/formats/*.py",
+    "kagent_render/compiler/**/*.py",
+    "kagent_render/manifests/**/*.py",
     "kagent_apply/model/*.py",
 ]
 IMPURE_MODULES = {
     "asyncio", "boto3", "click", "concurrent", "dulwich", "fcntl", "glob", "http", "locale",
     "multiprocessing", "oras", "os", "pathlib", "platform", "random", "requests", "secrets", "shutil",
     "signal", "socket", "sqlite3", "subprocess", "sys", "tempfile", "threading", "time", "urllib.request",
-    "urllib3", "uuid", "watchfiles", "kagent_render.git", "kagent_render.output.disk",
+    "urllib3", "uuid", "watchfiles",
 }  # fmt: skip
 IMPURE_BUILTINS = {"__import__", "breakpoint", "exec", "eval", "input", "open", "print"}
 
@@ -56,3 +54,16 @@ def test_core_uses_no_files_network_clock_or_environment(pattern: str) -> None:
 def test_impure_code_is_detected() -> None:
     source = "def read():\n    from urllib import request\n    open('file')"
     assert list(impure_names(ast.parse(source))) == ["urllib.request", "open"]
+
+
+def test_programs_have_one_version() -> None:
+    assert kagent_runtime.__version__ == kagent_render.__version__
+
+
+@pytest.mark.parametrize("lock", ["requirements", "claude", "codex"])
+def test_runtime_image_has_nothing_of_the_renderer_or_the_service(lock: str) -> None:
+    directory = REPOSITORY / "images/runtime"
+    assert not re.search("kagent_(render|apply)|pyproject", (directory / "Containerfile").read_text())
+    packages = set(re.findall(r"^([\w-]+)==", (directory / f"{lock}.lock").read_text(), re.MULTILINE))
+    assert "pydantic-ai-slim" in packages
+    assert packages.isdisjoint({"dulwich", "oras", "ruamel-yaml", "watchfiles", "sqlalchemy", "kubernetes"})

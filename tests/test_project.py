@@ -12,7 +12,7 @@ from kagent_render import Options, Project, RenderError
 from tests.cli.team import LOCK, add_warning, edit, write_team
 from tests.docs.markdown import code_blocks, read_page
 from tests.running import run, tree
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 
 
 @pytest.fixture

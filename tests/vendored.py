@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from kagent_render.api.hub import ArtifactSource
-from kagent_render.api.source_identity import source_identity, source_key
-from kagent_render.artifacts.package import Package, tree_digest
 from kagent_render.artifacts.store import IndexEntry, read_index
+from kagent_render.manifests.hub import ArtifactSource
+from kagent_render.manifests.packages.package import Package, tree_digest
+from kagent_render.manifests.source_identity import source_identity, source_key
 from kagent_render.pipeline.vendor import write_store
-from kagent_render.source.readers import WorkTree
+from kagent_render.sources.readers import WorkTree
 
 
 def vendor_package(root: Path, source: ArtifactSource, package: Package) -> str:

@@ -23,7 +23,7 @@ jobs:
     - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
       with:
         python-version: "3.11"
-    - run: pip install --require-hashes --requirement action/requirements.lock
+    - run: pip install --require-hashes --requirement images/render/requirements.lock
     - name: Check that the tag matches the package version
       run: test "v$(hatchling version)" = "$GITHUB_REF_NAME"
     - run: hatchling build
@@ -40,8 +40,8 @@ jobs:
     strategy:
       matrix:
         include:
-        - {name: kagent-render, file: kustomize/argocd-cmp/Containerfile}
-        - {name: kagent-apply, file: kustomize/apply/Containerfile}
+        - {name: kagent-render, file: images/render/Containerfile}
+        - {name: kagent-apply, file: images/apply/Containerfile}
         - {name: kagent-runtime, file: images/runtime/Containerfile}
         - {name: kagent-runtime-claude, file: images/runtime/Containerfile, options: --target claude}
         - {name: kagent-runtime-codex, file: images/runtime/Containerfile, options: --target codex}

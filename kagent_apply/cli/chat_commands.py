@@ -14,7 +14,7 @@ from kagent_apply.cli.names import resolve_checkpoint, resolve_instance
 from kagent_apply.cli.output import Screen, format_checkpoints, format_instances
 from kagent_apply.client import Client
 from kagent_apply.errors import ConfigError, RequestError
-from kagent_render.diagnostics.text import printable
+from kagent_render.common.diagnostics.text import printable
 
 _USAGE: Final = {
     "/checkpoint": "/checkpoint",

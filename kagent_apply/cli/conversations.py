@@ -24,8 +24,8 @@ from kagent_apply.cli.options import (
 )
 from kagent_apply.cli.output import format_tasks
 from kagent_apply.errors import ConfigError, RequestError, describe_os_error
-from kagent_render.console import ExitCode
-from kagent_render.diagnostics.text import printable
+from kagent_render.common.console import ExitCode
+from kagent_render.common.diagnostics.text import printable
 
 if TYPE_CHECKING:
     from kagent_apply.cli.terminal import Terminal

@@ -10,7 +10,7 @@ import click
 
 from kagent_apply.errors import ConfigError
 from kagent_render import __version__
-from kagent_render.console import LazyGroup, completion_command, handle_errors
+from kagent_render.common.console import LazyGroup, completion_command, handle_errors
 
 COMMANDS: Final = {
     "run": "Chat with an agent from the working tree",
@@ -34,6 +34,8 @@ COMMANDS: Final = {
 }
 
 _LOCATIONS: Final = {
+    "conformance": "conformance.command:command",
+    "conformance": "conformance.command:command",
     "create": "instances:create",
     "chat": "conversations:chat",
     "send": "conversations:send",

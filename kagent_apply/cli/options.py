@@ -15,7 +15,7 @@ import click
 from google.protobuf.message import Message
 
 from kagent_apply.cli.output import Screen, serialize_response
-from kagent_render.console import use_color
+from kagent_render.common.console import use_color
 
 if TYPE_CHECKING:
     from kagent_apply.client import Client

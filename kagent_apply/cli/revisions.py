@@ -6,7 +6,7 @@ import click
 
 from kagent_apply.cli.options import ClientOptions, client_options, limit_option
 from kagent_apply.cli.output import format_pairs
-from kagent_render.diagnostics.text import printable
+from kagent_render.common.diagnostics.text import printable
 
 
 @click.command()

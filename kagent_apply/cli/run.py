@@ -17,10 +17,10 @@ from kagent_apply.cli.conversations import converse, read_message
 from kagent_apply.cli.names import choose_agent
 from kagent_apply.cli.options import color_option, detect_screen, output_option
 from kagent_apply.errors import ConfigError
-from kagent_render.api.credentials import SourceExcerpts
-from kagent_render.console import ExitCode, use_color
-from kagent_render.diagnostics.model import Severity
-from kagent_render.diagnostics.text import Style, format_diagnostics, printable
+from kagent_render.common.console import ExitCode, use_color
+from kagent_render.common.diagnostics.model import Severity
+from kagent_render.common.diagnostics.text import Style, format_diagnostics, printable
+from kagent_render.manifests.credentials import SourceExcerpts
 
 if TYPE_CHECKING:
     from kagent_render import Plan, Project
@@ -105,10 +105,10 @@ def command(
     plan = _render(project, agent, color)
 
     # Imported late so that --help and errors in manifests do not wait for the server's libraries.
+    from kagent_apply.cli.preview.agent import build_revision
+    from kagent_apply.cli.preview.session import Conversation, open_session
     from kagent_apply.cli.terminal import Terminal
-    from kagent_apply.preview.agent import build_revision
-    from kagent_apply.preview.session import Conversation, open_session
-    from kagent_apply.runtime import ENGINES
+    from kagent_runtime import ENGINES
 
     pair = choose_agent(agent, plan.pairs) if agent else ""
     if resume:

@@ -16,9 +16,9 @@ from kagent_apply.errors import ConfigError, describe_os_error
 from kagent_apply.server.signals import SignalQueue, capture_signals
 from kagent_apply.settings.loader import ENV_PREFIX, ConfigFile, SettingsError, flag_name, load_settings
 from kagent_apply.settings.model import Settings, select_project, state_directory
-from kagent_render.console import ExitCode, print_error
-from kagent_render.diagnostics.redaction import redact_url
-from kagent_render.diagnostics.text import printable
+from kagent_render.common.console import ExitCode, print_error
+from kagent_render.common.diagnostics.redaction import redact_url
+from kagent_render.common.diagnostics.text import printable
 
 _MAX_CONFIG_BYTES: Final = 1 << 20
 
@@ -90,7 +90,7 @@ def _run(settings: Settings, signals: SignalQueue) -> bool:
     """Serve until a stop signal arrives. Return whether all requests and operations finished in time."""
     # Imported late so that signals are already handled, and --help works without the `apply` extra.
     from kagent_apply.server.app import serve
-    from kagent_apply.telemetry.logs import LogFormat, is_interactive, logging_to
+    from kagent_apply.server.telemetry.logs import LogFormat, is_interactive, logging_to
 
     directory = state_directory(settings, os.environ, Path.home(), Path.cwd())
     style, had_terminal = LogFormat(settings.log_format), sys.stderr.isatty()

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
 import shlex
 import sys
 import uuid
@@ -18,11 +17,13 @@ from a2a.types import a2a_pb2
 from kagent_apply.cli import approvals
 from kagent_apply.cli.chat_commands import ChatCommands, is_command
 from kagent_apply.cli.output import Screen, format_task_state, serialize_response
-from kagent_apply.cli.views import MarkdownView, PlainView, View
+from kagent_apply.cli.views import MarkdownView, PlainView, View, sanitize
 from kagent_apply.client import Client
 from kagent_apply.errors import ConfigError, RequestError
-from kagent_apply.runtime.approvals import Decision, pending_calls
-from kagent_apply.runtime.protocol import (
+from kagent_render.common.console import print_error
+from kagent_render.common.diagnostics.text import printable
+from kagent_runtime.approvals import Decision, pending_calls
+from kagent_runtime.protocol import (
     WAITING_STATES,
     Activity,
     apply_event,
@@ -30,10 +31,7 @@ from kagent_apply.runtime.protocol import (
     read_failure,
     reply_text,
 )
-from kagent_render.console import print_error
-from kagent_render.diagnostics.text import printable
 
-_CONTROL_CHARACTERS: Final = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]")
 _KINDS: Final = {"shared": "Shared agent", "dedicated": "Dedicated agent"}
 _PHASES: Final = {"started": ("→", "cyan"), "completed": ("←", "dim"), "failed": ("✗", "red")}
 _RECENT_TURNS: Final = 3
@@ -152,7 +150,7 @@ class Terminal:
         """Print the part of the reply that follows `shown`, and return the whole reply."""
         reply = reply_text(task)
         if self.output == "table" and reply != shown:
-            text = _sanitize(reply.removeprefix(shown))
+            text = sanitize(reply.removeprefix(shown))
             is_json = any(part.media_type == "application/json" for it in task.artifacts for part in it.parts)
             view.write(f"```json\n{text}\n```" if is_json and isinstance(view, MarkdownView) else text)
         return reply
@@ -174,7 +172,7 @@ class Terminal:
             for call in () if interactive else calls:
                 approvals.show_call(call)
         elif task.status.state in WAITING_STATES:
-            click.echo(f"? {_sanitize(_status_text(task))}", err=True)
+            click.echo(f"? {sanitize(_status_text(task))}", err=True)
         if self.output != "table":
             click.echo(serialize_response(a2a_pb2.SendMessageResponse(task=task), self.output))
         return task
@@ -238,7 +236,7 @@ class Terminal:
         click.echo("/checkpoint saves the conversation, and /fork starts a copy from there.", err=True)
         for task in reversed(tasks if self.output == "table" else ()):
             text = "".join(part.text for message in task.history[:1] for part in message.parts)
-            click.echo(f"\n> {_sanitize(text)}", err=True)
+            click.echo(f"\n> {sanitize(text)}", err=True)
             with closing(self._open_view()) as view:
                 self._show_reply(view, task, "")
                 if task.status.state not in {a2a_pb2.TASK_STATE_COMPLETED, *WAITING_STATES}:
@@ -275,11 +273,6 @@ def _prompt(screen: Screen) -> Iterator[str]:
         if text.strip() in ("/exit", "/quit"):
             return
         yield text
-
-
-def _sanitize(text: str) -> str:
-    """Replace control characters, so that a model's reply cannot send escape sequences to the terminal."""
-    return _CONTROL_CHARACTERS.sub("\N{REPLACEMENT CHARACTER}", text.replace("\r", ""))
 
 
 def _show_activity(view: View, activity: Activity) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import Final
 
 import click
@@ -18,6 +19,14 @@ _PARSER: Final = (
     MarkdownIt("commonmark", {"html": False}).enable(["strikethrough", "table"]).disable("reference")
 )
 """A Markdown parser that keeps text that the `rich` library would hide, such as `<pod>` and `[1]: URL`."""
+
+
+_CONTROL_CHARACTERS: Final = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069]")
+
+
+def sanitize(text: str) -> str:
+    """Replace control characters, so that a model's reply cannot send escape sequences to the terminal."""
+    return _CONTROL_CHARACTERS.sub("\N{REPLACEMENT CHARACTER}", text.replace("\r", ""))
 
 
 class _WrappingTable(TableElement):
@@ -117,7 +126,11 @@ class MarkdownView:
 
     def _render(self, text: str) -> list[list[Segment]]:
         """Render Markdown, preceded by one blank line."""
-        lines = self._console.render_lines(_Reply(text), pad=False)
+        # Rendering decodes `&#27;` and the `%1b` in a link, so sanitize its result.
+        lines = [
+            [Segment(sanitize(part.text), part.style) for part in line]
+            for line in self._console.render_lines(_Reply(text), pad=False)
+        ]
         filled = [index for index, line in enumerate(lines) if any(part.text.strip() for part in line)]
         return [[], *lines[filled[0] : filled[-1] + 1]] if filled else []
 

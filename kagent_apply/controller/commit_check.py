@@ -14,6 +14,7 @@ from contextlib import closing, contextmanager
 from dataclasses import asdict
 from pathlib import Path
 
+from kagent_apply.backends.local.directories import lock_directory
 from kagent_apply.controller.commit_status import (
     CommitStatus,
     CommittedHarness,
@@ -21,17 +22,16 @@ from kagent_apply.controller.commit_status import (
     CommitUnreadableError,
     StatusCondition,
 )
-from kagent_apply.local.directories import lock_directory
 from kagent_apply.model.instance import AgentName
 from kagent_render import CheckResult, Options, Project
-from kagent_render.diagnostics.model import PairRef
-from kagent_render.errors import RenderError
-from kagent_render.fs import OutputError, ReadError
-from kagent_render.git.errors import RefError
-from kagent_render.git.local import LocalRepository
-from kagent_render.git.remote import copy_commit
-from kagent_render.git.repository import RepositoryError
-from kagent_render.net import Backoff, FetchContext
+from kagent_render.common.diagnostics.model import PairRef
+from kagent_render.common.errors import RenderError
+from kagent_render.common.fs import OutputError, ReadError
+from kagent_render.common.net import Backoff, FetchContext
+from kagent_render.sources.git.errors import RefError
+from kagent_render.sources.git.local import LocalRepository
+from kagent_render.sources.git.remote import copy_commit
+from kagent_render.sources.git.repository import RepositoryError
 
 
 class CommitCheck:

@@ -22,7 +22,7 @@ from kagent_apply.model.instance import AgentName, PreparedRevision
 from kagent_apply.revisions.status import NotServed, Revisions
 from kagent_apply.store.interface import StoreError
 from kagent_apply.store.sql import SqlStore
-from kagent_render.target.base import base_name
+from kagent_render.compiler.targets.base import base_name
 
 _NAME_PREFIX_CHARS: Final = 50
 _HASH_CHARS: Final = 12

@@ -30,7 +30,7 @@ from kagent_apply.controller.objects import (
     as_mapping,
     parse_resource,
 )
-from kagent_render.net import Backoff
+from kagent_render.common.net import Backoff
 
 ALL_NAMESPACES: str = ""
 

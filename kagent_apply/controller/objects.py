@@ -13,13 +13,13 @@ from enum import StrEnum
 from typing import Any, Final
 
 from kagent_apply.controller.client import ApiResource
-from kagent_render.api.decoding import decode_document
-from kagent_render.api.syntax import is_dns_subdomain
-from kagent_render.diagnostics.model import FieldPath
-from kagent_render.formats.document import Document
-from kagent_render.formats.json import CanonicalFormError, canonical_json, json_digest
-from kagent_render.target.ate_v1alpha1 import BINDING_PATH
-from kagent_render.target.base import identity_hash
+from kagent_render.common.diagnostics.model import FieldPath
+from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.json import CanonicalFormError, canonical_json, json_digest
+from kagent_render.compiler.targets.ate_v1alpha1 import BINDING_PATH
+from kagent_render.compiler.targets.base import identity_hash
+from kagent_render.manifests.decoding import decode_document
+from kagent_render.manifests.syntax import is_dns_subdomain
 
 StatusPath = tuple[str, ...]
 """Identifies part of a status: a field, such as `("capabilities",)`, or a list item.

@@ -13,6 +13,8 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final
 
+from kagent_apply.backends.substrate.driver import Actor, ActorDriver, ActorName, DriverLookup
+from kagent_apply.backends.substrate.v1 import V1Driver
 from kagent_apply.controller.client import WATCHED_RESOURCES, KubernetesApi, KubernetesError, connect
 from kagent_apply.controller.commit_check import CommitCheck, RemoteCommitCheck
 from kagent_apply.controller.commit_status import CommitStatus, CommitStatusReader, CommitUnreadableError
@@ -35,9 +37,7 @@ from kagent_apply.revisions.index import RevisionIndex, local_path
 from kagent_apply.revisions.status import CommitRead, RevisionEvent, RevisionPromoted, Revisions
 from kagent_apply.settings.model import Settings
 from kagent_apply.store.sql import SqlStore
-from kagent_apply.substrate.driver import Actor, ActorDriver, ActorName, DriverLookup
-from kagent_apply.substrate.v1 import V1Driver
-from kagent_render.target.ate_v1alpha1 import TARGET
+from kagent_render.compiler.targets.ate_v1alpha1 import TARGET
 
 _SERVICE_ACCOUNT: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 _DEFAULT_LEASE_NAME: Final = "kagent-apply-leader"

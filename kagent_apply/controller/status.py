@@ -36,7 +36,7 @@ from kagent_apply.controller.objects import (
 )
 from kagent_apply.model.instance import AgentName
 from kagent_apply.revisions.status import PairStatus
-from kagent_render.formats.json import json_digest
+from kagent_render.common.formats.json import json_digest
 
 _MAX_MESSAGE_CHARS: Final = 32_768
 _UPSTREAM_VERSION: Final = "v1alpha3"

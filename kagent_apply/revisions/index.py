@@ -37,13 +37,13 @@ from kagent_apply.revisions.status import (
     unready_templates_hint,
 )
 from kagent_apply.revisions.verified import RevisionCache, ServedRevision, VerifiedRevision
-from kagent_render.diagnostics.redaction import is_ssh_address
-from kagent_render.git.access import is_http_url
-from kagent_render.git.errors import RefError
-from kagent_render.git.local import LocalRepository
-from kagent_render.git.objects import Repository
-from kagent_render.git.remote import RemoteRepository
-from kagent_render.net import Backoff
+from kagent_render.common.diagnostics.redaction import is_ssh_address
+from kagent_render.common.net import Backoff
+from kagent_render.sources.git.access import is_http_url
+from kagent_render.sources.git.errors import RefError
+from kagent_render.sources.git.local import LocalRepository
+from kagent_render.sources.git.objects import Repository
+from kagent_render.sources.git.remote import RemoteRepository
 
 PREPARE_SECONDS: Final = 30.0
 """Timeout for one attempt to prepare a revision."""

@@ -12,7 +12,12 @@ from dataclasses import dataclass, field
 from typing import Any, Final, Generic, TypeVar
 
 from kagent_apply.model.instance import AgentName
-from kagent_render.api.paths import (
+from kagent_render.common.diagnostics.model import PairRef
+from kagent_render.common.diagnostics.redaction import sanitize_text
+from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
+from kagent_render.common.fs import CONFIG_FILE
+from kagent_render.compiler.targets import kagent_v1
+from kagent_render.manifests.paths import (
     AGENT_PLUGINS,
     BRANCH_CONFIG,
     CONFIG_API_VERSION,
@@ -21,14 +26,9 @@ from kagent_render.api.paths import (
     LOCK,
     has_valid_path,
 )
-from kagent_render.api.renderconfig import is_valid_output
-from kagent_render.diagnostics.model import PairRef
-from kagent_render.diagnostics.redaction import sanitize_text
-from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
-from kagent_render.fs import CONFIG_FILE
-from kagent_render.git.errors import ObjectError
-from kagent_render.git.objects import Commit, Repository, TreeEntry, read_tree
-from kagent_render.target import kagent_v1
+from kagent_render.manifests.renderconfig import is_valid_output
+from kagent_render.sources.git.errors import ObjectError
+from kagent_render.sources.git.objects import Commit, Repository, TreeEntry, read_tree
 
 Key = TypeVar("Key")
 Value = TypeVar("Value")

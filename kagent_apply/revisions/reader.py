@@ -18,11 +18,11 @@ from kagent_apply.revisions.listing import (
 from kagent_apply.revisions.skills import SkillLoader
 from kagent_apply.revisions.verified import VerifiedRevision, verify_pair
 from kagent_render import InvalidRevisionError, RenderError
-from kagent_render.api.paths import LOCK
-from kagent_render.diagnostics.redaction import sanitize_text
-from kagent_render.git.errors import ObjectError, RefError
-from kagent_render.git.objects import MAX_HISTORY_DEPTH, Commit, Repository
-from kagent_render.target.base import manifest_path
+from kagent_render.common.diagnostics.redaction import sanitize_text
+from kagent_render.compiler.targets.base import manifest_path
+from kagent_render.manifests.paths import LOCK
+from kagent_render.sources.git.errors import ObjectError, RefError
+from kagent_render.sources.git.objects import MAX_HISTORY_DEPTH, Commit, Repository
 
 MAX_SNAPSHOT_BYTES: Final = 512 << 20
 """Maximum total size of a commit's locks and manifests, which are all held in memory."""

@@ -12,9 +12,8 @@ from functools import partial
 import kagent_render
 from kagent_apply.revisions.listing import MAX_DIRECTORIES, GenerationalCache, TreeCache
 from kagent_apply.revisions.verified import VerifiedRevision
-from kagent_render.api.paths import LOCK
-from kagent_render.errors import RenderError
-from kagent_render.fs import (
+from kagent_render.common.errors import RenderError
+from kagent_render.common.fs import (
     CONFIG_FILE,
     MAX_READ_BYTES,
     Listing,
@@ -23,9 +22,10 @@ from kagent_render.fs import (
     check_size,
     is_listed,
 )
-from kagent_render.git.objects import TreeEntry
-from kagent_render.lock.io import read_lock
-from kagent_render.lock.model import Lock
+from kagent_render.compiler.lock.io import read_lock
+from kagent_render.compiler.lock.model import Lock
+from kagent_render.manifests.paths import LOCK
+from kagent_render.sources.git.objects import TreeEntry
 
 
 def pack_skills(skills: Mapping[str, MemoryFiles]) -> dict[str, bytes]:

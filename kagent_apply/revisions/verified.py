@@ -18,9 +18,9 @@ from typing import Any, Final
 
 from kagent_apply.model.instance import AgentName, Credential, PreparedMember, PreparedRevision
 from kagent_render import InvalidRevisionError, Revision, load_revision
-from kagent_render.api.paths import LOCK, has_valid_path
-from kagent_render.diagnostics.model import PairRef
-from kagent_render.target.base import manifest_path
+from kagent_render.common.diagnostics.model import PairRef
+from kagent_render.compiler.targets.base import manifest_path
+from kagent_render.manifests.paths import LOCK, has_valid_path
 
 _CACHE_VERSION: Final = 1
 _SUFFIX: Final = ".json"

@@ -11,15 +11,15 @@ from a2a.types import a2a_pb2 as a2a
 from a2a.utils.task import apply_history_length
 from google.protobuf.message_factory import GetMessageClass
 
-from kagent_apply.auth.policy import SharedAction
-from kagent_apply.gateway.conversations import Conversations
+from kagent_apply.conversations.conversations import Conversations
 from kagent_apply.model.errors import FieldViolation, Reason
 from kagent_apply.model.instance import Instance
-from kagent_apply.runtime.protocol import AFTER_HEADER, TERMINAL_STATES
 from kagent_apply.server.a2a_access import ConversationAccess
+from kagent_apply.server.auth.policy import SharedAction
 from kagent_apply.server.cards import PROTOCOL_VERSION, PublicEndpoint
 from kagent_apply.server.errors import RpcError, RpcFailure, invalid_argument
 from kagent_apply.server.rpc import RpcContext, RpcMethod
+from kagent_runtime.protocol import AFTER_HEADER, TERMINAL_STATES
 
 A2A: Final = a2a.DESCRIPTOR.services_by_name["A2AService"]
 

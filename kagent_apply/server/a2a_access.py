@@ -8,11 +8,11 @@ from __future__ import annotations
 import asyncio
 from typing import Final
 
-from kagent_apply.auth.model import Verb
-from kagent_apply.auth.policy import SharedAction, share_permits
 from kagent_apply.model.errors import FieldViolation, Reason
 from kagent_apply.model.instance import Instance, InstanceName, Permission, Share, State, share_digest
 from kagent_apply.model.requests import parse_instance_name
+from kagent_apply.server.auth.model import Verb
+from kagent_apply.server.auth.policy import SharedAction, share_permits
 from kagent_apply.server.errors import RpcError, RpcFailure, instance_not_found, invalid_argument
 from kagent_apply.server.rpc import Incoming, RpcContext, require_valid
 from kagent_apply.store.interface import StoreError

@@ -7,12 +7,12 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from kagent_apply.local.driver import Preview
+from kagent_apply.backends.local.driver import Preview
 from kagent_apply.server.components import Components, open_components
 from kagent_apply.server.listener import Server, build_server
 from kagent_apply.settings.loader import SettingsError, check_settings
 from kagent_apply.settings.model import Settings, select_project, state_directory
-from kagent_render.net import Deadline
+from kagent_render.common.net import Deadline
 
 
 @contextmanager

@@ -10,10 +10,10 @@ from typing import Final
 from a2a.types.a2a_pb2 import AgentCapabilities, AgentCard
 
 from kagent_apply.model.instance import Instance
-from kagent_apply.runtime import approvals
-from kagent_apply.runtime.protocol import AFTER_HEADER
 from kagent_apply.settings.loopback import is_loopback_address
 from kagent_apply.settings.model import Settings
+from kagent_runtime import approvals
+from kagent_runtime.protocol import AFTER_HEADER
 
 PROTOCOL_VERSION: Final = "1.0"
 REPLAY_EXTENSION: Final = "urn:kagent-gitops:a2a:replay:v1"

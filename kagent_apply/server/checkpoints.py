@@ -8,7 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from kagent_apply.api.v1alpha1 import checkpoints_pb2 as api
-from kagent_apply.auth.model import Verb
+from kagent_apply.instances.checkpoints import Checkpoints
 from kagent_apply.model.checkpoint import Checkpoint
 from kagent_apply.model.requests import (
     parse_checkpoint_name,
@@ -16,7 +16,7 @@ from kagent_apply.model.requests import (
     parse_fork,
     parse_list_checkpoints,
 )
-from kagent_apply.operations.checkpoints import Checkpoints
+from kagent_apply.server.auth.model import Verb
 from kagent_apply.server.instances import instance_message, paginate
 from kagent_apply.server.rpc import RpcContext, RpcMethod, require_valid, unary_method
 

@@ -14,15 +14,7 @@ from typing import TYPE_CHECKING, Final
 
 from opentelemetry.trace import NoOpTracer
 
-from kagent_apply.auth.access import open_access_control
-from kagent_apply.auth.audit import AuditLog, RpcRecord
-from kagent_apply.auth.files import InvalidFileError
-from kagent_apply.errors import ConfigError, describe_os_error
-from kagent_apply.gateway.actors import Actors
-from kagent_apply.gateway.conversations import Conversations
-from kagent_apply.gateway.reader import TaskLimits
-from kagent_apply.gateway.tools import tools_app
-from kagent_apply.local.driver import (
+from kagent_apply.backends.local.driver import (
     LocalDriver,
     LocalOptions,
     LocalRevisions,
@@ -30,18 +22,39 @@ from kagent_apply.local.driver import (
     Preview,
     open_local_driver,
 )
-from kagent_apply.local.secrets import Secrets, read_secrets
+from kagent_apply.backends.local.secrets import Secrets, read_secrets
+from kagent_apply.backends.substrate import v1, v1alpha1
+from kagent_apply.backends.substrate.driver import ActorDriver, DriverLookup, Route
+from kagent_apply.backends.substrate.transport import ClientTLS, GrpcTransport, Transport
+from kagent_apply.conversations.actors import Actors
+from kagent_apply.conversations.conversations import Conversations
+from kagent_apply.conversations.reader import TaskLimits
+from kagent_apply.conversations.tools import tools_app
+from kagent_apply.errors import ConfigError, describe_os_error
+from kagent_apply.instances.checkpoints import Checkpoints
+from kagent_apply.instances.lease import OperationLimits
+from kagent_apply.instances.service import Operations
 from kagent_apply.loop import run_on_loop
 from kagent_apply.model.errors import DriverError, DriverRejectedError
 from kagent_apply.model.instance import PreparedRevision
-from kagent_apply.operations.checkpoints import Checkpoints
-from kagent_apply.operations.lease import OperationLimits
-from kagent_apply.operations.service import Operations
 from kagent_apply.revisions.index import PREPARE_SECONDS, RevisionIndex, is_local, open_repository
 from kagent_apply.revisions.status import Revisions
 from kagent_apply.revisions.verified import RevisionCache
+from kagent_apply.server.auth.access import open_access_control
+from kagent_apply.server.auth.audit import AuditLog, RpcRecord
+from kagent_apply.server.auth.files import InvalidFileError
 from kagent_apply.server.http_listener import HttpListener
 from kagent_apply.server.rpc import Dependencies
+from kagent_apply.server.telemetry.events import EventReporter
+from kagent_apply.server.telemetry.instrumentation import (
+    InstrumentedTransport,
+    instrument_store,
+    measure_rpc,
+    trace_methods,
+)
+from kagent_apply.server.telemetry.metrics import AuditMetrics, InstanceMetrics, Metrics, PairMetrics
+from kagent_apply.server.telemetry.probes import ReadinessCheck, ReadinessChecker, probe_app
+from kagent_apply.server.telemetry.tracing import open_tracer, outgoing_headers
 from kagent_apply.server.tls import ServerTls
 from kagent_apply.settings.loader import SettingProblem, SettingsError
 from kagent_apply.settings.model import Settings, store_url
@@ -49,21 +62,8 @@ from kagent_apply.store.checkpoints import CheckpointStore
 from kagent_apply.store.interface import StoreError
 from kagent_apply.store.sql import SqlStore, open_store
 from kagent_apply.store.tasks import TaskStore
-from kagent_apply.substrate import v1, v1alpha1
-from kagent_apply.substrate.driver import ActorDriver, DriverLookup, Route
-from kagent_apply.substrate.transport import ClientTLS, GrpcTransport, Transport
-from kagent_apply.telemetry.events import EventReporter
-from kagent_apply.telemetry.instrumentation import (
-    InstrumentedTransport,
-    instrument_store,
-    measure_rpc,
-    trace_methods,
-)
-from kagent_apply.telemetry.metrics import AuditMetrics, InstanceMetrics, Metrics, PairMetrics
-from kagent_apply.telemetry.probes import ReadinessCheck, ReadinessChecker, probe_app
-from kagent_apply.telemetry.tracing import open_tracer, outgoing_headers
 from kagent_render import __version__
-from kagent_render.net import Deadline
+from kagent_render.common.net import Deadline
 
 if TYPE_CHECKING:
     from kagent_apply.controller.informer import TemplateNotifier
@@ -387,7 +387,6 @@ def _check_store(store: SqlStore) -> str:
 def _check_substrate(driver: ActorDriver) -> str:
     try:
         driver.ping(_PING_TIMEOUT_SECONDS)
-    except DriverError as error:
-        # Probes are unauthenticated, so omit Substrate's own error text, which follows the colon.
-        return error.message.partition(": ")[0]
+    except DriverError:
+        return "the backend is unavailable"  # Probes are unauthenticated, so omit Substrate's own error text.
     return ""

@@ -14,8 +14,8 @@ from typing import Any, Final
 
 from google.protobuf.message import Message
 
-from kagent_apply.auth.audit import RpcRecord
 from kagent_apply.model.errors import Reason
+from kagent_apply.server.auth.audit import RpcRecord
 from kagent_apply.server.errors import RpcError, RpcFailure, classify_error, deadline_exceeded
 from kagent_apply.server.http_listener import max_connections
 from kagent_apply.server.rpc import Dependencies, Incoming, RpcContext, RpcMethod

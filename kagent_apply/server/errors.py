@@ -11,16 +11,16 @@ from google.protobuf.duration_pb2 import Duration
 from google.protobuf.message import Message
 from google.rpc import error_details_pb2, status_pb2
 
-from kagent_apply.auth.limits import LimitExceededError
-from kagent_apply.auth.model import AuthenticationUnavailableError, UnauthenticatedError, Verb
+from kagent_apply.conversations.errors import ConversationError
 from kagent_apply.errors import ApplyError
-from kagent_apply.gateway.errors import ConversationError
+from kagent_apply.instances.errors import OperationError
 from kagent_apply.model.errors import FieldViolation, Reason
 from kagent_apply.model.instance import FailureReason
 from kagent_apply.model.lifecycle import INSTANCE_NOT_FOUND
-from kagent_apply.operations.errors import OperationError
+from kagent_apply.server.auth.limits import LimitExceededError
+from kagent_apply.server.auth.model import AuthenticationUnavailableError, UnauthenticatedError, Verb
+from kagent_apply.server.telemetry.logs import project_frames
 from kagent_apply.store.interface import StoreError
-from kagent_apply.telemetry.logs import project_frames
 
 _INCIDENT_HINT: Final = "ask the server's operator to search the log for this ID"
 

@@ -22,7 +22,6 @@ from kagent_apply.api.v1alpha1.agent_instances_pb2 import (
     ListAgentInstancesRequest,
 )
 from kagent_apply.api.v1alpha1.common_pb2 import PageResponse, ResourceReference
-from kagent_apply.auth.model import Verb
 from kagent_apply.model.checkpoint import Checkpoint
 from kagent_apply.model.errors import FieldViolation
 from kagent_apply.model.instance import Instance, InstanceName, Operation, Share, State, new_share_token
@@ -35,6 +34,7 @@ from kagent_apply.model.requests import (
     parse_list_shares,
     parse_share_name,
 )
+from kagent_apply.server.auth.model import Verb
 from kagent_apply.server.errors import instance_not_found, share_not_found
 from kagent_apply.server.rpc import Dependencies, RpcContext, RpcMethod, require_valid, unary_method
 

@@ -10,7 +10,6 @@ from typing import Final
 
 from kagent_apply.api.gitops.v1alpha1 import revisions_pb2 as api
 from kagent_apply.api.v1alpha1.common_pb2 import PageRequest, PageResponse
-from kagent_apply.auth.model import Verb
 from kagent_apply.model.errors import FieldViolation
 from kagent_apply.model.requests import (
     DEFAULT_PAGE_SIZE,
@@ -19,6 +18,7 @@ from kagent_apply.model.requests import (
     validate_page,
 )
 from kagent_apply.revisions.status import PairStatus
+from kagent_apply.server.auth.model import Verb
 from kagent_apply.server.rpc import Dependencies, RpcContext, RpcMethod, require_valid, unary_method
 
 PairKey = tuple[str, ...]

@@ -19,22 +19,22 @@ from typing import Any, TypeVar
 
 from google.protobuf.message import Message
 
-from kagent_apply.auth.audit import RpcRecord
-from kagent_apply.auth.authn import read_credentials
-from kagent_apply.auth.model import Authenticator, Authorizer, Caller, Verb
-from kagent_apply.gateway.conversations import Conversations
+from kagent_apply.conversations.conversations import Conversations
+from kagent_apply.instances.checkpoints import Checkpoints
+from kagent_apply.instances.service import Operations
 from kagent_apply.model.errors import FieldViolation
 from kagent_apply.model.instance import RandomBytes
-from kagent_apply.operations.checkpoints import Checkpoints
-from kagent_apply.operations.service import Operations
 from kagent_apply.revisions.status import Revisions
+from kagent_apply.server.auth.audit import RpcRecord
+from kagent_apply.server.auth.authn import read_credentials
+from kagent_apply.server.auth.model import Authenticator, Authorizer, Caller, Verb
 from kagent_apply.server.errors import (
     deadline_exceeded,
     invalid_argument,
     permission_denied,
 )
+from kagent_apply.server.telemetry.instrumentation import Headers, RpcOutcome
 from kagent_apply.store.sql import SqlStore
-from kagent_apply.telemetry.instrumentation import Headers, RpcOutcome
 
 Admit = Callable[[str], AbstractContextManager[None]]
 """Takes a caller's name and returns a context manager that applies the rate and concurrency limits.

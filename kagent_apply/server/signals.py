@@ -21,7 +21,7 @@ from dataclasses import dataclass, field
 from types import FrameType
 from typing import Final, NoReturn
 
-from kagent_render.console import ExitCode
+from kagent_render.common.console import ExitCode
 
 _LOGGER: Final = logging.getLogger(__name__)
 

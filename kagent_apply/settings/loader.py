@@ -17,7 +17,7 @@ from pydantic import ValidationError
 from kagent_apply.errors import ConfigError
 from kagent_apply.settings.loopback import is_loopback_address
 from kagent_apply.settings.model import Settings
-from kagent_render.diagnostics.wording import suggest
+from kagent_render.common.diagnostics.wording import suggest
 
 SETTING_NAMES: Final = tuple(Settings.model_fields)
 

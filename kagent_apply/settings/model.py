@@ -12,8 +12,8 @@ from typing import Annotated, Any, Final, Literal
 
 from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field
 
-from kagent_render.diagnostics.redaction import is_ssh_address
-from kagent_render.fs import CONFIG_FILE
+from kagent_render.common.diagnostics.redaction import is_ssh_address
+from kagent_render.common.fs import CONFIG_FILE
 
 DEFAULT_LISTEN: Final = "127.0.0.1:8084"
 """The port that kagent uses, on the loopback interface."""

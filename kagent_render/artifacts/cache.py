@@ -20,15 +20,15 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from kagent_render.api.hub import ArtifactSource
-from kagent_render.api.source_identity import format_source, source_identity
-from kagent_render.artifacts.errors import ArchiveError, ArtifactError
-from kagent_render.artifacts.package import Package, tree_digest
 from kagent_render.artifacts.store import content_name, read_content
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.diagnostics.text import printable
-from kagent_render.fs import ReadError
-from kagent_render.source.readers import WorkTree
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.text import printable
+from kagent_render.common.fs import ReadError
+from kagent_render.manifests.hub import ArtifactSource
+from kagent_render.manifests.packages.errors import ArchiveError, ArtifactError
+from kagent_render.manifests.packages.package import Package, tree_digest
+from kagent_render.manifests.source_identity import format_source, source_identity
+from kagent_render.sources.readers import WorkTree
 
 _ENTRY_NAME: Final = "entry.json"
 _FORMAT_VERSION: Final = 2

@@ -13,15 +13,15 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Final, Protocol, TypeVar
 
-from kagent_render.api.hub import ArtifactSource, Origin
-from kagent_render.api.source_identity import abbreviate_hashes, format_origin, format_source
 from kagent_render.artifacts.cache import NoCache
-from kagent_render.artifacts.errors import ArtifactError
-from kagent_render.artifacts.package import Package
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.diagnostics.redaction import sanitize_text
-from kagent_render.diagnostics.wording import format_size
-from kagent_render.net import FetchContext
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.redaction import sanitize_text
+from kagent_render.common.diagnostics.wording import format_size
+from kagent_render.common.net import FetchContext
+from kagent_render.manifests.hub import ArtifactSource, Origin
+from kagent_render.manifests.packages.errors import ArtifactError
+from kagent_render.manifests.packages.package import Package
+from kagent_render.manifests.source_identity import abbreviate_hashes, format_origin, format_source
 
 Outcome = Package | ArtifactError
 T = TypeVar("T")

@@ -15,8 +15,6 @@ from functools import cache
 from pathlib import Path
 from typing import Final
 
-from kagent_render.api.hub import GitSource, Origin
-from kagent_render.api.source_identity import format_origin
 from kagent_render.artifacts.archive.tree import (
     MAX_LINK_DEPTH,
     FileTree,
@@ -24,16 +22,18 @@ from kagent_render.artifacts.archive.tree import (
     parse_entry_path,
     parse_link_target,
 )
-from kagent_render.artifacts.errors import ArchiveError, ArtifactError, Violation
-from kagent_render.artifacts.package import Package, PackageFile
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.diagnostics.redaction import sanitize_text
-from kagent_render.git.access import Access, read_user_settings
-from kagent_render.git.errors import GitFetchError, ObjectError
-from kagent_render.git.fetch import Clone
-from kagent_render.git.local import Objects
-from kagent_render.git.objects import TreeEntry, is_object_id, iter_tree, parse_commit
-from kagent_render.net import FetchContext, SizeLimits
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.redaction import sanitize_text
+from kagent_render.common.net import FetchContext, SizeLimits
+from kagent_render.manifests.hub import GitSource, Origin
+from kagent_render.manifests.packages.errors import ArchiveError, ArtifactError, Violation
+from kagent_render.manifests.packages.package import Package, PackageFile
+from kagent_render.manifests.source_identity import format_origin
+from kagent_render.sources.git.access import Access, read_user_settings
+from kagent_render.sources.git.errors import GitFetchError, ObjectError
+from kagent_render.sources.git.fetch import Clone
+from kagent_render.sources.git.local import Objects
+from kagent_render.sources.git.objects import TreeEntry, is_object_id, iter_tree, parse_commit
 
 _MAX_BLOB_REQUESTS: Final = 10  # each level of symbolic links needs another request
 _MAX_LOOKUPS: Final = 1_000_000

@@ -2,19 +2,19 @@
 
 from __future__ import annotations
 
-from kagent_render.api.hub import OciSource, S3Source
-from kagent_render.artifacts.errors import ArtifactError
-from kagent_render.artifacts.oci.errors import OciError
 from kagent_render.artifacts.oci.fetcher import OciFetcher, OciSettings
 from kagent_render.artifacts.s3 import S3Fetcher, S3Settings
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.diagnostics.redaction import redact_url, sanitize_text
-from kagent_render.git.access import Access, is_http_url, read_user_settings
-from kagent_render.git.errors import GitFetchError
-from kagent_render.git.fetch import list_refs
-from kagent_render.git.objects import expand_ref
-from kagent_render.net import FetchContext
-from kagent_render.source.config import RenderConfig
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.redaction import redact_url, sanitize_text
+from kagent_render.common.net import FetchContext
+from kagent_render.manifests.config import RenderConfig
+from kagent_render.manifests.hub import OciSource, S3Source
+from kagent_render.manifests.packages.errors import ArtifactError
+from kagent_render.manifests.packages.oci_errors import OciError
+from kagent_render.sources.git.access import Access, is_http_url, read_user_settings
+from kagent_render.sources.git.errors import GitFetchError
+from kagent_render.sources.git.fetch import list_refs
+from kagent_render.sources.git.objects import expand_ref
 
 
 class PinResolver:

@@ -15,13 +15,9 @@ from functools import partial
 from io import BytesIO
 from typing import Any, Final
 
-from kagent_render.api.hub import Origin, S3Source
-from kagent_render.api.source_identity import format_origin
 from kagent_render.artifacts.archive.formats import detect_format, read_archive
-from kagent_render.artifacts.errors import ArchiveError, ArtifactError, Violation
-from kagent_render.artifacts.package import Package
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.net import (
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.net import (
     FetchContext,
     Timeouts,
     is_certificate_error,
@@ -29,7 +25,11 @@ from kagent_render.net import (
     read_limited,
     run_with_timeout,
 )
-from kagent_render.trust import is_trusted, parse_origin, trust_hint
+from kagent_render.common.trust import is_trusted, parse_origin, trust_hint
+from kagent_render.manifests.hub import Origin, S3Source
+from kagent_render.manifests.packages.errors import ArchiveError, ArtifactError, Violation
+from kagent_render.manifests.packages.package import Package
+from kagent_render.manifests.source_identity import format_origin
 
 DEFAULT_REGION: Final = "us-east-1"
 _MAX_ERROR_BYTES: Final = 1 << 16

@@ -12,19 +12,19 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import field, replace
 from typing import Final
 
-from kagent_render.api.hub import ArtifactSource
-from kagent_render.api.source_identity import SourceIdentity, format_source, identity_key, source_key
 from kagent_render.artifacts.archive.tree import SizeMeter
-from kagent_render.artifacts.errors import ArchiveError, ArtifactError
-from kagent_render.artifacts.package import Package, PackageFile, tree_digest
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.diagnostics.redaction import sanitize_text
-from kagent_render.formats.json import CanonicalFormError
-from kagent_render.formats.yaml_reader import YAMLDocument, YAMLInvalidError, read_yaml
-from kagent_render.formats.yaml_writer import dump_yaml
-from kagent_render.fs import Reader, ReadError
-from kagent_render.net import SizeLimits
-from kagent_render.values import value_class
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.redaction import sanitize_text
+from kagent_render.common.formats.json import CanonicalFormError
+from kagent_render.common.formats.yaml_reader import YAMLDocument, YAMLInvalidError, read_yaml
+from kagent_render.common.formats.yaml_writer import dump_yaml
+from kagent_render.common.fs import Reader, ReadError
+from kagent_render.common.net import SizeLimits
+from kagent_render.common.values import value_class
+from kagent_render.manifests.hub import ArtifactSource
+from kagent_render.manifests.packages.errors import ArchiveError, ArtifactError
+from kagent_render.manifests.packages.package import Package, PackageFile, tree_digest
+from kagent_render.manifests.source_identity import SourceIdentity, format_source, identity_key, source_key
 
 STORE_DIRECTORY: Final = ".kagent/artifacts"
 INDEX_NAME: Final = "index.yaml"

@@ -18,7 +18,7 @@ from kagent_render.cli.options import (
 )
 from kagent_render.cli.progress import show_progress
 from kagent_render.cli.report import format_subject_counts, print_reports
-from kagent_render.console import ExitCode
+from kagent_render.common.console import ExitCode
 from kagent_render.pipeline.results import exit_code_for
 
 if TYPE_CHECKING:

@@ -18,8 +18,8 @@ from kagent_render.cli.report import (
     print_summary,
     subjects_to_json,
 )
-from kagent_render.console import ExitCode
-from kagent_render.diagnostics.wording import plural
+from kagent_render.common.console import ExitCode
+from kagent_render.common.diagnostics.wording import plural
 from kagent_render.gitops.branch import CommitRequest, CommitResult, commit_output
 from kagent_render.pipeline.results import exit_code_for
 

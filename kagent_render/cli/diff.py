@@ -11,16 +11,16 @@ import click
 from kagent_render.cli.options import SOURCE_FLAGS, CliOptions, shared_options
 from kagent_render.cli.progress import show_progress
 from kagent_render.cli.report import format_json, print_diagnostics
-from kagent_render.console import ExitCode, use_color
-from kagent_render.diagnostics.model import serialize_diagnostic
-from kagent_render.diagnostics.text import Style, printable
-from kagent_render.errors import RenderError
-from kagent_render.git.repository import RepositoryError, resolve_commit_id
+from kagent_render.common.console import ExitCode, use_color
+from kagent_render.common.diagnostics.model import serialize_diagnostic
+from kagent_render.common.diagnostics.text import Style, printable
+from kagent_render.common.errors import RenderError
 from kagent_render.pipeline.results import RootReport, exit_code_for
 from kagent_render.review.diff import diff_revisions
 from kagent_render.review.markdown import format_markdown
 from kagent_render.review.model import Review, review_to_json
 from kagent_render.review.text import format_text
+from kagent_render.sources.git.repository import RepositoryError, resolve_commit_id
 
 FORMATS = ("text", "json", "markdown", "html")
 MAX_COMMENT_CHARS = 65_536

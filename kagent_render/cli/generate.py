@@ -12,10 +12,10 @@ import click
 
 from kagent_render.cli.options import CliOptions, shared_options
 from kagent_render.cli.report import format_subject_counts, print_diagnostics, print_summary
-from kagent_render.console import ExitCode
-from kagent_render.diagnostics.text import printable
-from kagent_render.diagnostics.wording import plural
-from kagent_render.errors import RenderError
+from kagent_render.common.console import ExitCode
+from kagent_render.common.diagnostics.text import printable
+from kagent_render.common.diagnostics.wording import plural
+from kagent_render.common.errors import RenderError
 from kagent_render.gitops.argocd import (
     announce_parameters,
     discover_roots,

@@ -11,18 +11,16 @@ from typing import Any
 
 import click
 
-from kagent_render.api.hub import Isolation
-from kagent_render.api.source_identity import abbreviate_hashes
 from kagent_render.cli.options import CliOptions, shared_options
 from kagent_render.cli.report import describe_binding, print_diagnostics, print_document
 from kagent_render.cli.selection import Selection, print_projects, select_agents
-from kagent_render.diagnostics.model import PairRef
-from kagent_render.diagnostics.text import Style, printable
-from kagent_render.diagnostics.wording import plural, suggest_sorted_name
-from kagent_render.errors import RenderError
-from kagent_render.explain.diagram import build_diagram, draw_svg, format_dot, format_mermaid
-from kagent_render.explain.impact import Impact, find_impact, list_objects, mark_affected
-from kagent_render.explain.overview import (
+from kagent_render.common.diagnostics.model import PairRef
+from kagent_render.common.diagnostics.text import Style, printable
+from kagent_render.common.diagnostics.wording import plural, suggest_sorted_name
+from kagent_render.common.errors import RenderError
+from kagent_render.graph.diagram import build_diagram, draw_svg, format_dot, format_mermaid
+from kagent_render.graph.impact import Impact, find_impact, list_objects, mark_affected
+from kagent_render.graph.overview import (
     AgentView,
     Dependency,
     Overview,
@@ -30,6 +28,8 @@ from kagent_render.explain.overview import (
     PlatformView,
     build_overview,
 )
+from kagent_render.manifests.hub import Isolation
+from kagent_render.manifests.source_identity import abbreviate_hashes
 from kagent_render.pipeline.results import exit_code_for
 
 _WRITERS = {"mermaid": format_mermaid, "dot": format_dot, "svg": draw_svg}

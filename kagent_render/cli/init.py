@@ -13,17 +13,17 @@ from pathlib import Path
 
 import click
 
-from kagent_render.adopt import Survey, propose_config, survey_directory
-from kagent_render.api.syntax import is_dns_label
 from kagent_render.cli.options import CliOptions
 from kagent_render.cli.report import print_diagnostics
 from kagent_render.cli.starter import example_files
-from kagent_render.diagnostics.model import Severity
-from kagent_render.diagnostics.text import printable
-from kagent_render.diagnostics.wording import plural
-from kagent_render.errors import RenderError
-from kagent_render.fs import CONFIG_FILE
-from kagent_render.output.plan import ATTRIBUTES_TEXT
+from kagent_render.common.diagnostics.model import Severity
+from kagent_render.common.diagnostics.text import printable
+from kagent_render.common.diagnostics.wording import plural
+from kagent_render.common.errors import RenderError
+from kagent_render.common.fs import CONFIG_FILE
+from kagent_render.compiler.output.plan import ATTRIBUTES_TEXT
+from kagent_render.manifests.syntax import is_dns_label
+from kagent_render.migrate.adopt import Survey, propose_config, survey_directory
 from kagent_render.pipeline.results import RootReport
 
 TARGETS = {

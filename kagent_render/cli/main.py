@@ -10,7 +10,7 @@ import sys
 import click
 
 from kagent_render import __version__
-from kagent_render.console import LazyGroup, handle_errors
+from kagent_render.common.console import LazyGroup, handle_errors
 
 COMMANDS = {
     "init": "Configure a repository that has agents, or create an example",

@@ -11,20 +11,20 @@ from pathlib import Path
 
 import click
 
-from kagent_render.api.credentials import looks_like_credential, redact_credentials
 from kagent_render.cli.options import CliOptions
 from kagent_render.cli.report import print_diagnostics, print_project_heading
-from kagent_render.console import ExitCode, print_error
-from kagent_render.diagnostics.model import Severity
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.diagnostics.text import printable
-from kagent_render.diagnostics.wording import plural
-from kagent_render.errors import RenderError
-from kagent_render.git.repository import find_work_tree_root
+from kagent_render.common.console import ExitCode, print_error
+from kagent_render.common.diagnostics.model import Severity
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.text import printable
+from kagent_render.common.diagnostics.wording import plural
+from kagent_render.common.errors import RenderError
+from kagent_render.manifests.credentials import looks_like_credential, redact_credentials
+from kagent_render.manifests.external import is_external
 from kagent_render.migrate.plan import Migration, plan_migration
 from kagent_render.pipeline.results import RootReport
-from kagent_render.source.edits import write_edits
-from kagent_render.source.external import is_external
+from kagent_render.sources.edits import write_edits
+from kagent_render.sources.git.repository import find_work_tree_root
 
 
 @click.command()

@@ -11,8 +11,8 @@ from typing import Any
 
 import click
 
-from kagent_render.api.paths import NAMESPACE_PATTERN
-from kagent_render.console import use_color
+from kagent_render.common.console import use_color
+from kagent_render.manifests.paths import NAMESPACE_PATTERN
 from kagent_render.pipeline.options import RunOptions
 
 FORMATS = ("text", "json")

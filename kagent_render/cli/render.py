@@ -27,9 +27,9 @@ from kagent_render.cli.report import (
     print_removals,
     print_reports,
 )
-from kagent_render.console import ExitCode
-from kagent_render.diagnostics.text import Style, printable
-from kagent_render.diagnostics.wording import plural
+from kagent_render.common.console import ExitCode
+from kagent_render.common.diagnostics.text import Style, printable
+from kagent_render.common.diagnostics.wording import plural
 from kagent_render.pipeline.results import exit_code_for
 
 if TYPE_CHECKING:

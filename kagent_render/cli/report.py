@@ -16,29 +16,29 @@ from typing import TYPE_CHECKING, Any, Final
 import click
 
 from kagent_render import __version__
-from kagent_render.agentplugin.model import DEFAULT_PROFILE, CompiledAgent
-from kagent_render.api.credentials import SourceExcerpts
-from kagent_render.api.hub import Isolation
-from kagent_render.api.source_identity import abbreviate_hashes
 from kagent_render.cli.options import CliOptions
-from kagent_render.diagnostics.model import AgentNames, Diagnostic, Severity, serialize_diagnostic
-from kagent_render.diagnostics.text import (
+from kagent_render.common.diagnostics.model import AgentNames, Diagnostic, Severity, serialize_diagnostic
+from kagent_render.common.diagnostics.text import (
     Style,
     escape_log_commands,
     format_counts,
     format_diagnostics,
     printable,
 )
-from kagent_render.diagnostics.wording import plural
+from kagent_render.common.diagnostics.wording import plural
+from kagent_render.compiler.agentplugin.model import DEFAULT_PROFILE, CompiledAgent
+from kagent_render.manifests.config import config_path
+from kagent_render.manifests.credentials import SourceExcerpts
+from kagent_render.manifests.hub import Isolation
+from kagent_render.manifests.source_identity import abbreviate_hashes
 from kagent_render.pipeline.results import AgentResult, RootReport
-from kagent_render.source.config import config_path
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
 
-    from kagent_render.agentplugin.model import PluginStatus
-    from kagent_render.diagnostics.ci import Finding
-    from kagent_render.graph.tree import AgentNode
+    from kagent_render.common.diagnostics.ci import Finding
+    from kagent_render.compiler.agentplugin.model import PluginStatus
+    from kagent_render.compiler.tree.tree import AgentNode
     from kagent_render.pipeline.roots import Root
 
 
@@ -87,7 +87,7 @@ def _print_github_summary(
     text: str, report: RootReport, options: CliOptions, *, named: bool, stopped: bool
 ) -> None:
     """Print the summary to stderr, escaped so that GitHub Actions cannot read it as a workflow command."""
-    from kagent_render.diagnostics.ci import escape_workflow_commands
+    from kagent_render.common.diagnostics.ci import escape_workflow_commands
 
     line = format_summary_line(text, report, options, Style(), named=named, stopped=stopped)
     click.echo(escape_workflow_commands(line), err=True)
@@ -99,7 +99,7 @@ def _print_findings(
     format_summary: Callable[[RootReport], str],
     fails: Callable[[RootReport], bool],
 ) -> None:
-    from kagent_render.diagnostics.markdown import MAX_COMMENT_BYTES, format_markdown_report
+    from kagent_render.common.diagnostics.markdown import MAX_COMMENT_BYTES, format_markdown_report
 
     findings = [finding for report in reports for finding in _collect_findings(report, options)]
     if options.format == "markdown":
@@ -117,7 +117,12 @@ def _print_findings(
 
 
 def _format_findings(findings: Sequence[Finding], format: str) -> str:  # noqa: A002
-    from kagent_render.diagnostics.ci import format_github, format_gitlab, format_sarif, load_explanations
+    from kagent_render.common.diagnostics.ci import (
+        format_github,
+        format_gitlab,
+        format_sarif,
+        load_explanations,
+    )
 
     match format:
         case "github":
@@ -133,7 +138,7 @@ def _collect_findings(report: RootReport, options: CliOptions) -> Iterator[Findi
 
     A diagnostic that has no source file is attributed to `kagent-render.yaml`.
     """
-    from kagent_render.diagnostics.ci import Finding
+    from kagent_render.common.diagnostics.ci import Finding
 
     for diagnostic in visible_diagnostics(report, options):
         source = diagnostic.source

@@ -9,12 +9,12 @@ from pathlib import Path
 
 import click
 
-from kagent_render.api.json_schema import SPEC_MODELS, Schema, build_schema, build_schema_files
-from kagent_render.console import ExitCode
-from kagent_render.diagnostics.text import printable
-from kagent_render.errors import RenderError
-from kagent_render.fs import OutputError
-from kagent_render.output.disk import DiskOutput, stale_files, write_files
+from kagent_render.common.console import ExitCode
+from kagent_render.common.diagnostics.text import printable
+from kagent_render.common.errors import RenderError
+from kagent_render.common.fs import OutputError
+from kagent_render.manifests.json_schema import SPEC_MODELS, Schema, build_schema, build_schema_files
+from kagent_render.pipeline.disk import DiskOutput, stale_files, write_files
 
 _DIRECTORY = click.Path(file_okay=False, path_type=Path)
 _KIND = click.Choice(sorted({kind for _, kind in SPEC_MODELS}), case_sensitive=False)

@@ -13,14 +13,14 @@ import click
 from kagent_render.cli.options import CliOptions
 from kagent_render.cli.progress import show_progress
 from kagent_render.cli.report import print_diagnostics, print_json
-from kagent_render.console import ExitCode, use_color
-from kagent_render.diagnostics.model import AgentNames, PairRef, deduplicate
-from kagent_render.diagnostics.text import Style, printable
-from kagent_render.diagnostics.wording import suggest_sorted_name
-from kagent_render.errors import RenderError
-from kagent_render.output.layout import Owner
+from kagent_render.common.console import ExitCode, use_color
+from kagent_render.common.diagnostics.model import AgentNames, PairRef, deduplicate
+from kagent_render.common.diagnostics.text import Style, printable
+from kagent_render.common.diagnostics.wording import suggest_sorted_name
+from kagent_render.common.errors import RenderError
+from kagent_render.compiler.output.layout import Owner
+from kagent_render.compiler.prepare import Preparation
 from kagent_render.pipeline.check import prepare_root
-from kagent_render.pipeline.prepare import Preparation
 from kagent_render.pipeline.results import RootReport
 from kagent_render.pipeline.roots import Root, open_roots
 

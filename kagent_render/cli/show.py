@@ -10,13 +10,13 @@ from typing import Any, Final
 
 import click
 
-from kagent_render.api.source_identity import abbreviate_hashes
 from kagent_render.cli.options import CliOptions, shared_options
 from kagent_render.cli.report import print_diagnostics, print_document
 from kagent_render.cli.selection import Selection, print_projects, select_agents
-from kagent_render.compile.capabilities import Capability, CapabilityValue, format_capability
-from kagent_render.diagnostics.text import Style, printable
-from kagent_render.diagnostics.wording import plural
+from kagent_render.common.diagnostics.text import Style, printable
+from kagent_render.common.diagnostics.wording import plural
+from kagent_render.compiler.capabilities import Capability, CapabilityValue, format_capability
+from kagent_render.manifests.source_identity import abbreviate_hashes
 from kagent_render.pipeline.results import exit_code_for
 from kagent_render.review import topics
 from kagent_render.review.description import describe_pair, describe_platform_agent

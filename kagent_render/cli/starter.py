@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from kagent_render.api.hub import KAGENT_V1
-from kagent_render.fs import CONFIG_FILE
+from kagent_render.common.fs import CONFIG_FILE
+from kagent_render.manifests.hub import KAGENT_V1
 
 _CONFIG = """\
 apiVersion: render.kagent.dev/v1alpha1

@@ -9,18 +9,18 @@ from typing import Any
 
 import click
 
-from kagent_render.api.source_identity import abbreviate_hashes, format_origin
 from kagent_render.cli.options import SOURCE_FLAGS, CliOptions, shared_options
 from kagent_render.cli.progress import show_progress
 from kagent_render.cli.report import print_diagnostics, print_document, print_summary
-from kagent_render.console import use_color
-from kagent_render.diagnostics.text import Style, printable
-from kagent_render.diagnostics.wording import plural
-from kagent_render.git.repository import head_commit
+from kagent_render.common.console import use_color
+from kagent_render.common.diagnostics.text import Style, printable
+from kagent_render.common.diagnostics.wording import plural
+from kagent_render.manifests.source_identity import abbreviate_hashes, format_origin
 from kagent_render.pipeline.results import exit_code_for
 from kagent_render.review.diff import diff_revisions
 from kagent_render.review.model import review_to_json
 from kagent_render.review.text import format_text
+from kagent_render.sources.git.repository import head_commit
 from kagent_render.upgrade.run import Update, UpgradeResult, upgrade_projects
 
 

@@ -10,13 +10,13 @@ from typing import Any
 
 import click
 
-from kagent_render.api.source_identity import abbreviate_hashes, format_source, source_identity
 from kagent_render.artifacts.store import STORE_DIRECTORY, content_directory
 from kagent_render.cli.options import CliOptions, shared_options
 from kagent_render.cli.progress import show_progress
 from kagent_render.cli.report import print_diagnostics, print_document, print_summary
-from kagent_render.diagnostics.text import Style, printable
-from kagent_render.diagnostics.wording import format_size, plural
+from kagent_render.common.diagnostics.text import Style, printable
+from kagent_render.common.diagnostics.wording import format_size, plural
+from kagent_render.manifests.source_identity import abbreviate_hashes, format_source, source_identity
 from kagent_render.pipeline.results import RootReport, exit_code_for
 from kagent_render.pipeline.roots import open_roots
 from kagent_render.pipeline.vendor import (

@@ -15,16 +15,16 @@ from typing import NoReturn
 import click
 import watchfiles
 
-from kagent_render.api.paths import MANIFEST_SUFFIXES
 from kagent_render.cli.check import check_roots, format_check_summary
 from kagent_render.cli.options import SOURCE_FLAGS, CliOptions, shared_options, update_images_option
 from kagent_render.cli.render import format_render_summary, render_roots
 from kagent_render.cli.report import print_diagnostics, print_removals
-from kagent_render.console import report_error
-from kagent_render.diagnostics.model import Diagnostic
-from kagent_render.diagnostics.text import Style, format_counts, printable
-from kagent_render.errors import RenderError
-from kagent_render.fs import CONFIG_FILE
+from kagent_render.common.console import report_error
+from kagent_render.common.diagnostics.model import Diagnostic
+from kagent_render.common.diagnostics.text import Style, format_counts, printable
+from kagent_render.common.errors import RenderError
+from kagent_render.common.fs import CONFIG_FILE
+from kagent_render.manifests.paths import MANIFEST_SUFFIXES
 from kagent_render.pipeline.results import RootReport
 
 _CLEAR_SCREEN = "\033[2J\033[H"

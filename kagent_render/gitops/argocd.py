@@ -10,13 +10,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
-from kagent_render.api.paths import MANIFEST_SUFFIXES
-from kagent_render.diagnostics.text import printable
-from kagent_render.errors import RenderError
-from kagent_render.fs import ReadError
+from kagent_render.common.diagnostics.text import printable
+from kagent_render.common.errors import RenderError
+from kagent_render.common.fs import ReadError
+from kagent_render.manifests.paths import MANIFEST_SUFFIXES
 from kagent_render.pipeline.roots import list_root_paths
-from kagent_render.source.discovery import contains_primary_object
-from kagent_render.source.readers import WorkTree
+from kagent_render.sources.discovery import contains_primary_object
+from kagent_render.sources.readers import WorkTree
 
 PARAMETERS_VARIABLE: Final = "ARGOCD_APP_PARAMETERS"
 

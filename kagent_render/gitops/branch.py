@@ -14,21 +14,26 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
-from kagent_render.diagnostics.text import printable
-from kagent_render.errors import RenderError
-from kagent_render.fs import MemoryFiles, OutputError
-from kagent_render.git.command import GitCommandError, GitRunner, strip_url_credentials
-from kagent_render.git.repository import RepositoryError, find_work_tree_root, open_repository, resolve_commit
-from kagent_render.git.writer import write_tree
+from kagent_render.common.diagnostics.text import printable
+from kagent_render.common.errors import RenderError
+from kagent_render.common.fs import MemoryFiles, OutputError
+from kagent_render.common.net import Backoff
 from kagent_render.gitops.branch_output import (
     BranchUpdate,
     SourceCommit,
     plan_branch_update,
 )
-from kagent_render.net import Backoff
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.roots import open_roots
-from kagent_render.source.readers import GitRevision
+from kagent_render.sources.git.command import GitCommandError, GitRunner, strip_url_credentials
+from kagent_render.sources.git.repository import (
+    RepositoryError,
+    find_work_tree_root,
+    open_repository,
+    resolve_commit,
+)
+from kagent_render.sources.git.writer import write_tree
+from kagent_render.sources.readers import GitRevision
 
 _HEADS: Final = "refs/heads/"
 _OBJECT_ID: Final = re.compile(r"[0-9a-f]{40}|[0-9a-f]{64}")

@@ -11,25 +11,32 @@ import dataclasses
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from kagent_render.api.paths import BRANCH_CONFIG
-from kagent_render.api.renderconfig import read_config
-from kagent_render.api.source_identity import abbreviate_hashes
 from kagent_render.artifacts.store import STORE_DIRECTORY
-from kagent_render.diagnostics.text import printable
-from kagent_render.errors import RenderError
-from kagent_render.fs import CONFIG_FILE, OutputBlockedError, OutputError, Reader, ReadError, Subdirectory
-from kagent_render.git.writer import ExecutableContent
-from kagent_render.net import SizeLimits
-from kagent_render.output.layout import classify_path, lock_path, parent_directories
-from kagent_render.output.plan import OutputPlan
-from kagent_render.output.sync import Comparison, compare_output
+from kagent_render.common.diagnostics.text import printable
+from kagent_render.common.errors import RenderError
+from kagent_render.common.fs import (
+    CONFIG_FILE,
+    OutputBlockedError,
+    OutputError,
+    Reader,
+    ReadError,
+    Subdirectory,
+)
+from kagent_render.common.net import SizeLimits
+from kagent_render.compiler.output.layout import classify_path, lock_path, parent_directories
+from kagent_render.compiler.output.plan import OutputPlan
+from kagent_render.manifests.config import config_path, output_path
+from kagent_render.manifests.paths import BRANCH_CONFIG
+from kagent_render.manifests.renderconfig import read_config
+from kagent_render.manifests.source_identity import abbreviate_hashes
 from kagent_render.pipeline.check import RootRun, compile_root, plan_and_compare
 from kagent_render.pipeline.guards import empty_output_error, find_removed_owners, removes_everything
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.render import plan_write
 from kagent_render.pipeline.results import RootReport
 from kagent_render.pipeline.roots import GitOutputReader, Root
-from kagent_render.source.config import config_path, output_path
+from kagent_render.pipeline.sync import Comparison, compare_output
+from kagent_render.sources.git.writer import ExecutableContent
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,13 +13,13 @@ from dataclasses import dataclass
 from pathlib import PurePosixPath
 from typing import Final
 
-from kagent_render.api.paths import KUSTOMIZATION, LOCK
-from kagent_render.console import ExitCode
-from kagent_render.diagnostics.model import Diagnostic, PairRef, SourcePosition
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.errors import RenderError
-from kagent_render.formats.yaml_reader import read_yaml
-from kagent_render.output.configmap import PairConfigMap
+from kagent_render.common.console import ExitCode
+from kagent_render.common.diagnostics.model import Diagnostic, PairRef, SourcePosition
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.errors import RenderError
+from kagent_render.common.formats.yaml_reader import read_yaml
+from kagent_render.compiler.output.configmap import PairConfigMap
+from kagent_render.manifests.paths import KUSTOMIZATION, LOCK
 from kagent_render.pipeline.check import RootRun, check_root
 from kagent_render.pipeline.options import RunOptions, no_progress
 from kagent_render.pipeline.plan import uses_config_maps

@@ -1,1 +1,1 @@
-"""Match Harnesses with AgentTemplates, build each pair's agent tree, and split it into boundaries."""
+"""The dependency graph of a compiled project, for the `graph` command."""

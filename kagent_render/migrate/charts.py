@@ -8,8 +8,8 @@ from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
 from typing import Final
 
-from kagent_render.diagnostics.model import Diagnostic, Severity, SourcePosition
-from kagent_render.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.model import Diagnostic, Severity, SourcePosition
+from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.migrate.files import Workspace
 from kagent_render.migrate.objects import SourceObject, read_units
 from kagent_render.pipeline.roots import Root

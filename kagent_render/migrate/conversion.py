@@ -9,10 +9,12 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Final
 
-from kagent_render.api.unused import find_references
-from kagent_render.diagnostics.model import Diagnostic, FieldPath
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.formats.document import Document
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.formats.document import Document
+from kagent_render.manifests.external import is_external, report_missing
+from kagent_render.manifests.objects import get_field, walk_fields
+from kagent_render.manifests.unused import find_references
 from kagent_render.migrate.fields import (
     DECLARATIVE,
     DEFAULT_MODEL,
@@ -34,8 +36,6 @@ from kagent_render.migrate.generated import (
 from kagent_render.migrate.losses import blocked, check_agent, check_child, check_dependency, lossy
 from kagent_render.migrate.objects import Build, Catalog, SourceObject
 from kagent_render.migrate.rewrite import add_styles
-from kagent_render.source.external import is_external, report_missing
-from kagent_render.source.objects import get_field, walk_fields
 
 _DEPENDENCIES: Final = ("ModelConfig", "RemoteMCPServer")
 _NOT_FOUND: Final = {

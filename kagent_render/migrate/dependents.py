@@ -12,16 +12,16 @@ from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
-from kagent_render.diagnostics.model import Diagnostic, Severity
-from kagent_render.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.model import Diagnostic, Severity
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.manifests.config import compile_filter
+from kagent_render.manifests.objects import get_field, walk_fields, walk_strings
 from kagent_render.migrate.fields import OLD_VERSION, get_list
 from kagent_render.migrate.objects import Catalog, SourceObject
 from kagent_render.pipeline.roots import Root
-from kagent_render.source.checkout import Checkout
-from kagent_render.source.config import compile_filter
-from kagent_render.source.entrypoints import Candidate, Finder
-from kagent_render.source.objects import get_field, walk_fields, walk_strings
-from kagent_render.source.selectors import may_select
+from kagent_render.sources.checkout import Checkout
+from kagent_render.sources.entrypoints import Candidate, Finder
+from kagent_render.sources.selectors import may_select
 
 
 def check_health_checks(checkout: Checkout, converted: Collection[SourceObject]) -> Iterator[Diagnostic]:

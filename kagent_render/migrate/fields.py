@@ -12,8 +12,8 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final, cast
 
-from kagent_render.diagnostics.model import FieldPath
-from kagent_render.source.objects import as_list, get_field
+from kagent_render.common.diagnostics.model import FieldPath
+from kagent_render.manifests.objects import as_list, get_field
 
 OLD_GROUP: Final = "kagent.dev"
 OLD_VERSION: Final = f"{OLD_GROUP}/v1alpha2"

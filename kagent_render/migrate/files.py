@@ -16,15 +16,15 @@ from typing import Any
 import ruamel.yaml.error
 import yaml
 
-from kagent_render.diagnostics.model import FieldPath
-from kagent_render.errors import RenderError
-from kagent_render.formats.yaml_reader import read_yaml
+from kagent_render.common.diagnostics.model import FieldPath
+from kagent_render.common.errors import RenderError
+from kagent_render.common.formats.yaml_reader import read_yaml
+from kagent_render.manifests.objects import get_field
 from kagent_render.migrate.conversion import Converted
 from kagent_render.migrate.objects import SourceObject
 from kagent_render.migrate.rewrite import Replacement, add_styles, format_document, rewrite_documents
 from kagent_render.pipeline.roots import Root
-from kagent_render.source.edits import EditedFiles, FileEdit
-from kagent_render.source.objects import get_field
+from kagent_render.sources.edits import EditedFiles, FileEdit
 
 
 class Workspace:

@@ -10,17 +10,17 @@ from typing import TYPE_CHECKING, Any, Final
 
 from ruamel.yaml.comments import CommentedMap
 
-from kagent_render.api.hub import S3Source
-from kagent_render.artifacts.errors import ArtifactError
-from kagent_render.compile.origins import DEFAULT_S3_REGION, SERVICE_SUFFIX
-from kagent_render.diagnostics.model import Diagnostic, FieldPath
-from kagent_render.errors import RenderError
-from kagent_render.formats.document import Document
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
+from kagent_render.common.errors import RenderError
+from kagent_render.common.formats.document import Document
+from kagent_render.compiler.origins import DEFAULT_S3_REGION, SERVICE_SUFFIX
+from kagent_render.manifests.config import RenderConfig
+from kagent_render.manifests.hub import S3Source
+from kagent_render.manifests.objects import get_field, walk_fields
+from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.migrate.fields import DECLARATIVE, Converter, get_list
 from kagent_render.migrate.losses import blocked, deployment_field, is_portable_variable
 from kagent_render.migrate.rewrite import add_styles
-from kagent_render.source.config import RenderConfig
-from kagent_render.source.objects import get_field, walk_fields
 
 if TYPE_CHECKING:
     from kagent_render.artifacts.resolve import PinResolver

@@ -10,13 +10,13 @@ import re
 from collections.abc import Iterator
 from typing import Any, Final
 
-from kagent_render.diagnostics.model import Diagnostic, FieldPath, Severity
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.formats.document import Document
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.formats.document import Document
+from kagent_render.compiler.targets.ateapi_v1 import RESERVED
+from kagent_render.manifests.external import is_external
+from kagent_render.manifests.objects import get_field
 from kagent_render.migrate.fields import DECLARATIVE, REMOVED_FIELDS, get_list
-from kagent_render.source.external import is_external
-from kagent_render.source.objects import get_field
-from kagent_render.target.ateapi_v1 import RESERVED
 
 _REFERENCE: Final = {"name": str, "namespace": str, "kind": str, "apiGroup": str}
 _ENV: Final = [{"name": str, "value": str, "valueFrom": dict}]

@@ -16,15 +16,15 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any, Final
 
-from kagent_render.diagnostics.model import ObjectRef
-from kagent_render.formats.document import Document
+from kagent_render.common.diagnostics.model import ObjectRef
+from kagent_render.common.formats.document import Document
+from kagent_render.manifests.config import EntryPoint, RenderConfig
+from kagent_render.manifests.external import EXTERNAL_DIRECTORY
 from kagent_render.migrate.fields import OLD_VERSION
 from kagent_render.pipeline.roots import Root
-from kagent_render.source.built import source_document, with_default_namespace
-from kagent_render.source.checkout import Checkout
-from kagent_render.source.config import EntryPoint, RenderConfig
-from kagent_render.source.discovery import Sources, discover_sources
-from kagent_render.source.external import EXTERNAL_DIRECTORY
+from kagent_render.sources.built import source_document, with_default_namespace
+from kagent_render.sources.checkout import Checkout
+from kagent_render.sources.discovery import Sources, discover_sources
 
 _FLUX_SYNTAX: Final = re.compile(r"\$\$+|\$(?=\{(?!\.\.\.\}))")
 """Matches the dollar signs that Flux interprets. `${...}` is an unresolved variable and stays an error."""

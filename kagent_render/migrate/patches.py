@@ -16,6 +16,7 @@ from typing import Any, Final
 
 from ruamel.yaml.scalarstring import LiteralScalarString
 
+from kagent_render.manifests.objects import as_mapping, get_field
 from kagent_render.migrate.conversion import Converted
 from kagent_render.migrate.fields import (
     DECLARATIVE,
@@ -30,9 +31,8 @@ from kagent_render.migrate.fields import (
 from kagent_render.migrate.files import Workspace
 from kagent_render.migrate.objects import Catalog, SourceObject, Unit
 from kagent_render.migrate.rewrite import Replacement, add_styles, rewrite_documents
-from kagent_render.source.checkout import KUSTOMIZATION_NAMES
-from kagent_render.source.objects import as_mapping, get_field
-from kagent_render.source.selectors import may_select
+from kagent_render.sources.checkout import KUSTOMIZATION_NAMES
+from kagent_render.sources.selectors import may_select
 
 _NEW_SELECTOR: Final = {"group": NEW_GROUP, "version": "v1alpha3", "apiVersion": NEW_VERSION}
 _DEPLOYER_GROUPS: Final = ("kustomize.toolkit.fluxcd.io/", "argoproj.io/")

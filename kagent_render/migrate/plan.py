@@ -13,9 +13,10 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Final
 
-from kagent_render.api.decoding import decode_document
-from kagent_render.diagnostics.model import Diagnostic, ObjectRef, Severity
-from kagent_render.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.model import Diagnostic, ObjectRef, Severity
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.manifests.decoding import decode_document
+from kagent_render.manifests.objects import get_field, is_foreign_agent, is_primary
 from kagent_render.migrate.charts import can_expand, check_leftover_agents, find_disabled
 from kagent_render.migrate.conversion import Conversion, Expectation
 from kagent_render.migrate.dependents import UnbuiltUsers, check_health_checks
@@ -29,8 +30,7 @@ from kagent_render.migrate.rewrite import format_document
 from kagent_render.pipeline.check import prepare_root
 from kagent_render.pipeline.options import RunOptions, no_progress
 from kagent_render.pipeline.roots import Root, list_nested_roots, open_roots, open_roots_at
-from kagent_render.source.edits import FileEdit
-from kagent_render.source.objects import get_field, is_foreign_agent, is_primary
+from kagent_render.sources.edits import FileEdit
 
 _CONVERTED_KINDS: Final = ("Agent", "ModelConfig", "RemoteMCPServer")
 _OVERLAY_HINT: Final = "remove the patch or transformer for this object, migrate, and then write it for 1.0"

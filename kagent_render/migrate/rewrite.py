@@ -19,8 +19,8 @@ import yaml
 from ruamel.yaml import YAML
 from ruamel.yaml.scalarstring import DoubleQuotedScalarString, LiteralScalarString
 
-from kagent_render.diagnostics.model import FieldPath
-from kagent_render.source.objects import get_field, walk_fields
+from kagent_render.common.diagnostics.model import FieldPath
+from kagent_render.manifests.objects import get_field, walk_fields
 
 _DOCUMENT_START: Final = re.compile(
     r"(^(?:%YAML .*\n)?(?:---|\.\.\.)[ \t]*(?:#.*)?(?:\r?\n|\Z))", re.MULTILINE

@@ -26,17 +26,17 @@ from typing import Any, Final, Protocol
 import click
 
 from kagent_render import __version__
-from kagent_render.api.decoding import DecodedDocument, decode_document, restore_decoded
-from kagent_render.api.serialization import deserialize_resource, serialize_resource
-from kagent_render.compile.policy import Policy
-from kagent_render.diagnostics.model import Diagnostic
-from kagent_render.formats.document import Document
-from kagent_render.fs import Reader
-from kagent_render.lock.inputs import CompiledPair, DigestedInventory
+from kagent_render.common.diagnostics.model import Diagnostic
+from kagent_render.common.formats.document import Document
+from kagent_render.common.fs import Reader
+from kagent_render.compiler.lock.inputs import CompiledPair, DigestedInventory
+from kagent_render.compiler.policy import Policy
+from kagent_render.manifests.config import RenderConfig
+from kagent_render.manifests.decoding import DecodedDocument, decode_document, restore_decoded
+from kagent_render.manifests.objects import CachedFile, CachedLocator
+from kagent_render.manifests.serialization import deserialize_resource, serialize_resource
 from kagent_render.pipeline.roots import Root
-from kagent_render.source.config import RenderConfig
-from kagent_render.source.discovery import Sources, discover_sources
-from kagent_render.source.objects import CachedFile, CachedLocator
+from kagent_render.sources.discovery import Sources, discover_sources
 
 ARTIFACT_CACHE_DIRECTORY = "artifacts"
 """The subdirectory of the cache directory that contains downloaded artifacts."""

@@ -7,17 +7,21 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from kagent_render.agentplugin.model import ResolvedImages
-from kagent_render.api.hub import ArtifactSource
-from kagent_render.compile.capabilities.loader import load_catalog
-from kagent_render.diagnostics.model import (
+from kagent_render.common.diagnostics.model import (
     Diagnostic,
     deduplicate,
     escalate_warnings,
 )
-from kagent_render.fs import OutputReader
-from kagent_render.output.layout import Owner
-from kagent_render.output.plan import OutputPlan
+from kagent_render.common.fs import OutputReader
+from kagent_render.compiler.agentplugin.model import ResolvedImages
+from kagent_render.compiler.capabilities.loader import load_catalog
+from kagent_render.compiler.output.layout import Owner
+from kagent_render.compiler.output.plan import OutputPlan
+from kagent_render.compiler.prepare import Preparation, prepare
+from kagent_render.compiler.records import read_records
+from kagent_render.compiler.settings import build_policy
+from kagent_render.manifests.config import RenderConfig
+from kagent_render.manifests.hub import ArtifactSource
 from kagent_render.pipeline.cache import CompileCache, open_render_cache, read_sources, root_cache_key
 from kagent_render.pipeline.drift import Drift
 from kagent_render.pipeline.guards import (
@@ -29,15 +33,11 @@ from kagent_render.pipeline.guards import (
 )
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.plan import plan_directory, render_agents
-from kagent_render.pipeline.policy import build_policy
-from kagent_render.pipeline.prepare import Preparation, prepare
-from kagent_render.pipeline.records import read_records
 from kagent_render.pipeline.results import AgentResult, RootReport
 from kagent_render.pipeline.roots import Root, open_output
-from kagent_render.source.config import RenderConfig
 
 if TYPE_CHECKING:
-    from kagent_render.compile.skills import Packages
+    from kagent_render.compiler.skills import Packages
 
 
 @dataclass(frozen=True, slots=True)

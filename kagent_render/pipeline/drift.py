@@ -12,27 +12,27 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
-from kagent_render.api.paths import LOCK
-from kagent_render.api.source_identity import source_identity
-from kagent_render.compile.skills import artifact_fields
-from kagent_render.diagnostics.model import AgentNames, Diagnostic, PairRef, SourcePosition
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.diagnostics.wording import find_first_differing_line
-from kagent_render.formats.document import Document
-from kagent_render.fs import OutputReader
-from kagent_render.lock.inputs import CompiledPair
-from kagent_render.output.layout import Owner, classify_path, lock_path, manifest_path
-from kagent_render.output.plan import OutputPlan
-from kagent_render.output.sync import compare_output, report_unmanaged
+from kagent_render.common.diagnostics.model import AgentNames, Diagnostic, PairRef, SourcePosition
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.wording import find_first_differing_line
+from kagent_render.common.formats.document import Document
+from kagent_render.common.fs import OutputReader
+from kagent_render.compiler.lock.inputs import CompiledPair
+from kagent_render.compiler.output.layout import Owner, classify_path, lock_path, manifest_path
+from kagent_render.compiler.output.plan import OutputPlan
+from kagent_render.compiler.prepare import Preparation
+from kagent_render.compiler.skills import artifact_fields
+from kagent_render.compiler.targets.registry import get_substrate_target
+from kagent_render.manifests.config import RenderConfig
+from kagent_render.manifests.paths import LOCK
+from kagent_render.manifests.source_identity import source_identity
 from kagent_render.pipeline.options import RunOptions
-from kagent_render.pipeline.prepare import Preparation
 from kagent_render.pipeline.results import AgentResult
-from kagent_render.source.config import RenderConfig
-from kagent_render.target.registry import get_substrate_target
+from kagent_render.pipeline.sync import compare_output, report_unmanaged
 
 if TYPE_CHECKING:
-    from kagent_render.lock.model import Lock
-    from kagent_render.lock.staleness import StaleCause
+    from kagent_render.compiler.lock.model import Lock
+    from kagent_render.compiler.lock.staleness import StaleCause
 
 
 RENDER_HINT: Final = "run `kagent-render render` and commit the result"
@@ -128,9 +128,9 @@ class Drift:
             yield from self._explain_platform_lock(agent, path)
 
     def _explain_pair_lock(self, agent: AgentResult, path: str) -> Iterator[Diagnostic]:
-        from kagent_render.lock.io import LockProblem, LockProblemKind, dump_lock, read_lock
-        from kagent_render.lock.model import Lock, LockSchema
-        from kagent_render.lock.staleness import find_causes
+        from kagent_render.compiler.lock.io import LockProblem, LockProblemKind, dump_lock, read_lock
+        from kagent_render.compiler.lock.model import Lock, LockSchema
+        from kagent_render.compiler.lock.staleness import find_causes
 
         existing = read_lock(self._output.read(path, _MAX_FILE_BYTES), self._project_path(path))
         old = existing.lock if isinstance(existing, LockProblem) else existing
@@ -153,8 +153,8 @@ class Drift:
             yield from (self._report_cause(cause, agent.owner) for cause in find_causes(existing, new))
 
     def _explain_platform_lock(self, agent: AgentResult, path: str) -> Iterator[Diagnostic]:
-        from kagent_render.agentplugin.lock import AgentLock, find_agent_causes, read_agent_lock
-        from kagent_render.lock.io import LockProblem, LockProblemKind
+        from kagent_render.compiler.agentplugin.lock import AgentLock, find_agent_causes, read_agent_lock
+        from kagent_render.compiler.lock.io import LockProblem, LockProblemKind
 
         text = self._output.read(path, _MAX_FILE_BYTES)
         existing = read_agent_lock(text, self._project_path(path))
@@ -292,7 +292,7 @@ def _group_by_owner(paths: Sequence[str]) -> dict[Owner | None, list[str]]:
 
 def _check_artifact_digests(old: Lock, new: Lock, compiled: CompiledPair) -> Iterator[Diagnostic]:
     """Report artifacts whose digest differs from the old lock's, although their source is unchanged."""
-    from kagent_render.lock.staleness import changed_artifacts
+    from kagent_render.compiler.lock.staleness import changed_artifacts
 
     for change in changed_artifacts(old, new):
         from kagent_render.pipeline.fetch import digest_mismatch_error  # slow to import and rarely needed

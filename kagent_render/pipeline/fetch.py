@@ -9,27 +9,27 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
-from kagent_render.api.hub import ArtifactSource, GitSource, OciSource, Origin, S3Source
-from kagent_render.api.source_identity import format_source, identity_key, source_key
 from kagent_render.artifacts.cache import DiskCache, NoCache
-from kagent_render.artifacts.errors import ArtifactError
 from kagent_render.artifacts.fetch import ArtifactCache, Fetcher, FetchOptions, resolve_sources
-from kagent_render.artifacts.package import LockedContent, Package, PinnedSelection, tree_digest
-from kagent_render.artifacts.skills.plugin import select_plugin_files
 from kagent_render.artifacts.store import VendoredStore, open_store, verify_against_store
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.diagnostics.wording import plural
-from kagent_render.fs import OutputEntryKind, OutputReader
-from kagent_render.lock.io import read_lock
-from kagent_render.lock.model import Lock, LockedArtifact
-from kagent_render.output.layout import FileRole, classify_path
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.wording import plural
+from kagent_render.common.fs import OutputEntryKind, OutputReader
+from kagent_render.compiler.lock.io import read_lock
+from kagent_render.compiler.lock.model import Lock, LockedArtifact
+from kagent_render.compiler.output.layout import FileRole, classify_path
+from kagent_render.manifests.config import RenderConfig
+from kagent_render.manifests.hub import ArtifactSource, GitSource, OciSource, Origin, S3Source
+from kagent_render.manifests.packages.errors import ArtifactError
+from kagent_render.manifests.packages.package import LockedContent, Package, PinnedSelection, tree_digest
+from kagent_render.manifests.packages.plugin import select_plugin_files
+from kagent_render.manifests.source_identity import format_source, identity_key, source_key
 from kagent_render.pipeline.cache import ARTIFACT_CACHE_DIRECTORY, ensure_cache_directory
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.roots import Root, open_outputs
-from kagent_render.source.config import RenderConfig
 
 if TYPE_CHECKING:
-    from kagent_render.compile.skills import Packages
+    from kagent_render.compiler.skills import Packages
 
 
 SelectionsBySource = Mapping[str, Sequence[PinnedSelection]]

@@ -8,30 +8,36 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from typing import Final, TypeVar
 
-from kagent_render.api.paths import LOCK
-from kagent_render.api.source_identity import format_source, source_key
-from kagent_render.artifacts.errors import ArtifactError
 from kagent_render.artifacts.store import INDEX_PATH, open_store
-from kagent_render.compile.skills import artifact_fields
-from kagent_render.diagnostics.model import Diagnostic, PlatformAgentRef, Severity, SourcePosition
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.diagnostics.text import printable
-from kagent_render.errors import RenderError
-from kagent_render.formats.document import Document
-from kagent_render.fs import MAX_READ_BYTES, OutputEntryKind, OutputReader, Subdirectory
-from kagent_render.output.configmap import PairConfigMap
-from kagent_render.output.layout import FileRole, Owner, classify_path, manifest_path, parent_directories
-from kagent_render.output.plan import OutputPlan
-from kagent_render.output.sync import Comparison
+from kagent_render.common.diagnostics.model import Diagnostic, PlatformAgentRef, Severity, SourcePosition
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.text import printable
+from kagent_render.common.errors import RenderError
+from kagent_render.common.formats.document import Document
+from kagent_render.common.fs import MAX_READ_BYTES, OutputEntryKind, OutputReader, Subdirectory
+from kagent_render.compiler.output.configmap import PairConfigMap
+from kagent_render.compiler.output.layout import (
+    FileRole,
+    Owner,
+    classify_path,
+    manifest_path,
+    parent_directories,
+)
+from kagent_render.compiler.output.plan import OutputPlan
+from kagent_render.compiler.prepare import Preparation
+from kagent_render.compiler.skills import artifact_fields
+from kagent_render.compiler.usage import collect_templates, find_declared_owners
+from kagent_render.manifests.config import RenderConfig
+from kagent_render.manifests.objects import walk_fields
+from kagent_render.manifests.packages.errors import ArtifactError
+from kagent_render.manifests.paths import LOCK
+from kagent_render.manifests.source_identity import format_source, source_key
 from kagent_render.pipeline.plan import find_rendered_owners, uses_config_maps
-from kagent_render.pipeline.prepare import Preparation
 from kagent_render.pipeline.roots import Root, open_commit, open_output
-from kagent_render.pipeline.usage import collect_templates, find_declared_owners
-from kagent_render.source.checkout import Checkout
-from kagent_render.source.config import RenderConfig
-from kagent_render.source.discovery import Sources, discover_sources
-from kagent_render.source.objects import walk_fields
-from kagent_render.source.overlays import Kustomizations
+from kagent_render.pipeline.sync import Comparison
+from kagent_render.sources.checkout import Checkout
+from kagent_render.sources.discovery import Sources, discover_sources
+from kagent_render.sources.overlays import Kustomizations
 
 _T = TypeVar("_T")
 _RECENT_COMMITS: Final = 5
@@ -72,7 +78,7 @@ def _locked_plugins(output: OutputReader) -> Iterator[str]:
     for path in [entry.path for entry in output.entries() if entry.kind is OutputEntryKind.FILE]:
         info = classify_path(path)
         if info and info.role is FileRole.LOCK and isinstance(info.owner, PlatformAgentRef):
-            from kagent_render.agentplugin.lock import AgentLock, read_agent_lock  # slow to import
+            from kagent_render.compiler.agentplugin.lock import AgentLock, read_agent_lock  # slow to import
 
             result = read_agent_lock(output.read(path, MAX_READ_BYTES), path)
             lock = result if isinstance(result, AgentLock) else result.lock

@@ -7,25 +7,30 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from kagent_render.agentplugin.images import is_uninspected, mark_uninspected, resolve_images
-from kagent_render.agentplugin.lock import AgentLock, pinned_images, read_agent_lock, recorded_pull_failures
-from kagent_render.agentplugin.model import PluginImage, PullFailure, ResolvedImages
-from kagent_render.artifacts.errors import ArtifactError
 from kagent_render.artifacts.fetch import FetchOptions
 from kagent_render.artifacts.store import VendoredStore
-from kagent_render.diagnostics.model import Diagnostic, PlatformAgentRef
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.diagnostics.wording import plural
-from kagent_render.fs import OutputEntryKind, OutputReader
-from kagent_render.lock.io import LockProblem, LockProblemKind
-from kagent_render.output.layout import FileRole, classify_path
+from kagent_render.common.diagnostics.model import Diagnostic, PlatformAgentRef
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.wording import plural
+from kagent_render.common.fs import OutputEntryKind, OutputReader
+from kagent_render.compiler.agentplugin.lock import (
+    AgentLock,
+    pinned_images,
+    read_agent_lock,
+    recorded_pull_failures,
+)
+from kagent_render.compiler.agentplugin.model import PluginImage, PullFailure, ResolvedImages
+from kagent_render.compiler.lock.io import LockProblem, LockProblemKind
+from kagent_render.compiler.output.layout import FileRole, classify_path
+from kagent_render.manifests.config import RenderConfig
+from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.pipeline.fetch import build_fetch_context
 from kagent_render.pipeline.options import Progress, RunOptions
+from kagent_render.pipeline.plugin_images import is_uninspected, mark_uninspected, resolve_images
 from kagent_render.pipeline.roots import Root, open_outputs
-from kagent_render.source.config import RenderConfig
 
 if TYPE_CHECKING:
-    from kagent_render.agentplugin.model import ImageOutcome
+    from kagent_render.compiler.agentplugin.model import ImageOutcome
 
 
 _MAX_LOCK_BYTES = 64 * 1024 * 1024

@@ -6,26 +6,26 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from kagent_render.agentplugin.model import AgentOutcome
-from kagent_render.api.paths import KUSTOMIZATION
-from kagent_render.diagnostics.model import Diagnostic
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.formats.document import Document
-from kagent_render.formats.yaml_writer import dump_yaml
-from kagent_render.fs import OutputReader
-from kagent_render.lock.inputs import CompiledPair
-from kagent_render.output.configmap import MAX_CONFIG_MAP_BYTES
-from kagent_render.output.layout import FileRole, Owner, classify_path
-from kagent_render.output.plan import Files, OutputPlan, pair_files, plan_output
-from kagent_render.output.sync import keep_kustomization
+from kagent_render.common.diagnostics.model import Diagnostic
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.yaml_writer import dump_yaml
+from kagent_render.common.fs import OutputReader
+from kagent_render.compiler.agentplugin.model import AgentOutcome
+from kagent_render.compiler.lock.inputs import CompiledPair
+from kagent_render.compiler.output.configmap import MAX_CONFIG_MAP_BYTES
+from kagent_render.compiler.output.layout import FileRole, Owner, classify_path
+from kagent_render.compiler.output.plan import Files, OutputPlan, pair_files, plan_output
+from kagent_render.compiler.prepare import PairOutcome, Preparation
+from kagent_render.compiler.targets import ateapi_v1
+from kagent_render.manifests.config import RenderConfig
+from kagent_render.manifests.paths import KUSTOMIZATION
 from kagent_render.pipeline.cache import RenderCache, decode_pair, encode_pair, root_cache_key
-from kagent_render.pipeline.prepare import PairOutcome, Preparation
 from kagent_render.pipeline.results import AgentResult
-from kagent_render.source.config import RenderConfig
-from kagent_render.target import ateapi_v1
+from kagent_render.pipeline.sync import keep_kustomization
 
 if TYPE_CHECKING:
-    from kagent_render.lock.model import Lock
+    from kagent_render.compiler.lock.model import Lock
 
 
 def render_agents(preparation: Preparation, config: RenderConfig, cache: RenderCache) -> list[AgentResult]:
@@ -60,8 +60,8 @@ def _render_pair(
 
 def _build_lock(compiled: CompiledPair, preparation: Preparation) -> tuple[Lock, dict[str, Any]]:
     # These modules are slow to import and are not needed when every pair is cached.
-    from kagent_render.lock.io import seal_with_document
-    from kagent_render.lock.pin import pin_pair
+    from kagent_render.compiler.lock.io import seal_with_document
+    from kagent_render.compiler.lock.pin import pin_pair
 
     return seal_with_document(pin_pair(compiled, preparation.digested.digests, preparation.policy))
 
@@ -69,7 +69,9 @@ def _build_lock(compiled: CompiledPair, preparation: Preparation) -> tuple[Lock,
 def _render_platform_agent(
     outcome: AgentOutcome, preparation: Preparation, config: RenderConfig
 ) -> AgentResult:
-    from kagent_render.agentplugin.component import render_platform_agent  # slow to import and rarely needed
+    from kagent_render.compiler.agentplugin.component import (
+        render_platform_agent,  # slow to import and rarely needed
+    )
 
     if outcome.compiled is None:
         return AgentResult(outcome.ref, outcome, outcome.errors)

@@ -6,10 +6,9 @@ import dataclasses
 import os
 from collections.abc import Callable, Sequence
 
-from kagent_render.diagnostics.model import Severity, deduplicate, escalate_warnings
-from kagent_render.output.disk import DiskOutput, TrackedOutput, lock_output
-from kagent_render.output.sync import report_unmanaged, write_plan
+from kagent_render.common.diagnostics.model import Severity, deduplicate, escalate_warnings
 from kagent_render.pipeline.check import RootRun, compile_root, plan_and_compare
+from kagent_render.pipeline.disk import DiskOutput, TrackedOutput, lock_output
 from kagent_render.pipeline.guards import (
     check_store_index,
     empty_output_error,
@@ -19,6 +18,7 @@ from kagent_render.pipeline.guards import (
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.results import AgentResult, RootReport
 from kagent_render.pipeline.roots import Root, open_output, require_work_tree, translate_output_errors
+from kagent_render.pipeline.sync import report_unmanaged, write_plan
 
 
 def plan_root(

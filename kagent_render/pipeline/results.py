@@ -5,20 +5,20 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
-from kagent_render.console import ExitCode
-from kagent_render.diagnostics.model import AgentNames, Diagnostic, PairRef, PlatformAgentRef
-from kagent_render.diagnostics.reasons import SUCCESS_REASONS, Condition, Reason
+from kagent_render.common.console import ExitCode
+from kagent_render.common.diagnostics.model import AgentNames, Diagnostic, PairRef, PlatformAgentRef
+from kagent_render.common.diagnostics.reasons import SUCCESS_REASONS, Condition, Reason
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
 
-    from kagent_render.agentplugin.lock import AgentLock
-    from kagent_render.agentplugin.model import AgentOutcome
-    from kagent_render.lock.model import Lock
-    from kagent_render.output.layout import Owner
-    from kagent_render.output.plan import OutputPlan
+    from kagent_render.compiler.agentplugin.lock import AgentLock
+    from kagent_render.compiler.agentplugin.model import AgentOutcome
+    from kagent_render.compiler.lock.model import Lock
+    from kagent_render.compiler.output.layout import Owner
+    from kagent_render.compiler.output.plan import OutputPlan
+    from kagent_render.compiler.prepare import PairOutcome
     from kagent_render.pipeline.check import RootRun
-    from kagent_render.pipeline.prepare import PairOutcome
     from kagent_render.pipeline.roots import Root
 
 

@@ -10,18 +10,18 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from kagent_render.api.paths import LOCK
-from kagent_render.diagnostics.redaction import sanitize_text
-from kagent_render.errors import RenderError
-from kagent_render.formats.json import CanonicalFormError, canonical_json, text_digest
-from kagent_render.formats.yaml_reader import YAMLInvalidError, read_yaml
-from kagent_render.lock.io import LockProblem, read_lock
-from kagent_render.lock.model import Lock, LockedBoundary
-from kagent_render.source.config import CONTROLLER_TARGET, TARGETS
-from kagent_render.target.ate_v1alpha1 import validate_resource
-from kagent_render.target.ateapi_validation import validate_rules, validate_template
-from kagent_render.target.base import identity_hash
-from kagent_render.target.registry import get_substrate_target
+from kagent_render.common.diagnostics.redaction import sanitize_text
+from kagent_render.common.errors import RenderError
+from kagent_render.common.formats.json import CanonicalFormError, canonical_json, text_digest
+from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
+from kagent_render.compiler.lock.io import LockProblem, read_lock
+from kagent_render.compiler.lock.model import Lock, LockedBoundary
+from kagent_render.compiler.targets.ate_v1alpha1 import validate_resource
+from kagent_render.compiler.targets.ateapi_validation import validate_rules, validate_template
+from kagent_render.compiler.targets.base import identity_hash
+from kagent_render.compiler.targets.registry import get_substrate_target
+from kagent_render.manifests.config import CONTROLLER_TARGET, TARGETS
+from kagent_render.manifests.paths import LOCK
 
 MAX_BOUNDARIES: Final = 64
 """The maximum number of boundaries in a pair, which equals the maximum number of agents in its tree."""

@@ -16,13 +16,11 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from kagent_render.api.paths import CONFIG_API_VERSION, CONFIG_KIND
-from kagent_render.api.renderconfig import read_config
-from kagent_render.diagnostics.model import Diagnostic
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.diagnostics.text import printable
-from kagent_render.errors import RenderError
-from kagent_render.fs import (
+from kagent_render.common.diagnostics.model import Diagnostic
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.text import printable
+from kagent_render.common.errors import RenderError
+from kagent_render.common.fs import (
     CONFIG_FILE,
     UNRESOLVED_CONFLICT,
     MemoryFiles,
@@ -35,13 +33,20 @@ from kagent_render.fs import (
     StandardInput,
     Subdirectory,
 )
-from kagent_render.git.repository import RepositoryError, find_work_tree_root, head_commit, read_commit_ids
-from kagent_render.output.disk import DiskOutput
+from kagent_render.common.values import value_class
+from kagent_render.manifests.config import RenderConfig, config_path, find_roots, output_path, roots_among
+from kagent_render.manifests.paths import CONFIG_API_VERSION, CONFIG_KIND
+from kagent_render.manifests.renderconfig import read_config
+from kagent_render.pipeline.disk import DiskOutput
 from kagent_render.pipeline.options import RunOptions
-from kagent_render.source.checkout import Checkout
-from kagent_render.source.config import RenderConfig, config_path, find_roots, output_path, roots_among
-from kagent_render.source.readers import INDEX_UNREADABLE, GitIndex, GitRevision, WorkTree
-from kagent_render.values import value_class
+from kagent_render.sources.checkout import Checkout
+from kagent_render.sources.git.repository import (
+    RepositoryError,
+    find_work_tree_root,
+    head_commit,
+    read_commit_ids,
+)
+from kagent_render.sources.readers import INDEX_UNREADABLE, GitIndex, GitRevision, WorkTree
 
 _SPLIT_INDEX_HINT: Final = (
     "split and sparse indexes are not supported; run `git update-index --no-split-index` or"

@@ -5,19 +5,19 @@ from __future__ import annotations
 from collections.abc import Mapping
 from pathlib import Path
 
-from kagent_render.api.renderconfig import read_config
-from kagent_render.api.source_identity import parse_safe_identity
-from kagent_render.artifacts.errors import ArtifactError
-from kagent_render.artifacts.package import Package, PackageFile, tree_digest
-from kagent_render.artifacts.skills.plugin import skill_directory
-from kagent_render.artifacts.skills.skill import SKILL_FILE, validate_skill
-from kagent_render.errors import RenderError
-from kagent_render.fs import MemoryFiles, Reader, ReadError
-from kagent_render.lock.model import Lock
+from kagent_render.common.errors import RenderError
+from kagent_render.common.fs import MemoryFiles, Reader, ReadError
+from kagent_render.compiler.lock.model import Lock
+from kagent_render.manifests.packages.errors import ArtifactError
+from kagent_render.manifests.packages.package import Package, PackageFile, tree_digest
+from kagent_render.manifests.packages.plugin import skill_directory
+from kagent_render.manifests.packages.skill import SKILL_FILE, validate_skill
+from kagent_render.manifests.renderconfig import read_config
+from kagent_render.manifests.source_identity import parse_safe_identity
 from kagent_render.pipeline.fetch import digest_mismatch_error, fetch_artifacts
 from kagent_render.pipeline.options import RunOptions, no_progress
 from kagent_render.pipeline.roots import Root
-from kagent_render.source.readers import WorkTree
+from kagent_render.sources.readers import WorkTree
 
 
 def load_skills(lock: Lock, project: Path | Reader) -> Mapping[str, MemoryFiles]:

@@ -7,20 +7,20 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from kagent_render.api.hub import Harness
-from kagent_render.compile.adapters import get_adapter
-from kagent_render.compile.capabilities import CAPABILITY_TYPES, COUNT, FLAG, CapabilityRecord, choose_record
-from kagent_render.diagnostics.model import PairRef
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.fs import OutputEntryKind
-from kagent_render.lock.io import read_lock
-from kagent_render.lock.model import Lock
-from kagent_render.output.layout import FileRole, classify_path
+from kagent_render.common.diagnostics.model import PairRef
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.fs import OutputEntryKind
+from kagent_render.compiler.adapters import get_adapter
+from kagent_render.compiler.capabilities import CAPABILITY_TYPES, COUNT, FLAG, CapabilityRecord, choose_record
+from kagent_render.compiler.lock.io import read_lock
+from kagent_render.compiler.lock.model import Lock
+from kagent_render.compiler.output.layout import FileRole, classify_path
+from kagent_render.compiler.settings import effective_image, effective_worker_pool
+from kagent_render.compiler.targets import ate_v1alpha1, ateapi_v1
+from kagent_render.manifests.hub import Harness
 from kagent_render.pipeline.check import RootRun
-from kagent_render.pipeline.policy import effective_image, effective_worker_pool
 from kagent_render.pipeline.results import RootReport
 from kagent_render.pipeline.roots import GitOutputReader
-from kagent_render.target import ate_v1alpha1, ateapi_v1
 
 _MAX_LOCK_BYTES: Final = 64 * 1024 * 1024
 _MAX_LIST_ITEMS: Final = 16

@@ -9,10 +9,6 @@ from enum import StrEnum
 from pathlib import Path
 from typing import Final
 
-from kagent_render.api.hub import ArtifactSource
-from kagent_render.api.source_identity import format_source, parse_safe_identity, source_identity, source_key
-from kagent_render.artifacts.errors import ArtifactError
-from kagent_render.artifacts.package import Package, tree_digest
 from kagent_render.artifacts.store import (
     ATTRIBUTES,
     ATTRIBUTES_NAME,
@@ -27,25 +23,34 @@ from kagent_render.artifacts.store import (
     is_intact,
     read_index,
 )
-from kagent_render.diagnostics.model import (
+from kagent_render.common.diagnostics.model import (
     Diagnostic,
     Severity,
     SourcePosition,
     deduplicate,
     escalate_warnings,
 )
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.diagnostics.wording import find_first_differing_line
-from kagent_render.errors import RenderError
-from kagent_render.fs import OutputDirectory, Reader, ReadError
-from kagent_render.output.disk import DiskOutput, lock_output
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.wording import find_first_differing_line
+from kagent_render.common.errors import RenderError
+from kagent_render.common.fs import OutputDirectory, Reader, ReadError
+from kagent_render.compiler.usage import ArtifactUses, find_artifact_uses
+from kagent_render.manifests.config import RenderConfig
+from kagent_render.manifests.hub import ArtifactSource
+from kagent_render.manifests.packages.errors import ArtifactError
+from kagent_render.manifests.packages.package import Package, tree_digest
+from kagent_render.manifests.source_identity import (
+    format_source,
+    parse_safe_identity,
+    source_identity,
+    source_key,
+)
 from kagent_render.pipeline.cache import read_sources
+from kagent_render.pipeline.disk import DiskOutput, lock_output
 from kagent_render.pipeline.fetch import fetch_artifacts, read_locked_selections, verify_against_locks
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.roots import Root, open_output, require_work_tree, translate_output_errors
-from kagent_render.pipeline.usage import ArtifactUses, find_artifact_uses
-from kagent_render.source.config import RenderConfig
-from kagent_render.source.readers import WorkTree
+from kagent_render.sources.readers import WorkTree
 
 _CONTENT: Final = re.compile(r"sha256-[0-9a-f]{64}")
 _TEMPORARY: Final = re.compile(r"\..+\.kagent-render~")

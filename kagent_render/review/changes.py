@@ -11,11 +11,11 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Final
 
-from kagent_render.agentplugin.lock import AgentLock
-from kagent_render.api.credentials import looks_like_credential
-from kagent_render.artifacts.package import Package, PackageFile
-from kagent_render.diagnostics.wording import format_size
-from kagent_render.lock.model import Lock, external_flags
+from kagent_render.common.diagnostics.wording import format_size
+from kagent_render.compiler.agentplugin.lock import AgentLock
+from kagent_render.compiler.lock.model import Lock, external_flags
+from kagent_render.manifests.credentials import looks_like_credential
+from kagent_render.manifests.packages.package import Package, PackageFile
 from kagent_render.review import topics
 from kagent_render.review.facts import ALL_TOOLS_SUFFIX, REDACTED, Fact
 from kagent_render.review.textdiff import REDACTED_LINE, unified_diff

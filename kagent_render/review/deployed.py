@@ -13,10 +13,11 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from functools import cached_property
 
-from kagent_render.api.paths import BRANCH_CONFIG
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.fs import Listing, Reader, ReadError, SkippedEntry
-from kagent_render.output.layout import Owner, classify_path
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.fs import Listing, Reader, ReadError, SkippedEntry
+from kagent_render.compiler.output.layout import Owner, classify_path
+from kagent_render.manifests.config import config_path, output_path, roots_among
+from kagent_render.manifests.paths import BRANCH_CONFIG
 from kagent_render.pipeline.check import RootRun
 from kagent_render.pipeline.guards import index_objects
 from kagent_render.pipeline.roots import Root
@@ -24,11 +25,10 @@ from kagent_render.review import topics
 from kagent_render.review.changes import Change, ChangeKind
 from kagent_render.review.model import Subject, SubjectType
 from kagent_render.review.topics import Effect, Topic
-from kagent_render.source.checkout import Checkout
-from kagent_render.source.config import config_path, output_path, roots_among
-from kagent_render.source.deployers import read_as_kustomizations
-from kagent_render.source.overlays import Kustomizations, Overlay
-from kagent_render.source.readers import WorkTree
+from kagent_render.sources.checkout import Checkout
+from kagent_render.sources.deployers import read_as_kustomizations
+from kagent_render.sources.overlays import Kustomizations, Overlay
+from kagent_render.sources.readers import WorkTree
 
 
 class DeployedFiles:

@@ -9,21 +9,21 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
-from kagent_render.agentplugin.model import DEFAULT_PROFILE, CompiledAgent
-from kagent_render.api.hub import SecretKeyRef
-from kagent_render.api.source_identity import format_source
-from kagent_render.compile.bundle import AgentConfiguration, Bundle, McpTool
-from kagent_render.compile.capabilities import CAPABILITY_TYPES
-from kagent_render.compile.policy import Policy
-from kagent_render.diagnostics.redaction import redact_url
-from kagent_render.graph.tree import AgentNode
-from kagent_render.lock.inputs import CompiledPair
+from kagent_render.common.diagnostics.redaction import redact_url
+from kagent_render.compiler.agentplugin.model import DEFAULT_PROFILE, CompiledAgent
+from kagent_render.compiler.bundle import AgentConfiguration, Bundle, McpTool
+from kagent_render.compiler.capabilities import CAPABILITY_TYPES
+from kagent_render.compiler.lock.inputs import CompiledPair
+from kagent_render.compiler.policy import Policy
+from kagent_render.compiler.targets.boundary import CompiledBoundary
+from kagent_render.compiler.targets.registry import get_target
+from kagent_render.compiler.tree.tree import AgentNode
+from kagent_render.manifests.hub import SecretKeyRef
+from kagent_render.manifests.source_identity import format_source
 from kagent_render.review import topics
 from kagent_render.review.changes import display_value
 from kagent_render.review.facts import Fact, agent_facts, pair_facts, tool_approvals
 from kagent_render.review.textdiff import redact_lines
-from kagent_render.target.boundary import CompiledBoundary
-from kagent_render.target.registry import get_target
 
 _OMITTED_SETTINGS: Final = (topics.SERVER, topics.TOOL, topics.APPROVAL, topics.MERGED)
 """Facts that have keys of their own, or that repeat others."""

@@ -8,12 +8,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from kagent_render.diagnostics.model import AgentNames, PairRef
-from kagent_render.diagnostics.text import printable
-from kagent_render.errors import RenderError
-from kagent_render.fs import Reader, Subdirectory
-from kagent_render.git.repository import RepositoryError, is_bare, merge_base, resolve_commit_id
-from kagent_render.output.layout import Owner
+from kagent_render.common.diagnostics.model import AgentNames, PairRef
+from kagent_render.common.diagnostics.text import printable
+from kagent_render.common.errors import RenderError
+from kagent_render.common.fs import Reader, Subdirectory
+from kagent_render.compiler.output.layout import Owner
+from kagent_render.manifests.config import output_path
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.roots import (
     Root,
@@ -39,8 +39,8 @@ from kagent_render.review.snapshot import (
     find_orphaned_locks,
     load_snapshot,
 )
-from kagent_render.source.config import output_path
-from kagent_render.source.overlays import Kustomizations
+from kagent_render.sources.git.repository import RepositoryError, is_bare, merge_base, resolve_commit_id
+from kagent_render.sources.overlays import Kustomizations
 
 
 def diff_revisions(

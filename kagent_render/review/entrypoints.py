@@ -11,24 +11,13 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 
-from kagent_render.diagnostics.model import Diagnostic, ObjectRef, Severity
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.formats.document import Document
-from kagent_render.formats.yaml_reader import YAMLInvalidError
-from kagent_render.fs import MAX_READ_BYTES, Listing, Reader, ReadError
-from kagent_render.pipeline.check import RootRun
-from kagent_render.pipeline.roots import Root
-from kagent_render.review import topics
-from kagent_render.review.changes import Change, ChangeKind
-from kagent_render.review.topics import Effect
-from kagent_render.review.unverified import UnverifiedEdits
-from kagent_render.source.builder import Builder
-from kagent_render.source.built import with_default_namespace
-from kagent_render.source.checkout import Checkout, is_kustomization, is_within
-from kagent_render.source.config import CONTROLLER_TARGET, EntryPoint, compile_filter, output_path
-from kagent_render.source.discovery import discover_sources
-from kagent_render.source.entrypoints import Candidate, Finder
-from kagent_render.source.objects import (
+from kagent_render.common.diagnostics.model import Diagnostic, ObjectRef, Severity
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.yaml_reader import YAMLInvalidError
+from kagent_render.common.fs import MAX_READ_BYTES, Listing, Reader, ReadError
+from kagent_render.manifests.config import CONTROLLER_TARGET, EntryPoint, compile_filter, output_path
+from kagent_render.manifests.objects import (
     as_mapping,
     find_config_map_names,
     is_foreign_agent,
@@ -36,8 +25,19 @@ from kagent_render.source.objects import (
     read_objects,
     walk_strings,
 )
-from kagent_render.source.parsing import mentions_deployer, mentions_primary_group
-from kagent_render.source.releases import Release, find_releases
+from kagent_render.pipeline.check import RootRun
+from kagent_render.pipeline.roots import Root
+from kagent_render.review import topics
+from kagent_render.review.changes import Change, ChangeKind
+from kagent_render.review.topics import Effect
+from kagent_render.review.unverified import UnverifiedEdits
+from kagent_render.sources.builder import Builder
+from kagent_render.sources.built import with_default_namespace
+from kagent_render.sources.checkout import Checkout, is_kustomization, is_within
+from kagent_render.sources.discovery import discover_sources
+from kagent_render.sources.entrypoints import Candidate, Finder
+from kagent_render.sources.parsing import mentions_deployer, mentions_primary_group
+from kagent_render.sources.releases import Release, find_releases
 
 
 def find_changed_entrypoints(before: RootRun, after: RootRun) -> Iterator[Change]:

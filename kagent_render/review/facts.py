@@ -15,13 +15,26 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
-from kagent_render.agentplugin.config import ALLOWED_SUBTREES
-from kagent_render.agentplugin.configmap import config_map_values
-from kagent_render.agentplugin.environment import operator_defaults
-from kagent_render.agentplugin.lock import AgentLock, LockedPlugin
-from kagent_render.agentplugin.model import DEFAULT_PROFILE, CompiledAgent
-from kagent_render.api.credentials import format_command, may_be_credential
-from kagent_render.api.hub import (
+from kagent_render.common.diagnostics.redaction import redact_url
+from kagent_render.common.formats.json import compact_json
+from kagent_render.compiler.agentplugin.config import ALLOWED_SUBTREES
+from kagent_render.compiler.agentplugin.configmap import config_map_values
+from kagent_render.compiler.agentplugin.environment import operator_defaults
+from kagent_render.compiler.agentplugin.lock import AgentLock, LockedPlugin
+from kagent_render.compiler.agentplugin.model import DEFAULT_PROFILE, CompiledAgent
+from kagent_render.compiler.bundle import AgentConfiguration, Bundle, DedicatedTool, McpTool
+from kagent_render.compiler.lock.inputs import CompiledPair
+from kagent_render.compiler.lock.model import Lock, LockedArtifact, LockedEgress
+from kagent_render.compiler.origins import s3_endpoint
+from kagent_render.compiler.policy import Policy
+from kagent_render.compiler.providers import Provider
+from kagent_render.compiler.settings import effective_snapshot_location, effective_worker_pool
+from kagent_render.compiler.targets.base import Setting
+from kagent_render.compiler.targets.boundary import CompiledBoundary
+from kagent_render.compiler.targets.registry import get_target
+from kagent_render.manifests.config import CONTROLLER_TARGET, RenderConfig
+from kagent_render.manifests.credentials import format_command, may_be_credential
+from kagent_render.manifests.hub import (
     AgentPlugin,
     ConfigMapKeyRef,
     McpServer,
@@ -30,23 +43,10 @@ from kagent_render.api.hub import (
     SecretKeyRef,
     Variant,
 )
-from kagent_render.api.providers import fields_in_category
-from kagent_render.api.source_identity import format_source, parse_safe_identity
-from kagent_render.compile.bundle import AgentConfiguration, Bundle, DedicatedTool, McpTool
-from kagent_render.compile.origins import s3_endpoint
-from kagent_render.compile.policy import Policy
-from kagent_render.compile.providers import Provider
-from kagent_render.diagnostics.redaction import redact_url
-from kagent_render.formats.json import compact_json
-from kagent_render.lock.inputs import CompiledPair
-from kagent_render.lock.model import Lock, LockedArtifact, LockedEgress
-from kagent_render.pipeline.policy import effective_snapshot_location, effective_worker_pool
+from kagent_render.manifests.providers import fields_in_category
+from kagent_render.manifests.source_identity import format_source, parse_safe_identity
 from kagent_render.review import topics
 from kagent_render.review.topics import DEDICATED, EGRESS_ENFORCED, MOUNTED, PLACEHOLDER_SUFFIX, READY, Topic
-from kagent_render.source.config import CONTROLLER_TARGET, RenderConfig
-from kagent_render.target.base import Setting
-from kagent_render.target.boundary import CompiledBoundary
-from kagent_render.target.registry import get_target
 
 REDACTED: Final = "(not shown)"
 ALL_TOOLS_SUFFIX: Final = " (all tools)"

@@ -11,9 +11,9 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Any, Final
 
-from kagent_render.diagnostics.model import Diagnostic
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.diagnostics.wording import plural
+from kagent_render.common.diagnostics.model import Diagnostic
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.wording import plural
 from kagent_render.pipeline.roots import Root
 from kagent_render.review import topics
 from kagent_render.review.changes import (

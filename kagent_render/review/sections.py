@@ -11,7 +11,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from kagent_render.diagnostics.wording import plural
+from kagent_render.common.diagnostics.wording import plural
 from kagent_render.review import topics
 from kagent_render.review.changes import Change, ChangeKind, change_sort_key
 from kagent_render.review.model import Review, Subject, SubjectType

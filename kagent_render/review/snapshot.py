@@ -8,22 +8,22 @@ from dataclasses import dataclass, field
 from functools import cache, cached_property, partial
 from typing import Any
 
-from kagent_render.agentplugin.lock import AgentLock, agent_inputs_unchanged, read_agent_lock
-from kagent_render.api.hub import AgentTemplate, ArtifactSource
-from kagent_render.artifacts.package import Package, tree_digest
-from kagent_render.artifacts.skills.plugin import skill_directory
-from kagent_render.diagnostics.model import Diagnostic, PairRef, deduplicate
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.fs import MemoryFiles, OutputEntryKind, OutputReader, Reader
-from kagent_render.lock.inputs import CompiledPair
-from kagent_render.lock.io import LockProblem, read_lock
-from kagent_render.lock.model import Lock
-from kagent_render.lock.staleness import only_renderer_changed
-from kagent_render.output.layout import FileRole, Owner, classify_path, lock_path
+from kagent_render.common.diagnostics.model import Diagnostic, PairRef, deduplicate
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.fs import MemoryFiles, OutputEntryKind, OutputReader, Reader
+from kagent_render.compiler.agentplugin.lock import AgentLock, agent_inputs_unchanged, read_agent_lock
+from kagent_render.compiler.lock.inputs import CompiledPair
+from kagent_render.compiler.lock.io import LockProblem, read_lock
+from kagent_render.compiler.lock.model import Lock
+from kagent_render.compiler.lock.staleness import only_renderer_changed
+from kagent_render.compiler.output.layout import FileRole, Owner, classify_path, lock_path
+from kagent_render.compiler.prepare import Preparation
+from kagent_render.manifests.hub import AgentTemplate, ArtifactSource
+from kagent_render.manifests.packages.package import Package, tree_digest
+from kagent_render.manifests.packages.plugin import skill_directory
 from kagent_render.pipeline.check import RootRun, compile_root, plan_and_compare
 from kagent_render.pipeline.fetch import fetch_artifacts
 from kagent_render.pipeline.options import Progress, RunOptions
-from kagent_render.pipeline.prepare import Preparation
 from kagent_render.pipeline.results import AgentResult
 from kagent_render.pipeline.roots import GitOutputReader, Root, open_output, translate_output_errors
 from kagent_render.review import topics

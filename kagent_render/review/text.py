@@ -7,8 +7,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 from unicodedata import bidirectional
 
-from kagent_render.api.source_identity import abbreviate_hashes
-from kagent_render.diagnostics.text import Style, escape_log_commands, printable
+from kagent_render.common.diagnostics.text import Style, escape_log_commands, printable
+from kagent_render.manifests.source_identity import abbreviate_hashes
 from kagent_render.review.changes import MAX_VALUE_CHARS, Change, ChangeKind, Patch
 from kagent_render.review.model import (
     BASE,

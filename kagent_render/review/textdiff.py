@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from difflib import SequenceMatcher
 from typing import Final
 
-from kagent_render.api.credentials import looks_like_credential
+from kagent_render.manifests.credentials import looks_like_credential
 
 _CONTEXT_LINES: Final = 3
 _BASE_COMPARISON_BUDGET: Final = 1_000_000

@@ -15,13 +15,13 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cached_property
 from typing import Final
 
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.fs import Reader, ReadError
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.fs import Reader, ReadError
 from kagent_render.pipeline.check import RootRun
 from kagent_render.review.deployed import DeployedFiles
 from kagent_render.review.templates import is_cluster_independent
-from kagent_render.source.checkout import CHART_FILE, Checkout, is_within, parent_paths
-from kagent_render.source.releases import Release
+from kagent_render.sources.checkout import CHART_FILE, Checkout, is_within, parent_paths
+from kagent_render.sources.releases import Release
 
 _TEMPLATE: Final = re.compile(r"(charts/[^/]+/)*templates/")
 _OPAQUE: Final = re.compile(r"(charts/[^/]+/)*charts/[^/]*\.tgz$|[^\\]*\\")

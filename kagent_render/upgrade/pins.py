@@ -13,16 +13,16 @@ from dataclasses import dataclass
 from functools import cache
 from typing import Final
 
-from kagent_render.api.hub import GitSource, OciSource, Origin, S3Source
-from kagent_render.api.syntax import has_userinfo
-from kagent_render.diagnostics.model import FieldPath, SourcePosition, format_field
-from kagent_render.formats.document import Document
-from kagent_render.formats.yaml_writer import dump_yaml
-from kagent_render.source.built import SourceTrace
-from kagent_render.source.checkout import Checkout
-from kagent_render.source.config import EntryPoint
-from kagent_render.source.external import is_external
-from kagent_render.source.objects import get_field, walk_fields
+from kagent_render.common.diagnostics.model import FieldPath, SourcePosition, format_field
+from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.yaml_writer import dump_yaml
+from kagent_render.manifests.config import EntryPoint
+from kagent_render.manifests.external import is_external
+from kagent_render.manifests.hub import GitSource, OciSource, Origin, S3Source
+from kagent_render.manifests.objects import get_field, walk_fields
+from kagent_render.manifests.syntax import has_userinfo
+from kagent_render.sources.built import SourceTrace
+from kagent_render.sources.checkout import Checkout
 
 _ARTIFACT: Final = r"(skills|plugins)\[\d+\]\.source\.(oci|git\.commit|bucket\.s3\.versionId)"
 _PIN_FIELDS: Final = {

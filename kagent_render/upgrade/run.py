@@ -11,27 +11,27 @@ from os.path import normpath
 from pathlib import Path
 from typing import Final
 
-from kagent_render.api.hub import GitSource, OciSource, Origin
-from kagent_render.api.renderconfig import read_config
-from kagent_render.artifacts.errors import ArtifactError
 from kagent_render.artifacts.fetch import run_parallel
 from kagent_render.artifacts.resolve import PinResolver
 from kagent_render.artifacts.store import INDEX_PATH
-from kagent_render.diagnostics.model import Diagnostic, Severity, deduplicate, escalate_warnings
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.diagnostics.wording import plural, suggest
-from kagent_render.errors import RenderError
-from kagent_render.formats.document import Document
-from kagent_render.fs import CONFIG_FILE, MemoryFiles
+from kagent_render.common.diagnostics.model import Diagnostic, Severity, deduplicate, escalate_warnings
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.wording import plural, suggest
+from kagent_render.common.errors import RenderError
+from kagent_render.common.formats.document import Document
+from kagent_render.common.fs import CONFIG_FILE, MemoryFiles
+from kagent_render.manifests.config import RenderConfig
+from kagent_render.manifests.hub import GitSource, OciSource, Origin
+from kagent_render.manifests.packages.errors import ArtifactError
+from kagent_render.manifests.renderconfig import read_config
 from kagent_render.pipeline.images import read_locked_digests
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.render import plan_root, write_root
 from kagent_render.pipeline.results import RootReport
 from kagent_render.pipeline.roots import Root, open_roots, require_work_tree, translate_output_errors
 from kagent_render.pipeline.vendor import vendor_roots
-from kagent_render.source.config import RenderConfig
-from kagent_render.source.discovery import discover_sources
-from kagent_render.source.edits import EditedFiles, FileEdit, write_edits
+from kagent_render.sources.discovery import discover_sources
+from kagent_render.sources.edits import EditedFiles, FileEdit, write_edits
 from kagent_render.upgrade.pins import Pin, find_pins
 
 _MAX_PASSES: Final = 5

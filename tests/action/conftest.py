@@ -8,7 +8,7 @@ import pytest
 from tests.action.job import Job, open_job
 from tests.cli.team import edit, write_team
 from tests.running import run
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 
 
 @pytest.fixture(scope="session")

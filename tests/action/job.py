@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from tests.source.git_repositories import ENVIRONMENT, git
+from tests.sources.git_repositories import ENVIRONMENT, git
 from tests.support import REPOSITORY, find_program
 
 ACTION = REPOSITORY / "action"

@@ -38,10 +38,10 @@ def test_action_pins_the_tested_dependency_versions() -> None:
     def pins(name: str) -> set[str]:
         return set(re.findall(r"^(\S+==\S+)", read_page(name), re.MULTILINE))
 
-    runtime, everything = pins("action/requirements.lock"), pins("requirements.lock")
+    runtime, everything = pins("images/render/requirements.lock"), pins("requirements.lock")
     assert runtime < everything
     section = re.search(r"^dependencies = \[(.*?)^\]", read_page("pyproject.toml"), re.MULTILINE | re.DOTALL)
     assert section
     required = set(re.findall(r'^  "([\w-]+)', section[1], re.MULTILINE))
     assert required <= {pin.partition("==")[0] for pin in runtime}
-    assert not re.search(r"https?://|/\w+/", read_page("action/requirements.lock"))
+    assert not re.search(r"https?://|/\w+/", read_page("images/render/requirements.lock"))

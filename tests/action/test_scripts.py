@@ -14,7 +14,7 @@ from tests.action.conftest import commit, widen
 from tests.action.job import ACTION, Job
 from tests.cli.team import add_warning, edit
 from tests.running import run
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 
 pytestmark = pytest.mark.server  # needs jq, and a package index for `install`
 

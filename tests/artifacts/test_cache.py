@@ -9,11 +9,11 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.api.hub import ArtifactSource, S3Source
 from kagent_render.artifacts.cache import DiskCache
-from kagent_render.artifacts.errors import ArtifactError
-from kagent_render.artifacts.package import Package, PackageFile
-from kagent_render.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.manifests.hub import ArtifactSource, S3Source
+from kagent_render.manifests.packages.errors import ArtifactError
+from kagent_render.manifests.packages.package import Package, PackageFile
 from tests.cli.skills import serve, skill, write_root
 from tests.running import run
 

@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.formats.yaml_reader import read_yaml
+from kagent_render.common.formats.yaml_reader import read_yaml
 from tests.artifacts.conftest import S3Server
 from tests.running import EXAMPLE, copy_example, run, tree
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 
 pytestmark = [pytest.mark.server, pytest.mark.usefixtures("credentials", "fresh_cache")]
 

@@ -12,12 +12,12 @@ from functools import partial
 
 import pytest
 
-from kagent_render.api.hub import ArtifactSource, GitSource, Origin, S3Source
-from kagent_render.artifacts.errors import ArtifactError
 from kagent_render.artifacts.fetch import FetchOptions, FetchProgress, resolve_sources, run_parallel
-from kagent_render.artifacts.package import Package, PackageFile
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.net import FetchContext
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.net import FetchContext
+from kagent_render.manifests.hub import ArtifactSource, GitSource, Origin, S3Source
+from kagent_render.manifests.packages.errors import ArtifactError
+from kagent_render.manifests.packages.package import Package, PackageFile
 
 INTERRUPTED = """
 import threading

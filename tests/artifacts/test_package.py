@@ -8,9 +8,15 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kagent_render.artifacts.errors import ArtifactError
-from kagent_render.artifacts.package import LockedContent, Package, PackageFile, PinnedSelection, tree_digest
-from kagent_render.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.manifests.packages.errors import ArtifactError
+from kagent_render.manifests.packages.package import (
+    LockedContent,
+    Package,
+    PackageFile,
+    PinnedSelection,
+    tree_digest,
+)
 
 PLAIN = {"a": PackageFile(b"text"), "b/c": PackageFile(b"#!", executable=True)}
 

@@ -15,16 +15,16 @@ import pytest
 import trustme
 from syrupy.assertion import SnapshotAssertion
 
-from kagent_render.api.hub import S3Source
-from kagent_render.artifacts.errors import ArtifactError
 from kagent_render.artifacts.s3 import S3Fetcher, S3Settings, read_aws_settings
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.net import FetchContext, SizeLimits, Timeouts
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.net import FetchContext, SizeLimits, Timeouts
+from kagent_render.manifests.config import RenderConfig, S3Config
+from kagent_render.manifests.hub import S3Source
+from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.pipeline.fetch import LazyFetchers
-from kagent_render.source.config import RenderConfig, S3Config
 from tests.artifacts.archive.archives import ordinary_zip
 from tests.artifacts.messages import describe
-from tests.manifests import documents
+from tests.sample_manifests import documents
 from tests.servers import Answer, Request, ScriptedServer, drip, serving, stall
 
 ARCHIVE = ordinary_zip({"plugin.json": b"{}"})

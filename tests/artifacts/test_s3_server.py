@@ -7,15 +7,15 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.api.hub import ArtifactSource, S3Source
-from kagent_render.artifacts.errors import ArtifactError
 from kagent_render.artifacts.fetch import FetchOptions, resolve_sources
-from kagent_render.artifacts.package import Package
 from kagent_render.artifacts.s3 import S3Fetcher, S3Settings
 from kagent_render.artifacts.store import VendoredStore
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.fs import MemoryFiles
-from kagent_render.net import FetchContext
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.fs import MemoryFiles
+from kagent_render.common.net import FetchContext
+from kagent_render.manifests.hub import ArtifactSource, S3Source
+from kagent_render.manifests.packages.errors import ArtifactError
+from kagent_render.manifests.packages.package import Package
 from tests.artifacts.archive.archives import ordinary_tar, ordinary_zip
 from tests.artifacts.conftest import S3Server
 

@@ -9,13 +9,13 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.api.hub import ArtifactSource, S3Source
-from kagent_render.artifacts.errors import ArtifactError
-from kagent_render.artifacts.package import Package, PackageFile, tree_digest
 from kagent_render.artifacts.store import INDEX_PATH, open_store, restore_modes
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.fs import MemoryFiles
-from kagent_render.source.readers import GitRevision, WorkTree
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.fs import MemoryFiles
+from kagent_render.manifests.hub import ArtifactSource, S3Source
+from kagent_render.manifests.packages.errors import ArtifactError
+from kagent_render.manifests.packages.package import Package, PackageFile, tree_digest
+from kagent_render.sources.readers import GitRevision, WorkTree
 from tests.vendored import vendor_package
 
 SOURCE = ArtifactSource(S3Source("agent-content", "plugins/a.zip", "3HL4kq"), "a")

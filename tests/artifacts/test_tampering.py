@@ -15,9 +15,9 @@ from typing import Any
 
 import pytest
 
-from kagent_render.formats.yaml_reader import read_yaml
-from kagent_render.formats.yaml_writer import dump_yaml
-from kagent_render.lock.io import document_revision
+from kagent_render.common.formats.yaml_reader import read_yaml
+from kagent_render.common.formats.yaml_writer import dump_yaml
+from kagent_render.compiler.lock.io import document_revision
 from tests.artifacts.archive.archives import ordinary_tar, ordinary_zip
 from tests.artifacts.conftest import S3Server
 from tests.artifacts.git.backend import git_backend

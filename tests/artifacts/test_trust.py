@@ -10,14 +10,14 @@ from pathlib import Path
 import boto3
 import pytest
 
-from kagent_render.api.hub import GitSource, OciSource, Origin, S3Source
-from kagent_render.artifacts.errors import ArtifactError
 from kagent_render.artifacts.fetch import Fetcher
 from kagent_render.artifacts.git import GitFetcher
 from kagent_render.artifacts.oci.fetcher import OciFetcher, OciSettings
 from kagent_render.artifacts.s3 import S3Fetcher, S3Settings
-from kagent_render.net import FetchContext
-from kagent_render.trust import TRUST_VARIABLE
+from kagent_render.common.net import FetchContext
+from kagent_render.common.trust import TRUST_VARIABLE
+from kagent_render.manifests.hub import GitSource, OciSource, Origin, S3Source
+from kagent_render.manifests.packages.errors import ArtifactError
 from tests.servers import ScriptedServer, serving
 
 HOST = "foreign.example.net"

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from kagent_render.api.hub import ArtifactSource, S3Source
-from kagent_render.artifacts.errors import ArtifactError
-from kagent_render.artifacts.package import Package, PackageFile
 from kagent_render.artifacts.store import check_vendorable, find_converting_line
-from kagent_render.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.manifests.hub import ArtifactSource, S3Source
+from kagent_render.manifests.packages.errors import ArtifactError
+from kagent_render.manifests.packages.package import Package, PackageFile
 
 SOURCE = ArtifactSource(S3Source("agent-content", "plugins/a.zip", "v1"))
 

@@ -90,7 +90,7 @@ def test_modes_are_preserved_because_digests_cover_them() -> None:
 @pytest.fixture(scope="module")
 def steps() -> list[str]:
     """Return the Containerfile's instructions, with continuation lines joined."""
-    text = (DIRECTORY / "Containerfile").read_text()
+    text = (REPOSITORY / "images/render/Containerfile").read_text()
     lines = re.sub(r"\\\n", " ", text).splitlines()
     return [line for line in lines if line and not line.startswith("#")]
 

@@ -9,7 +9,7 @@ import pytest
 
 from tests.cli.team import PAIR_DIRECTORY, edit
 from tests.running import Run, run
-from tests.source.git_repositories import ENVIRONMENT, git
+from tests.sources.git_repositories import ENVIRONMENT, git
 
 BRANCH = "deploy"
 LOCK = f"{PAIR_DIRECTORY}/revision.lock.yaml"

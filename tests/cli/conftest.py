@@ -8,7 +8,7 @@ import pytest
 from tests.cli.platform import AGENT_FILES, write_platform
 from tests.cli.team import edit, write_team
 from tests.running import copy_example, run
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 
 
 @pytest.fixture(scope="session")

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from kagent_render.api.hub import ArtifactSource, GitSource
-from kagent_render.artifacts.package import Package, PackageFile
+from kagent_render.manifests.hub import ArtifactSource, GitSource
+from kagent_render.manifests.packages.package import Package, PackageFile
 from tests.cli.platform import AGENT_FILES, plugin
 from tests.cli.team import ONES, edit, write_team
 from tests.running import run
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 from tests.vendored import vendor_package
 
 SKILL = "---\nname: triage\ndescription: Sorts what came in.\n---\n\nRead the report first.\n"

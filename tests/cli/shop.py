@@ -8,7 +8,7 @@ from typing import Any
 
 import yaml
 
-from kagent_render.api.hub import KAGENT_V1
+from kagent_render.manifests.hub import KAGENT_V1
 from tests.running import Run, run
 
 IMAGE = f"registry.example.com/runtime@sha256:{'a' * 64}"

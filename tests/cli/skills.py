@@ -7,12 +7,12 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.api.hub import ArtifactSource, Origin, S3Source
-from kagent_render.artifacts.errors import ArtifactError
-from kagent_render.artifacts.package import Package, PackageFile
 from kagent_render.artifacts.s3 import S3Fetcher
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.net import FetchContext
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.net import FetchContext
+from kagent_render.manifests.hub import ArtifactSource, Origin, S3Source
+from kagent_render.manifests.packages.errors import ArtifactError
+from kagent_render.manifests.packages.package import Package, PackageFile
 from tests.cli.team import MEMBER, write_team
 
 STORE = ".kagent/artifacts"

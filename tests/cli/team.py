@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from kagent_render.formats.yaml_reader import read_yaml
+from kagent_render.common.formats.yaml_reader import read_yaml
 
 ZEROS = "0" * 64
 ONES = "1" * 64

@@ -10,10 +10,10 @@ import yaml
 from syrupy.assertion import SnapshotAssertion
 
 from tests.cli.team import edit, lock_spec
+from tests.compiler.targets.shop import write_shop
 from tests.migrate.samples import MODEL, agent, manifest, migrate, project, write
 from tests.running import run, tree
-from tests.source.git_repositories import git
-from tests.target.shop import write_shop
+from tests.sources.git_repositories import git
 
 _LOCK = "rendered/shop/kagent/clerk/revision.lock.yaml"
 

@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.api.hub import ArtifactSource, S3Source
-from kagent_render.api.source_identity import source_identity
-from kagent_render.artifacts.package import Package, PackageFile
 from kagent_render.artifacts.s3 import S3Fetcher
-from kagent_render.net import FetchContext
+from kagent_render.common.net import FetchContext
+from kagent_render.manifests.hub import ArtifactSource, S3Source
+from kagent_render.manifests.packages.package import Package, PackageFile
+from kagent_render.manifests.source_identity import source_identity
 from tests.cli.team import edit, lock_spec
 from tests.running import run, tree
 from tests.vendored import vendor_package

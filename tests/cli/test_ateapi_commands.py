@@ -10,7 +10,7 @@ import pytest
 from kagent_render.cli.main import COMMANDS
 from tests.cli.team import edit
 from tests.running import Run, run
-from tests.source.git_repositories import ENVIRONMENT, git
+from tests.sources.git_repositories import ENVIRONMENT, git
 
 PAIR = "agent-team/python-runtime/assistant"
 LOCK = f"rendered/{PAIR}/revision.lock.yaml"

@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 from syrupy.assertion import SnapshotAssertion
 
-from kagent_render.compile.adapters import python as python
-from kagent_render.compile.capabilities.loader import load_catalog
+from kagent_render.compiler.adapters import python as python
+from kagent_render.compiler.capabilities.loader import load_catalog
 from tests.cli.team import LOCK, ONES, PAIR_DIRECTORY, ZEROS, actor_templates, edit, lock_spec
 from tests.running import Run, run, tree
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from syrupy.assertion import SnapshotAssertion
 
-from kagent_render.api.paths import BRANCH_CONFIG
+from kagent_render.manifests.paths import BRANCH_CONFIG
 from tests.cli.branches import (
     BRANCH,
     LOCK,
@@ -24,7 +24,7 @@ from tests.cli.branches import (
 from tests.cli.platform import write_platform
 from tests.cli.team import edit, write_team
 from tests.running import run, tree
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 
 
 @pytest.fixture(scope="module", autouse=True)

@@ -26,7 +26,7 @@ from tests.cli.branches import (
 from tests.cli.team import write_team
 from tests.running import run
 from tests.servers import serving
-from tests.source.git_repositories import ENVIRONMENT, git
+from tests.sources.git_repositories import ENVIRONMENT, git
 
 pytestmark = pytest.mark.process
 

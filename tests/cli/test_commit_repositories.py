@@ -14,8 +14,8 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.git import writer
 from kagent_render.gitops.branch import LocalBranch
+from kagent_render.sources.git import writer
 from tests.cli.branches import (
     BRANCH,
     LOCK,
@@ -28,7 +28,7 @@ from tests.cli.branches import (
     read_file,
 )
 from tests.cli.team import write_team
-from tests.source.git_repositories import ENVIRONMENT, git
+from tests.sources.git_repositories import ENVIRONMENT, git
 from tests.support import skip_or_fail
 
 pytestmark = pytest.mark.process
@@ -184,7 +184,7 @@ def test_retry_keeps_output_of_newer_source(repository: Path, monkeypatch: pytes
 
 
 def test_stale_ref_lock_exhausts_retries(repository: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("kagent_render.net.Backoff.next_delay", lambda _: 0.0)
+    monkeypatch.setattr("kagent_render.common.net.Backoff.next_delay", lambda _: 0.0)
     (repository / ".git" / "refs" / "heads" / f"{BRANCH}.lock").write_bytes(b"")
     result = commit(repository)
     assert (result.status, "after 12 attempts" in result.err, ".lock" in result.err) == (2, True, True)

@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.reasons import Reason
 from tests.cli.team import edit
 from tests.running import run
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 from tests.support import REPOSITORY
 
 AGENT = """\

@@ -13,7 +13,7 @@ import yaml
 
 from tests.cli.team import PAIR_DIRECTORY, edit, switch_to_ateapi, write_team
 from tests.running import Run, run, tree
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 from tests.support import find_program
 
 pytestmark = pytest.mark.server  # needs kubectl

@@ -7,7 +7,7 @@ import pytest
 
 from tests.cli.team import edit
 from tests.running import EXAMPLE, copy_example, run
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 
 
 @pytest.fixture

@@ -10,13 +10,13 @@ from typing import Any
 import pytest
 from syrupy.assertion import SnapshotAssertion
 
-from kagent_render.errors import RenderError
+from kagent_render.common.errors import RenderError
 from kagent_render.pipeline.options import Options
 from kagent_render.project import Project
 from tests.cli.review_repository import COMMIT, commit, edit_everything, render, write_base
 from tests.cli.team import LOCK, PAIR_DIRECTORY, edit
 from tests.running import Run, run, tree
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 
 LEAD = "lead"
 
@@ -431,7 +431,7 @@ def test_unrelated_file_changes_no_agent(repository: Path) -> None:
 
 
 def test_renderer_upgrade_is_neutral(repository: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("kagent_render.compile.adapters.python.FORMAT", 99, raising=False)
+    monkeypatch.setattr("kagent_render.compiler.adapters.python.FORMAT", 99, raising=False)
     monkeypatch.setattr("kagent_render.pipeline.cache.program_fingerprint", lambda: "another program")
     render(repository)
     result = diff(repository, "--fail-on", "widening")

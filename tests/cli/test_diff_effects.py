@@ -14,7 +14,7 @@ from tests.cli.team import edit
 from tests.review.projects import SKILL
 from tests.running import run
 from tests.servers import Request, serving
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 
 PLACEHOLDER = "__KAGENT_ENV[TOKEN]__"
 

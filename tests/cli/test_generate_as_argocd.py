@@ -12,7 +12,7 @@ import pytest
 
 from tests.cli.team import edit, write_team
 from tests.running import run, tree
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 from tests.support import REPOSITORY
 
 pytestmark = pytest.mark.process

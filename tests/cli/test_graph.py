@@ -12,7 +12,7 @@ from kagent_render.cli.graph import FORMATS
 from tests.cli.platform import AGENT_FILES
 from tests.cli.team import edit
 from tests.running import Run, run
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 from tests.support import find_program
 
 PAIR = "team/lead"

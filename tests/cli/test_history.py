@@ -10,7 +10,7 @@ import pytest
 
 from tests.cli.team import LOCK, PAIR_DIRECTORY, edit, switch_to_ateapi
 from tests.running import run, tree
-from tests.source.git_repositories import ENVIRONMENT, git
+from tests.sources.git_repositories import ENVIRONMENT, git
 
 
 def render_and_commit(root: Path) -> None:

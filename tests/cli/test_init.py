@@ -13,8 +13,8 @@ import pytest
 from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.cli.init import TARGETS
-from kagent_render.source.config import TARGETS as KNOWN
-from kagent_render.target.registry import get_target
+from kagent_render.compiler.targets.registry import get_target
+from kagent_render.manifests.config import TARGETS as KNOWN
 from tests.running import run, tree
 from tests.support import skip_or_fail
 

@@ -12,8 +12,8 @@ import pytest
 
 from kagent_render import __version__
 from kagent_render.cli.main import COMMANDS
-from kagent_render.console import report_error
-from kagent_render.errors import RenderError
+from kagent_render.common.console import report_error
+from kagent_render.common.errors import RenderError
 from tests.running import run, tree
 from tests.support import REPOSITORY
 
@@ -107,7 +107,7 @@ def test_interrupt_during_write_leaves_no_partial_file(team: Path) -> None:
         path = team / f"{name}.yaml"
         path.write_text(path.read_text().replace("You ", "You really ", 1))
     interrupt = (
-        "import os, signal\nfrom kagent_render.output.disk import DiskOutput\n"
+        "import os, signal\nfrom kagent_render.pipeline.disk import DiskOutput\n"
         "replace = DiskOutput.replace\n"
         "def interrupted(self, *a):\n"
         "    replace(self, *a)\n"
@@ -160,12 +160,17 @@ def imported_modules(*args: str, cwd: Path) -> set[str]:
 @pytest.mark.parametrize("command", ["check", "render"])
 def test_root_without_plugins_does_not_import_plugin_compiler(team: Path, command: str) -> None:
     modules = {name for name in imported_modules(command, cwd=team) if ".agentplugin." in name}
-    assert modules <= {"kagent_render.agentplugin.model"}
+    assert modules <= {"kagent_render.compiler.agentplugin.model"}
 
 
 def test_cached_check_does_not_import_unneeded_modules(team: Path) -> None:
     assert imported_modules("check", cwd=team).isdisjoint(
-        {"kagent_render.diagnostics.ci", "kagent_render.lock.io", "kagent_render.pipeline.fetch", "dulwich"}
+        {
+            "kagent_render.common.diagnostics.ci",
+            "kagent_render.compiler.lock.io",
+            "kagent_render.pipeline.fetch",
+            "dulwich",
+        }
     )
 
 

@@ -13,7 +13,7 @@ import yaml
 
 from tests.cli.team import LOCK, edit
 from tests.running import run, tree
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 
 FORMATTERS: dict[str, Callable[[str], str]] = {
     "indented": lambda text: yaml.safe_dump(yaml.safe_load(text), indent=4, sort_keys=False),

@@ -20,7 +20,7 @@ from tests.cli.platform import (
 )
 from tests.cli.team import edit
 from tests.running import run, tree
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 
 
 @pytest.fixture

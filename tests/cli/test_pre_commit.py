@@ -13,7 +13,7 @@ import pytest
 
 from tests.cli.team import LOCK, MEMBER, PAIR_DIRECTORY, edit
 from tests.running import tree
-from tests.source.git_repositories import ENVIRONMENT, git
+from tests.sources.git_repositories import ENVIRONMENT, git
 from tests.support import REPOSITORY, find_program, skip_or_fail
 
 pytestmark = pytest.mark.server

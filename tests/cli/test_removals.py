@@ -13,7 +13,7 @@ import pytest
 
 from tests.cli.team import MEMBER, edit
 from tests.running import run, tree
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 from tests.support import skip_or_fail
 
 EXTRA = MEMBER.format("extra")

@@ -19,7 +19,7 @@ from hypothesis import strategies as st
 
 from tests.cli.team import FILES, edit, write_team
 from tests.running import copy_example, run, tree
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 
 _DATABASE = "kagent-render/memo.sqlite"
 
@@ -153,8 +153,8 @@ def test_unchanged_files_are_neither_parsed_nor_validated(
     def fail(*_: object) -> None:
         raise AssertionError("a cached file was parsed again")
 
-    monkeypatch.setattr("kagent_render.source.discovery.read_objects", fail)
-    monkeypatch.setattr("kagent_render.api.decoding._decode_primary", fail)
+    monkeypatch.setattr("kagent_render.sources.discovery.read_objects", fail)
+    monkeypatch.setattr("kagent_render.manifests.decoding._decode_primary", fail)
     assert check(incident) == before
 
 
@@ -168,7 +168,7 @@ def test_check_after_commit_builds_no_lock(
     expected = check(committed, "--no-cache")
     assert expected[0] == 0
 
-    monkeypatch.delattr("kagent_render.lock.pin.pin_pair")
+    monkeypatch.delattr("kagent_render.compiler.lock.pin.pin_pair")
     assert check(committed) == expected
 
 

@@ -11,7 +11,7 @@ import pytest
 from tests.cli.platform import LOCK as AGENT_LOCK
 from tests.cli.team import HARNESS, LOCK, MEMBER, PAIR_DIRECTORY, edit
 from tests.running import Run, run, tree
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 
 NEW_LOCK = "rendered/team/runtime/scribe/revision.lock.yaml"
 

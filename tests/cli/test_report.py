@@ -13,7 +13,7 @@ import pytest
 from kagent_render.cli.options import CI_FORMATS
 from tests.cli.team import LEAD, edit, write_team
 from tests.running import Run, run
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 
 
 def parse_locations(outcome: Run, output_format: str) -> list[str]:

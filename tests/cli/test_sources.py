@@ -10,7 +10,7 @@ import pytest
 
 from tests.cli.team import FILES, LEAD, LOCK, PAIR_DIRECTORY, edit, write_team
 from tests.running import Run, run, tree
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 
 
 def check(directory: Path, *args: str, stdin: bytes | None = None) -> Run:

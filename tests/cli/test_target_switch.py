@@ -9,7 +9,7 @@ from tests.cli.team import INPUTS, edit
 from tests.cli.test_ateapi_target import BEARER, write_root
 from tests.golden.test_golden import NEW, OLD, set_target
 from tests.running import copy_example, run, tree
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 
 
 def render(root: Path, target: str) -> dict[str, bytes]:

@@ -14,7 +14,7 @@ from syrupy.assertion import SnapshotAssertion
 from kagent_render import Project
 from tests.cli.shop import IMAGE, SECRET_HEADER, SERVER, SUBSTRATE, Shop, sub_agent
 from tests.running import tree
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 
 OLD = "kagent.dev/v1alpha3"
 SCHEMA = {"type": "object", "properties": {"cents": {"type": "integer"}}, "required": ["cents"]}
@@ -195,7 +195,7 @@ def test_keep_going_keeps_the_output_of_an_invalid_agent(full: Shop, mistake: di
 
 def test_cached_pair_is_compiled_again_when_a_secret_manifest_changes(full: Shop) -> None:
     full.lock()
-    with patch("kagent_render.pipeline.prepare.compile_boundary", side_effect=AssertionError):
+    with patch("kagent_render.compiler.prepare.compile_boundary", side_effect=AssertionError):
         assert full.errors("check") == []
     full.add("ConfigMap", "parcels", wrong="")
     full.objects["ConfigMap-parcels"]["kind"] = "Secret"

@@ -13,13 +13,13 @@ from typing import Any
 
 import pytest
 
-from kagent_render.artifacts.package import Package, PackageFile, tree_digest
-from kagent_render.fs import Listing, ReadError
-from kagent_render.source.readers import WorkTree
+from kagent_render.common.fs import Listing, ReadError
+from kagent_render.manifests.packages.package import Package, PackageFile, tree_digest
+from kagent_render.sources.readers import WorkTree
 from tests.cli.skills import ATTRIBUTES, INDEX, STORE, serve, skill, template, write_root
 from tests.cli.team import edit
 from tests.running import Run, run, tree
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 
 SERVED = {name: skill(name) for name in ("triage", "review", "report")}
 

@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.artifacts.package import tree_digest
 from kagent_render.artifacts.s3 import S3Fetcher
+from kagent_render.manifests.packages.package import tree_digest
 from tests.cli.skills import ATTRIBUTES, INDEX, STORE, serve, skill, source, write_root
 from tests.cli.team import edit
 from tests.running import EXAMPLE, Run, run, tree
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 from tests.vendored import vendor_package
 
 SERVED = {name: skill(name) for name in ("triage", "review", "report")}

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.artifacts.package import Package, PackageFile
+from kagent_render.manifests.packages.package import Package, PackageFile
 from tests.cli.skills import STORE, serve, skill, write_root
 from tests.running import run, tree
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 
 FRAGILE_PACKAGE = Package(
     {

@@ -13,9 +13,9 @@ from typing import Any
 import pytest
 
 from kagent_render.artifacts.store import is_intact, open_store
-from kagent_render.output import disk
+from kagent_render.pipeline import disk
 from kagent_render.pipeline import vendor as vendor_write
-from kagent_render.source.readers import WorkTree
+from kagent_render.sources.readers import WorkTree
 from tests.cli.skills import STORE, serve, skill, write_root
 from tests.properties.test_interruption import CrashError, CrashingOutput
 from tests.running import run, tree
@@ -84,7 +84,7 @@ serve(pytest.MonkeyPatch(), {name: skill(name) for name in ("triage", "review", 
 """
 KILL_AT_STEP = """
 import os, signal, sys
-from kagent_render.output import disk
+from kagent_render.compiler.output import disk
 from tests.properties.test_interruption import CrashingOutput
 CrashingOutput.left = int(sys.argv.pop(1))
 CrashingOutput.die = lambda self: os.kill(os.getpid(), signal.SIGKILL)

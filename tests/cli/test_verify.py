@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.artifacts.package import Package
 from kagent_render.artifacts.s3 import S3Fetcher
-from kagent_render.net import FetchContext
+from kagent_render.common.net import FetchContext
+from kagent_render.manifests.packages.package import Package
 from kagent_render.pipeline import cache
 from tests.cli.team import edit
 from tests.cli.test_artifacts import build_tampered, read_vendored, tamper_with_store

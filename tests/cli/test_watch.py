@@ -18,7 +18,7 @@ import pytest
 
 from tests.cli.team import actor_templates, add_warning, edit, write_team
 from tests.running import run, tree
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 from tests.support import REPOSITORY, find_program
 
 pytestmark = pytest.mark.process

@@ -11,13 +11,13 @@ from typing import Any, Final
 
 import pytest
 
-from kagent_render.api.decoding import KIND_VERSIONS
-from kagent_render.diagnostics.model import Diagnostic
-from tests.api.generation import mutate, valid_value
-from tests.api.manifests import decode_value, manifest
-from tests.api.test_crd_agreement import hub_spec
+from kagent_render.common.diagnostics.model import Diagnostic
+from kagent_render.manifests.decoding import KIND_VERSIONS
 from tests.api_server import ApiResponse, ApiServer
 from tests.cluster.definitions import shipped_crd
+from tests.manifests.generation import mutate, valid_value
+from tests.manifests.manifests import decode_value, manifest
+from tests.manifests.test_crd_agreement import hub_spec
 
 pytestmark = pytest.mark.server
 

@@ -10,13 +10,13 @@ from typing import Any
 
 import pytest
 
-from kagent_render.diagnostics.model import PairRef
-from kagent_render.output.configmap import MAX_CONFIG_MAP_BYTES, config_map_name
-from kagent_render.output.disk import DiskOutput
-from kagent_render.output.plan import Files, OutputPlan, pair_files, plan_output
-from kagent_render.output.sync import write_plan
+from kagent_render.common.diagnostics.model import PairRef
+from kagent_render.compiler.output.configmap import MAX_CONFIG_MAP_BYTES, config_map_name
+from kagent_render.compiler.output.plan import Files, OutputPlan, pair_files, plan_output
+from kagent_render.pipeline.disk import DiskOutput
+from kagent_render.pipeline.sync import write_plan
 from tests.api_server import ApiServer
-from tests.output.outputs import packaged_output
+from tests.compiler.output.outputs import packaged_output
 from tests.support import find_program
 
 pytestmark = pytest.mark.server

@@ -8,7 +8,7 @@ import pytest
 
 from tests.api_server import ApiServer
 from tests.cluster.definitions import UPSTREAM, shipped_crd, shipped_crds, upstream
-from tests.manifests import HARNESS, documents
+from tests.sample_manifests import HARNESS, documents
 
 pytestmark = pytest.mark.server
 

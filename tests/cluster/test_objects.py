@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kagent_render.formats.document import Document
+from kagent_render.common.formats.document import Document
 from tests.api_server import ApiServer
 from tests.cluster.definitions import UPSTREAM_ONLY, upstream
 from tests.committed import valid_manifests

@@ -8,11 +8,11 @@ from typing import Any
 
 import pytest
 
-from kagent_render.api.decoding import KIND_VERSIONS
-from tests.api.manifests import decode_value, manifest
+from kagent_render.manifests.decoding import KIND_VERSIONS
 from tests.api_server import ApiResponse, ApiServer
 from tests.cluster.definitions import CRDS, shipped_crd
 from tests.cluster.violations import VALID, VIOLATIONS, Violation
+from tests.manifests.manifests import decode_value, manifest
 
 pytestmark = pytest.mark.server
 

@@ -6,7 +6,7 @@ import copy
 from dataclasses import dataclass
 from typing import Any, Final
 
-from tests.manifests import IMAGE, ZEROS
+from tests.sample_manifests import IMAGE, ZEROS
 
 _REFERENCE: Final = {"workerPoolRef": {"name": "pool"}, "snapshotPolicy": {"location": "s3://snapshots/x"}}
 _HARNESS: Final = {

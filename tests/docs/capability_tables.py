@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from kagent_render.compile.adapters import claude, codex
-from kagent_render.compile.capabilities import (
+from kagent_render.compiler.adapters import claude, codex
+from kagent_render.compiler.capabilities import (
     CAPABILITY_DESCRIPTIONS,
     CAPABILITY_TYPES,
     COUNT,
@@ -13,7 +13,7 @@ from kagent_render.compile.capabilities import (
     MEMBERS,
     format_capability,
 )
-from kagent_render.compile.capabilities.loader import load_catalog
+from kagent_render.compiler.capabilities.loader import load_catalog
 from tests.docs.target_table import fill_page, format_table
 from tests.support import REPOSITORY
 

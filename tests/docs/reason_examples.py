@@ -13,16 +13,16 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
-from kagent_render.api.hub import ArtifactSource, S3Source
-from kagent_render.api.source_identity import format_origin
-from kagent_render.artifacts.errors import ArchiveError, ArtifactError, Violation
-from kagent_render.artifacts.package import Package, PackageFile
 from kagent_render.artifacts.s3 import _request_error, _response_error
-from kagent_render.diagnostics.ci import EXPLANATIONS_FILE
-from kagent_render.diagnostics.model import Diagnostic
-from kagent_render.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.ci import EXPLANATIONS_FILE
+from kagent_render.common.diagnostics.model import Diagnostic
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.manifests.hub import ArtifactSource, S3Source
+from kagent_render.manifests.objects import read_objects
+from kagent_render.manifests.packages.errors import ArchiveError, ArtifactError, Violation
+from kagent_render.manifests.packages.package import Package, PackageFile
+from kagent_render.manifests.source_identity import format_origin
 from kagent_render.pipeline.plan import check_config_map_size
-from kagent_render.source.objects import read_objects
 from tests.artifacts.archive.archives import ordinary_tar
 from tests.artifacts.oci.documents import Json, Library
 from tests.docs.markdown import Block, code_blocks, read_page, sections
@@ -57,7 +57,7 @@ _REGISTRY = "registry.example.com"
 _REPOSITORY = "/v2/plugins/runbooks/"
 
 PAGE = "docs/reference/reasons.md"
-EXPLANATIONS = REPOSITORY / "kagent_render" / "diagnostics" / EXPLANATIONS_FILE
+EXPLANATIONS = REPOSITORY / "kagent_render/common/diagnostics" / EXPLANATIONS_FILE
 
 _EXAMPLES = "tests/docs/reason_examples.md"
 _SEVERITY = re.compile(r"^(?:Warning|Note|Warning or note): ")

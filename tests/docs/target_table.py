@@ -6,7 +6,7 @@ import functools
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
-from kagent_render.formats.json import compact_json
+from kagent_render.common.formats.json import compact_json
 from tests.docs.markdown import read_page
 from tests.golden.both_targets import SOURCES, directory, pairs, read_manifests
 from tests.golden.differences import (

@@ -6,11 +6,11 @@ import json
 import re
 from datetime import UTC, datetime
 
-from kagent_apply.auth.audit import RpcRecord, encode_record
-from kagent_apply.auth.authn import MIN_TOKEN_CHARS, parse_tokens
-from kagent_apply.auth.model import Caller, Verb
-from kagent_apply.auth.oidc import ALGORITHMS, CLOCK_SKEW_SECONDS, MAX_KEY_AGE_SECONDS, REFRESH_SECONDS
-from kagent_apply.auth.policy import parse_policy
+from kagent_apply.server.auth.audit import RpcRecord, encode_record
+from kagent_apply.server.auth.authn import MIN_TOKEN_CHARS, parse_tokens
+from kagent_apply.server.auth.model import Caller, Verb
+from kagent_apply.server.auth.oidc import ALGORITHMS, CLOCK_SKEW_SECONDS, MAX_KEY_AGE_SECONDS, REFRESH_SECONDS
+from kagent_apply.server.auth.policy import parse_policy
 from tests.docs.markdown import code_blocks, read_page, sections
 
 PAGE = read_page("docs/guides/access-control.md")

@@ -11,7 +11,7 @@ import yaml
 
 from tests.docs.markdown import code_blocks, read_page
 from tests.running import Run, run
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 
 _PAGE = read_page("docs/guides/adopting.md")
 

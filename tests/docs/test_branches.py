@@ -15,7 +15,7 @@ from tests.cli.branches import isolate_git
 from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page
 from tests.running import run
-from tests.source.git_repositories import ENVIRONMENT
+from tests.sources.git_repositories import ENVIRONMENT
 from tests.support import REPOSITORY
 
 _PAGE = read_page("docs/guides/branches.md")

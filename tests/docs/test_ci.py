@@ -11,7 +11,7 @@ import pytest
 import yaml
 
 from kagent_render.cli.options import CI_FORMATS, FORMATS
-from kagent_render.diagnostics import ci, markdown
+from kagent_render.common.diagnostics import ci, markdown
 from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page, sections
 from tests.running import copy_example, run

@@ -5,10 +5,10 @@ import re
 import pytest
 import yaml
 
-from kagent_apply.local.commands import parse_commands
-from kagent_apply.operations.lease import OperationLimits
-from kagent_apply.substrate.actors import FINAL_STATES, Goal, next_call
-from kagent_apply.substrate.driver import ActorState
+from kagent_apply.backends.local.commands import parse_commands
+from kagent_apply.backends.substrate.actors import FINAL_STATES, Goal, next_call
+from kagent_apply.backends.substrate.driver import ActorState
+from kagent_apply.instances.lease import OperationLimits
 from tests.docs.markdown import code_blocks, read_page
 
 PAGE = "docs/design/instance-lifecycle.md"

@@ -14,13 +14,13 @@ from typing import Any
 import pytest
 import yaml
 
-from kagent_render.agentplugin.lock import to_document as agent_document
-from kagent_render.lock.io import to_document
-from kagent_render.lock.model import LockedAgent
-from tests.agentplugin.locks import full_lock as full_agent_lock
+from kagent_render.compiler.agentplugin.lock import to_document as agent_document
+from kagent_render.compiler.lock.io import to_document
+from kagent_render.compiler.lock.model import LockedAgent
+from tests.compiler.agentplugin.locks import full_lock as full_agent_lock
+from tests.compiler.lock.locks import full_lock
 from tests.docs.embedded import embedded
 from tests.docs.markdown import code_blocks, read_page, sections
-from tests.lock.locks import full_lock
 from tests.running import EXAMPLE
 from tests.support import REPOSITORY, skip_or_fail
 

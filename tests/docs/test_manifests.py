@@ -9,25 +9,25 @@ from typing import Any
 
 import pytest
 
-from kagent_render.api.base import StrictModel
-from kagent_render.api.decoding import KIND_VERSIONS, decode_documents
-from kagent_render.api.hub import KAGENT_V1, AgentTemplate, Inventory
-from kagent_render.api.renderconfig import RenderConfigSpec, decode_config
-from kagent_render.api.shape import get_shape
-from kagent_render.artifacts.package import Package, PackageFile
-from kagent_render.compile.assemble import RESERVED_NAMES
-from kagent_render.compile.providers import resolve_provider
-from kagent_render.formats.document import Document
-from kagent_render.gotemplate.errors import TemplateLimits
-from kagent_render.graph.tree import MAX_NODES
-from kagent_render.net import SizeLimits
-from kagent_render.source.config import RenderConfig
-from kagent_render.target import ateapi_v1
-from kagent_render.target.ate_v1alpha1 import MAX_ENV_BYTES, MAX_LABEL
-from kagent_render.target.base import MAX_ENV
+from kagent_render.common.formats.document import Document
+from kagent_render.common.net import SizeLimits
+from kagent_render.compiler.assemble import RESERVED_NAMES
+from kagent_render.compiler.gotemplate.errors import TemplateLimits
+from kagent_render.compiler.providers import resolve_provider
+from kagent_render.compiler.targets import ateapi_v1
+from kagent_render.compiler.targets.ate_v1alpha1 import MAX_ENV_BYTES, MAX_LABEL
+from kagent_render.compiler.targets.base import MAX_ENV
+from kagent_render.compiler.tree.tree import MAX_NODES
+from kagent_render.manifests.base import StrictModel
+from kagent_render.manifests.config import RenderConfig
+from kagent_render.manifests.decoding import KIND_VERSIONS, decode_documents
+from kagent_render.manifests.hub import KAGENT_V1, AgentTemplate, Inventory
+from kagent_render.manifests.packages.package import Package, PackageFile
+from kagent_render.manifests.renderconfig import RenderConfigSpec, decode_config
+from kagent_render.manifests.shape import get_shape
 from tests.docs.markdown import code_blocks, read_page, sections
-from tests.manifests import documents
 from tests.running import run
+from tests.sample_manifests import documents
 from tests.vendored import vendor_package
 
 _PAGE = read_page("docs/reference/manifests.md")

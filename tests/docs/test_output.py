@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 
-from kagent_render.diagnostics.model import PairRef
-from kagent_render.output.plan import ATTRIBUTES_TEXT, pair_files
+from kagent_render.common.diagnostics.model import PairRef
+from kagent_render.compiler.output.plan import ATTRIBUTES_TEXT, pair_files
 from tests.docs.markdown import code_blocks, read_page, sections
 from tests.running import EXAMPLE, tree
 from tests.support import REPOSITORY

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.diagnostics.ci import load_explanations
-from kagent_render.diagnostics.reasons import Condition, Reason
+from kagent_render.common.diagnostics.ci import load_explanations
+from kagent_render.common.diagnostics.reasons import Condition, Reason
 from tests.docs.markdown import read_page, sections
 from tests.docs.reason_examples import (
     EXPLANATIONS,

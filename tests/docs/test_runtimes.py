@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import yaml
 
-from kagent_render.compile.capabilities.loader import load_catalog, read_custom_record
+from kagent_render.compiler.capabilities.loader import load_catalog, read_custom_record
 from tests.docs.capability_tables import PAGE, generate_page
 from tests.docs.markdown import code_blocks, read_page
 

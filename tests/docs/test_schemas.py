@@ -4,7 +4,7 @@ import json
 import re
 from pathlib import Path
 
-from kagent_render.api.json_schema import SPEC_MODELS, schema_path
+from kagent_render.manifests.json_schema import SPEC_MODELS, schema_path
 from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page
 

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import yaml
 
-from kagent_render.api.hub import SecretKeyRef, Variant
-from kagent_render.compile.adapters import get_adapter
-from kagent_render.compile.credentials import CredentialBinding, egress_rules
+from kagent_render.compiler.adapters import get_adapter
+from kagent_render.compiler.credentials import CredentialBinding, egress_rules
+from kagent_render.manifests.hub import SecretKeyRef, Variant
 from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page
 from tests.docs.target_table import PAGE, generate_page

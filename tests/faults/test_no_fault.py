@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.formats.yaml_reader import read_yaml
+from kagent_render.common.formats.yaml_reader import read_yaml
 from tests.faults.repository import (
     COORDINATOR,
     EXAMPLE,

@@ -9,9 +9,9 @@ import pytest
 from dulwich.objects import Commit, ObjectID
 from dulwich.repo import Repo
 
-from kagent_render.fs import OutputBlockedError, OutputError
-from kagent_render.git.writer import write_tree
-from tests.source.git_repositories import commit_files, git, stage_files
+from kagent_render.common.fs import OutputBlockedError, OutputError
+from kagent_render.sources.git.writer import write_tree
+from tests.sources.git_repositories import commit_files, git, stage_files
 
 _FILES = {"a/b/one": b"1", "a/b/two": b"2", "a/b.txt": b"3", "z": b"4"}
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from kagent_render.formats.yaml_reader import read_yaml
+from kagent_render.common.formats.yaml_reader import read_yaml
 from tests.golden.test_golden import REPOSITORIES, set_target
 from tests.running import EXAMPLE, tree
 

@@ -11,15 +11,15 @@ from unittest.mock import patch
 
 import pytest
 
-from kagent_render.compile.capabilities import CAPABILITY_TYPES, CapabilityRecord
-from kagent_render.compile.capabilities.loader import load_catalog, read_record
-from kagent_render.formats.json import json_digest
-from kagent_render.formats.yaml_reader import read_yaml
+from kagent_render.common.formats.json import json_digest
+from kagent_render.common.formats.yaml_reader import read_yaml
+from kagent_render.compiler.capabilities import CAPABILITY_TYPES, CapabilityRecord
+from kagent_render.compiler.capabilities.loader import load_catalog, read_record
 from kagent_render.pipeline import check as preparing
 from tests.golden.test_golden import REPOSITORIES
 from tests.running import run
 
-_CATALOG = files("kagent_render.compile.capabilities") / "catalog"
+_CATALOG = files("kagent_render.compiler.capabilities") / "catalog"
 
 
 def catalog_without(file: str, capability: str) -> list[CapabilityRecord]:

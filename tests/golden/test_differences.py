@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from kagent_render.target import ateapi_v1
+from kagent_render.compiler.targets import ateapi_v1
 from tests.golden.both_targets import SOURCES, directory, pairs, read_lock, read_manifests
 from tests.golden.differences import (
     MANIFEST,

@@ -10,13 +10,13 @@ from typing import Any
 import pytest
 import yaml
 
-from kagent_render.agentplugin.compile import compile_agent
-from kagent_render.api.decoding import decode_documents
-from tests.agentplugin.kustomized import by_identity
+from kagent_render.compiler.agentplugin.compile import compile_agent
+from kagent_render.manifests.decoding import decode_documents
+from tests.compiler.agentplugin.kustomized import by_identity
 from tests.golden import both_targets
 from tests.golden.test_golden import NEW, OLD
-from tests.manifests import documents
 from tests.running import run, tree
+from tests.sample_manifests import documents
 from tests.support import REPOSITORY, find_program
 
 EXAMPLES = REPOSITORY / "examples"

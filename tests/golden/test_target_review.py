@@ -12,7 +12,7 @@ from tests.golden.both_targets import copy_for_target, directory, pairs, read_lo
 from tests.golden.differences import LOCK, environment
 from tests.golden.test_golden import NEW, OLD, set_target
 from tests.running import run
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 
 LOCK_TOPICS = {
     "target": "target",

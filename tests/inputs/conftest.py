@@ -3,7 +3,7 @@ from pathlib import Path
 import pytest
 
 from tests.inputs.repository import AGENTS, Repository, config
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 from tests.support import find_program
 
 

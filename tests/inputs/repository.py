@@ -9,7 +9,7 @@ from typing import Any
 import yaml
 
 from tests.running import Run, run, tree
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 from tests.support import REPOSITORY
 
 EXAMPLE = REPOSITORY / "examples/environments"

@@ -20,7 +20,7 @@ from tests.inputs.repository import (
     patch,
 )
 from tests.running import run, tree
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 
 pytestmark = pytest.mark.oracle
 

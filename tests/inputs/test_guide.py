@@ -15,7 +15,7 @@ from tests.inputs.repository import (
     EXAMPLE,
     Repository,
 )
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 from tests.support import find_program
 
 pytestmark = pytest.mark.oracle

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from kagent_render.source import programs
+from kagent_render.sources import programs
 from tests.inputs.repository import (
     AGENTS,
     Repository,

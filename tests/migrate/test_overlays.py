@@ -13,7 +13,7 @@ from syrupy.assertion import SnapshotAssertion
 
 from tests.migrate.samples import CONFIG, MODEL, SERVER, agent, manifest, migrate, refuse, specs, tool, write
 from tests.running import run
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 from tests.support import find_program
 
 pytestmark = pytest.mark.oracle

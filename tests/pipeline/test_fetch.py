@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from kagent_render.api.hub import ArtifactSource, OciSource
-from kagent_render.artifacts.errors import ArtifactError
-from kagent_render.artifacts.package import Package, PackageFile, PinnedSelection, tree_digest
-from kagent_render.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.manifests.hub import ArtifactSource, OciSource
+from kagent_render.manifests.packages.errors import ArtifactError
+from kagent_render.manifests.packages.package import Package, PackageFile, PinnedSelection, tree_digest
 from kagent_render.pipeline.fetch import verify_against_locks
 
 SOURCE = ArtifactSource(OciSource(f"r.example/content@sha256:{'0' * 64}"), "practices")

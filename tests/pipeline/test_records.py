@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import field
 
-from kagent_render.api.renderconfig import read_config
-from kagent_render.fs import Listing, MemoryFiles, ReadError
-from kagent_render.pipeline.records import find_record_files
-from kagent_render.values import value_class
-from tests.manifests import reasons_and_fields
+from kagent_render.common.fs import Listing, MemoryFiles, ReadError
+from kagent_render.common.values import value_class
+from kagent_render.compiler.records import find_record_files
+from kagent_render.manifests.renderconfig import read_config
+from tests.sample_manifests import reasons_and_fields
 
 _CONFIG = b"""\
 apiVersion: render.kagent.dev/v1alpha1

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from kagent_render.diagnostics.model import Diagnostic, Severity
-from kagent_render.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.model import Diagnostic, Severity
+from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.pipeline.results import derive_conditions
 
 CLEAN = [("True", "Accepted"), ("True", "Resolved"), ("True", "Compatible"), ("True", "Prepared")]

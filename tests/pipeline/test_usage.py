@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from kagent_render.api.hub import ArtifactSource, OciSource
-from kagent_render.artifacts.errors import ArtifactError
-from kagent_render.diagnostics.model import format_field
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.pipeline.usage import find_artifact_uses
-from tests.manifests import HARNESS, ZEROS, documents, model, reasons_and_fields
+from kagent_render.common.diagnostics.model import format_field
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.compiler.usage import find_artifact_uses
+from kagent_render.manifests.hub import ArtifactSource, OciSource
+from kagent_render.manifests.packages.errors import ArtifactError
+from tests.sample_manifests import HARNESS, ZEROS, documents, model, reasons_and_fields
 
 REFERENCE = f"r.example/content@sha256:{ZEROS}"
 

@@ -11,7 +11,7 @@ import pytest
 import yaml
 from hypothesis import given, settings
 
-from kagent_render.target.ateapi_validation import read_template
+from kagent_render.compiler.targets.ateapi_validation import read_template
 from tests.oracle_crd import CrdOracle
 from tests.properties import manifests as make
 from tests.properties.repositories import one_file_each, render, repositories, write

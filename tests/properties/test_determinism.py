@@ -13,7 +13,7 @@ from tests.properties import manifests as make
 from tests.properties.everything import objects
 from tests.properties.repositories import check, one_file_each, render, to_yaml, write
 from tests.running import tree
-from tests.source.git_repositories import git, stage_files
+from tests.sources.git_repositories import git, stage_files
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 from tests.inputs.repository import Repository
 from tests.properties.controller_repository import BASES, EDITS, FILES, applied_grants
 from tests.review.pull_requests import BYPASSES, GRANT, KINDS, ROOT, STEPS, PullRequest, write_workspace
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 from tests.support import find_program
 
 TARGETS = ("ateapi/v1", "ate.dev/v1alpha1")

@@ -12,13 +12,13 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kagent_render.formats.yaml_reader import read_yaml
-from kagent_render.formats.yaml_writer import dump_yaml
-from kagent_render.lock.io import read_lock
-from kagent_render.lock.model import Lock
-from kagent_render.output.layout import FileRole, classify_path
-from kagent_render.output.plan import HEADER
-from tests.output.outputs import find_inconsistencies
+from kagent_render.common.formats.yaml_reader import read_yaml
+from kagent_render.common.formats.yaml_writer import dump_yaml
+from kagent_render.compiler.lock.io import read_lock
+from kagent_render.compiler.lock.model import Lock
+from kagent_render.compiler.output.layout import FileRole, classify_path
+from kagent_render.compiler.output.plan import HEADER
+from tests.compiler.output.outputs import find_inconsistencies
 from tests.properties import manifests as make
 from tests.properties.edits import EDITS, EXPLICIT_CONFIG
 from tests.properties.repositories import check, one_file_each, pair_of, render, repositories, to_yaml, write

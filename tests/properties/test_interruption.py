@@ -11,15 +11,15 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from kagent_render.lock.io import read_lock
-from kagent_render.lock.model import Lock
-from kagent_render.output import disk
-from kagent_render.output.sync import Comparison, compare_output
-from tests.output.outputs import find_inconsistencies
+from kagent_render.compiler.lock.io import read_lock
+from kagent_render.compiler.lock.model import Lock
+from kagent_render.pipeline import disk
+from kagent_render.pipeline.sync import Comparison, compare_output
+from tests.compiler.output.outputs import find_inconsistencies
 from tests.properties import manifests as make
 from tests.properties.repositories import check, one_file_each, render, write
 from tests.running import run, tree
-from tests.source.git_repositories import git, stage_files
+from tests.sources.git_repositories import git, stage_files
 from tests.support import REPOSITORY
 
 if TYPE_CHECKING:

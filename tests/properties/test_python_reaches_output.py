@@ -13,13 +13,13 @@ import pytest
 from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 
-from kagent_render.api.base import TlsConfig
-from kagent_render.api.decoding import decode_documents
-from kagent_render.api.mcpserver import McpServerSpec, RemoteMCPServerSpec
-from kagent_render.api.modelconfig import ModelConfigSpecV1alpha2
-from kagent_render.api.providers import PROVIDERS
-from tests.compile.boundaries import compile_lead, resolve, template
-from tests.manifests import documents
+from kagent_render.manifests.base import TlsConfig
+from kagent_render.manifests.decoding import decode_documents
+from kagent_render.manifests.mcpserver import McpServerSpec, RemoteMCPServerSpec
+from kagent_render.manifests.modelconfig import ModelConfigSpecV1alpha2
+from kagent_render.manifests.providers import PROVIDERS
+from tests.compiler.boundaries import compile_lead, resolve, template
+from tests.sample_manifests import documents
 
 Fields = dict[str, st.SearchStrategy[Any]]
 Values = dict[str, Any]

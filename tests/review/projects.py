@@ -5,17 +5,18 @@ from __future__ import annotations
 import functools
 from collections.abc import Mapping, Sequence
 
-from kagent_render.agentplugin.component import render_platform_agent
-from kagent_render.agentplugin.model import PluginImage, ResolvedImages
-from kagent_render.api.hub import ArtifactSource
-from kagent_render.api.renderconfig import read_config
-from kagent_render.artifacts.package import Package, PackageFile
-from kagent_render.compile.capabilities.loader import load_catalog
-from kagent_render.fs import CONFIG_FILE, MemoryFiles
-from kagent_render.lock.io import seal_lock
-from kagent_render.lock.pin import pin_pair
-from kagent_render.pipeline.prepare import Preparation, prepare
-from kagent_render.pipeline.records import read_records
+from kagent_render.common.fs import CONFIG_FILE, MemoryFiles
+from kagent_render.compiler.agentplugin.component import render_platform_agent
+from kagent_render.compiler.agentplugin.model import PluginImage, ResolvedImages
+from kagent_render.compiler.capabilities.loader import load_catalog
+from kagent_render.compiler.lock.io import seal_lock
+from kagent_render.compiler.lock.pin import pin_pair
+from kagent_render.compiler.prepare import Preparation, prepare
+from kagent_render.compiler.records import read_records
+from kagent_render.manifests.config import RenderConfig
+from kagent_render.manifests.hub import ArtifactSource
+from kagent_render.manifests.packages.package import Package, PackageFile
+from kagent_render.manifests.renderconfig import read_config
 from kagent_render.review.changes import Change, compare_facts
 from kagent_render.review.facts import (
     Fact,
@@ -25,8 +26,7 @@ from kagent_render.review.facts import (
     lock_facts,
     pair_facts,
 )
-from kagent_render.source.config import RenderConfig
-from kagent_render.source.discovery import discover_sources
+from kagent_render.sources.discovery import discover_sources
 
 Edit = tuple[str, str, str]
 """A file name, a text that occurs once in the file, and its replacement."""

@@ -12,14 +12,14 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-from kagent_render.api.hub import ArtifactSource, GitSource
-from kagent_render.artifacts.package import Package, PackageFile
-from kagent_render.lock.io import dump_lock, read_lock
-from kagent_render.lock.model import Lock
+from kagent_render.compiler.lock.io import dump_lock, read_lock
+from kagent_render.compiler.lock.model import Lock
+from kagent_render.manifests.hub import ArtifactSource, GitSource
+from kagent_render.manifests.packages.package import Package, PackageFile
 from tests.cli.review_repository import commit, render
 from tests.cli.team import CONFIG, LOCK, ZEROS
 from tests.running import run
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 from tests.vendored import vendor_package
 
 KINDS = ("image", "secret", "host", "tool", "skill")

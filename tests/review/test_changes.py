@@ -24,8 +24,8 @@ from kagent_render.review.changes import (
 from kagent_render.review.facts import Fact, flatten, literal_fact
 from kagent_render.review.textdiff import redact_lines
 from kagent_render.review.topics import PLACEHOLDER_SUFFIX, TOPICS, Effect, Topic
-from tests.agentplugin.locks import full_lock as full_agent_lock
-from tests.lock.locks import full_lock
+from tests.compiler.agentplugin.locks import full_lock as full_agent_lock
+from tests.compiler.lock.locks import full_lock
 
 _NAMES = st.sampled_from(["", "a", "b", "a/b", "`|<"])
 _OPPOSITE = {

@@ -6,7 +6,7 @@ from fnmatch import fnmatchcase
 
 import pytest
 
-from kagent_render.api.hub import KUBEAGENTS_GROUP
+from kagent_render.manifests.hub import KUBEAGENTS_GROUP
 from kagent_render.review.changes import compare_facts
 from kagent_render.review.facts import REDACTED
 from tests.cli import platform, team

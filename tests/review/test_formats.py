@@ -8,7 +8,7 @@ from html.parser import HTMLParser
 
 import pytest
 
-from kagent_render.diagnostics.text import Style
+from kagent_render.common.diagnostics.text import Style
 from kagent_render.review import topics
 from kagent_render.review.facts import Fact
 from kagent_render.review.markdown import code_block, code_span, format_markdown, utf16_length

@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.api.paths import BRANCH_CONFIG
+from kagent_render.manifests.paths import BRANCH_CONFIG
 from tests.cli.team import CONFIG
 from tests.review.pull_requests import BYPASSES, ROOT, PullRequest, write_workspace
 from tests.running import Run, run
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 
 
 @pytest.fixture(scope="module")

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from syrupy.assertion import SnapshotAssertion
 
-from kagent_render.diagnostics.model import Diagnostic, Severity
-from kagent_render.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.model import Diagnostic, Severity
+from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.review import topics
 from kagent_render.review.changes import ChangeKind
 from kagent_render.review.facts import Fact

@@ -7,7 +7,7 @@ from functools import partial
 
 import pytest
 
-from kagent_render.diagnostics.text import Style
+from kagent_render.common.diagnostics.text import Style
 from kagent_render.review import topics
 from kagent_render.review.facts import Fact
 from kagent_render.review.markdown import format_markdown

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kagent_render.artifacts.package import Package, PackageFile
+from kagent_render.manifests.packages.package import Package, PackageFile
 from kagent_render.review.changes import MAX_TEXT_FILE_BYTES, ChangeKind, compare_skill_files
 from kagent_render.review.textdiff import unified_diff
 

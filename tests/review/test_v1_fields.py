@@ -12,10 +12,10 @@ import yaml
 from kagent_render import Project
 from tests.cli.review_repository import commit
 from tests.cli.team import edit
+from tests.compiler.targets.shop import CLAUDE, CODEX, IMAGE, Overrides, binding, write_shop
 from tests.running import run
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 from tests.support import REPOSITORY
-from tests.target.shop import CLAUDE, CODEX, IMAGE, Overrides, binding, write_shop
 
 Case = tuple[Overrides, Overrides, set[str], set[str]]
 """The base, the head, the topics that the edit widens, and the topics that its reversal widens."""

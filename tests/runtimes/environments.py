@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from kagent_render.formats.yaml_reader import read_yaml
+from kagent_render.common.formats.yaml_reader import read_yaml
 
 Secrets = Mapping[tuple[str, str], str]
 """Maps (Secret name, key) to a value."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-from kagent_render.compile.capabilities import CAPABILITY_TYPES
+from kagent_render.compiler.capabilities import CAPABILITY_TYPES
 from tests.running import run
 from tests.runtimes.repository import CONFIG, harness
 

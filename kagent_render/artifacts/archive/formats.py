@@ -13,9 +13,9 @@ from typing import Final
 
 from kagent_render.artifacts.archive.compression import Compression, decompress
 from kagent_render.artifacts.archive.tree import FileTree, SizeMeter, parse_entry_path
-from kagent_render.artifacts.errors import ArchiveError, Violation
-from kagent_render.artifacts.package import Package, PackageFile
-from kagent_render.net import MIB, SizeLimits
+from kagent_render.common.net import MIB, SizeLimits
+from kagent_render.manifests.packages.errors import ArchiveError, Violation
+from kagent_render.manifests.packages.package import Package, PackageFile
 
 _MAX_TAR_HEADER_BYTES: Final = 64 << 10  # for one entry, including pax and GNU extensions
 _MAX_ZIP_DIRECTORY_BYTES: Final = 8 * MIB

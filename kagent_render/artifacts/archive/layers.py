@@ -21,10 +21,10 @@ from kagent_render.artifacts.archive.tree import (
     TreeNode,
     parse_entry_path,
 )
-from kagent_render.artifacts.errors import ArchiveError, Violation
-from kagent_render.artifacts.package import Package, PackageFile
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.net import SizeLimits
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.net import SizeLimits
+from kagent_render.manifests.packages.errors import ArchiveError, Violation
+from kagent_render.manifests.packages.package import Package, PackageFile
 
 _WHOLE_ARTIFACT: Final = "the artifact"
 

@@ -12,10 +12,10 @@ from collections.abc import Callable, Iterator
 from itertools import islice
 from typing import Final
 
-from kagent_render.artifacts.errors import ArchiveError, Violation
-from kagent_render.artifacts.package import Package, PackageFile
-from kagent_render.net import SizeLimits
-from kagent_render.values import value_class
+from kagent_render.common.net import SizeLimits
+from kagent_render.common.values import value_class
+from kagent_render.manifests.packages.errors import ArchiveError, Violation
+from kagent_render.manifests.packages.package import Package, PackageFile
 
 _MAX_SEGMENT_BYTES: Final = 255
 _MAX_PATH_BYTES: Final = 1_024

@@ -27,18 +27,18 @@ from urllib3.exceptions import HTTPError
 from urllib3.exceptions import TimeoutError as Urllib3Timeout
 
 from kagent_render.artifacts.oci.credentials import Login
-from kagent_render.artifacts.oci.errors import OciError, fetch_error
 from kagent_render.artifacts.oci.manifest import MANIFEST_TYPES
-from kagent_render.artifacts.oci.reference import Endpoint
-from kagent_render.diagnostics.redaction import redact_url
-from kagent_render.net import (
+from kagent_render.common.diagnostics.redaction import redact_url
+from kagent_render.common.net import (
     Timeouts,
     create_tls_context,
     is_certificate_error,
     is_transient_status,
     read_limited,
 )
-from kagent_render.trust import is_confidential, is_trusted, trust_hint
+from kagent_render.common.trust import is_confidential, is_trusted, trust_hint
+from kagent_render.manifests.packages.oci_errors import OciError, fetch_error
+from kagent_render.manifests.packages.oci_reference import Endpoint
 
 _BEARER: Final = re.compile(r"\bBearer (.*?)(?:,\s*Basic\b|$)", re.IGNORECASE)
 _MAX_HEADER_LENGTH: Final = 8192

@@ -14,11 +14,11 @@ from typing import Final
 
 from pydantic import BaseModel, Field, field_validator
 
-from kagent_render.artifacts.oci.errors import OciError, fetch_error
-from kagent_render.artifacts.oci.reference import DOCKER_HUB, HUB_NAMES, Endpoint
-from kagent_render.diagnostics.redaction import sanitize_text
-from kagent_render.process import run_unattended
-from kagent_render.trust import PROBE_HOST
+from kagent_render.common.diagnostics.redaction import sanitize_text
+from kagent_render.common.process import run_unattended
+from kagent_render.common.trust import PROBE_HOST
+from kagent_render.manifests.packages.oci_errors import OciError, fetch_error
+from kagent_render.manifests.packages.oci_reference import DOCKER_HUB, HUB_NAMES, Endpoint
 
 _HELPER_TIMEOUT_SECONDS: Final = 10
 _HUB_SERVER: Final = "https://index.docker.io/v1/"

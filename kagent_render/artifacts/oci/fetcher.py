@@ -9,21 +9,21 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from kagent_render.api.hub import OciSource, Origin
-from kagent_render.api.source_identity import format_origin
 from kagent_render.artifacts.archive.layers import read_layers
-from kagent_render.artifacts.errors import ArchiveError
 from kagent_render.artifacts.oci.credentials import Keychain
-from kagent_render.artifacts.oci.errors import OciError
-from kagent_render.artifacts.oci.reference import (
+from kagent_render.common.net import FetchContext
+from kagent_render.manifests.hub import OciSource, Origin
+from kagent_render.manifests.packages.errors import ArchiveError
+from kagent_render.manifests.packages.oci_errors import OciError
+from kagent_render.manifests.packages.oci_reference import (
     DigestReference,
     TaggedReference,
     list_endpoints,
     parse_image,
     parse_reference,
 )
-from kagent_render.artifacts.package import Package
-from kagent_render.net import FetchContext
+from kagent_render.manifests.packages.package import Package
+from kagent_render.manifests.source_identity import format_origin
 
 if TYPE_CHECKING:
     from kagent_render.artifacts.oci.registry import Registry

@@ -15,10 +15,10 @@ from pydantic import BaseModel, Field, StrictInt, ValidationError
 
 from kagent_render.artifacts.archive.compression import Compression
 from kagent_render.artifacts.archive.layers import FileLayer, TarLayer
-from kagent_render.artifacts.oci.errors import NoMatchingPlatformError, OciError, unsafe_error
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.diagnostics.redaction import sanitize_text
-from kagent_render.formats.json import InvalidJsonError, read_json
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.redaction import sanitize_text
+from kagent_render.common.formats.json import InvalidJsonError, read_json
+from kagent_render.manifests.packages.oci_errors import NoMatchingPlatformError, OciError, unsafe_error
 
 EMPTY: Final = "application/vnd.oci.empty.v1+json"
 """Media type of the placeholder for an artifact without a config or content."""

@@ -11,10 +11,8 @@ from functools import partial
 from typing import Final, TypeVar
 
 from kagent_render.artifacts.archive.layers import FileLayer, TarLayer
-from kagent_render.artifacts.errors import ArchiveError, Violation
 from kagent_render.artifacts.oci.client import RegistryClient, read_body, translate_errors
 from kagent_render.artifacts.oci.credentials import Keychain
-from kagent_render.artifacts.oci.errors import OciError, not_found_error, too_large_error, unsafe_error
 from kagent_render.artifacts.oci.manifest import (
     Descriptor,
     ImageManifest,
@@ -25,10 +23,17 @@ from kagent_render.artifacts.oci.manifest import (
     select_manifest,
     to_layer,
 )
-from kagent_render.artifacts.oci.reference import DigestReference, Endpoint, TaggedReference
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.diagnostics.redaction import sanitize_text
-from kagent_render.net import Backoff, Deadline, FetchContext, run_with_timeout
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.redaction import sanitize_text
+from kagent_render.common.net import Backoff, Deadline, FetchContext, run_with_timeout
+from kagent_render.manifests.packages.errors import ArchiveError, Violation
+from kagent_render.manifests.packages.oci_errors import (
+    OciError,
+    not_found_error,
+    too_large_error,
+    unsafe_error,
+)
+from kagent_render.manifests.packages.oci_reference import DigestReference, Endpoint, TaggedReference
 
 T = TypeVar("T")
 

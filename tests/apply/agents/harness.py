@@ -14,7 +14,7 @@ import yaml
 from a2a.types import a2a_pb2, a2a_pb2_grpc
 
 from kagent_apply import Client
-from kagent_apply.runtime.protocol import Failure, read_failure, reply_text
+from kagent_runtime.protocol import Failure, read_failure, reply_text
 from tests.apply.revisions.harness import HARNESS, NAMESPACE, Upstream
 from tests.running import run, tree
 from tests.support import REPOSITORY

@@ -19,13 +19,13 @@ import httpx
 import pytest
 
 from kagent_apply import Settings, serve
-from kagent_apply.conformance.model import Call, ModelRequest, Raw, Reply, scripted_model
-from kagent_apply.gateway import tools
-from kagent_apply.gateway.conversations import Conversations
-from kagent_apply.runtime.protocol import CALL_ID_KEY
+from kagent_apply.cli.conformance.model import Call, ModelRequest, Raw, Reply, scripted_model
+from kagent_apply.conversations import tools
+from kagent_apply.conversations.conversations import Conversations
 from kagent_apply.store.interface import StoreError
+from kagent_runtime.protocol import CALL_ID_KEY
 from tests.apply.agents.harness import API_KEY, TIMEOUT, Chat, binding, commit_agents, open_chat, template
-from tests.apply.local.processes import until
+from tests.apply.backends.local.processes import until
 
 pytestmark = pytest.mark.process
 

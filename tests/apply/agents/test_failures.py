@@ -18,10 +18,10 @@ import uvicorn
 from mcp.server import MCPServer
 
 from kagent_apply import Client, RequestError, Settings, serve
-from kagent_apply.conformance.model import Call, ModelRequest, Raw, Reply, scripted_model
+from kagent_apply.cli.conformance.model import Call, ModelRequest, Raw, Reply, scripted_model
 from tests.apply.agents.harness import API_KEY, Chat, commit_agents, manifest, open_chat, template
+from tests.apply.backends.local.processes import until
 from tests.apply.e2e.processes import Process, serving
-from tests.apply.local.processes import until
 from tests.apply.revisions.harness import HARNESS, NAMESPACE, Upstream
 from tests.ports import free_port
 

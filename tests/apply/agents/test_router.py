@@ -13,17 +13,17 @@ import pytest
 import trustme
 
 from kagent_apply import Settings, serve
-from kagent_apply.local.commands import Container
-from kagent_apply.local.directories import Directories
-from kagent_apply.local.echo import EchoRunner
+from kagent_apply.backends.local.commands import Container
+from kagent_apply.backends.local.directories import Directories
+from kagent_apply.backends.local.echo import EchoRunner
+from kagent_apply.backends.substrate.driver import ActorName
 from kagent_apply.loop import run_on_loop
-from kagent_apply.substrate.driver import ActorName
-from kagent_render.net import Deadline
+from kagent_render.common.net import Deadline
 from tests.apply.agents.harness import open_chat
+from tests.apply.backends.substrate.fake_v1 import CRASHED, V1Control
 from tests.apply.e2e.actors import substrate
 from tests.apply.e2e.agents import upstream
 from tests.apply.revisions.harness import NAMESPACE
-from tests.apply.substrate.fake_v1 import CRASHED, V1Control
 
 _Dial = Callable[[], Awaitable[tuple[asyncio.StreamReader, asyncio.StreamWriter]]]
 

@@ -11,11 +11,11 @@ import pytest
 import yaml
 
 from kagent_apply import Settings, serve
-from kagent_apply.conformance.model import Call, ModelRequest, Reply, scripted_model
+from kagent_apply.cli.conformance.model import Call, ModelRequest, Reply, scripted_model
 from tests.apply.agents.harness import commit_agents, open_chat, template
 from tests.cli.team import edit
 from tests.running import run
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 from tests.support import REPOSITORY
 
 pytestmark = pytest.mark.process

@@ -24,8 +24,9 @@ from sqlalchemy import text
 
 from kagent_apply import Client, Settings
 from kagent_apply.api.v1alpha1 import agent_instances_pb2 as api
+from kagent_apply.backends.local.driver import LocalDriver
+from kagent_apply.backends.substrate.driver import ActorName, ActorState
 from kagent_apply.errors import RequestError
-from kagent_apply.local.driver import LocalDriver
 from kagent_apply.loop import run_on_loop
 from kagent_apply.model.errors import (
     DriverError,
@@ -34,10 +35,9 @@ from kagent_apply.model.errors import (
     SnapshotUnusableError,
 )
 from kagent_apply.model.instance import InstanceName
-from kagent_apply.runtime.approvals import Decision, ToolCall
-from kagent_apply.runtime.engine import ApprovalRequiredError, EchoEngine
-from kagent_apply.runtime.protocol import reply_text
-from kagent_apply.substrate.driver import ActorName, ActorState
+from kagent_runtime.approvals import Decision, ToolCall
+from kagent_runtime.engine import ApprovalRequiredError, EchoEngine
+from kagent_runtime.protocol import reply_text
 from tests.apply.checkpoints.harness import (
     MEMBERS,
     connect,
@@ -113,7 +113,7 @@ def service(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
     running = Service(place)
     with (
         patch.multiple(LocalDriver, **{name: running.with_hook(name) for name in HOOKED}),
-        patch("kagent_apply.operations.checkpoints._LATE_SNAPSHOT_SECONDS", 0),
+        patch("kagent_apply.instances.checkpoints._LATE_SNAPSHOT_SECONDS", 0),
         composition.run_in_process(settings, place / "state") as (server, components),
     ):
         running.address, running.dependencies = f"127.0.0.1:{server.port}", components.dependencies

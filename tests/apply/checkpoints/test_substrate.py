@@ -11,20 +11,20 @@ from unittest.mock import Mock, patch
 
 import pytest
 
+from kagent_apply.instances.checkpoints import Checkpoints
+from kagent_apply.instances.errors import OperationError
+from kagent_apply.instances.service import Operations
 from kagent_apply.model.checkpoint import Checkpoint
 from kagent_apply.model.instance import Instance, InstanceName
 from kagent_apply.model.requests import CheckpointName, CreateCheckpointRequest, CreateRequest, ForkRequest
-from kagent_apply.operations.checkpoints import Checkpoints
-from kagent_apply.operations.errors import OperationError
-from kagent_apply.operations.service import Operations
 from kagent_apply.store.checkpoints import CheckpointStore
 from kagent_apply.store.interface import StoreError
 from kagent_apply.store.sql import open_store
-from kagent_render.target.messages import ateapi_v1_pb2 as api
-from tests.apply.substrate.fake_control import Fault
-from tests.apply.substrate.fake_v1 import V1Control
-from tests.apply.substrate.fake_v1alpha1 import V1Alpha1Control
-from tests.apply.substrate.harness import make_harness, revision
+from kagent_render.compiler.targets.messages import ateapi_v1_pb2 as api
+from tests.apply.backends.substrate.fake_control import Fault
+from tests.apply.backends.substrate.fake_v1 import V1Control
+from tests.apply.backends.substrate.fake_v1alpha1 import V1Alpha1Control
+from tests.apply.backends.substrate.harness import make_harness, revision
 
 TIMEOUT = 60
 

@@ -12,16 +12,16 @@ from typing import Any
 import pytest
 import yaml
 
+from tests.apply.backends.substrate.fake_control import FakeControl
+from tests.apply.backends.substrate.fake_v1 import V1Control
+from tests.apply.backends.substrate.fake_v1alpha1 import V1Alpha1Control
+from tests.apply.backends.substrate.serving import serve
 from tests.apply.cli.real_server import AGENT, V1_EXAMPLE, V1ALPHA1_EXAMPLE, ServerProcess, running, wait_for
 from tests.apply.cli.test_substrates import certificates, is_serving, run_lifecycle
 from tests.apply.controller.api_server import RestartableApiServer
 from tests.apply.controller.objects import NAMESPACE
 from tests.apply.e2e.agents import without
 from tests.apply.revisions.harness import Upstream, directory
-from tests.apply.substrate.fake_control import FakeControl
-from tests.apply.substrate.fake_v1 import V1Control
-from tests.apply.substrate.fake_v1alpha1 import V1Alpha1Control
-from tests.apply.substrate.serving import serve
 from tests.artifacts.git.backend import git_backend
 from tests.cluster.definitions import shipped_crds, upstream
 from tests.running import tree

@@ -21,7 +21,7 @@ from tests.apply.cli.real_server import (
     wait_for,
 )
 from tests.apply.cli.test_startup import free_address
-from tests.apply.telemetry.collector import Collector, collecting
+from tests.apply.server.telemetry.collector import Collector, collecting
 from tests.running import Run
 
 pytestmark = pytest.mark.process

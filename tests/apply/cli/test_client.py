@@ -14,10 +14,10 @@ import pytest
 import yaml
 from syrupy.assertion import SnapshotAssertion
 
+from kagent_apply.instances.errors import OperationError
 from kagent_apply.model.errors import Reason, StatusCode
 from kagent_apply.model.instance import AgentName, State
 from kagent_apply.model.requests import CreateRequest
-from kagent_apply.operations.errors import OperationError
 from kagent_apply.revisions.status import PairStatus
 from tests.apply.cli.calling import call
 from tests.apply.server.fakes import STORE_DOWN, Fakes, instance, share, succeed, uuid

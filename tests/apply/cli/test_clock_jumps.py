@@ -14,13 +14,13 @@ from typing import Any
 
 import pytest
 
+from tests.apply.backends.substrate.fake_control import HANG
+from tests.apply.backends.substrate.fake_v1 import V1Control
+from tests.apply.backends.substrate.serving import Served, serve
 from tests.apply.cli.calling import call
 from tests.apply.cli.real_server import AGENT, TIMEOUT, V1_EXAMPLE, ServerProcess, commit, running, wait_for
 from tests.apply.cli.test_substrates import is_serving
 from tests.apply.e2e.client import Client
-from tests.apply.substrate.fake_control import HANG
-from tests.apply.substrate.fake_v1 import V1Control
-from tests.apply.substrate.serving import Served, serve
 from tests.support import skip_or_fail
 
 pytestmark = [pytest.mark.process, pytest.mark.server]

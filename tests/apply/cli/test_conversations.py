@@ -17,7 +17,7 @@ import pytest
 
 from kagent_apply import Client, RequestError, Settings, serve
 from kagent_apply.cli.views import MarkdownView
-from kagent_apply.runtime.engine import EchoEngine, Turn
+from kagent_runtime.engine import EchoEngine, Turn
 from tests.apply.cli.calling import call
 from tests.docs.console import run_command
 

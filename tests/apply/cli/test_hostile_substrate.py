@@ -10,11 +10,11 @@ from typing import Any
 
 import pytest
 
-from kagent_render.target.messages import ateapi_v1_pb2 as api
+from kagent_render.compiler.targets.messages import ateapi_v1_pb2 as api
+from tests.apply.backends.substrate.fake_v1 import V1Control
+from tests.apply.backends.substrate.serving import Served, serve
 from tests.apply.cli.real_server import AGENT, V1_EXAMPLE, ServerProcess, commit, running, wait_for
 from tests.apply.cli.test_substrates import is_serving
-from tests.apply.substrate.fake_v1 import V1Control
-from tests.apply.substrate.serving import Served, serve
 
 pytestmark = pytest.mark.process
 

@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from kagent_apply.conformance.model import scripted_model
+from kagent_apply.cli.conformance.model import scripted_model
 from tests.cli.review_repository import commit
+from tests.compiler.targets.shop import write_shop
 from tests.running import run, tree
-from tests.source.git_repositories import git
-from tests.target.shop import write_shop
+from tests.sources.git_repositories import git
 
 pytestmark = pytest.mark.process
 

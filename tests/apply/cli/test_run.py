@@ -17,13 +17,13 @@ from typing import Any
 import pytest
 
 from kagent_apply import Client, RequestError
-from kagent_apply.conformance.mcp_server import serving_mcp
-from kagent_apply.conformance.model import Call, ModelRequest, Raw, Reply, scripted_model
+from kagent_apply.backends.substrate.templates import template_variables
+from kagent_apply.cli.conformance.mcp_server import serving_mcp
+from kagent_apply.cli.conformance.model import Call, ModelRequest, Raw, Reply, scripted_model
+from kagent_apply.cli.preview.agent import RunOverrides, build_revision
+from kagent_apply.cli.preview.session import KEPT_CONVERSATIONS, Conversation
 from kagent_apply.model.errors import DriverRejectedError
 from kagent_apply.model.instance import Credential, PreparedMember
-from kagent_apply.preview.agent import RunOverrides, build_revision
-from kagent_apply.preview.session import KEPT_CONVERSATIONS, Conversation
-from kagent_apply.substrate.templates import template_variables
 from kagent_render import Project
 from tests.apply.cli.calling import call
 from tests.docs.terminal import run_in_terminal

@@ -14,6 +14,10 @@ import grpc
 import pytest
 import trustme
 
+from tests.apply.backends.substrate.fake_control import HANG, FakeControl
+from tests.apply.backends.substrate.fake_v1 import V1Control
+from tests.apply.backends.substrate.fake_v1alpha1 import V1Alpha1Control
+from tests.apply.backends.substrate.serving import Served, serve
 from tests.apply.cli.real_server import (
     AGENT,
     TIMEOUT,
@@ -25,10 +29,6 @@ from tests.apply.cli.real_server import (
     wait_for,
 )
 from tests.apply.e2e.client import Client
-from tests.apply.substrate.fake_control import HANG, FakeControl
-from tests.apply.substrate.fake_v1 import V1Control
-from tests.apply.substrate.fake_v1alpha1 import V1Alpha1Control
-from tests.apply.substrate.serving import Served, serve
 
 pytestmark = pytest.mark.process
 

@@ -10,9 +10,9 @@ from dataclasses import replace
 from pathlib import Path
 from unittest.mock import patch
 
-from kagent_apply.runtime import process
-from kagent_apply.runtime.engine import Engine, Turn
-from kagent_apply.runtime.tasks import Actor
+from kagent_runtime import process
+from kagent_runtime.engine import Engine, Turn
+from kagent_runtime.tasks import Actor
 
 FAULT = sys.argv[1]
 

@@ -15,7 +15,7 @@ from tests.apply.cli.calling import call
 from tests.running import run
 from tests.support import REPOSITORY
 
-ECHO = shlex.join([sys.executable, "-m", "kagent_apply.runtime", "--engine", "echo"])
+ECHO = shlex.join([sys.executable, "-m", "kagent_runtime", "--engine", "echo"])
 
 
 @pytest.mark.process

@@ -7,12 +7,12 @@ from pathlib import Path
 import pytest
 import yaml
 
-from kagent_apply.runtime import ENGINES
+from kagent_runtime import ENGINES
 from tests.apply.cli.calling import call
 from tests.running import run
 from tests.support import REPOSITORY
 
-CATALOG = REPOSITORY / "kagent_render/compile/capabilities/catalog"
+CATALOG = REPOSITORY / "kagent_render/compiler/capabilities/catalog"
 
 
 @pytest.mark.process

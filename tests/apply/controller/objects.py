@@ -9,8 +9,8 @@ from typing import Any, Final
 import yaml
 
 from kagent_apply.controller.objects import FieldOwners, LiveObject, LiveTemplate, ObjectIdentity, Readiness
-from kagent_render.formats.json import canonical_json
-from kagent_render.target.base import identity_hash
+from kagent_render.common.formats.json import canonical_json
+from kagent_render.compiler.targets.base import identity_hash
 from tests.running import EXAMPLE
 
 NAMESPACE: Final = "agent-team"

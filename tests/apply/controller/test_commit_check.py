@@ -10,11 +10,11 @@ from types import SimpleNamespace
 
 import pytest
 
+from kagent_apply.backends.local.directories import lock_directory
 from kagent_apply.controller.commit_check import CommitCheck, RemoteCommitCheck
 from kagent_apply.controller.commit_status import CommitStatus, CommitUnreadableError
-from kagent_apply.local.directories import lock_directory
 from kagent_apply.model.instance import AgentName
-from kagent_render.net import FetchContext, SizeLimits, Timeouts
+from kagent_render.common.net import FetchContext, SizeLimits, Timeouts
 from kagent_render.pipeline.summary import STATUS_CAPABILITIES
 from tests.apply.controller.api_server import eventually
 from tests.apply.controller.objects import COORDINATOR, NAMESPACE
@@ -22,7 +22,7 @@ from tests.artifacts.git.backend import git_backend
 from tests.artifacts.git.conftest import no_settings
 from tests.running import copy_example, run
 from tests.servers import ScriptedServer, serving
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 
 COORDINATOR_AGENT = AgentName(NAMESPACE, "python-runtime", "incident-coordinator")
 

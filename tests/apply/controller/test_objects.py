@@ -26,7 +26,7 @@ from kagent_apply.controller.objects import (
     parse_readiness,
     parse_resource,
 )
-from kagent_render.target.ate_v1alpha1 import BINDING_PATH
+from kagent_render.compiler.targets.ate_v1alpha1 import BINDING_PATH
 from tests.apply.controller.objects import REVIEWER, actor_template, coordinator_lock
 
 _JSON = st.recursive(

@@ -7,13 +7,13 @@ from typing import Any, cast
 
 import pytest
 
+from kagent_apply.backends.substrate.driver import ActorDriver, ActorName
 from kagent_apply.controller.client import ACTOR_TEMPLATES
 from kagent_apply.controller.informer import ClusterCache, Scope, ScopeState, SyncState
 from kagent_apply.controller.objects import Readiness
 from kagent_apply.controller.run import ClusterAwareDriver
 from kagent_apply.model.errors import DriverRejectedError
 from kagent_apply.model.instance import AgentName
-from kagent_apply.substrate.driver import ActorDriver, ActorName
 from tests.apply.controller.fakes import make_revision
 from tests.apply.controller.objects import NAMESPACE, live_template
 

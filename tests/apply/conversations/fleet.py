@@ -16,12 +16,12 @@ import grpc
 from a2a.types import a2a_pb2, a2a_pb2_grpc
 
 from kagent_apply.client import Client
-from kagent_apply.runtime import protocol
+from kagent_runtime import protocol
+from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.conversations.harness import message
 from tests.apply.e2e import actors, agents
 from tests.apply.e2e.fork_server import ForkServer
 from tests.apply.revisions.harness import HARNESS, NAMESPACE
-from tests.apply.substrate.fake_v1 import V1Control
 from tests.ports import free_port
 
 TIMEOUT = 120

@@ -16,19 +16,19 @@ import grpc
 import pytest
 from a2a.types import a2a_pb2
 
-from kagent_apply.gateway.actors import ActorConnection, Actors
-from kagent_apply.gateway.conversations import Conversations
-from kagent_apply.gateway.errors import ConversationError
-from kagent_apply.gateway.reader import TaskLimits
+from kagent_apply.conversations.actors import ActorConnection, Actors
+from kagent_apply.conversations.conversations import Conversations
+from kagent_apply.conversations.errors import ConversationError
+from kagent_apply.conversations.reader import TaskLimits
 from kagent_apply.loop import run_on_loop
 from kagent_apply.model.instance import Instance
-from kagent_apply.runtime import protocol
-from kagent_apply.runtime.approvals import ToolCall
-from kagent_apply.runtime.engine import ApprovalRequiredError, Turn
-from kagent_apply.runtime.server import create_server, read_header
-from kagent_apply.runtime.tasks import Actor
 from kagent_apply.store.sql import open_store
 from kagent_apply.store.tasks import TaskStore
+from kagent_runtime import protocol
+from kagent_runtime.approvals import ToolCall
+from kagent_runtime.engine import ApprovalRequiredError, Turn
+from kagent_runtime.server import create_server, read_header
+from kagent_runtime.tasks import Actor
 from tests.apply.store.builders import insert_ready
 
 CHILD = "find/logs"
@@ -166,7 +166,7 @@ def with_harness(test: Callable[[Harness], Awaitable[None]]) -> Callable[[str, P
     async def run(url: str, directory: Path) -> None:
         async with AsyncExitStack() as stack, asyncio.timeout(60):
             # Check leases often instead of shortening them, so that a slow replica does not lose its tasks.
-            stack.enter_context(patch("kagent_apply.gateway.scheduler._CHECKS_PER_TIMEOUT", 1200))
+            stack.enter_context(patch("kagent_apply.conversations.scheduler._CHECKS_PER_TIMEOUT", 1200))
             harness = Harness(url, directory, stack)
             await harness.listen(create_server(harness.resolve))
             harness.gateway = await harness.replica()

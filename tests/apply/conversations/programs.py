@@ -13,23 +13,23 @@ from tempfile import TemporaryDirectory
 from typing import Any
 from unittest.mock import patch
 
-from kagent_apply.conformance.model import scripted_model
-from kagent_apply.gateway import conversations, scheduler
-from kagent_apply.gateway.reader import TaskLimits
-from kagent_apply.runtime import process
-from kagent_apply.runtime.config import AgentConfig, ModelConfig
-from kagent_apply.runtime.engine import Turn
-from kagent_apply.runtime.python.agent import PythonEngine
+from kagent_apply.cli.conformance.model import scripted_model
+from kagent_apply.conversations import conversations, scheduler
+from kagent_apply.conversations.reader import TaskLimits
 from kagent_apply.server import components
 from kagent_apply.server.app import serve
 from kagent_apply.settings.model import Settings, store_url
 from kagent_apply.store.interface import LeaseRequest
+from kagent_runtime import process
+from kagent_runtime.config import AgentConfig, ModelConfig
+from kagent_runtime.engine import Turn
+from kagent_runtime.python.agent import PythonEngine
 from tests.apply.e2e import fork_server_program
 
 
 def warm_runtime() -> None:
     """Run one turn, so that forked actors inherit what the model's client loads on first use."""
-    import_module("kagent_apply.runtime.mcp")
+    import_module("kagent_runtime.mcp")
     with scripted_model() as model, TemporaryDirectory() as directory:
         config = AgentConfig(
             name="warm", model=ModelConfig(type="openai", model="scripted", base_url=model.url)

@@ -11,14 +11,14 @@ import grpc
 from a2a.types import a2a_pb2, a2a_pb2_grpc
 from a2a.types.a2a_pb2 import ListTasksRequest, StreamResponse
 
-from kagent_apply.gateway.conversations import LOST_KEY
-from kagent_apply.gateway.errors import ConversationError
+from kagent_apply.conversations.conversations import LOST_KEY
+from kagent_apply.conversations.errors import ConversationError
 from kagent_apply.model.errors import DriverRejectedError, DriverUnavailableError
 from kagent_apply.model.instance import Operation, State
-from kagent_apply.runtime.protocol import Activity, event_number, reply_text
-from kagent_apply.runtime.tasks import Actor
 from kagent_apply.store.interface import LeaseRequest, StoreError
 from kagent_apply.store.tasks import Event, NewTask, Status, StoredTask, TaskStore
+from kagent_runtime.protocol import Activity, event_number, reply_text
+from kagent_runtime.tasks import Actor
 from tests.apply.conversations.harness import CHILD, Harness, message, outcome, rejection, until, with_harness
 from tests.apply.store.builders import delete, insert_ready, with_state
 

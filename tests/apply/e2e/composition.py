@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from unittest.mock import patch
 
-from kagent_apply.operations.lease import OperationLimits
+from kagent_apply.instances.lease import OperationLimits
 from kagent_apply.server import components
 from kagent_apply.server.components import Components
 from kagent_apply.server.listener import Server, build_server

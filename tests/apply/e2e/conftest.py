@@ -13,12 +13,12 @@ from pathlib import Path
 
 import pytest
 
+from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.e2e import agents
 from tests.apply.e2e.actors import ActorStatus, in_directory, in_substrate, substrate
 from tests.apply.e2e.client import Client, retrying, until
 from tests.apply.e2e.processes import serving
 from tests.apply.revisions.harness import Upstream, edition, revision
-from tests.apply.substrate.fake_v1 import V1Control
 
 CONFIGURATIONS = [
     ("sqlite", "socket", "substrate-v1"),

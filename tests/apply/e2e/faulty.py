@@ -9,8 +9,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from enum import StrEnum
 
-from kagent_apply.substrate.transport import StatusError
-from tests.apply.substrate.fake_v1 import V1Control
+from kagent_apply.backends.substrate.transport import StatusError
+from tests.apply.backends.substrate.fake_v1 import V1Control
 
 
 class Fault(StrEnum):

@@ -14,10 +14,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.e2e import actors
 from tests.apply.e2e.agents import BOUNDARIES
 from tests.apply.e2e.client import Client, until
-from tests.apply.substrate.fake_v1 import V1Control
 from tests.ports import free_port
 from tests.support import REPOSITORY
 

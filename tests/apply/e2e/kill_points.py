@@ -10,11 +10,11 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from kagent_apply.local import directories
-from kagent_apply.local.driver import LocalDriver
+from kagent_apply.backends.local import directories
+from kagent_apply.backends.local.driver import LocalDriver
+from kagent_apply.backends.substrate.transport import GrpcTransport
 from kagent_apply.store.checkpoints import CheckpointStore
 from kagent_apply.store.sql import SqlStore
-from kagent_apply.substrate.transport import GrpcTransport
 
 _STEPS = (
     (SqlStore, "reserve replace"),  # Lease renewals are excluded because their timing varies.

@@ -13,18 +13,18 @@ from dataclasses import replace
 
 from google.protobuf.message import Message
 
+from kagent_apply.backends.substrate.calls import SystemClock
+from kagent_apply.backends.substrate.transport import GrpcTransport, ReplyT
+from kagent_apply.backends.substrate.v1 import V1Driver
+from kagent_apply.instances.errors import OperationError
+from kagent_apply.instances.lease import system_clock
+from kagent_apply.instances.service import Operations
 from kagent_apply.model.instance import AgentName, PreparedRevision
 from kagent_apply.model.requests import CreateRequest
-from kagent_apply.operations.errors import OperationError
-from kagent_apply.operations.lease import system_clock
-from kagent_apply.operations.service import Operations
 from kagent_apply.revisions.status import PairStatus
 from kagent_apply.store.sql import open_store
-from kagent_apply.substrate.calls import SystemClock
-from kagent_apply.substrate.transport import GrpcTransport, ReplyT
-from kagent_apply.substrate.v1 import V1Driver
+from tests.apply.backends.substrate import harness
 from tests.apply.e2e.composition import LIMITS
-from tests.apply.substrate import harness
 
 CREATOR = "alice"
 CREATION = CreateRequest(harness.revision().agent, "first")

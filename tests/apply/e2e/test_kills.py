@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.e2e import agents
 from tests.apply.e2e.actors import in_state
 from tests.apply.e2e.agents import BOUNDARIES
@@ -19,7 +20,6 @@ from tests.apply.e2e.conftest import token, tokens_file
 from tests.apply.e2e.fork_server import ForkServer, KillableServer, run_fork_server
 from tests.apply.e2e.workload import run_workload
 from tests.apply.server.serving import Reply
-from tests.apply.substrate.fake_v1 import V1Control
 
 pytestmark = pytest.mark.process
 

@@ -16,13 +16,13 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule, run_state_machine_as_test
 
 from kagent_apply.settings.model import Settings
+from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.e2e import actors, agents
 from tests.apply.e2e.agents import BOUNDARIES
 from tests.apply.e2e.client import ACTOR_STATES, Client, actor_names, instance_fields, state, until
 from tests.apply.e2e.composition import run_in_process
 from tests.apply.e2e.conftest import token, tokens_file
 from tests.apply.revisions.harness import NAMESPACE, Upstream, edition, revision
-from tests.apply.substrate.fake_v1 import V1Control
 
 pytestmark = pytest.mark.process
 

@@ -12,10 +12,10 @@ from contextlib import contextmanager
 import pytest
 
 from kagent_apply.model.instance import State
+from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.e2e import actors
 from tests.apply.e2e.fork_server_program import expire_leases
 from tests.apply.e2e.paused_program import CREATION, CREATOR, SkippingClock, replica
-from tests.apply.substrate.fake_v1 import V1Control
 from tests.postgresql import PostgreSQL
 from tests.support import REPOSITORY
 

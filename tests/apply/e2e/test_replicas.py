@@ -9,12 +9,12 @@ from functools import partial
 
 import pytest
 
+from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.e2e import actors, agents
 from tests.apply.e2e.client import Client, actors_of, instance_of, retrying, state
 from tests.apply.e2e.conftest import Deployment, token, tokens_file
 from tests.apply.e2e.processes import Process, serving
 from tests.apply.revisions.harness import edition
-from tests.apply.substrate.fake_v1 import V1Control
 from tests.postgresql import PostgreSQL
 
 pytestmark = pytest.mark.server

@@ -12,8 +12,9 @@ from unittest.mock import patch
 
 import pytest
 
-from kagent_apply.operations.steps import StepContext
+from kagent_apply.instances.steps import StepContext
 from kagent_apply.settings.model import Settings
+from tests.apply.backends.substrate import fake_control
 from tests.apply.e2e import agents
 from tests.apply.e2e.actors import ActorStatus, in_substrate, substrate
 from tests.apply.e2e.client import RETRYABLE, Client, actor_names, actors_of, instance_of, retrying, state
@@ -23,7 +24,6 @@ from tests.apply.e2e.faulty import Fault, FaultyControl, once, storm
 from tests.apply.e2e.workload import run_workload
 from tests.apply.revisions.harness import NAMESPACE
 from tests.apply.server.serving import Reply
-from tests.apply.substrate import fake_control
 
 pytestmark = pytest.mark.process
 

@@ -7,14 +7,14 @@ import dataclasses
 from collections.abc import Callable
 from typing import Any
 
-from kagent_render.formats.json import canonical_json, json_digest
-from kagent_render.formats.yaml_reader import read_yaml
-from kagent_render.formats.yaml_writer import dump_yaml
-from kagent_render.lock.io import dump_lock, seal_lock
-from kagent_render.lock.model import Lock
-from kagent_render.target import ate_v1alpha1
-from kagent_render.target.ateapi_v1 import _heading, _resource
-from kagent_render.target.base import identity_hash
+from kagent_render.common.formats.json import canonical_json, json_digest
+from kagent_render.common.formats.yaml_reader import read_yaml
+from kagent_render.common.formats.yaml_writer import dump_yaml
+from kagent_render.compiler.lock.io import dump_lock, seal_lock
+from kagent_render.compiler.lock.model import Lock
+from kagent_render.compiler.targets import ate_v1alpha1
+from kagent_render.compiler.targets.ateapi_v1 import _heading, _resource
+from kagent_render.compiler.targets.base import identity_hash
 from tests.apply.revisions.harness import HARNESS, NAMESPACE, Edit, directory, lock_of, read
 
 

@@ -13,10 +13,10 @@ from kagent_apply.model.instance import AgentName, PreparedRevision
 from kagent_apply.revisions.index import RevisionIndex
 from kagent_apply.revisions.status import NotServed, RefRead, RevisionEvent
 from kagent_apply.revisions.verified import RevisionCache
-from kagent_render.git.local import LocalRepository
-from kagent_render.git.objects import Repository
-from kagent_render.lock.io import read_lock
-from kagent_render.lock.model import Lock
+from kagent_render.compiler.lock.io import read_lock
+from kagent_render.compiler.lock.model import Lock
+from kagent_render.sources.git.local import LocalRepository
+from kagent_render.sources.git.objects import Repository
 from tests.artifacts.git.repositories import Files, Node, git
 from tests.running import run, tree
 from tests.support import REPOSITORY

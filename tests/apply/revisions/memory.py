@@ -7,8 +7,8 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from kagent_render.git.errors import ObjectError, RefError
-from kagent_render.git.objects import (
+from kagent_render.sources.git.errors import ObjectError, RefError
+from kagent_render.sources.git.objects import (
     MAX_BLOB_BYTES,
     Commit,
     blob_too_large_error,

@@ -15,7 +15,7 @@ from syrupy.assertion import SnapshotAssertion
 from kagent_apply.model.instance import AgentName
 from kagent_apply.revisions import reader
 from kagent_apply.revisions.status import NotServed
-from kagent_render.lock.model import Lock, LockedTemplate
+from kagent_render.compiler.lock.model import Lock, LockedTemplate
 from tests.apply.revisions.forging import forged, sealed
 from tests.apply.revisions.harness import (
     HARNESS,

@@ -14,9 +14,9 @@ from kagent_apply.model.instance import PreparedRevision
 from kagent_apply.revisions.index import RevisionIndex
 from kagent_apply.revisions.status import NotServed
 from kagent_apply.revisions.verified import RevisionCache
-from kagent_render.artifacts.package import Package, PackageFile
 from kagent_render.artifacts.s3 import S3Fetcher
-from kagent_render.git.local import LocalRepository
+from kagent_render.manifests.packages.package import Package, PackageFile
+from kagent_render.sources.git.local import LocalRepository
 from tests.apply.revisions.harness import Substrate, Upstream, agent, edition
 
 

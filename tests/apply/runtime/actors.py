@@ -13,10 +13,10 @@ import grpc
 from a2a.types import a2a_pb2
 
 from kagent_apply.loop import run_on_loop
-from kagent_apply.runtime import protocol
-from kagent_apply.runtime.process import load_engine
-from kagent_apply.runtime.server import create_server
-from kagent_apply.runtime.tasks import Actor
+from kagent_runtime import protocol
+from kagent_runtime.process import load_engine
+from kagent_runtime.server import create_server
+from kagent_runtime.tasks import Actor
 
 TOKEN = "member-token-1234"
 

@@ -12,8 +12,8 @@ import grpc
 import pytest
 from a2a.types import a2a_pb2, a2a_pb2_grpc
 
-from kagent_apply.local.driver import LocalDriver
-from tests.apply.local.processes import TIMEOUT, create, member, open_driver
+from kagent_apply.backends.local.driver import LocalDriver
+from tests.apply.backends.local.processes import TIMEOUT, create, member, open_driver
 
 _CARD = (
     '{"name":"agent","version":"v1","supportedInterfaces":'
@@ -32,7 +32,7 @@ pytestmark = pytest.mark.process
 
 @pytest.fixture
 def driver(tmp_path: Path) -> Iterator[LocalDriver]:
-    command = [sys.executable, "-m", "kagent_apply.runtime", "--engine", "echo"]
+    command = [sys.executable, "-m", "kagent_runtime", "--engine", "echo"]
     with contextlib.closing(open_driver(tmp_path, command)) as opened:
         yield opened
 

@@ -16,9 +16,9 @@ import pytest
 import trustme
 from google.oauth2.credentials import Credentials
 
-from kagent_apply.conformance.model import Raw, Reply, ScriptedModel
-from kagent_render.api.providers import PROVIDERS
-from kagent_render.compile.capabilities.loader import load_catalog
+from kagent_apply.cli.conformance.model import Raw, Reply, ScriptedModel
+from kagent_render.compiler.capabilities.loader import load_catalog
+from kagent_render.manifests.providers import PROVIDERS
 from tests.apply.runtime.actors import running
 from tests.runtimes.environments import UNKNOWN as KEY
 from tests.runtimes.environments import actor_environments

@@ -22,8 +22,8 @@ import trustme
 from codex_cli_bin import bundled_codex_path
 from syrupy.assertion import SnapshotAssertion
 
-from kagent_apply.conformance.mcp_server import McpServer, serving_mcp
-from kagent_apply.conformance.model import (
+from kagent_apply.cli.conformance.mcp_server import McpServer, serving_mcp
+from kagent_apply.cli.conformance.model import (
     Call,
     ModelRequest,
     Raw,
@@ -33,10 +33,10 @@ from kagent_apply.conformance.model import (
     scripted_model,
 )
 from kagent_apply.loop import run_on_loop
-from kagent_apply.runtime.approvals import Decision, answer_message, pending_calls
-from kagent_apply.runtime.sdk import claude
-from kagent_render.api.hub import ArtifactSource, S3Source
-from kagent_render.compile.capabilities.loader import load_catalog
+from kagent_render.compiler.capabilities.loader import load_catalog
+from kagent_render.manifests.hub import ArtifactSource, S3Source
+from kagent_runtime.approvals import Decision, answer_message, pending_calls
+from kagent_runtime.sdk import claude
 from tests.apply.runtime.actors import TOKEN, Caller, Outcome, running
 from tests.apply.runtime.test_tools import DIGEST, SKILL, archive, call, obey
 from tests.runtimes.environments import actor_environments
@@ -326,7 +326,7 @@ def test_empty_response_is_an_error(project: Project, tmp_path: Path) -> None:
 
 
 def test_tool_loop_is_stopped(project: Project, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("kagent_apply.runtime.engine.MAX_MODEL_REQUESTS", 3)
+    monkeypatch.setattr("kagent_runtime.engine.MAX_MODEL_REQUESTS", 3)
     with project.run(tmp_path, lambda _: Call("search")) as actor:
         assert actor.ask().failure.reason == "TOOL_LOOP_LIMIT"
     assert len(project.tools.calls) == 3

@@ -15,12 +15,12 @@ import grpc
 import pytest
 import requests
 
-from kagent_apply.conformance.mcp_server import McpServer, serving_mcp
-from kagent_apply.conformance.model import Call, ModelRequest, Raw, Reply, ScriptedModel, scripted_model
+from kagent_apply.cli.conformance.mcp_server import McpServer, serving_mcp
+from kagent_apply.cli.conformance.model import Call, ModelRequest, Raw, Reply, ScriptedModel, scripted_model
 from kagent_apply.loop import run_on_loop
-from kagent_apply.runtime.protocol import CALL_ID_KEY
-from kagent_render.api.hub import ArtifactSource, S3Source
-from kagent_render.artifacts.package import Package, PackageFile, tree_digest
+from kagent_render.manifests.hub import ArtifactSource, S3Source
+from kagent_render.manifests.packages.package import Package, PackageFile, tree_digest
+from kagent_runtime.protocol import CALL_ID_KEY
 from tests.apply.runtime.actors import TOKEN, Caller, Outcome, running
 from tests.ports import free_port
 from tests.runtimes.environments import actor_environments

@@ -17,17 +17,17 @@ import pytest
 from a2a.types import a2a_pb2
 from syrupy.assertion import SnapshotAssertion
 
-from kagent_apply.conformance.model import Call, ModelRequest, Raw, Reply, ScriptedModel, scripted_model
+from kagent_apply.cli.conformance.model import Call, ModelRequest, Raw, Reply, ScriptedModel, scripted_model
 from kagent_apply.loop import run_on_loop
-from kagent_apply.runtime.engine import EchoEngine, Turn
-from kagent_apply.runtime.protocol import event_number
-from kagent_apply.runtime.tasks import MAX_INPUT_BYTES, MAX_REPLY_BYTES, Actor
+from kagent_runtime.engine import EchoEngine, Turn
+from kagent_runtime.protocol import event_number
+from kagent_runtime.tasks import MAX_INPUT_BYTES, MAX_REPLY_BYTES, Actor
 from tests.apply.runtime.actors import Caller, Outcome, connect, message, running
 from tests.ports import free_port
 from tests.support import REPOSITORY
 
 KEY = "sk-very-secret-key"
-COMMAND = [sys.executable, "-m", "kagent_apply.runtime"]
+COMMAND = [sys.executable, "-m", "kagent_runtime"]
 
 
 @pytest.fixture

@@ -10,9 +10,6 @@ from datetime import UTC, datetime, timedelta
 from typing import Any, cast
 from unittest.mock import Mock
 
-from kagent_apply.auth.audit import RpcRecord
-from kagent_apply.auth.limits import LimitExceededError
-from kagent_apply.auth.model import Caller, Credentials, UnauthenticatedError, Verb
 from kagent_apply.model.instance import (
     AgentName,
     Instance,
@@ -25,6 +22,9 @@ from kagent_apply.model.instance import (
 )
 from kagent_apply.model.requests import CreateRequest, Page, ShareName
 from kagent_apply.revisions.status import NotServed, PairStatus
+from kagent_apply.server.auth.audit import RpcRecord
+from kagent_apply.server.auth.limits import LimitExceededError
+from kagent_apply.server.auth.model import Caller, Credentials, UnauthenticatedError, Verb
 from kagent_apply.server.rpc import Dependencies
 from kagent_apply.store.interface import LeaseRequest, StoreError
 

@@ -13,19 +13,19 @@ import pytest
 from a2a.types.a2a_pb2 import AgentCard
 from opentelemetry.trace import NoOpTracer
 
-from kagent_apply.auth.limits import LimitExceededError
-from kagent_apply.auth.model import UnauthenticatedError
-from kagent_apply.runtime.protocol import text_event
 from kagent_apply.server import http_listener
 from kagent_apply.server.a2a_access import ConversationAccess
+from kagent_apply.server.auth.limits import LimitExceededError
+from kagent_apply.server.auth.model import UnauthenticatedError
 from kagent_apply.server.cards import PublicEndpoint
+from kagent_apply.server.telemetry.instrumentation import measure_rpc
 from kagent_apply.settings.loader import check_settings
 from kagent_apply.settings.model import Settings
-from kagent_apply.telemetry.instrumentation import measure_rpc
+from kagent_runtime.protocol import text_event
 from tests.apply.server.a2a_calls import BINDINGS, HTTP, Caller, error_reason
 from tests.apply.server.fakes import Fakes, uuid
 from tests.apply.server.serving import serving, wait_until
-from tests.apply.telemetry.scraping import new_metrics, scrape, value
+from tests.apply.server.telemetry.scraping import new_metrics, scrape, value
 
 AGENT = f"/agents/payments/{uuid(404)}"
 LIST = {"jsonrpc": "2.0", "id": 1, "method": "ListTasks"}

@@ -9,13 +9,13 @@ from typing import Any
 
 import pytest
 
-from kagent_apply.auth.access import AccessControl, open_access_control
-from kagent_apply.auth.model import Credentials, UnauthenticatedError
 from kagent_apply.model.errors import DriverDeniedError, DriverUnavailableError
+from kagent_apply.server.auth.access import AccessControl, open_access_control
+from kagent_apply.server.auth.model import Credentials, UnauthenticatedError
 from kagent_apply.server.components import readiness_checks
 from kagent_apply.settings.loader import load_settings
 from kagent_apply.store.interface import StoreError
-from tests.apply.auth.jwts import AUDIENCE, ISSUER, current_claims, jwk, key_set, sign_token
+from tests.apply.server.auth.jwts import AUDIENCE, ISSUER, current_claims, jwk, key_set, sign_token
 
 SUMMARY = "`GetActorTemplate` ended with `UNAVAILABLE`"
 

@@ -8,14 +8,14 @@ import grpc
 import pytest
 from syrupy.assertion import SnapshotAssertion
 
+from kagent_apply.instances.errors import OperationError
 from kagent_apply.model.errors import Reason, StatusCode
 from kagent_apply.model.instance import FailureReason, State
-from kagent_apply.operations.errors import OperationError
 from kagent_apply.server.errors import instance_not_found
 from kagent_apply.server.listener import INSTANCES
 from tests.apply.server.fakes import STORE_DOWN, Fakes, instance, share, succeed, uuid
 from tests.apply.server.serving import CALLS, Client
-from tests.target.wire import entry, number, text
+from tests.compiler.targets.wire import entry, number, text
 
 CREATE: dict[str, Any] = {
     "namespace": "payments",

@@ -19,11 +19,11 @@ from kagent_apply.api.v1alpha1.agent_instances_pb2 import CreateAgentInstanceReq
 from kagent_apply.server.dispatch import Dispatcher, ServerLimits
 from kagent_apply.server.http_listener import ListenError
 from kagent_apply.server.listener import INSTANCES, REVISIONS, build_server
+from kagent_apply.server.telemetry.instrumentation import measure_rpc
 from kagent_apply.settings.model import Settings
-from kagent_apply.telemetry.instrumentation import measure_rpc
 from tests.apply.server.fakes import STORE_DOWN, Fakes, succeed
 from tests.apply.server.serving import Client, Reply, serving, wait_until
-from tests.apply.telemetry.scraping import new_metrics, scrape, value
+from tests.apply.server.telemetry.scraping import new_metrics, scrape, value
 
 CREATE: dict[str, Any] = {
     "namespace": "payments",

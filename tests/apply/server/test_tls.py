@@ -18,7 +18,7 @@ from cryptography.hazmat.primitives.serialization import (
     load_pem_private_key,
 )
 
-from kagent_apply.auth.model import PeerCertificate
+from kagent_apply.server.auth.model import PeerCertificate
 from kagent_apply.server.listener import Server, build_server
 from kagent_apply.server.tls import CertificateError, ServerTls
 from kagent_apply.settings.model import Settings

@@ -8,8 +8,8 @@ import pytest
 
 from kagent_render.artifacts.archive.formats import read_archive
 from kagent_render.artifacts.archive.layers import read_layers
-from kagent_render.artifacts.errors import ArchiveError, Violation
-from kagent_render.net import SizeLimits
+from kagent_render.common.net import SizeLimits
+from kagent_render.manifests.packages.errors import ArchiveError, Violation
 from tests.artifacts.archive.archives import (
     ZipEntry,
     gzip_of,

@@ -6,8 +6,8 @@ import pytest
 
 from kagent_render.artifacts.archive.compression import Compression
 from kagent_render.artifacts.archive.layers import FileLayer, TarLayer, read_layers
-from kagent_render.artifacts.errors import ArchiveError, Violation
-from kagent_render.net import SizeLimits
+from kagent_render.common.net import SizeLimits
+from kagent_render.manifests.packages.errors import ArchiveError, Violation
 from tests.artifacts.archive.archives import gzip_of, tar_entry, tar_of, zstd_of
 from tests.artifacts.archive.hostile_layers import AnyLayer, directory, hard_link, link, tar_layer, whiteout
 

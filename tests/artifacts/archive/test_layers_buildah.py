@@ -19,8 +19,8 @@ import pytest
 from kagent_render.artifacts.archive.compression import Compression, decompress
 from kagent_render.artifacts.archive.layers import TarLayer, read_layers
 from kagent_render.artifacts.archive.tree import SizeMeter
-from kagent_render.artifacts.errors import ArchiveError
-from kagent_render.net import SizeLimits
+from kagent_render.common.net import SizeLimits
+from kagent_render.manifests.packages.errors import ArchiveError
 from tests.artifacts.archive.archives import gzip_of, tar_entry, tar_of, zstd_of
 from tests.artifacts.archive.hostile_layers import directory, hard_link, link, whiteout
 from tests.support import find_program, skip_or_fail

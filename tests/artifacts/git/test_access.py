@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 import trustme
 
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.trust import TRUST_VARIABLE
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.trust import TRUST_VARIABLE
 from tests.artifacts.git.backend import git_backend
 from tests.artifacts.git.fetching import fetch, fetch_error
 from tests.artifacts.git.repositories import Repository, make_repository
@@ -205,7 +205,7 @@ def test_helper_cannot_prompt_or_hang(
 ) -> None:
     helper(tmp_path, text)
     with serving(private(repository)) as server:
-        no_settings.setattr("kagent_render.git.access._HELPER_SECONDS", 0.5)
+        no_settings.setattr("kagent_render.sources.git.access._HELPER_SECONDS", 0.5)
         assert "none were found" in fetch_error(f"{server.url}/r", repository.commits[0]).message
 
 

@@ -9,10 +9,10 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from kagent_render.artifacts.archive.formats import read_archive
-from kagent_render.artifacts.errors import ArchiveError, ArtifactError, Violation
-from kagent_render.artifacts.package import Package
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.net import SizeLimits
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.net import SizeLimits
+from kagent_render.manifests.packages.errors import ArchiveError, ArtifactError, Violation
+from kagent_render.manifests.packages.package import Package
 from tests.artifacts.archive.archives import tar_entry, tar_of
 from tests.artifacts.git.fetching import fetch, fetch_error
 from tests.artifacts.git.packs import BLOB, TREE, Objects, packfile, speaking

@@ -8,16 +8,16 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.api.hub import ArtifactSource, GitSource
 from kagent_render.artifacts.archive.formats import read_archive
-from kagent_render.artifacts.errors import ArtifactError
 from kagent_render.artifacts.fetch import FetchOptions, resolve_sources
 from kagent_render.artifacts.git import GitFetcher
-from kagent_render.artifacts.package import Package
 from kagent_render.artifacts.store import VendoredStore
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.fs import MemoryFiles
-from kagent_render.net import FetchContext
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.fs import MemoryFiles
+from kagent_render.common.net import FetchContext
+from kagent_render.manifests.hub import ArtifactSource, GitSource
+from kagent_render.manifests.packages.errors import ArtifactError
+from kagent_render.manifests.packages.package import Package
 from tests.artifacts.git.backend import git_backend
 from tests.artifacts.git.conftest import CONTENT
 from tests.artifacts.git.fetching import fetch, fetch_error

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.net import MIB, SizeLimits, Timeouts
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.net import MIB, SizeLimits, Timeouts
 from tests.artifacts.git.fetching import fetch, fetch_error
 from tests.artifacts.git.packs import BLOB, Objects, endless_pack, entry, pack_of, packfile, pkt, speaking
 from tests.servers import Answer, Request, drip, serving, stall

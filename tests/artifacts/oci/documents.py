@@ -8,13 +8,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
-from kagent_render.api.hub import OciSource
-from kagent_render.artifacts.errors import ArtifactError
 from kagent_render.artifacts.fetch import Fetcher
 from kagent_render.artifacts.oci.credentials import Keychain
 from kagent_render.artifacts.oci.fetcher import OciFetcher, OciSettings
-from kagent_render.artifacts.package import Package
-from kagent_render.net import FetchContext, Timeouts
+from kagent_render.common.net import FetchContext, Timeouts
+from kagent_render.manifests.hub import OciSource
+from kagent_render.manifests.packages.errors import ArtifactError
+from kagent_render.manifests.packages.package import Package
 from tests.artifacts.archive.archives import ordinary_tar
 from tests.servers import Request
 

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import requests
 
-from kagent_render.api.hub import OciSource
+from kagent_render.manifests.hub import OciSource
 from tests.artifacts.oci.documents import Json, Library
 from tests.ports import free_port
 from tests.support import skip_or_fail

@@ -11,8 +11,8 @@ from urllib.parse import parse_qs
 import pytest
 
 from kagent_render.artifacts.oci.credentials import Keychain
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.net import FetchContext
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.net import FetchContext
 from tests.artifacts.oci.documents import (
     QUICK,
     SHORT_RETRY,

@@ -10,7 +10,6 @@ import pytest
 
 from kagent_render.artifacts.archive.compression import Compression
 from kagent_render.artifacts.archive.layers import FileLayer, TarLayer
-from kagent_render.artifacts.oci.errors import OciError
 from kagent_render.artifacts.oci.manifest import (
     TITLE,
     UNPACK,
@@ -24,7 +23,8 @@ from kagent_render.artifacts.oci.manifest import (
     select_manifest,
     to_layer,
 )
-from kagent_render.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.manifests.packages.oci_errors import OciError
 from tests.artifacts.oci.documents import DOCKER_LIST, DOCKER_MANIFEST, INDEX, MANIFEST, TAR
 
 DIGEST = f"sha256:{'a' * 64}"

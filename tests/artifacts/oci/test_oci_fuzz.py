@@ -10,9 +10,9 @@ from typing import Any
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kagent_render.artifacts.oci.errors import OciError
 from kagent_render.artifacts.oci.manifest import ImageIndex, parse_document, parse_platform, select_manifest
-from kagent_render.artifacts.oci.reference import parse_reference
+from kagent_render.manifests.packages.oci_errors import OciError
+from kagent_render.manifests.packages.oci_reference import parse_reference
 from tests.artifacts.oci.documents import INDEX, MANIFEST, TAR
 
 DIGEST = f"sha256:{'a' * 64}"

@@ -11,8 +11,13 @@ from pathlib import Path
 import pytest
 from syrupy.assertion import SnapshotAssertion
 
-from kagent_render.agentplugin.lock import AgentLock, dump_agent_lock, read_agent_lock, seal_agent_lock
-from kagent_render.net import Backoff
+from kagent_render.common.net import Backoff
+from kagent_render.compiler.agentplugin.lock import (
+    AgentLock,
+    dump_agent_lock,
+    read_agent_lock,
+    seal_agent_lock,
+)
 from kagent_render.pipeline.drift import _UPDATE_IMAGES_HINT
 from tests.artifacts.messages import normalize
 from tests.artifacts.oci.registry import HTPASSWD, Buildah, RegistryServer, serving_registry

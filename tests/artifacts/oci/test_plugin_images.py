@@ -9,18 +9,18 @@ from typing import Any
 import pytest
 from syrupy.assertion import SnapshotAssertion
 
-from kagent_render.agentplugin.images import resolve_images
-from kagent_render.agentplugin.model import HermesManifest, PluginImage, PullFailure
-from kagent_render.api.hub import OciSource
 from kagent_render.artifacts.cache import DiskCache
-from kagent_render.artifacts.errors import ArtifactError
 from kagent_render.artifacts.fetch import FetchOptions
 from kagent_render.artifacts.oci.credentials import Keychain
 from kagent_render.artifacts.oci.fetcher import OciFetcher, OciSettings
 from kagent_render.artifacts.store import VendoredStore
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.fs import MemoryFiles
-from kagent_render.net import FetchContext, SizeLimits
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.fs import MemoryFiles
+from kagent_render.common.net import FetchContext, SizeLimits
+from kagent_render.compiler.agentplugin.model import HermesManifest, PluginImage, PullFailure
+from kagent_render.manifests.hub import OciSource
+from kagent_render.manifests.packages.errors import ArtifactError
+from kagent_render.pipeline.plugin_images import resolve_images
 from tests.artifacts.archive.archives import ordinary_tar
 from tests.artifacts.messages import describe
 from tests.artifacts.oci.documents import SHORT_RETRY, Host, Json, Library, digest_of

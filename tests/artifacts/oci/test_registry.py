@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.api.hub import OciSource
 from kagent_render.artifacts.oci.fetcher import OciFetcher, OciSettings
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.net import FetchContext, SizeLimits
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.net import FetchContext, SizeLimits
+from kagent_render.manifests.hub import OciSource
 from tests.artifacts.archive.archives import ordinary_tar
 from tests.artifacts.oci.documents import (
     DOCKER_LIST,

@@ -13,9 +13,9 @@ import pytest
 import trustme
 
 from kagent_render.artifacts.oci.credentials import Keychain
-from kagent_render.artifacts.package import Package
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.net import FetchContext, SizeLimits
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.net import FetchContext, SizeLimits
+from kagent_render.manifests.packages.package import Package
 from tests.artifacts.archive.archives import ordinary_tar, zstd_of
 from tests.artifacts.oci.documents import CONFIG, Library, digest_of, fetch, fetch_error, simple_image
 from tests.artifacts.oci.logins import USER, WORD, keychain

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.net import FetchContext
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.net import FetchContext
 from tests.artifacts.oci.documents import (
     FAST_RETRY,
     QUICK,

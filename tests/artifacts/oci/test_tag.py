@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 
 from kagent_render.artifacts.oci.credentials import Keychain
-from kagent_render.artifacts.oci.errors import OciError
 from kagent_render.artifacts.oci.fetcher import OciFetcher, OciSettings
-from kagent_render.diagnostics.reasons import Reason
-from kagent_render.net import FetchContext, Timeouts
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.net import FetchContext, Timeouts
+from kagent_render.manifests.packages.oci_errors import OciError
 from tests.artifacts.oci.documents import (
     DOCKER_LIST,
     DOCKER_MANIFEST,

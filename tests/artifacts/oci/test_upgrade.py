@@ -25,7 +25,7 @@ from tests.docs.markdown import code_blocks, read_page
 from tests.migrate import samples
 from tests.running import run, tree
 from tests.servers import serving
-from tests.source.git_repositories import git
+from tests.sources.git_repositories import git
 from tests.support import find_program
 
 pytestmark = [pytest.mark.server, pytest.mark.usefixtures("fresh_cache")]

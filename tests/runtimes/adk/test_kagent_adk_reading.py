@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from kagent_render.api.hub import ArtifactSource, S3Source
-from kagent_render.api.providers import PROVIDERS
-from tests.compile.boundaries import skill
+from kagent_render.manifests.hub import ArtifactSource, S3Source
+from kagent_render.manifests.providers import PROVIDERS
+from tests.compiler.boundaries import skill
 from tests.runtimes.adk.environment import run_script
 from tests.runtimes.environments import actor_environments
 from tests.runtimes.python_manifests import agent, manifest, mcp, render, template

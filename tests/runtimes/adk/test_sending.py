@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kagent_render.compile.adapters.python import KEY_HEADERS
+from kagent_render.compiler.adapters.python import KEY_HEADERS
 from tests.runtimes.adk.environment import run_script
 
 pytestmark = pytest.mark.server

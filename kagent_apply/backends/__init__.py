@@ -1,0 +1,1 @@
+"""The drivers that run actors: on Substrate, or as local processes."""

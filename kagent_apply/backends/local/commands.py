@@ -1,0 +1,288 @@
+"""Map container images to local commands, and build each process's arguments and environment."""
+
+from __future__ import annotations
+
+import json
+import re
+import sys
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import lru_cache
+from pathlib import Path
+from typing import Any, Final
+
+from kagent_apply.errors import ApplyError
+from kagent_apply.model.errors import DriverRejectedError
+from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
+from kagent_render.compiler.targets.ateapi_v1 import PLACEHOLDER
+
+READYZ_PORT: Final = "KAGENT_READYZ_PORT"
+"""Passes the probe port to a process. Local processes cannot all use the image's fixed port."""
+
+_CARD_VARIABLE: Final = "KAGENT_AGENT_CARD_JSON"
+_DEFAULT_READY_SECONDS: Final = 30
+_INHERITED: Final = ("PATH", "LANG")
+_REFERENCE: Final = re.compile(r"\$\$|\$\(([A-Za-z_][A-Za-z0-9_.-]*)\)")
+
+_UNSAFE_VARIABLES: Final = re.compile(
+    r"(LD|DYLD|BASH_FUNC)_.*|(PYTHON|PERL|RUBY|LUA|PHP)[A-Z0-9_]*"
+    r"|GIT_(SSH|SSH_COMMAND|ASKPASS|EXTERNAL_DIFF|EDITOR|SEQUENCE_EDITOR|PAGER|PROXY_COMMAND|TEMPLATE_DIR"
+    r"|EXEC_PATH|CONFIG.*)|GCONV_PATH|_?JAVA_(TOOL_)?OPTIONS|JDK_JAVA_OPTIONS|CLASSPATH|NODE_OPTIONS|NODE_PATH"
+    r"|BASH_ENV|ENV|SHELLOPTS|BASHOPTS|PROMPT_COMMAND|PS4|IFS|CDPATH|SHELL|EDITOR|VISUAL|PAGER|BROWSER"
+    r"|SSH_ASKPASS|OPENSSL_CONF|OPENSSL_MODULES|OPENSSL_ENGINES|SSLKEYLOGFILE"
+    # Package managers and runtimes read their download sources and startup code from these.
+    r"|(UV|PIP|PIPX|POETRY|CONDA|MAMBA|NPM_CONFIG|PNPM|YARN|BUN|DENO|COREPACK|CARGO|RUSTUP|GEM|BUNDLE)_.*"
+    r"|RUSTC(_.*)?|RUSTFLAGS|GOPROXY|GOFLAGS|GOENV|GOTOOLCHAIN|VIRTUAL_ENV|MAVEN_OPTS|GRADLE_OPTS"
+    r"|(DOTNET|CORECLR|COR|COMPLUS|MONO)_.*|(ERL|ELIXIR)_.*|TCLLIBPATH|ZDOTDIR|FPATH|INPUTRC|MANPAGER|LESSOPEN"
+    r"|LOCPATH|NLSPATH|GLIBC_TUNABLES|GIO_(EXTRA_)?MODULE.*|GTK_(PATH|MODULES)|QT_PLUGIN_PATH"
+    r"|XDG_(CONFIG|DATA)_(HOME|DIRS)|CODEX_HOME|CLAUDE_CONFIG_DIR"
+    # These point to configuration files that can name credential helper programs.
+    r"|AWS_(CONFIG|SHARED_CREDENTIALS)_FILE|KUBECONFIG|DOCKER_CONFIG|CLOUDSDK_.*|GOOGLE_APPLICATION_CREDENTIALS"
+)
+"""Variables that would let a repository make a local process load or run arbitrary code."""
+
+_NETWORK_VARIABLES: Final = re.compile(r"(HTTPS?|ALL|NO)_PROXY|SSL_CERT_(FILE|DIR)|(AWS|REQUESTS)_CA_BUNDLE")
+"""Proxy and trust settings. kagent-runtime takes them from the server, never from the repository."""
+
+_ENDPOINT_VARIABLES: Final = re.compile(r"(?!KAGENT_).*_BASE_URL|AWS_ENDPOINT_URL.*")
+"""Variables with which a provider's SDK would send its key to a host that the ModelConfig does not name."""
+
+_RUNTIME: Final = (sys.executable, "-P", "-m", "kagent_runtime")
+
+_SAFE_VARIABLES: Final = frozenset(
+    {
+        "GIT_SSL_CAINFO",
+        "PYTHONDONTWRITEBYTECODE",
+        "PYTHONHASHSEED",
+        "PYTHONIOENCODING",
+        "PYTHONUNBUFFERED",
+        "PYTHONUTF8",
+    }
+)
+
+
+class InvalidCommandsError(ApplyError):
+    """The commands file is invalid."""
+
+
+@dataclass(frozen=True, slots=True)
+class Command:
+    """The local command to run in place of a container image.
+
+    The variables in `environment` override those of the ActorTemplate.
+    """
+
+    arguments: Sequence[str]
+    environment: Mapping[str, str] = field(default_factory=dict)
+
+
+Commands = Mapping[str, Command]
+"""Local commands by full image reference or by `sha256:` digest."""
+
+
+@dataclass(frozen=True, slots=True)
+class Container:
+    """The parts of an ActorTemplate that a local process uses.
+
+    Attributes:
+        ready_path: The HTTP path of the readiness probe, or an empty string if there is no probe.
+        ready_seconds: The time that the process has to pass the probe.
+    """
+
+    image: str
+    args: Sequence[str] = ()
+    environment: Mapping[str, str] = field(default_factory=dict, repr=False)
+    ready_path: str = ""
+    ready_seconds: int = _DEFAULT_READY_SECONDS
+
+
+@lru_cache(maxsize=256)
+def read_container(manifest: bytes) -> Container:
+    """Read the container of an ActorTemplate in any Substrate API version.
+
+    A variable that refers to a Secret gets a placeholder. One that points into a `systemInfo` volume is
+    omitted, because local processes lack those volumes, and a missing CA bundle would break TLS.
+
+    Raises:
+        DriverRejectedError: The manifest is invalid, or has several containers.
+    """
+    try:
+        document: Any = read_yaml(manifest)[0].value
+        spec = document.get("spec", document)  # Only `ate.dev/v1alpha1` has this key.
+        (container,) = spec["containers"]
+        system = {volume["name"] for volume in spec.get("volumes", ()) if "systemInfo" in volume}
+        absent = tuple(it["mountPath"] for it in container.get("volumeMounts", ()) if it["name"] in system)
+        variables = {
+            str(entry["name"]): PLACEHOLDER if "valueFrom" in entry else entry.get("value", "")
+            for entry in container.get("env", ())
+        }
+        probe = container.get("wakeupProbe") or container.get("readyz") or {}
+        return Container(
+            str(container["image"]),
+            tuple(map(str, container.get("args", ()))),
+            {name: value for name, value in variables.items() if not value.startswith(absent)},
+            str(probe["httpGet"].get("path", "/readyz")) if probe else "",
+            int(probe.get("timeoutSeconds") or _DEFAULT_READY_SECONDS),
+        )
+    except (YAMLInvalidError, LookupError, TypeError, AttributeError, ValueError):
+        raise DriverRejectedError(
+            "the committed ActorTemplate does not have exactly one valid container",
+            "render the agent again and commit the output",
+        ) from None
+
+
+def find_command(commands: Commands, image: str) -> Command | None:
+    """Look up an image's command by full reference, and then by digest."""
+    return commands.get(image) or commands.get(image.rpartition("@")[2])
+
+
+def runtime_command(inherited: Mapping[str, str]) -> Command:
+    """Return the command that runs kagent-runtime.
+
+    The command gets the proxy and CA certificate variables from `inherited`, the server's environment.
+    """
+    network = {name: value for name, value in inherited.items() if _NETWORK_VARIABLES.fullmatch(name.upper())}
+    if network:
+        direct = network.get("no_proxy") or network.get("NO_PROXY") or ""
+        network["no_proxy"] = direct if direct == "*" else f"127.0.0.1,localhost,{direct}".rstrip(",")
+    return Command(_RUNTIME, network)
+
+
+def parse_commands(value: Any) -> Commands:
+    """Parse `{IMAGE: {command: [...], env: {...}}}` or the short form `{IMAGE: [...]}`.
+
+    Raises:
+        InvalidCommandsError: The value has any other shape.
+    """
+    if not isinstance(value, Mapping):
+        raise InvalidCommandsError("`commands` must map images to commands")
+    return {str(image): _parse_command(str(image), entry) for image, entry in value.items()}
+
+
+def _parse_command(image: str, entry: Any) -> Command:
+    entry = {"command": entry} if isinstance(entry, list) else entry
+    if not isinstance(entry, Mapping) or set(entry) - {"command", "env"}:
+        raise InvalidCommandsError(f"`commands[{image}]` must have `command` and may have `env`")
+    arguments, environment = entry.get("command"), entry.get("env") or {}
+    if (
+        not isinstance(arguments, list)
+        or not arguments
+        or not all(map(_is_text, arguments))
+        or not arguments[0]
+    ):
+        raise InvalidCommandsError(f"`commands[{image}].command` must be a non-empty list of strings")
+    if not isinstance(environment, Mapping) or not all(map(_is_variable, environment.items())):
+        raise InvalidCommandsError(f"`commands[{image}].env` must map variable names to strings")
+    return Command(tuple(arguments), dict(environment))
+
+
+def _is_text(value: object) -> bool:
+    return isinstance(value, str) and "\0" not in value
+
+
+def _is_variable(entry: tuple[object, object]) -> bool:
+    name, value = entry
+    return _is_text(name) and bool(name) and "=" not in str(name) and _is_text(value)
+
+
+@dataclass(frozen=True, slots=True)
+class Ports:
+    """The loopback ports on which a process serves A2A and its readiness probe."""
+
+    agent: int
+    ready: int
+
+
+@dataclass(frozen=True, slots=True)
+class Workspace:
+    """The directories and ports assigned to a process."""
+
+    data: Path
+    scratch: Path
+    ports: Ports
+
+
+def find_unsafe_variables(container: Container, command: Command) -> tuple[str, ...]:
+    """Return the names of the ActorTemplate's environment variables that are unsafe without a sandbox.
+
+    For example, `LD_PRELOAD` would let a manifest run code on this machine. A variable that `command`
+    overrides is not reported, because the ActorTemplate's value never reaches the process.
+    """
+    patterns = [_UNSAFE_VARIABLES]
+    if command.arguments == _RUNTIME:
+        patterns += [_NETWORK_VARIABLES, _ENDPOINT_VARIABLES]
+    return tuple(
+        name
+        for name in container.environment
+        if name not in command.environment
+        and name.upper() not in _SAFE_VARIABLES
+        and any(pattern.fullmatch(name.upper()) for pattern in patterns)
+    )
+
+
+def build_environment(
+    container: Container, command: Command, workspace: Workspace, inherited: Mapping[str, str]
+) -> dict[str, str]:
+    """Build the environment of a local actor process.
+
+    Later sources override earlier ones:
+        1. The ActorTemplate's variables, except those that are unsafe on the host, such as `LD_PRELOAD`.
+        2. The variables configured for `command`.
+        3. PATH and LANG from `inherited`, the server's environment.
+        4. The variables for the actor's directories and readiness port, such as HOME.
+    """
+    unsafe = find_unsafe_variables(container, command)
+    variables = {
+        name: _localize(name, value, workspace.ports)
+        for name, value in container.environment.items()
+        if name not in unsafe
+    }
+    variables.update(command.environment)
+    variables.update({name: inherited[name] for name in _INHERITED if name in inherited})
+    return {
+        **variables,
+        "HOME": str(workspace.data),
+        "KAGENT_DATA_DIR": str(workspace.data),
+        "TMPDIR": str(workspace.scratch),
+        READYZ_PORT: str(workspace.ports.ready),
+    }
+
+
+def build_arguments(container: Container, command: Command, variables: Mapping[str, str]) -> Sequence[str]:
+    """Append the container's `args` to the command and expand `$(NAME)` as Kubernetes does.
+
+    If kagent-runtime runs in place of the image, `args` is omitted, because it is meant for the image's
+    own program.
+    """
+    if command.arguments == _RUNTIME:
+        return _RUNTIME
+    return [_expand_references(text, variables) for text in (*command.arguments, *container.args)]
+
+
+def _expand_references(text: str, variables: Mapping[str, str]) -> str:
+    def value(match: re.Match[str]) -> str:
+        return variables.get(match[1], match[0]) if match[1] else "$"
+
+    return _REFERENCE.sub(value, text)
+
+
+def _localize(name: str, value: str, ports: Ports) -> str:
+    """Return the value of an ActorTemplate's variable, with the image's port replaced by the local one."""
+    if name == _CARD_VARIABLE:
+        return _rewrite_card(value, ports)
+    return {"PORT": str(ports.agent), "KAGENT_A2A_GRPC_ADDRESS": f"127.0.0.1:{ports.agent}"}.get(name, value)
+
+
+def _rewrite_card(text: str, ports: Ports) -> str:
+    """Replace port 80 in an A2A agent card's loopback URLs with the port of the local process.
+
+    `text` is the card as JSON. It is returned unchanged if it is malformed.
+    """
+    try:
+        card: Any = json.loads(text)
+        for interface in card["supportedInterfaces"]:
+            if interface["url"] in ("http://127.0.0.1:80", "http://127.0.0.1"):
+                interface["url"] = f"http://127.0.0.1:{ports.agent}"
+    except (ValueError, KeyError, TypeError, RecursionError):
+        return text
+    return json.dumps(card, separators=(",", ":"), ensure_ascii=False)

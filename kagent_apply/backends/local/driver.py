@@ -1,0 +1,367 @@
+"""The local backend: a driver whose actors are directories and, while they run, processes.
+
+Only an actor's identity and data are stored. It is RUNNING while it has a process, and SUSPENDED otherwise,
+so after a crash or a restart of the server the next message starts it again from its data directory.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import threading
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import Final, Protocol
+from weakref import WeakValueDictionary
+
+import yaml
+
+from kagent_apply.backends.local.commands import (
+    Commands,
+    Container,
+    InvalidCommandsError,
+    parse_commands,
+    read_container,
+)
+from kagent_apply.backends.local.directories import Directories
+from kagent_apply.backends.local.echo import EchoRunner
+from kagent_apply.backends.local.processes import ProcessRunner
+from kagent_apply.backends.local.secrets import Secrets
+from kagent_apply.backends.substrate.driver import Actor, ActorName, ActorState, Route
+from kagent_apply.errors import ApplyError, describe_os_error
+from kagent_apply.model.errors import ActorGoneError, DriverError, DriverRejectedError, DriverUnavailableError
+from kagent_apply.model.instance import AgentName, PreparedMember, PreparedRevision, Snapshot
+from kagent_apply.revisions.status import NotServed, PairStatus, Revisions
+from kagent_apply.settings.model import Settings
+from kagent_render.common.net import Deadline
+from kagent_render.compiler.targets.ateapi_v1 import PLACEHOLDER
+from kagent_runtime import ENGINES, missing_extra
+
+RUNTIME_LABEL: Final = "kagent.dev/runtime"
+"""A label for instances whose image is replaced by a built-in runtime.
+
+The value is `echo` for the echo agent, or `local` for kagent-runtime.
+"""
+
+Overrides = Callable[[PreparedMember, Mapping[str, str]], Mapping[str, str]]
+"""A callback that returns environment overrides for a member.
+
+It receives the member and its current variables, including the credentials that were found.
+"""
+
+_TOOLS_URL: Final = "KAGENT_TOOLS_URL"
+
+_LOCK_SECONDS: Final = 10.0
+"""How long a new server waits for the processes of the previous one to exit."""
+
+
+class Runner(Protocol):
+    """Starts and stops actors. Calls for different actors may be concurrent.
+
+    `start` and `stop` raise DriverUnavailableError at their deadline. Call them again to keep waiting.
+    """
+
+    def uses_runtime(self, container: Container) -> bool:
+        """Return whether kagent-runtime runs in place of the container's image."""
+        ...
+
+    def is_running(self, name: ActorName) -> bool:
+        """Return whether an actor was started and has not exited."""
+        ...
+
+    def start(self, name: ActorName, container: Container, deadline: Deadline) -> Route | None:
+        """Start an actor if needed, and return its route once it is ready, or None if it crashed."""
+        ...
+
+    def stop(self, name: ActorName, deadline: Deadline) -> None:
+        """Stop an actor if it is running."""
+        ...
+
+    def close(self) -> None:
+        """Stop all actors."""
+        ...
+
+
+@dataclass(frozen=True, slots=True)
+class LocalOptions:
+    """Settings that the local backend passes to actors as environment variables.
+
+    Attributes:
+        secrets: The Secrets that supply the actors' credentials.
+        tools_url: The URL at which actors call their Dedicated sub-agents.
+        overrides: A callback that returns variables to add or replace for a member.
+    """
+
+    secrets: Secrets = field(default_factory=Secrets)
+    tools_url: str = ""
+    overrides: Overrides | None = None
+
+
+def open_local_driver(settings: Settings, directory: Path, options: LocalOptions) -> LocalDriver:
+    """Open the backend selected by `settings`, with its state in `directory`.
+
+    Raises:
+        ApplyError: Another server uses the directory, or the commands file is invalid.
+        OSError: The directory or the commands file is inaccessible.
+    """
+    commands = _read_commands(settings.commands) if settings.commands else {}
+    try:
+        directories = Directories(directory, _LOCK_SECONDS)
+    except BlockingIOError:
+        raise ApplyError(
+            "the local backend's directory is in use by another process",
+            "stop any other server that uses this directory, or change `--state`",
+        ) from None
+    runner = EchoRunner(directories) if settings.echo else ProcessRunner(directories, commands, os.environ)
+    return LocalDriver(directories, runner, options)
+
+
+def _read_commands(path: Path) -> Commands:
+    hint = "use the format `IMAGE: {command: [PROGRAM]}`"
+    try:
+        return parse_commands(yaml.safe_load(path.read_bytes()) or {})
+    except yaml.YAMLError:
+        raise ApplyError(f"`{path}` is not valid YAML", hint) from None
+    except InvalidCommandsError as error:
+        raise ApplyError(f"`--commands`: {error}", hint) from None
+
+
+class LocalDriver:
+    """Implements the protocols in `kagent_apply.backends.substrate.driver`, for revisions of any target."""
+
+    def __init__(self, directories: Directories, runner: Runner, options: LocalOptions) -> None:
+        self._directories, self._runner, self._options = directories, runner, options
+        self._members: dict[ActorName, PreparedMember] = {}
+        self._locks: WeakValueDictionary[ActorName, threading.Lock] = WeakValueDictionary()
+        self._guard = threading.Lock()
+        self._is_closed = False
+
+    def prepare(self, revision: PreparedRevision, timeout: float) -> bool:  # noqa: ARG002
+        """Check that a revision's ActorTemplates can be read. They are then ready at once."""
+        for member in revision.members:
+            read_container(member.manifest)
+        return True
+
+    def check(self, revision: PreparedRevision) -> None:
+        """Reject a revision if a member cannot run on this machine or lacks a credential."""
+        for member in revision.members:
+            if self.uses_runtime(member):
+                _check_engine(member)
+            self._container(revision.agent.namespace, member)
+
+    def uses_runtime(self, member: PreparedMember) -> bool:
+        """Return whether kagent-runtime runs in place of the member's container image."""
+        return self._runner.uses_runtime(read_container(member.manifest))
+
+    def actor(self, name: ActorName, timeout: float) -> Actor | None:  # noqa: ARG002
+        """Read an actor, or return None if it does not exist."""
+        with _convert_file_errors(DriverUnavailableError):
+            found = self._directories.read_actor(name)
+        return replace(found, state=ActorState.RUNNING) if found and self._runner.is_running(name) else found
+
+    def create(self, name: ActorName, member: PreparedMember, timeout: float) -> Actor:
+        """Create a suspended actor, or return the existing actor with that name."""
+        with self._lock(name, timeout):
+            found = self.actor(name, timeout)
+            return found or self._directories.create_actor(name, member.actor_template, None)
+
+    def restrict(self, actor: Actor, member: PreparedMember, timeout: float) -> Actor:
+        """Remember what `resume` must run. The member's egress rules are not enforced."""
+        with self._lock(actor.name, timeout):
+            self._require(actor)
+            self._members[actor.name] = member
+        return actor
+
+    def resume(self, actor: Actor, timeout: float) -> Actor:
+        """Start the member that was passed to `restrict`. Return the actor as RUNNING or CRASHED."""
+        self._require(actor)
+        route = self._start(actor, self._members[actor.name], timeout)
+        return replace(actor, state=ActorState.RUNNING if route else ActorState.CRASHED)
+
+    def wake(self, actor: Actor, member: PreparedMember, timeout: float) -> tuple[Route, bool]:
+        """Start an actor if needed. Return its route and False, because a crash loses no local data."""
+        if route := self._start(actor, member, timeout):
+            return route, False
+        hint = f"read `{self._directories.log(actor.name)}` on the server"
+        raise DriverRejectedError("the agent's process failed to start", hint)
+
+    def suspend(self, actor: Actor, timeout: float) -> Actor:
+        """Stop an actor's process."""
+        with self._lock(actor.name, timeout) as deadline:
+            self._require(actor)
+            self._runner.stop(actor.name, deadline)
+        return replace(actor, state=ActorState.SUSPENDED)
+
+    def delete(self, actor: Actor, timeout: float) -> None:
+        """Stop an actor's process and delete its files."""
+        with self._lock(actor.name, timeout) as deadline:
+            if self._exists(actor):
+                self._runner.stop(actor.name, deadline)
+                self._directories.delete_actor(actor.name)
+                self._members.pop(actor.name, None)
+
+    def save_snapshot(self, actor: Actor, name: str, timeout: float) -> Snapshot:
+        """Copy a suspended actor's data directory."""
+        with self._lock(actor.name, timeout), _convert_file_errors(DriverRejectedError):
+            self._require(actor)
+            return self._directories.create_snapshot(actor.name, name)
+
+    def restore(self, name: ActorName, member: PreparedMember, source: Snapshot, timeout: float) -> Actor:
+        """Create a suspended actor from a snapshot, or return the existing actor with that name."""
+        with self._lock(name, timeout), _convert_file_errors(DriverRejectedError):
+            found = self.actor(name, timeout)
+            return found or self._directories.create_actor(name, member.actor_template, source)
+
+    def delete_snapshot(self, atespace: str, snapshot: Snapshot, timeout: float) -> None:  # noqa: ARG002
+        """Delete a snapshot if it exists."""
+        with _convert_file_errors(DriverUnavailableError):
+            self._directories.delete_snapshot(snapshot.name)
+
+    def delete_template(self, namespace: str, actor_template: str, timeout: float) -> None:
+        """Do nothing, because the local backend stores no ActorTemplates."""
+
+    def ping(self, timeout: float) -> None:
+        """Do nothing, because the local backend is part of this process."""
+
+    def close(self) -> None:
+        """Stop all processes and unlock the directory."""
+        if not self._is_closed:
+            self._is_closed = True
+            self._runner.close()
+            self._directories.close()
+
+    @contextmanager
+    def _lock(self, name: ActorName, timeout: float) -> Iterator[Deadline]:
+        """Exclude other changes to an actor, and yield the deadline for the rest of the call."""
+        deadline = Deadline.after(timeout)
+        with self._guard:
+            lock = self._locks.setdefault(name, threading.Lock())
+        if self._is_closed:
+            raise DriverUnavailableError("the local backend is shutting down", "retry the request")
+        if not lock.acquire(timeout=deadline.remaining()):
+            raise DriverUnavailableError("the agent's process is starting or stopping", "retry the request")
+        try:
+            with _convert_file_errors(DriverUnavailableError):
+                yield deadline
+        finally:
+            lock.release()
+
+    def _exists(self, actor: Actor) -> bool:
+        found = self.actor(actor.name, 0)
+        return found is not None and found.uid == actor.uid
+
+    def _require(self, actor: Actor) -> None:
+        if not self._exists(actor):
+            raise ActorGoneError("the agent's directory no longer exists", "create a new instance")
+
+    def _start(self, actor: Actor, member: PreparedMember, timeout: float) -> Route | None:
+        container = self._container(actor.name.atespace, member)
+        with self._lock(actor.name, timeout) as deadline:
+            self._require(actor)
+            return self._runner.start(actor.name, container, deadline)
+
+    def _container(self, namespace: str, member: PreparedMember) -> Container:
+        """Return a member's container, with its credentials and other local settings in its environment.
+
+        Substrate would add the credentials to outgoing requests, but the local backend cannot. Raise
+        DriverRejectedError if the member runs on kagent-runtime and a required Secret key was not supplied.
+        """
+        container, options = read_container(member.manifest), self._options
+        variables = dict(container.environment)
+        for credential in member.credentials:
+            variables.pop(credential.env, None)
+            if (value := options.secrets.get(namespace, credential)) is not None:
+                variables[credential.env] = value
+        if options.overrides is not None:
+            variables |= options.overrides(member, variables)
+        if options.tools_url:
+            variables[_TOOLS_URL] = options.tools_url
+        for missing in (it for it in member.credentials if it.env not in variables and not it.optional):
+            if self._runner.uses_runtime(container):
+                raise DriverRejectedError(
+                    f"the key `{missing.key}` of the Secret `{namespace}/{missing.secret}` is missing",
+                    "pass a file that contains this Secret with `--secrets`",
+                )
+            variables[missing.env] = PLACEHOLDER  # A custom command can have its own credentials.
+        return replace(container, environment=variables)
+
+
+def _check_engine(member: PreparedMember) -> None:
+    if member.adapter not in ENGINES:
+        raise DriverRejectedError(
+            f"kagent-runtime cannot run `{member.adapter}` agents, "
+            f"and no command is configured for the image `{read_container(member.manifest).image}`",
+            "add the image to the `--commands` file, or use `--echo`",
+        )
+    if extra := missing_extra(member.adapter):
+        raise DriverRejectedError(
+            f"kagent-runtime's `{member.adapter}` engine is not installed", f"install `{extra}`"
+        )
+
+
+@contextmanager
+def _convert_file_errors(kind: type[DriverError]) -> Iterator[None]:
+    try:
+        yield
+    except (OSError, json.JSONDecodeError) as error:
+        reason = describe_os_error(error) if isinstance(error, OSError) else "an `actor.json` is damaged"
+        raise kind(
+            f"cannot use the local backend's directory: {reason}", "check the server's state directory"
+        ) from None
+
+
+@dataclass(frozen=True, slots=True)
+class LocalRevisions:
+    """Wraps `Revisions` to label the instances that run a built-in runtime instead of their image.
+
+    The label `kagent.dev/runtime` is `local` for kagent-runtime, or `echo` for the test agent that repeats
+    each message.
+    """
+
+    revisions: Revisions
+    driver: LocalDriver
+    echo: bool
+
+    def serving(self, agent: AgentName) -> PreparedRevision | NotServed:
+        """Return the revision for new instances of a pair, or the reason there is none.
+
+        If the echo agent or kagent-runtime will run in place of the root agent's container image, the
+        revision gets a `kagent.dev/runtime` label that says so.
+        """
+        found = self.revisions.serving(agent)
+        if isinstance(found, NotServed) or not (self.echo or self.driver.uses_runtime(found.members[0])):
+            return found
+        return replace(found, labels={**found.labels, RUNTIME_LABEL: "echo" if self.echo else "local"})
+
+    def pairs(self, namespace: str | None = None) -> Sequence[PairStatus]:
+        """Return the status of each pair, optionally filtered by namespace."""
+        return self.revisions.pairs(namespace)
+
+    def problem(self) -> str:
+        """Return the error from the last attempt to read the Git ref, or an empty string."""
+        return self.revisions.problem()
+
+
+@dataclass(frozen=True, slots=True)
+class Preview:
+    """Supplies `kagent-apply run` with a single revision that need not be committed to Git."""
+
+    revision: PreparedRevision
+    overrides: Overrides
+
+    def serving(self, agent: AgentName) -> PreparedRevision | NotServed:
+        """Return the previewed revision, or `NotServed` if `agent` names a different pair."""
+        if agent != self.revision.agent:
+            return NotServed("this server runs a different agent", "start another `kagent-apply run`")
+        return self.revision
+
+    def pairs(self, namespace: str | None = None) -> Sequence[PairStatus]:
+        """Return a list with the previewed pair's status, or an empty list for another namespace."""
+        status = PairStatus(self.revision.agent, self.revision.revision, committed="", commit="")
+        return [status] if namespace in (None, status.agent.namespace) else []
+
+    def problem(self) -> str:
+        """Report no Git error, because a preview does not read a Git ref."""
+        return ""

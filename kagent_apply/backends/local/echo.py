@@ -1,0 +1,84 @@
+"""Serve all actors with the built-in echo agent, without starting processes."""
+
+from __future__ import annotations
+
+import os
+import tempfile
+from contextlib import ExitStack
+from pathlib import Path
+from typing import Final
+from weakref import WeakValueDictionary
+
+import grpc
+
+from kagent_apply.backends.local.commands import Container
+from kagent_apply.backends.local.directories import Directories
+from kagent_apply.backends.substrate.driver import ActorName, Route
+from kagent_apply.loop import run_on_loop
+from kagent_render.common.net import Deadline
+from kagent_runtime.engine import EchoEngine
+from kagent_runtime.protocol import ACTOR_HEADER
+from kagent_runtime.server import CARD_VARIABLE, abort, create_server, read_header
+from kagent_runtime.tasks import Actor
+
+_MAX_SOCKET_DIRECTORY_BYTES: Final = 90
+"""Leaves room for the file name within the Unix socket path limit on Linux and macOS."""
+
+
+class EchoRunner:
+    """A `Runner` that starts no processes. One A2A server in this process echoes for all actors.
+
+    A request header selects the actor. The server's Unix socket is in the local backend's directory, or in a
+    temporary directory if the path would exceed the length limit for sockets.
+    """
+
+    def __init__(self, directories: Directories) -> None:
+        self._directories = directories
+        self._cards: dict[ActorName, str] = {}
+        """The A2A agent card of each running actor, as JSON."""
+        # An actor stays in memory only while a call or a running task refers to it.
+        self._actors: WeakValueDictionary[ActorName, Actor] = WeakValueDictionary()
+        self._cleanup = ExitStack()
+        self._socket = self._socket_directory() / "a2a.sock"
+        self._server = run_on_loop(self._start_server())
+
+    def uses_runtime(self, container: Container) -> bool:  # noqa: ARG002
+        """Return False, because the echo agent replaces every image."""
+        return False
+
+    def is_running(self, name: ActorName) -> bool:
+        """Return whether an actor accepts messages."""
+        return name in self._cards
+
+    def start(self, name: ActorName, container: Container, deadline: Deadline) -> Route:  # noqa: ARG002
+        """Accept messages for an actor."""
+        self._cards[name] = container.environment.get(CARD_VARIABLE, "{}")
+        return Route(f"unix:{self._socket}")
+
+    def stop(self, name: ActorName, deadline: Deadline) -> None:  # noqa: ARG002
+        """Reject further messages for an actor."""
+        self._cards.pop(name, None)
+
+    def close(self) -> None:
+        """Stop the server and remove its socket."""
+        run_on_loop(self._server.stop(None))
+        self._socket.unlink(missing_ok=True)
+        self._cleanup.close()
+
+    def _socket_directory(self) -> Path:
+        if len(os.fsencode(self._directories.root)) <= _MAX_SOCKET_DIRECTORY_BYTES:
+            return self._directories.root
+        return Path(self._cleanup.enter_context(tempfile.TemporaryDirectory(prefix="kagent-echo-")))
+
+    async def _start_server(self) -> grpc.aio.Server:
+        server = create_server(self._resolve)
+        server.add_insecure_port(f"unix:{self._socket}")
+        await server.start()
+        return server
+
+    async def _resolve(self, context: grpc.aio.ServicerContext) -> Actor:
+        atespace, _, actor = read_header(context, ACTOR_HEADER).partition("/")
+        name = ActorName(atespace, actor)
+        if (card := self._cards.get(name)) is None:
+            await abort(context, "UNAVAILABLE", "the actor is not running")
+        return self._actors.setdefault(name, Actor(EchoEngine(), self._directories.data(name), card))

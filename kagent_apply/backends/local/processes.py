@@ -1,0 +1,257 @@
+"""Run actors as local processes and probe their readiness.
+
+A helper process, the supervisor, starts the actors so that it can stop them if the server is killed.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import json
+import logging
+import random
+import socket
+import subprocess
+import sys
+import threading
+import uuid
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field
+from http import HTTPStatus
+from http.client import HTTPConnection, HTTPException
+from pathlib import Path
+from typing import Any, Final
+
+from kagent_apply.backends.local.commands import (
+    Commands,
+    Container,
+    Ports,
+    Workspace,
+    build_arguments,
+    build_environment,
+    find_command,
+    find_unsafe_variables,
+    runtime_command,
+)
+from kagent_apply.backends.local.directories import Directories
+from kagent_apply.backends.substrate.driver import ActorName, Route
+from kagent_apply.model.errors import DriverUnavailableError
+from kagent_render.common.net import Deadline
+
+_LOGGER: Final = logging.getLogger(__name__)
+
+GRACE_SECONDS: Final = 5.0
+"""Time between SIGTERM and SIGKILL."""
+
+_PROBE_INTERVAL_SECONDS: Final = 0.03
+_PROBE_TIMEOUT_SECONDS: Final = 1.0
+
+_PORTS: Final = range(12_000, 30_000)
+"""Below the ephemeral range, so the kernel cannot assign a starting actor's port to another socket."""
+
+
+@dataclass(slots=True)
+class _Process:
+    """The state of one actor process. `is_stopping` is true once its exit is expected."""
+
+    actor: ActorName
+    ports: Ports
+    log: Path
+    ready_deadline: Deadline
+    id: str = field(default_factory=lambda: str(uuid.uuid4()))
+    ended: threading.Event = field(default_factory=threading.Event)
+    is_ready: bool = False
+    is_stopping: bool = False
+
+    def report_crash(self, cause: str) -> None:
+        """Log why the process ended. Its output may contain secrets, so only name the log file."""
+        fields = {"namespace": self.actor.atespace, "actor": self.actor.name, "how": cause, "log": self.log}
+        _LOGGER.warning("actor process exited unexpectedly or failed its readiness probe", extra=fields)
+
+
+class _Supervisor:
+    """Starts the supervisor, sends it requests, and sets `ended` on each process that exits.
+
+    The supervisor inherits the descriptor `lock`, so no new server can start until all actors have exited.
+    """
+
+    def __init__(self, lock: int) -> None:
+        self._link, child_end = socket.socketpair()
+        with child_end:
+            self._process = subprocess.Popen(  # noqa: S603 - fixed command line
+                [
+                    sys.executable,
+                    "-P",
+                    "-m",
+                    "kagent_apply.backends.local.supervisor",
+                    str(child_end.fileno()),
+                ],
+                pass_fds=(child_end.fileno(), lock),
+                stdin=subprocess.DEVNULL,
+                stdout=subprocess.DEVNULL,
+                start_new_session=True,
+            )
+        self.is_alive = True
+        self._is_closing = False
+        self._sending = threading.Lock()
+        self._running: dict[str, _Process] = {}
+        self._reader = threading.Thread(target=self._listen, name="supervisor", daemon=True)
+        self._reader.start()
+
+    def start(self, process: _Process, **request: Any) -> None:
+        """Ask for a process to be started. `kagent_apply.backends.local.supervisor` describes `request`."""
+        self._running[process.id] = process
+        self._send({"start": process.id, **request})
+        if not self.is_alive:
+            self._end(process.id, "the process supervisor exited")
+
+    def stop(self, process: _Process, grace: float) -> None:
+        """Ask for SIGTERM to be sent to a process group, followed by SIGKILL after `grace` seconds."""
+        process.is_stopping = True
+        self._send({"stop": process.id, "grace": grace})
+
+    def close(self) -> None:
+        """Wait until the supervisor has stopped all processes and exited."""
+        self._is_closing = True
+        with contextlib.suppress(OSError):
+            self._link.shutdown(socket.SHUT_RDWR)
+        self._reader.join()
+
+    def _send(self, request: Mapping[str, Any]) -> None:
+        with self._sending, contextlib.suppress(OSError):  # `_listen` notices if the supervisor is gone.
+            self._link.sendall(json.dumps(request).encode() + b"\n")
+
+    def _listen(self) -> None:
+        with self._link, self._link.makefile("rb") as lines, contextlib.suppress(OSError):
+            for line in lines:
+                event = json.loads(line)
+                self._end(event["ended"], event["how"])
+        self._process.wait()
+        self.is_alive = False
+        for process_id in list(self._running):
+            self._end(process_id, "the process supervisor exited")
+
+    def _end(self, process_id: str, cause: str) -> None:
+        if process := self._running.pop(process_id, None):
+            if not (process.is_stopping or self._is_closing):
+                process.report_crash(cause)
+            process.ended.set()
+
+
+class ProcessRunner:
+    """A `Runner` that starts each actor's command in a separate process group.
+
+    kagent-runtime runs in place of an image that is not in `commands`. `inherited` is the server's
+    environment, of which `build_environment` and `runtime_command` pass on a few variables.
+    """
+
+    def __init__(self, directories: Directories, commands: Commands, inherited: Mapping[str, str]) -> None:
+        self._directories, self._commands, self._inherited = directories, commands, inherited
+        self._guard = threading.Lock()
+        self._processes: dict[ActorName, _Process] = {}
+        self._supervisor: _Supervisor | None = None
+        self._is_closed = False
+
+    def uses_runtime(self, container: Container) -> bool:
+        """Return whether the user configured no command for the container's image."""
+        return find_command(self._commands, container.image) is None
+
+    def is_running(self, name: ActorName) -> bool:
+        """Return whether an actor has a process, even one that is not ready yet."""
+        process = self._processes.get(name)
+        return process is not None and not process.ended.is_set()
+
+    def start(self, name: ActorName, container: Container, deadline: Deadline) -> Route | None:
+        """Start an actor's process if needed, and wait until its readiness probe succeeds."""
+        if (process := self._processes.get(name)) is None or process.is_stopping or process.ended.is_set():
+            self.stop(name, deadline)
+            process = self._spawn(name, container)
+        while not process.ended.is_set():
+            if process.is_ready or _passes_probe(process.ports.ready, container.ready_path):
+                process.is_ready = True
+                return Route(f"127.0.0.1:{process.ports.agent}")
+            if process.ready_deadline.remaining() <= 0:
+                process.report_crash(f"the process was not ready within {container.ready_seconds} seconds")
+                self.stop(name, deadline, grace=0)
+            elif deadline.remaining() <= 0:
+                raise DriverUnavailableError("the agent's process is not ready yet", "retry the request")
+            process.ended.wait(_PROBE_INTERVAL_SECONDS)
+        self._check_open()  # A shutdown is not a crash.
+        return None
+
+    def stop(self, name: ActorName, deadline: Deadline, grace: float = GRACE_SECONDS) -> None:
+        """Send SIGTERM to an actor's process group, and SIGKILL after `grace` seconds. Wait for the exit."""
+        if (process := self._processes.get(name)) and self._supervisor:
+            self._supervisor.stop(process, grace)
+            if not process.ended.wait(deadline.remaining()):
+                raise DriverUnavailableError("the agent's process has not stopped yet", "retry the request")
+            with self._guard:
+                del self._processes[name]
+
+    def close(self) -> None:
+        """Stop all processes."""
+        with self._guard:
+            self._is_closed = True
+        if self._supervisor:
+            self._supervisor.close()
+
+    def _check_open(self) -> None:
+        if self._is_closed:
+            raise DriverUnavailableError("the local backend is shutting down", "retry the request")
+
+    def _spawn(self, name: ActorName, container: Container) -> _Process:
+        """Start an actor's process. No other code does."""
+        command = find_command(self._commands, container.image) or runtime_command(self._inherited)
+        if unsafe := find_unsafe_variables(container, command):
+            _LOGGER.warning(
+                "ignoring Harness variables that could run code on this host or redirect credentials: %s",
+                ", ".join(unsafe),
+            )
+        data, scratch = self._directories.data(name), self._directories.reset_scratch(name)
+        with self._guard:
+            self._check_open()
+            if self._supervisor is None or not self._supervisor.is_alive:
+                self._supervisor = _Supervisor(self._directories.lock)
+            supervisor = self._supervisor
+            taken = {port for it in self._processes.values() for port in (it.ports.agent, it.ports.ready)}
+            ports = Ports(*find_free_ports(2, taken))
+            process = self._processes[name] = _Process(
+                name, ports, self._directories.log(name), Deadline.after(container.ready_seconds)
+            )
+        variables = build_environment(container, command, Workspace(data, scratch, ports), self._inherited)
+        arguments = build_arguments(container, command, variables)
+        supervisor.start(
+            process, command=arguments, environment=variables, data=str(data), log=str(process.log)
+        )
+        return process
+
+
+def _passes_probe(port: int, path: str) -> bool:
+    """Return whether `GET path` on a loopback port responds with status 200. An empty path always passes."""
+    if not path:
+        return True
+    connection = HTTPConnection("127.0.0.1", port, timeout=_PROBE_TIMEOUT_SECONDS)
+    with contextlib.closing(connection), contextlib.suppress(OSError, HTTPException, ValueError):
+        connection.request("GET", path)
+        with connection.getresponse() as response:
+            return response.status == HTTPStatus.OK
+    return False
+
+
+def find_free_ports(count: int, taken: Collection[int]) -> list[int]:
+    """Find `count` free loopback ports.
+
+    The ports in `taken` are skipped: they belong to other actors, which may not be listening on them yet.
+    """
+    found: list[int] = []
+    start = random.SystemRandom().randrange(len(_PORTS))  # Other servers on this host choose ports too.
+    for port in itertools.chain(_PORTS[start:], _PORTS[:start]):
+        if port not in taken:
+            with socket.socket() as probe, contextlib.suppress(OSError):
+                probe.bind(("127.0.0.1", port))
+                found.append(port)
+        if len(found) == count:
+            return found
+    raise DriverUnavailableError(
+        f"no loopback port from {_PORTS[0]} to {_PORTS[-1]} is free", "suspend some instances"
+    )

@@ -1,0 +1,352 @@
+"""A helper process that starts actor processes and stops them when the server exits or is killed.
+
+`python -m kagent_apply.backends.local.supervisor FD` reads JSON requests from the socket FD, one per line:
+
+- `{"start": RUN, "command", "environment", "data", "log"}`
+- `{"stop": RUN, "grace": SECONDS}`
+
+When a process exits, the supervisor writes `{"ended": RUN, "how": CAUSE}`. When the socket closes, it stops
+all processes and exits. It inherits the directory lock, so a new server cannot start until the old actors are
+gone.
+
+The server cannot rely on Linux's parent-death signal instead: that signal fires when the parent thread exits,
+and does not reach grandchildren. This module must stay single-threaded because it uses `preexec_fn`.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import ctypes
+import json
+import os
+import selectors
+import signal
+import socket
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Collection, Iterator, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, Final
+
+MAX_LOG_BYTES: Final = 1 << 20
+"""Size at which a log is rotated. One older file is kept."""
+
+
+RUN_VARIABLE: Final = "KAGENT_EMBEDDED_RUN"
+"""An environment variable that marks an actor's process and its descendants with a common ID.
+
+The supervisor uses it to recognize descendants that have left the actor's process group.
+"""
+
+_READ_BYTES: Final = 1 << 16
+_PR_SET_PDEATHSIG: Final = 1
+
+_PR_SET_CHILD_SUBREAPER: Final = 36
+_REAP_POLL_SECONDS: Final = 0.005
+
+_SHUTDOWN_GRACE_SECONDS: Final = 1.0
+"""Time between SIGTERM and SIGKILL after the server has exited."""
+
+
+class RotatingLog:
+    """Appends to a file, and adds `.1` to its name when it is full."""
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        self._file = -1
+        self._size = 0
+        with contextlib.suppress(OSError):  # Run the actor even if its log cannot be opened.
+            self._open()
+
+    def write(self, data: bytes) -> None:
+        """Append data, ignoring write errors so that the actor keeps running."""
+        with contextlib.suppress(OSError):
+            if self._size + len(data) > MAX_LOG_BYTES:
+                self.close()
+                self._path.replace(self._path.with_name(f"{self._path.name}.1"))
+                self._open()
+            if self._file >= 0:
+                self._size += os.write(self._file, data[-MAX_LOG_BYTES:])
+
+    def close(self) -> None:
+        """Close the file."""
+        if self._file >= 0:
+            os.close(self._file)
+            self._file = -1
+
+    def _open(self) -> None:
+        flags = os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_NOFOLLOW | os.O_CLOEXEC
+        self._file = os.open(self._path, flags, 0o600)
+        self._size = os.fstat(self._file).st_size
+
+
+@dataclass(slots=True)
+class ChildProcess:
+    """An actor's main process, which leads its own process group.
+
+    `kill_at` is the monotonic time at which to send SIGKILL, or None if the process was not asked to stop.
+    """
+
+    run: str
+    process: subprocess.Popen[bytes]
+    output: int
+    log: RotatingLog
+    kill_at: float | None = None
+
+    def stop(self, grace: float) -> None:
+        """Send SIGTERM to the process group, and schedule SIGKILL after `grace` seconds.
+
+        If SIGKILL is already scheduled, the earlier time applies.
+        """
+        at = time.monotonic() + grace
+        if self.kill_at is None:
+            self.signal(signal.SIGTERM)
+            self.kill_at = at
+        self.kill_at = min(at, self.kill_at)
+
+    def signal(self, number: signal.Signals) -> None:
+        """Send a signal to the process group."""
+        with contextlib.suppress(ProcessLookupError, PermissionError):
+            os.killpg(self.process.pid, number)
+
+    def pump(self) -> bool:
+        """Copy available output to the log. Return False at end of file."""
+        try:
+            data = os.read(self.output, _READ_BYTES)
+        except BlockingIOError:
+            return True
+        except OSError:
+            return False
+        self.log.write(data)
+        return bool(data)
+
+    def close(self) -> None:
+        """Log the remaining output and close the files."""
+        for _ in range(16):  # A process that left the group could keep writing forever.
+            if not self.pump():
+                break
+        os.close(self.output)
+        self.log.close()
+
+
+def spawn(request: Mapping[str, Any]) -> ChildProcess:
+    """Start the requested process. Raise OSError or ValueError on failure."""
+    reading, writing = os.pipe()
+    os.set_blocking(reading, False)
+    try:
+        process = subprocess.Popen(  # noqa: S603 - runs the user's command without a shell
+            request["command"],
+            cwd=request["data"],
+            env={**request["environment"], RUN_VARIABLE: request["start"]},
+            stdin=subprocess.DEVNULL,
+            stdout=writing,
+            stderr=writing,
+            start_new_session=True,
+            preexec_fn=_die_with_parent(),  # noqa: PLW1509 - the supervisor is single-threaded
+        )
+    except BaseException:
+        os.close(reading)
+        raise
+    finally:
+        os.close(writing)
+    return ChildProcess(request["start"], process, reading, RotatingLog(Path(request["log"])))
+
+
+def _die_with_parent() -> Callable[[], None] | None:
+    """Return a `preexec_fn` that makes Linux kill the child if the supervisor dies."""
+    if sys.platform != "linux":
+        return None
+    prctl, parent = ctypes.CDLL(None).prctl, os.getpid()
+
+    def bind() -> None:
+        prctl(_PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0)
+        if os.getppid() != parent:  # The supervisor died before prctl took effect.
+            os._exit(1)
+
+    return bind
+
+
+def become_subreaper() -> None:
+    """Adopt orphaned descendants on Linux, so that they can be found and killed."""
+    if sys.platform == "linux":
+        ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
+
+
+def kill_orphans(leaders: Collection[int], runs: Collection[str]) -> bool:
+    """Kill the processes that exited actors left behind, and return whether there were any.
+
+    Running actors are spared: `leaders` has the PIDs of their main processes, and `runs` has the
+    `KAGENT_EMBEDDED_RUN` environment values that mark their descendants. Call this again after the killed
+    processes exit, because their children then become children of the supervisor.
+    """
+    orphans = [pid for pid in _children() if pid not in leaders and not _belongs_to_run(pid, runs)]
+    for pid in orphans:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGKILL)
+    return bool(orphans)
+
+
+def kill_all_orphans(timeout: float) -> None:
+    """Kill the processes that actors left behind, until none remain or `timeout` seconds pass."""
+    until = time.monotonic() + timeout
+    while kill_orphans((), ()) and time.monotonic() < until:
+        with contextlib.suppress(ChildProcessError):
+            while os.waitpid(-1, os.WNOHANG)[0]:
+                pass
+        time.sleep(_REAP_POLL_SECONDS)
+
+
+def _children() -> Iterator[int]:
+    with contextlib.suppress(OSError):
+        text = Path(f"/proc/self/task/{os.getpid()}/children").read_text()
+        yield from map(int, text.split())
+
+
+def _belongs_to_run(pid: int, runs: Collection[str]) -> bool:
+    try:
+        variables = Path(f"/proc/{pid}/environ").read_bytes().split(b"\0")
+    except OSError:
+        return False
+    return any(f"{RUN_VARIABLE}={run}".encode() in variables for run in runs)
+
+
+class Supervisor:
+    """An event loop that handles requests, process output and process exits."""
+
+    def __init__(self, link: socket.socket) -> None:
+        self._link = link
+        self._buffer = bytearray()
+        self._running: dict[str, ChildProcess] = {}
+        self._is_closing = False
+        self._selector = selectors.DefaultSelector()
+
+    def serve(self) -> None:
+        """Handle requests until the socket closes, then stop all processes."""
+        woken = _wake_on_child()
+        self._selector.register(self._link, selectors.EVENT_READ, self._receive)
+        self._selector.register(woken, selectors.EVENT_READ, lambda: _drain(woken))
+        while not self._is_closing or self._running:
+            for key, _ in self._selector.select(self._select_timeout()):
+                key.data()
+            self._reap()
+            self._kill_overdue()
+        kill_all_orphans(_SHUTDOWN_GRACE_SECONDS)
+
+    def _receive(self) -> None:
+        try:
+            data = self._link.recv(_READ_BYTES)
+        except OSError:
+            data = b""
+        if not data:
+            self._close()
+        self._buffer += data
+        while (end := self._buffer.find(b"\n")) >= 0:
+            line = bytes(self._buffer[:end])
+            del self._buffer[: end + 1]
+            self._handle_request(json.loads(line))
+
+    def _handle_request(self, request: dict[str, Any]) -> None:
+        if "start" in request:
+            self._start(request)
+        elif running := self._running.get(request["stop"]):
+            running.stop(request["grace"])
+
+    def _start(self, request: dict[str, Any]) -> None:
+        try:
+            started = spawn(request)
+        except (OSError, ValueError) as error:
+            reason = error.strerror if isinstance(error, OSError) and error.strerror else "invalid command"
+            self._report_exit(request["start"], f"cannot start the command: {reason}")
+            return
+        self._running[started.run] = started
+        self._selector.register(started.output, selectors.EVENT_READ, lambda: self._pump(started))
+
+    def _pump(self, running: ChildProcess) -> None:
+        if not running.pump():
+            self._selector.unregister(running.output)
+
+    def _reap(self) -> None:
+        by_pid = {running.process.pid: running for running in self._running.values()}
+        reaped_orphan = False
+        while True:
+            try:
+                pid, status = os.waitpid(-1, os.WNOHANG)
+            except ChildProcessError:
+                break
+            if not pid:
+                break
+            if ended := by_pid.get(pid):
+                self._handle_exit(ended, os.waitstatus_to_exitcode(status))
+            else:
+                reaped_orphan = True
+        if reaped_orphan:  # The orphan's children have now been adopted.
+            self._kill_orphans()
+
+    def _kill_orphans(self) -> None:
+        kill_orphans({running.process.pid for running in self._running.values()}, self._running)
+
+    def _handle_exit(self, ended: ChildProcess, code: int) -> None:
+        ended.process.returncode = code
+        ended.signal(signal.SIGKILL)
+        del self._running[ended.run]
+        with contextlib.suppress(KeyError, ValueError):
+            self._selector.unregister(ended.output)
+        ended.close()
+        self._kill_orphans()
+        cause = (
+            f"the process exited with status {code}"
+            if code >= 0
+            else f"the process was killed by signal {-code}"
+        )
+        self._report_exit(ended.run, cause)
+
+    def _kill_overdue(self) -> None:
+        for running in self._running.values():
+            if running.kill_at is not None and running.kill_at <= time.monotonic():
+                running.signal(signal.SIGKILL)
+                running.kill_at = time.monotonic() + _SHUTDOWN_GRACE_SECONDS
+
+    def _select_timeout(self) -> float | None:
+        times = [running.kill_at for running in self._running.values() if running.kill_at is not None]
+        return max(0.0, min(times) - time.monotonic()) if times else None
+
+    def _report_exit(self, run: str, cause: str) -> None:
+        if not self._is_closing:
+            with contextlib.suppress(OSError):
+                self._link.sendall(json.dumps({"ended": run, "how": cause}).encode() + b"\n")
+
+    def _close(self) -> None:
+        self._is_closing = True
+        self._selector.unregister(self._link)
+        for running in self._running.values():
+            running.stop(_SHUTDOWN_GRACE_SECONDS)
+
+
+def _wake_on_child() -> socket.socket:
+    """Return a socket that becomes readable on SIGCHLD."""
+    reading, writing = socket.socketpair()
+    reading.setblocking(False)
+    writing.setblocking(False)
+    signal.signal(signal.SIGCHLD, lambda *_: None)
+    signal.set_wakeup_fd(writing.detach(), warn_on_full_buffer=False)
+    return reading
+
+
+def _drain(woken: socket.socket) -> None:
+    with contextlib.suppress(BlockingIOError):
+        while woken.recv(_READ_BYTES):
+            pass
+
+
+def main() -> None:
+    """Run the supervisor on the socket descriptor given as the first argument."""
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, lambda *_: None)  # Not SIG_IGN, which child processes would inherit.
+    become_subreaper()
+    Supervisor(socket.socket(fileno=int(sys.argv[1]))).serve()
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,248 @@
+"""Call Substrate within a deadline, classify its errors and sanitize their text.
+
+Failed reads are simply retried. A failed write may still have taken effect, so the caller must read the
+resource before repeating the write. See docs/design/decisions/read-back-before-retry.md.
+"""
+
+from __future__ import annotations
+
+import json
+import random
+import re
+import time
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from typing import Final, Generic, Protocol
+
+from google.protobuf.message import Message
+
+from kagent_apply.backends.substrate.transport import CALL_CHECK, ReplyT, StatusError, Transport
+from kagent_apply.model.errors import (
+    DriverDeniedError,
+    DriverError,
+    DriverRejectedError,
+    DriverUnavailableError,
+)
+from kagent_render.common.net import Backoff, Deadline
+from kagent_render.manifests.credentials import looks_like_credential
+
+_MIN_REMAINING_SECONDS: Final = 0.02
+_INITIAL_DELAY_SECONDS: Final = 0.05
+_MAX_DELAY_SECONDS: Final = 2.0
+_READ_BACK_FRACTION: Final = 0.1
+_MAX_READ_BACK_SECONDS: Final = 1.0
+
+_UNAVAILABLE: Final = "UNAVAILABLE"
+_DEADLINE_EXCEEDED: Final = "DEADLINE_EXCEEDED"
+
+AMBIGUOUS_CODES: Final = frozenset(
+    {"UNAVAILABLE", "DEADLINE_EXCEEDED", "ABORTED", "RESOURCE_EXHAUSTED", "INTERNAL", "UNKNOWN", "CANCELLED"}
+)
+"""Transient statuses that leave it unknown whether the call took effect."""
+
+_RETRY_HINT: Final = "retry; if the error persists, check the Substrate API server's logs"
+_UNAVAILABLE_HINTS: Final = {
+    "UNAVAILABLE": "check that the Substrate API server is running, and check its address and certificates",
+    "NOT_FOUND": "check that the resource exists in Substrate; a retry recreates missing templates",
+}
+_REJECTED_HINTS: Final = {
+    "INVALID_ARGUMENT": "check that the render target matches the Substrate release",
+    "FAILED_PRECONDITION": "check the Actor's state and that the resources it refers to exist",
+}
+_DENIED_HINTS: Final = {
+    "PERMISSION_DENIED": "grant this service a role in the atespace's access policy",
+    "UNAUTHENTICATED": "set `--substrate-cert` or `--substrate-token` to a credential that Substrate trusts",
+    "UNIMPLEMENTED": "run a Substrate release that matches the render target",
+}
+_DEFAULT_HINT: Final = "check the Substrate API server's logs"
+
+MAX_TEXT_LENGTH: Final = 200
+"""Maximum number of characters of server text to include in an error message."""
+
+MAX_NAME_LENGTH: Final = 253
+"""Maximum length of a name or UID in a response."""
+
+_NAME: Final = re.compile(r"[0-9A-Za-z](?:[0-9A-Za-z._-]*[0-9A-Za-z])?")
+_MIN_SECRET_LENGTH: Final = 4
+_MAX_SCAN_LENGTH: Final = 20_000
+
+
+class DriverClock(Protocol):
+    """A monotonic clock, replaceable in tests."""
+
+    def now(self) -> float:
+        """Return the monotonic time in seconds."""
+        ...
+
+    def wait(self, seconds: float) -> None:
+        """Sleep for `seconds`."""
+        ...
+
+
+class SystemClock:
+    """The system's monotonic clock, including time spent in system sleep where supported."""
+
+    def now(self) -> float:
+        """Return the monotonic time in seconds."""
+        boot = getattr(time, "CLOCK_BOOTTIME", None)
+        return time.monotonic() if boot is None else time.clock_gettime(boot)
+
+    def wait(self, seconds: float) -> None:
+        """Sleep for `seconds`."""
+        time.sleep(seconds)
+
+
+class RetryBudget:
+    """The deadline and retry backoff shared by all RPCs of one driver method."""
+
+    def __init__(self, clock: DriverClock, seconds: float, rng: Callable[[], float] = random.random) -> None:
+        self._clock = clock
+        self._deadline = Deadline.after(seconds, clock.now)
+        self._read_back_seconds = min(seconds * _READ_BACK_FRACTION, _MAX_READ_BACK_SECONDS)
+        self._backoff = Backoff(_INITIAL_DELAY_SECONDS, _MAX_DELAY_SECONDS, (0.5, 1.5), rng)
+
+    def remaining(self) -> float:
+        """Return the seconds left, but at least 1 ms so that the value is a valid timeout."""
+        return max(self._deadline.remaining(), 0.001)
+
+    def mutation_timeout(self) -> float:
+        """Return a timeout, in seconds, for a write RPC, leaving time to check whether it took effect."""
+        remaining = self.remaining()
+        return remaining - min(remaining * _READ_BACK_FRACTION, _MAX_READ_BACK_SECONDS)
+
+    def is_read_back_due(self) -> bool:
+        """Return whether little more than the time for checking the result of a write is left."""
+        return self.remaining() <= 2 * self._read_back_seconds
+
+    def is_expired(self) -> bool:
+        """Return whether the deadline has passed."""
+        return self._deadline.is_expired()
+
+    def pause(self) -> bool:
+        """Sleep before a retry, for at most half of the time left until the deadline.
+
+        Return False without sleeping if there is no time for another attempt.
+        """
+        rest = self._deadline.remaining()
+        if rest < _MIN_REMAINING_SECONDS:
+            return False
+        self._clock.wait(min(self._backoff.next_delay(), rest / 2))
+        return True
+
+
+@dataclass(frozen=True, slots=True)
+class Call(Generic[ReplyT]):
+    """An RPC's method, request and response type. `subject` describes the resource in error messages."""
+
+    method: str
+    subject: str
+    request: Message
+    reply: type[ReplyT]
+
+
+def call_once(transport: Transport, call: Call[ReplyT], deadline: RetryBudget) -> ReplyT | StatusError:
+    """Send a write request to Substrate without retrying, and return its response or error status.
+
+    Nothing is sent after the deadline, because another replica may have taken over the operation by then.
+    """
+    if deadline.is_expired():
+        return StatusError(_DEADLINE_EXCEEDED, "the deadline passed before the request was sent")
+    return _invoke(transport, call, deadline.mutation_timeout())
+
+
+def call_with_retry(transport: Transport, call: Call[ReplyT], deadline: RetryBudget) -> ReplyT | StatusError:
+    """Send an idempotent call, retrying on UNAVAILABLE until the deadline.
+
+    If a retry times out, return the previous UNAVAILABLE error. The last retries get only milliseconds, so
+    their timeout would hide the real cause, such as a rejected certificate.
+    """
+    reply = _invoke(transport, call, deadline.remaining())
+    while isinstance(reply, StatusError) and reply.code == _UNAVAILABLE and deadline.pause():
+        retried = _invoke(transport, call, deadline.remaining())
+        if isinstance(retried, StatusError) and retried.code == _DEADLINE_EXCEEDED:
+            break
+        reply = retried
+    return reply
+
+
+def read_resource(transport: Transport, call: Call[ReplyT], deadline: RetryBudget) -> ReplyT | None:
+    """Read a resource with retries. Return None on NOT_FOUND and raise DriverError on other errors."""
+    reply = call_with_retry(transport, call, deadline)
+    if not isinstance(reply, StatusError):
+        return reply
+    if reply.code == "NOT_FOUND":
+        return None
+    raise to_driver_error(call.method, call.subject, reply)
+
+
+def _invoke(transport: Transport, call: Call[ReplyT], timeout: float) -> ReplyT | StatusError:
+    """Send one RPC and return its response or its StatusError.
+
+    The error is not raised, because its text comes from the server and could leak secrets into tracebacks.
+    """
+    if check := CALL_CHECK.get():
+        check()
+    try:
+        return transport.call(call.method, call.request, call.reply, timeout)
+    except StatusError as error:
+        return error.with_traceback(None)
+
+
+def to_driver_error(
+    method: str, subject: str, error: StatusError, secrets: Iterable[str] = ()
+) -> DriverError:
+    """Convert a gRPC error from Substrate to a DriverError, redacting `secrets` from its text.
+
+    The result is DriverUnavailableError if a retry may help, DriverDeniedError if the credentials,
+    permissions or API version are wrong, and DriverRejectedError otherwise.
+    """
+    code = error.code if error.code.isascii() and error.code.isidentifier() else "UNKNOWN"
+    message = f"`{method}` for {subject} failed with `{code}`"
+    if text := sanitize_text(error.text, secrets):
+        message += f": {text}"
+    if code in AMBIGUOUS_CODES or code in _UNAVAILABLE_HINTS:
+        return DriverUnavailableError(message, _hint(code))
+    if code in _DENIED_HINTS:
+        return DriverDeniedError(message, _DENIED_HINTS[code])
+    return DriverRejectedError(message, _REJECTED_HINTS.get(code, _DEFAULT_HINT))
+
+
+def unconfirmed_error(
+    method: str, subject: str, error: StatusError, secrets: Iterable[str] = ()
+) -> DriverError:
+    """Build a retryable error for a failed write when no time is left to check if it took effect."""
+    return DriverUnavailableError(to_driver_error(method, subject, error, secrets).message, _hint(error.code))
+
+
+def _hint(code: str) -> str:
+    return _UNAVAILABLE_HINTS.get(code, _RETRY_HINT)
+
+
+def sanitize_text(text: str, secrets: Iterable[str] = ()) -> str:
+    """Reduce untrusted text to one printable line of at most 200 characters, with `secrets` redacted.
+
+    Returns an empty string if the result still appears to contain a credential.
+    """
+    text = text[:_MAX_SCAN_LENGTH]
+    for value in sorted(secrets, key=len, reverse=True):
+        if len(value) >= _MIN_SECRET_LENGTH:
+            text = text.replace(value, "…").replace(_json_escape(value), "…")
+    line = " ".join("".join(_printable(character) for character in text).split()).rstrip(" .")
+    if looks_like_credential("", line):
+        return ""
+    return line if len(line) <= MAX_TEXT_LENGTH else line[: MAX_TEXT_LENGTH - 1].rstrip() + "…"
+
+
+def is_safe_name(text: str) -> bool:
+    """Return whether a name or UID from the server is safe to store and display."""
+    return len(text) <= MAX_NAME_LENGTH and _NAME.fullmatch(text) is not None
+
+
+def _printable(character: str) -> str:
+    if character == "`":
+        return "'"
+    return character if character.isprintable() else " "
+
+
+def _json_escape(value: str) -> str:
+    return json.dumps(value, ensure_ascii=False)[1:-1]

@@ -1,0 +1,170 @@
+"""The interface through which operations manage actors, independent of the Substrate API version."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import TYPE_CHECKING, Protocol, runtime_checkable
+
+from kagent_apply.model.instance import PreparedMember, PreparedRevision, Snapshot
+
+if TYPE_CHECKING:
+    from kagent_apply.backends.substrate.transport import ClientTLS
+
+
+class ActorState(StrEnum):
+    """The state of an actor. Only `ate.dev/v1alpha1` has PAUSING and PAUSED."""
+
+    RESUMING = "resuming"
+    RUNNING = "running"
+    SUSPENDING = "suspending"
+    SUSPENDED = "suspended"
+    PAUSING = "pausing"
+    PAUSED = "paused"
+    CRASHED = "crashed"
+    DELETING = "deleting"
+    REVERTING = "reverting"
+
+
+@dataclass(frozen=True, slots=True)
+class ActorName:
+    """An actor's atespace and name. The atespace has the same name as the agent's namespace."""
+
+    atespace: str
+    name: str
+
+
+@dataclass(frozen=True, slots=True)
+class Actor:
+    """The observed state of an actor.
+
+    `uid` is empty if the API version has no UIDs. `upload_pending` is true if the actor's newest snapshot
+    exists only on one node, and would be lost with that node.
+    """
+
+    name: ActorName
+    uid: str
+    template_namespace: str
+    actor_template: str
+    state: ActorState
+    upload_pending: bool = False
+
+
+class ActorDriver(Protocol):
+    """Manages actors and ActorTemplates in Substrate or the local backend.
+
+    Methods are idempotent and thread-safe, wait at most `timeout` seconds, and raise subclasses of
+    DriverError. Pass only recently read `Actor` objects, because methods rely on the state recorded in
+    them.
+    """
+
+    def prepare(self, revision: PreparedRevision, timeout: float) -> bool:
+        """Ensure that the atespace and ActorTemplates exist, and return whether they are ready.
+
+        Raises:
+            DriverRejectedError: An existing template differs from the committed one. It is left unchanged.
+        """
+        ...
+
+    def actor(self, name: ActorName, timeout: float) -> Actor | None:
+        """Read an actor, or return None if it does not exist."""
+        ...
+
+    def create(self, name: ActorName, member: PreparedMember, timeout: float) -> Actor:
+        """Create an actor in the SUSPENDED state, or return the existing actor with that name.
+
+        The caller must check that an existing actor uses the expected ActorTemplate.
+        """
+        ...
+
+    def restrict(self, actor: Actor, member: PreparedMember, timeout: float) -> Actor:
+        """Set the actor's egress policy and return the actor. Raise ActorGoneError if it is gone."""
+        ...
+
+    def resume(self, actor: Actor, timeout: float) -> Actor:
+        """Resume an actor and wait until it is RUNNING or CRASHED.
+
+        Raises:
+            ActorGoneError: The actor is gone.
+            PoolFullError: No worker is free. The driver does not wait for one.
+        """
+        ...
+
+    def suspend(self, actor: Actor, timeout: float) -> Actor:
+        """Suspend an actor and wait until it is SUSPENDED or CRASHED. Raise ActorGoneError if it is gone."""
+        ...
+
+    def delete(self, actor: Actor, timeout: float) -> None:
+        """Delete an actor.
+
+        Do nothing if the actor is already gone or was replaced by another with the same name. Substrate
+        1.0 also deletes a running actor. Older versions raise DriverUnavailableError for one.
+        """
+        ...
+
+    def delete_template(self, namespace: str, actor_template: str, timeout: float) -> None:
+        """Delete an unused ActorTemplate if it exists."""
+        ...
+
+    def ping(self, timeout: float) -> None:
+        """Check that Substrate responds and serves the expected API version."""
+        ...
+
+    def close(self) -> None:
+        """Release the driver's connections and processes without deleting any actors."""
+        ...
+
+
+@runtime_checkable
+class RevisionCheck(Protocol):
+    """A driver that can tell, before an instance is created, that it cannot run the revision."""
+
+    def check(self, revision: PreparedRevision) -> None:
+        """Raise DriverRejectedError if the driver cannot run the revision. Must not block."""
+        ...
+
+
+@dataclass(frozen=True, slots=True)
+class Route:
+    """How to connect to an actor: a gRPC address and its TLS settings."""
+
+    target: str
+    tls: ClientTLS | None = None
+
+
+@runtime_checkable
+class ActorWaker(Protocol):
+    """A driver that can start an actor on demand. The gateway needs this to deliver messages."""
+
+    def wake(self, actor: Actor, member: PreparedMember, timeout: float) -> tuple[Route, bool]:
+        """Start a suspended or crashed actor. Return its route and whether it lost state in a crash."""
+        ...
+
+
+@runtime_checkable
+class SnapshotDriver(Protocol):
+    """A driver that can copy an actor's state and start other actors from the copy. Checkpoints need this.
+
+    The methods follow the same rules as those of `ActorDriver`.
+    """
+
+    def save_snapshot(self, actor: Actor, name: str, timeout: float) -> Snapshot:
+        """Copy a suspended actor's state, and return once the copy is durable. It outlives the actor."""
+        ...
+
+    def restore(self, name: ActorName, member: PreparedMember, source: Snapshot, timeout: float) -> Actor:
+        """Create a suspended actor from a snapshot, or return the existing actor with that name.
+
+        Raises:
+            SnapshotUnusableError: The snapshot is missing, was replaced or is damaged.
+        """
+        ...
+
+    def delete_snapshot(self, atespace: str, snapshot: Snapshot, timeout: float) -> None:
+        """Delete a snapshot, unless it is already gone or was replaced by another with the same name."""
+        ...
+
+
+DriverLookup = Callable[[str], ActorDriver]
+"""Returns the driver for a target name, or raises DriverRejectedError if the target is unsupported."""

@@ -1,0 +1,351 @@
+"""Create, compare, list and delete ActorTemplates through the `ateapi/v1` API."""
+
+from __future__ import annotations
+
+import dataclasses
+import re
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Final, NoReturn
+
+from google.protobuf.message import Message
+from google.protobuf.unknown_fields import UnknownFieldSet
+
+from kagent_apply.backends.substrate.actors import invalid_response_error
+from kagent_apply.backends.substrate.calls import (
+    AMBIGUOUS_CODES,
+    Call,
+    RetryBudget,
+    call_once,
+    is_safe_name,
+    read_resource,
+    sanitize_text,
+    to_driver_error,
+    unconfirmed_error,
+)
+from kagent_apply.backends.substrate.driver import ActorName
+from kagent_apply.backends.substrate.transport import StatusError, Transport
+from kagent_apply.model.errors import DriverDeniedError, DriverRejectedError
+from kagent_apply.model.instance import PreparedMember, PreparedRevision
+from kagent_render.common.diagnostics.model import FieldPath, format_field
+from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
+from kagent_render.compiler.targets.ateapi_validation import read_rules, read_template
+from kagent_render.compiler.targets.messages import ateapi_v1_pb2
+
+TARGET: Final = "ateapi/v1"
+
+_RENDER_HINT: Final = "render the agent again and commit the output"
+
+_DRIFT_HINT: Final = (
+    "find out who created it; once it is unused, delete it with `kubectl ate delete actor-template`"
+    " so that it is recreated from the committed manifest"
+)
+_SNAPSHOT_FAILED_HINT: Final = (
+    "check the logs of the template's golden Actor, then commit a working image and command; to try the same"
+    " template again, delete it with `kubectl ate delete actor-template` and restart kagent-apply"
+)
+
+_PAGE_SIZE: Final = 500
+_MAX_PAGES: Final = 1_000
+"""Limits pagination if a server never stops returning pages."""
+
+_MAX_TEMPLATES: Final = 200_000
+"""Maximum number of ActorTemplates to list in one atespace."""
+
+_SERVER_MANAGED_FIELDS: Final = frozenset({"ActorTemplate.metadata", "ActorTemplate.status"})
+
+_SERVER_DEFAULTS: Final[Mapping[str, frozenset[Any]]] = {
+    "WakeupProbe.timeoutSeconds": frozenset({30}),
+    "HttpGetAction.path": frozenset({"/"}),
+    "SnapshotConfig.preferredFidelity": frozenset({ateapi_v1_pb2.SNAPSHOT_FIDELITY_MEMORY}),
+    "GoldenSnapshotConfig.mode": frozenset({ateapi_v1_pb2.GOLDEN_SNAPSHOT_MODE_ENABLED}),
+}
+"""Default values that Substrate assigns to unset fields."""
+
+_DEFAULTED_MESSAGES: Final = frozenset(
+    {"ActorTemplate.snapshotConfig", "SnapshotConfig.goldenSnapshotConfig"}
+)
+"""Nested messages that Substrate adds if they are absent."""
+
+API_NAME: Final = "Substrate 1.0"
+"""The name of the API version in error messages."""
+
+
+def committed_template(revision: PreparedRevision, member: PreparedMember) -> ateapi_v1_pb2.ActorTemplate:
+    """Parse a member's ActorTemplate and clear server-managed fields.
+
+    Raises:
+        DriverRejectedError: The manifest is invalid or was rendered for another target.
+    """
+    if revision.target != TARGET:
+        raise DriverRejectedError(
+            f"a revision for `{revision.target}` cannot run on Substrate 1.0",
+            "render it for `ateapi/v1`, or connect to a Substrate server that matches its target",
+        )
+    template = read_template(committed_document(member))
+    if isinstance(template, list):
+        _reject_template(
+            member, f"`{template[0].path}`: {template[0].message}" if template else "unknown format"
+        )
+    identity = (template.metadata.atespace, template.metadata.name)
+    if identity != (revision.agent.namespace, member.actor_template):
+        _reject_template(member, "its name or atespace does not match the lock")
+    template.metadata.CopyFrom(ateapi_v1_pb2.ResourceMetadata(atespace=identity[0], name=identity[1]))
+    template.ClearField("status")
+    return template
+
+
+def committed_rules(
+    rules: Sequence[Mapping[str, Any]], member: PreparedMember
+) -> ateapi_v1_pb2.EgressPolicyTemplate:
+    """Parse a member's egress rules. Raise DriverRejectedError if they are invalid."""
+    parsed = read_rules(rules)
+    if isinstance(parsed, list):
+        violation = parsed[0]
+        message = (
+            f"invalid egress rules for `{member.actor_template}`: `{violation.path}`: {violation.message}"
+        )
+        raise DriverRejectedError(message, _RENDER_HINT)
+    return parsed
+
+
+def committed_document(member: PreparedMember) -> Mapping[str, Any]:
+    """Parse a member's manifest into a mapping. Raise DriverRejectedError if it is invalid."""
+    try:
+        documents = read_yaml(member.manifest)
+    except YAMLInvalidError:
+        _reject_template(member, "it is not valid YAML")
+    if len(documents) != 1 or not isinstance(documents[0].value, dict):
+        _reject_template(member, "expected exactly one YAML mapping")
+    value: Mapping[str, Any] = documents[0].value
+    return value
+
+
+def template_variables(member: PreparedMember) -> dict[str, str]:
+    """Return the environment variables in a member's ActorTemplate, except those for credentials."""
+    document = committed_document(member)
+    entries = document.get("spec", document)["containers"][0].get("env", ())
+    credentials = {credential.env for credential in member.credentials}
+    return {entry["name"]: entry.get("value", "") for entry in entries if entry["name"] not in credentials}
+
+
+def _reject_template(member: PreparedMember, reason: str) -> NoReturn:
+    raise DriverRejectedError(
+        f"the committed ActorTemplate `{member.actor_template}` is invalid: {reason}", _RENDER_HINT
+    )
+
+
+def ensure_template(
+    transport: Transport, matcher: TemplateMatcher, deadline: RetryBudget, before_create: Callable[[], None]
+) -> bool:
+    """Create an ActorTemplate if it is missing, and return whether its golden snapshot is ready.
+
+    Raises:
+        DriverRejectedError: The ActorTemplate in Substrate differs from the committed one, or Substrate
+            failed to take its golden snapshot.
+    """
+    template = matcher.committed
+    name = ActorName(template.metadata.atespace, template.metadata.name)
+    request = ateapi_v1_pb2.CreateActorTemplateRequest(actor_template=template)
+    create = Call("CreateActorTemplate", _describe_template(name), request, ateapi_v1_pb2.ActorTemplate)
+    while (live := _get_template(transport, name, deadline)) is None:
+        before_create()
+        reply = call_once(transport, create, deadline)
+        if not isinstance(reply, StatusError):
+            return _is_ready(matcher, _validate_template(reply, name), name)
+        if reply.code not in AMBIGUOUS_CODES and reply.code != "ALREADY_EXISTS":
+            error = to_driver_error(create.method, create.subject, reply, _env_values(template))
+            raise _explain_preview_gate(template, reply) or error
+        if not deadline.pause():
+            raise unconfirmed_error(create.method, create.subject, reply, _env_values(template))
+    return _is_ready(matcher, live, name)
+
+
+def _explain_preview_gate(
+    template: ateapi_v1_pb2.ActorTemplate, reply: StatusError
+) -> DriverDeniedError | None:
+    """Build an error that names the missing preview gate, if that is why Substrate rejected a template."""
+    if reply.code != "INVALID_ARGUMENT" or not re.search("storage_?location: forbidden", reply.text.lower()):
+        return None
+    subject = _describe_template(ActorName(template.metadata.atespace, template.metadata.name))
+    return DriverDeniedError(
+        f"{subject} sets a snapshot location, but the preview gate `PerTemplateSnapshotLocation` is off",
+        "add the gate to the `--preview` flag of Substrate's API server, or set"
+        " `spec.substrate.previewGates: []` in `kagent-render.yaml` and render again",
+    )
+
+
+def delete_template(transport: Transport, name: ActorName, deadline: RetryBudget) -> None:
+    """Delete an ActorTemplate if it exists.
+
+    If someone recreates the ActorTemplate while this function is retrying, the new one is kept.
+    """
+    uid = ""
+    while (live := _get_template(transport, name, deadline)) is not None and uid in {"", live.metadata.uid}:
+        uid = live.metadata.uid
+        options = ateapi_v1_pb2.DeleteOptions(uid=uid)
+        request = ateapi_v1_pb2.DeleteActorTemplateRequest(actor_template=object_ref(name), options=options)
+        call = Call("DeleteActorTemplate", _describe_template(name), request, ateapi_v1_pb2.ActorTemplate)
+        reply = call_once(transport, call, deadline)
+        if not isinstance(reply, StatusError) or reply.code == "NOT_FOUND":
+            return
+        if reply.code not in AMBIGUOUS_CODES or not deadline.pause():
+            raise to_driver_error(call.method, call.subject, reply)
+
+
+def list_templates(transport: Transport, atespace: str, deadline: RetryBudget) -> tuple[str, ...]:
+    """Return all ActorTemplate names in an atespace. Raise DriverError rather than return a partial list."""
+    subject, names, token = f"the ActorTemplates in `{atespace}`", list[str](), ""
+    for _ in range(_MAX_PAGES):
+        request = ateapi_v1_pb2.ListActorTemplatesRequest(
+            atespace=atespace, options=ateapi_v1_pb2.ListOptions(page_size=_PAGE_SIZE, page_token=token)
+        )
+        call = Call("ListActorTemplates", subject, request, ateapi_v1_pb2.ListActorTemplatesResponse)
+        page = read_resource(transport, call, deadline)
+        if page is None:
+            return ()
+        names += [_validate_list_item(template, atespace, subject) for template in page.actor_templates]
+        token = page.next_page_token
+        if not token:
+            return tuple(names)
+        if len(names) > _MAX_TEMPLATES:
+            break
+    raise invalid_response_error(subject, API_NAME)
+
+
+def _validate_list_item(template: ateapi_v1_pb2.ActorTemplate, atespace: str, subject: str) -> str:
+    name = template.metadata.name
+    if template.metadata.atespace != atespace or not is_safe_name(name):
+        raise invalid_response_error(subject, API_NAME)
+    return name
+
+
+def _is_ready(matcher: TemplateMatcher, live: ateapi_v1_pb2.ActorTemplate, name: ActorName) -> bool:
+    if field := matcher.difference(live):
+        message = f"{_describe_template(name)} differs from the committed manifest at `{field}`"
+        raise DriverRejectedError(message, _DRIFT_HINT)
+    golden = live.status.golden_snapshot_status
+    if golden.error_message:
+        text = sanitize_text(golden.error_message, _env_values(matcher.committed))
+        raise DriverRejectedError(
+            f"{_describe_template(name)} cannot be used" + (f": {text}" if text else ""),
+            _SNAPSHOT_FAILED_HINT,
+        )
+    return bool(golden.golden_tag.name)
+
+
+def _get_template(
+    transport: Transport, name: ActorName, deadline: RetryBudget
+) -> ateapi_v1_pb2.ActorTemplate | None:
+    request = ateapi_v1_pb2.GetActorTemplateRequest(actor_template=object_ref(name))
+    live = read_resource(
+        transport,
+        Call("GetActorTemplate", _describe_template(name), request, ateapi_v1_pb2.ActorTemplate),
+        deadline,
+    )
+    return None if live is None else _validate_template(live, name)
+
+
+def _validate_template(live: ateapi_v1_pb2.ActorTemplate, name: ActorName) -> ateapi_v1_pb2.ActorTemplate:
+    metadata = live.metadata
+    if (metadata.atespace, metadata.name) != (name.atespace, name.name) or not is_safe_name(metadata.uid):
+        raise invalid_response_error(_describe_template(name), API_NAME)
+    return live
+
+
+def _describe_template(name: ActorName) -> str:
+    return f"the ActorTemplate `{name.atespace}/{name.name}`"
+
+
+def _env_values(template: ateapi_v1_pb2.ActorTemplate) -> list[str]:
+    """Return an ActorTemplate's environment values, so they can be redacted from Substrate's errors."""
+    return [variable.value for container in template.containers for variable in container.env]
+
+
+@dataclass(slots=True)
+class TemplateMatcher:
+    """Checks whether the ActorTemplate in Substrate matches the committed one.
+
+    The last spec that matched is remembered, so that it need not be compared field by field again.
+    """
+
+    committed: ateapi_v1_pb2.ActorTemplate
+    _last_match: bytes = dataclasses.field(
+        default=b"", init=False
+    )  # Any match is valid, so no lock is needed.
+
+    def difference(self, live: ateapi_v1_pb2.ActorTemplate) -> str | None:
+        """Return the path of the first field that differs, or None if the templates match."""
+        spec = _serialize_spec(live)
+        if spec == self._last_match:
+            return None
+        found = first_difference(self.committed, live)
+        if found is None:
+            self._last_match = spec
+        return found
+
+
+def _serialize_spec(live: ateapi_v1_pb2.ActorTemplate) -> bytes:
+    """Serialize an ActorTemplate without its metadata and status, for comparison as bytes."""
+    spec = ateapi_v1_pb2.ActorTemplate()
+    spec.CopyFrom(live)
+    spec.ClearField("metadata")
+    spec.ClearField("status")
+    return spec.SerializeToString(deterministic=True)
+
+
+def first_difference(committed: Message, live: Message) -> str | None:
+    """Compare a committed ActorTemplate with Substrate's copy, and return None if they match.
+
+    Otherwise return the path of the first differing field, such as `containers[0].image`. Defaults that
+    Substrate filled in are ignored. A field that this client does not know counts as a difference, because
+    it could change how the actor behaves.
+    """
+    found = next(_differences(committed, live, ()), None)
+    return None if found is None else format_field(found)
+
+
+def _differences(committed: Message, live: Message, path: FieldPath) -> Iterator[FieldPath]:
+    for field in committed.DESCRIPTOR.fields:
+        key = f"{committed.DESCRIPTOR.name}.{field.json_name}"
+        if key not in _SERVER_MANAGED_FIELDS:
+            yield from _field_differences(committed, live, field, key, (*path, field.json_name))
+    unknown = UnknownFieldSet(live)
+    for index in range(len(unknown)):
+        yield (*path, f"field {unknown[index].field_number}")
+
+
+def _field_differences(
+    committed: Message, live: Message, field: Any, key: str, path: FieldPath
+) -> Iterator[FieldPath]:
+    expected, actual = getattr(committed, field.name), getattr(live, field.name)
+    if field.message_type and field.message_type.GetOptions().map_entry:
+        if dict(expected) != dict(actual):
+            yield path
+    elif field.is_repeated:
+        yield from _item_differences(expected, actual, is_message=field.message_type is not None, path=path)
+    elif not field.message_type:
+        if expected != actual and (expected or actual not in _SERVER_DEFAULTS.get(key, ())):
+            yield path
+    elif committed.HasField(field.name) != live.HasField(field.name) and key not in _DEFAULTED_MESSAGES:
+        yield path
+    else:
+        yield from _differences(expected, actual, path)
+
+
+def _item_differences(
+    expected: Any, actual: Any, *, is_message: bool, path: FieldPath
+) -> Iterator[FieldPath]:
+    if len(expected) != len(actual):
+        yield path
+        return
+    for index, (one, other) in enumerate(zip(expected, actual, strict=True)):
+        if is_message:
+            yield from _differences(one, other, (*path, index))
+        elif one != other:
+            yield (*path, index)
+
+
+def object_ref(name: ActorName) -> ateapi_v1_pb2.ObjectRef:
+    """Build a reference to an actor or ActorTemplate."""
+    return ateapi_v1_pb2.ObjectRef(atespace=name.atespace, name=name.name)

@@ -1,0 +1,395 @@
+"""The driver for `ateapi/v1`, which manages ActorTemplates and egress policies through the API."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Iterable, Sequence
+from functools import partial
+from typing import Any, Final, Generic, TypeVar
+
+from kagent_apply.backends.substrate.actors import (
+    ControlDriver,
+    Goal,
+    describe_actor,
+    parse_state,
+    validate_actor,
+)
+from kagent_apply.backends.substrate.calls import (
+    AMBIGUOUS_CODES,
+    Call,
+    DriverClock,
+    RetryBudget,
+    call_once,
+    read_resource,
+    to_driver_error,
+    unconfirmed_error,
+)
+from kagent_apply.backends.substrate.driver import Actor, ActorName, ActorState, Route
+from kagent_apply.backends.substrate.tags import create_tag, delete_tag, require_tag
+from kagent_apply.backends.substrate.templates import (
+    API_NAME,
+    TemplateMatcher,
+    committed_rules,
+    committed_template,
+    delete_template,
+    ensure_template,
+    list_templates,
+    object_ref,
+)
+from kagent_apply.backends.substrate.transport import StatusError, Transport
+from kagent_apply.model.errors import DriverError, DriverRejectedError, DriverUnavailableError
+from kagent_apply.model.instance import PreparedMember, PreparedRevision, Snapshot
+from kagent_render.compiler.targets.messages import ateapi_v1_pb2
+
+POLICY_NAME: Final = "default"
+"""Substrate allows one egress policy per actor, always with this name."""
+
+_ACTOR_GONE_CODES: Final = frozenset({"NOT_FOUND", "FAILED_PRECONDITION"})
+"""Statuses that may mean the actor no longer exists."""
+
+_READ_BACK_CODES: Final = AMBIGUOUS_CODES | {"ALREADY_EXISTS", "NOT_FOUND"}
+"""If writing an egress policy fails with one of these statuses, read the policy before retrying."""
+
+Value = TypeVar("Value")
+
+_MAX_CACHE_ENTRIES: Final = 256
+"""The cache is cleared when it reaches this size."""
+
+
+class V1Driver(ControlDriver):
+    """An `ActorDriver` for Substrate 1.0. `router` is where actors receive messages."""
+
+    def __init__(
+        self, transport: Transport, clock: DriverClock | None = None, router: Route | None = None
+    ) -> None:
+        super().__init__(transport, V1Messages(), clock)
+        self._router = router
+        self._templates: IdentityCache[TemplateMatcher] = IdentityCache()
+        self._rules: IdentityCache[ateapi_v1_pb2.EgressPolicyTemplate] = IdentityCache()
+        self._atespaces: set[str] = set()
+
+    def prepare(self, revision: PreparedRevision, timeout: float) -> bool:
+        """Ensure that the atespace and ActorTemplates exist, and return whether they are ready."""
+        templates = [self._template(revision, member) for member in revision.members]
+        deadline, atespace = self._begin(timeout), revision.agent.namespace
+        if atespace not in self._atespaces:
+            self._ensure_atespace(atespace, deadline)
+        try:
+            ready = [self._ensure_template(template, atespace, deadline) for template in templates]
+        except DriverError:
+            self._atespaces.discard(atespace)
+            raise
+        self._atespaces.add(atespace)
+        return all(ready)
+
+    def restrict(self, actor: Actor, member: PreparedMember, timeout: float) -> Actor:
+        """Set the actor's egress policy to the committed rules and return the actor."""
+        if member.egress is None:
+            return actor
+        rules = self._rules.get(member, None, partial(committed_rules, member.egress, member))
+        deadline = self._begin(timeout)
+        found = self._require_actor(actor, deadline)
+        read_back = partial(self._require_actor, found, deadline)
+        write_policy(self._transport, found.name, read_back, rules, deadline)
+        return read_back()
+
+    def suspend(self, actor: Actor, timeout: float) -> Actor:
+        """Suspend an actor and wait until its snapshot is in object storage, or until it has crashed.
+
+        The driver requests a synchronous suspend, which includes the upload. If another client has already
+        suspended the actor asynchronously, Substrate uploads the snapshot later, and this method waits.
+        """
+        deadline = self._begin(timeout)
+        while (actor := super().suspend(actor, deadline.remaining())).upload_pending:
+            if actor.state is ActorState.CRASHED:
+                break
+            if not deadline.pause():
+                raise DriverUnavailableError(
+                    f"{describe_actor(actor.name)} is suspended, but its snapshot has not been uploaded yet",
+                    "retry in a few minutes; if the error persists, check Substrate's snapshot storage",
+                )
+        return actor
+
+    def wake(self, actor: Actor, member: PreparedMember, timeout: float) -> tuple[Route, bool]:
+        """Start an actor if needed. Return how to connect to it, and whether it lost state in a crash.
+
+        A crashed actor is restored from its last snapshot, so it forgets everything since it was last
+        suspended.
+        """
+        if self._router is None:
+            raise DriverRejectedError(
+                "the address of Substrate's router is not configured",
+                "start the server with `--substrate-router`",
+            )
+        reverted = actor.state in {ActorState.CRASHED, ActorState.REVERTING}
+        if actor.state is ActorState.CRASHED:
+            actor = self._revert(actor, self._begin(timeout))
+        if actor.state is not ActorState.RUNNING:
+            actor = self.resume(self.restrict(actor, member, timeout), timeout)
+        if actor.state is not ActorState.RUNNING:
+            raise DriverRejectedError(
+                "the agent crashed while starting", "check the Actor's log in Substrate"
+            )
+        return self._router, reverted
+
+    def _revert(self, actor: Actor, deadline: RetryBudget) -> Actor:
+        """Restore a crashed actor to its last snapshot.
+
+        The RevertActor call is never retried. If the actor had been restarted in the meantime, a second
+        call would roll it back again and discard its new state.
+        """
+        request = ateapi_v1_pb2.RevertActorRequest(actor=object_ref(actor.name))
+        call = Call("RevertActor", describe_actor(actor.name), request, ateapi_v1_pb2.RevertActorResponse)
+        reply = call_once(self._transport, call, deadline)
+        found = self._require_actor(actor, deadline)
+        if isinstance(reply, StatusError) and found.state is ActorState.CRASHED:
+            raise to_driver_error(call.method, call.subject, reply)
+        return found
+
+    def save_snapshot(self, actor: Actor, name: str, timeout: float) -> Snapshot:
+        """Copy a suspended actor's snapshot to a tag, and return once the copy is durable."""
+        return create_tag(self._transport, actor.name, name, self._begin(timeout))
+
+    def restore(self, name: ActorName, member: PreparedMember, source: Snapshot, timeout: float) -> Actor:
+        """Create a suspended actor from a snapshot's tag, or return the existing actor with that name."""
+        deadline = self._begin(timeout)
+        tag = require_tag(self._transport, name.atespace, source, deadline)
+        call = V1Messages().create_actor(name, member.actor_template, tag)
+        return self._create(name, call, deadline, from_snapshot=True)
+
+    def delete_snapshot(self, atespace: str, snapshot: Snapshot, timeout: float) -> None:
+        """Delete a snapshot's tag if it exists."""
+        delete_tag(self._transport, atespace, snapshot, self._begin(timeout))
+
+    def templates(self, namespace: str, timeout: float) -> Sequence[str]:
+        """List the ActorTemplate names in an atespace. The list is empty if the atespace is missing."""
+        return list_templates(self._transport, namespace, self._begin(timeout))
+
+    def delete_template(self, namespace: str, actor_template: str, timeout: float) -> None:
+        """Delete an unused ActorTemplate if it exists."""
+        delete_template(self._transport, ActorName(namespace, actor_template), self._begin(timeout))
+
+    def _template(self, revision: PreparedRevision, member: PreparedMember) -> TemplateMatcher:
+        key = revision.target, revision.agent.namespace
+        return self._templates.get(member, key, lambda: TemplateMatcher(committed_template(revision, member)))
+
+    def _ensure_template(self, template: TemplateMatcher, atespace: str, deadline: RetryBudget) -> bool:
+        """Create an ActorTemplate if it is missing, and return whether it is ready.
+
+        If someone has deleted the whole atespace, the atespace is recreated first.
+        """
+
+        def recreate_atespace() -> None:
+            if atespace in self._atespaces:
+                self._ensure_atespace(atespace, deadline)
+
+        return ensure_template(self._transport, template, deadline, recreate_atespace)
+
+
+class V1Messages:
+    """`ActorMessages` for `ateapi/v1`."""
+
+    api_name = API_NAME
+
+    def get_atespace(self, name: str) -> Call[ateapi_v1_pb2.Atespace]:
+        """Build a GetAtespace call."""
+        request = ateapi_v1_pb2.GetAtespaceRequest(atespace=ateapi_v1_pb2.ObjectRef(name=name))
+        return Call("GetAtespace", f"the atespace `{name}`", request, ateapi_v1_pb2.Atespace)
+
+    def create_atespace(self, name: str) -> Call[ateapi_v1_pb2.Atespace]:
+        """Build a CreateAtespace call."""
+        atespace = ateapi_v1_pb2.Atespace(metadata=ateapi_v1_pb2.ResourceMetadata(name=name))
+        request = ateapi_v1_pb2.CreateAtespaceRequest(atespace=atespace)
+        return Call("CreateAtespace", f"the atespace `{name}`", request, ateapi_v1_pb2.Atespace)
+
+    def get_actor(self, name: ActorName) -> Call[ateapi_v1_pb2.Actor]:
+        """Build a GetActor call."""
+        request = ateapi_v1_pb2.GetActorRequest(actor=object_ref(name))
+        return Call("GetActor", describe_actor(name), request, ateapi_v1_pb2.Actor)
+
+    def create_actor(
+        self, name: ActorName, actor_template: str, source_tag: ateapi_v1_pb2.ObjectRef | None = None
+    ) -> Call[ateapi_v1_pb2.Actor]:
+        """Build a CreateActor call for a template in the actor's atespace."""
+        actor = ateapi_v1_pb2.Actor(
+            metadata=ateapi_v1_pb2.ResourceMetadata(atespace=name.atespace, name=name.name),
+            actor_template=ateapi_v1_pb2.ObjectRef(atespace=name.atespace, name=actor_template),
+            source_tag=source_tag,
+        )
+        request = ateapi_v1_pb2.CreateActorRequest(actor=actor)
+        return Call("CreateActor", describe_actor(name), request, ateapi_v1_pb2.Actor)
+
+    def transition_actor(self, goal: Goal, name: ActorName) -> Call[Any]:
+        """Build a ResumeActor or SuspendActor call."""
+        ref, subject = object_ref(name), describe_actor(name)
+        if goal is Goal.RUNNING:
+            resume = ateapi_v1_pb2.ResumeActorRequest(actor=ref)
+            return Call(goal.value, subject, resume, ateapi_v1_pb2.ResumeActorResponse)
+        options = ateapi_v1_pb2.SuspendOptions(mode=ateapi_v1_pb2.DURABILITY_MODE_SYNCHRONOUS)
+        suspend = ateapi_v1_pb2.SuspendActorRequest(actor=ref, options=options)
+        return Call(goal.value, subject, suspend, ateapi_v1_pb2.SuspendActorResponse)
+
+    def delete_actor(self, name: ActorName, uid: str) -> Call[ateapi_v1_pb2.Actor]:
+        """Build a DeleteActor call that applies only if the actor still has the UID `uid`."""
+        options = ateapi_v1_pb2.DeleteOptions(uid=uid)
+        request = ateapi_v1_pb2.DeleteActorRequest(actor=object_ref(name), options=options)
+        return Call("DeleteActor", describe_actor(name), request, ateapi_v1_pb2.Actor)
+
+    def read_actor(self, reply: Any, name: ActorName) -> Actor:
+        """Extract the actor from a response and check that it is the requested one."""
+        sent: ateapi_v1_pb2.Actor = reply if isinstance(reply, ateapi_v1_pb2.Actor) else reply.actor
+        actor = Actor(
+            ActorName(sent.metadata.atespace, sent.metadata.name),
+            sent.metadata.uid,
+            sent.actor_template.atespace,
+            sent.actor_template.name,
+            parse_state(sent.status.state, ateapi_v1_pb2.ActorState.DESCRIPTOR, name, API_NAME),
+            _is_upload_pending(sent),
+        )
+        return validate_actor(actor, name, API_NAME, has_uid=True)
+
+
+def _is_upload_pending(actor: ateapi_v1_pb2.Actor) -> bool:
+    newest = max(actor.status.snapshots, key=lambda snapshot: snapshot.generation, default=None)
+    completed = ateapi_v1_pb2.SNAPSHOT_STORAGE_STATE_COMPLETED
+    return newest is not None and newest.durable_snapshot.state != completed
+
+
+class IdentityCache(Generic[Value]):
+    """A thread-safe cache keyed by object identity, for immutable objects that are not hashable."""
+
+    def __init__(self) -> None:
+        self._entries: dict[tuple[int, Hashable], tuple[object, Value]] = {}
+
+    def get(self, source: object, extra_key: Hashable, make: Callable[[], Value]) -> Value:
+        """Return the value cached for `source` and `extra_key`, calling `make` on a miss."""
+        key = id(source), extra_key
+        found = self._entries.get(key)
+        if found is not None and found[0] is source:
+            return found[1]
+        value = make()
+        if len(self._entries) >= _MAX_CACHE_ENTRIES:
+            self._entries.clear()
+        self._entries[key] = source, value  # Keeping `source` alive prevents reuse of its id.
+        return value
+
+
+def write_policy(
+    transport: Transport,
+    name: ActorName,
+    find: Callable[[], Actor],
+    rules: ateapi_v1_pb2.EgressPolicyTemplate,
+    deadline: RetryBudget,
+) -> None:
+    """Create or update an actor's egress policy until it matches `rules`.
+
+    `find` reads the actor and must raise if it no longer exists. Policy RPCs identify an actor only by
+    name, so the caller must check before and after this call that the actor's UID has not changed.
+    """
+    current: ateapi_v1_pb2.EgressPolicy | None = None
+    while current is None or not _has_rules(current, rules):
+        call = (
+            _create_policy_call(name, rules) if current is None else _update_policy_call(name, rules, current)
+        )
+        reply = call_once(transport, call, deadline)
+        if not isinstance(reply, StatusError):
+            _verify_policy(reply, rules, name)
+            return
+        if reply.code in _ACTOR_GONE_CODES:
+            find()
+        if reply.code not in _READ_BACK_CODES:
+            raise to_driver_error(call.method, call.subject, reply)
+        if not deadline.pause():
+            raise unconfirmed_error(call.method, call.subject, reply)
+        current = read_resource(transport, _get_policy_call(name), deadline)
+
+
+def _has_rules(current: ateapi_v1_pb2.EgressPolicy, rules: ateapi_v1_pb2.EgressPolicyTemplate) -> bool:
+    return current.rules == rules.rules or rule_set(current.rules) == rule_set(rules.rules)
+
+
+def _create_policy_call(
+    name: ActorName, rules: ateapi_v1_pb2.EgressPolicyTemplate
+) -> Call[ateapi_v1_pb2.EgressPolicy]:
+    metadata = ateapi_v1_pb2.ResourceMetadata(atespace=name.atespace, name=POLICY_NAME)
+    policy = ateapi_v1_pb2.EgressPolicy(metadata=metadata, rules=rules.rules)
+    request = ateapi_v1_pb2.CreateActorEgressPolicyRequest(actor=object_ref(name), egress_policy=policy)
+    return Call("CreateActorEgressPolicy", describe_actor(name), request, ateapi_v1_pb2.EgressPolicy)
+
+
+def _update_policy_call(
+    name: ActorName, rules: ateapi_v1_pb2.EgressPolicyTemplate, current: ateapi_v1_pb2.EgressPolicy
+) -> Call[ateapi_v1_pb2.EgressPolicy]:
+    """Build an update that succeeds only if the policy is still `current`."""
+    metadata = ateapi_v1_pb2.ResourceMetadata(
+        atespace=name.atespace, name=POLICY_NAME, uid=current.metadata.uid, version=current.metadata.version
+    )
+    policy = ateapi_v1_pb2.EgressPolicy(metadata=metadata, rules=rules.rules)
+    request = ateapi_v1_pb2.UpdateActorEgressPolicyRequest(actor=object_ref(name), egress_policy=policy)
+    return Call("UpdateActorEgressPolicy", describe_actor(name), request, ateapi_v1_pb2.EgressPolicy)
+
+
+def _verify_policy(
+    stored: ateapi_v1_pb2.EgressPolicy, rules: ateapi_v1_pb2.EgressPolicyTemplate, name: ActorName
+) -> None:
+    if not _has_rules(stored, rules):
+        message = f"the stored egress policy for {describe_actor(name)} differs from the committed one"
+        raise DriverRejectedError(message, "check that the render target matches the Substrate release")
+
+
+def _get_policy_call(name: ActorName) -> Call[ateapi_v1_pb2.EgressPolicy]:
+    request = ateapi_v1_pb2.GetActorEgressPolicyRequest(actor=object_ref(name), name=POLICY_NAME)
+    return Call("GetActorEgressPolicy", describe_actor(name), request, ateapi_v1_pb2.EgressPolicy)
+
+
+def rule_set(rules: Iterable[ateapi_v1_pb2.EgressRule]) -> frozenset[bytes]:
+    """Convert egress rules to a set, so that equivalent lists of rules compare equal.
+
+    The order of the rules does not matter, nor whether default ports are written out. Protobuf fields that
+    this client does not know are kept, and so count as differences.
+    """
+    return frozenset(_normalize_rule(rule).SerializeToString(deterministic=True) for rule in rules)
+
+
+def _normalize_rule(rule: ateapi_v1_pb2.EgressRule) -> ateapi_v1_pb2.EgressRule:
+    """Return a copy of an egress rule with default ports filled in and all lists sorted."""
+    normalized = ateapi_v1_pb2.EgressRule()
+    normalized.CopyFrom(rule)
+    if normalized.HasField("http"):
+        _normalize_destinations(normalized.http, 80)
+        _normalize_effects(normalized.http)
+    if normalized.HasField("https"):
+        _normalize_destinations(normalized.https, 443)
+        _normalize_effects(normalized.https)
+    if normalized.HasField("tls_passthrough"):
+        _normalize_destinations(normalized.tls_passthrough, None)
+    return normalized
+
+
+def _normalize_destinations(
+    part: ateapi_v1_pb2.HttpRule | ateapi_v1_pb2.HttpsRule | ateapi_v1_pb2.TlsPassthroughRule,
+    port: int | None,
+) -> None:
+    names, numbers = sorted(part.hostnames), sorted(part.ports.numbers)
+    if port is not None and not numbers and not part.ports.HasField("all"):
+        numbers = [port]
+    del part.hostnames[:]
+    part.hostnames.extend(names)
+    del part.ports.numbers[:]
+    part.ports.numbers.extend(numbers)
+
+
+def _normalize_effects(part: ateapi_v1_pb2.HttpRule | ateapi_v1_pb2.HttpsRule) -> None:
+    """Lowercase and sort the names of the headers that an egress rule replaces, so rules can be compared.
+
+    An empty `effects` field is cleared, so that it equals an unset one.
+    """
+    headers = []
+    for header in part.effects.replace_headers:
+        copied = ateapi_v1_pb2.CredentialHeader()
+        copied.CopyFrom(header)
+        copied.header = header.header.lower()
+        headers.append(copied)
+    del part.effects.replace_headers[:]
+    part.effects.replace_headers.extend(sorted(headers, key=lambda header: header.header))
+    if not part.effects.ByteSize():
+        part.ClearField("effects")

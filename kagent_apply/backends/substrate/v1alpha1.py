@@ -1,0 +1,128 @@
+"""The driver for `ate.dev/v1alpha1`, where ActorTemplates are custom resources applied by GitOps tools."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+from google.protobuf.empty_pb2 import Empty
+
+from kagent_apply.backends.substrate.actors import (
+    ControlDriver,
+    Goal,
+    describe_actor,
+    parse_state,
+    validate_actor,
+)
+from kagent_apply.backends.substrate.calls import Call, DriverClock, RetryBudget
+from kagent_apply.backends.substrate.driver import Actor, ActorName
+from kagent_apply.backends.substrate.transport import Transport
+from kagent_apply.model.errors import DriverRejectedError
+from kagent_apply.model.instance import PreparedMember, PreparedRevision
+from kagent_render.compiler.targets.messages import ateapi_june_pb2
+
+TARGET: Final = "ate.dev/v1alpha1"
+
+API_NAME: Final = "Substrate `ate.dev/v1alpha1`"
+"""The name of the API version in error messages."""
+
+
+class V1Alpha1Driver(ControlDriver):
+    """An `ActorDriver` for `ate.dev/v1alpha1`, which has no RPCs for ActorTemplates or egress policies."""
+
+    def __init__(self, transport: Transport, clock: DriverClock | None = None) -> None:
+        super().__init__(transport, V1Alpha1Messages(), clock)
+
+    def prepare(self, revision: PreparedRevision, timeout: float) -> bool:
+        """Create the revision's atespace if it is missing, and return True.
+
+        In this API version, ActorTemplates are Kubernetes objects. kagent-apply's optional Kubernetes
+        controller checks whether they are ready.
+        """
+        if revision.target != TARGET:
+            raise DriverRejectedError(
+                f"a revision for `{revision.target}` cannot run on {API_NAME}",
+                f"render it for `{TARGET}`, or connect to a newer Substrate server",
+            )
+        self._ensure_atespace(revision.agent.namespace, self._begin(timeout))
+        return True
+
+    def restrict(self, actor: Actor, member: PreparedMember, timeout: float) -> Actor:  # noqa: ARG002
+        """Return the actor unchanged, because this API version has no egress policies."""
+        return actor
+
+    def delete_template(self, namespace: str, actor_template: str, timeout: float) -> None:
+        """Do nothing, because ActorTemplates are deleted through Kubernetes."""
+
+    def _has_expected_version(self, deadline: RetryBudget) -> bool:
+        """Also rule out later pre-releases, which would misread requests because they renumbered fields.
+
+        They have the same service name, but can be recognized by the method GetActorTemplate. Only its
+        status matters, so any empty message will do as the request.
+        """
+        probe = Call("GetActorTemplate", "the API version check", ateapi_june_pb2.ActorRef(), Empty)
+        return not self._is_implemented(probe, deadline) and super()._has_expected_version(deadline)
+
+
+class V1Alpha1Messages:
+    """`ActorMessages` for `ate.dev/v1alpha1`, which has no actor UIDs."""
+
+    api_name = API_NAME
+
+    def get_atespace(self, name: str) -> Call[ateapi_june_pb2.GetAtespaceResponse]:
+        """Build a GetAtespace call."""
+        request = ateapi_june_pb2.GetAtespaceRequest(name=name)
+        return Call("GetAtespace", f"the atespace `{name}`", request, ateapi_june_pb2.GetAtespaceResponse)
+
+    def create_atespace(self, name: str) -> Call[ateapi_june_pb2.CreateAtespaceResponse]:
+        """Build a CreateAtespace call."""
+        request = ateapi_june_pb2.CreateAtespaceRequest(name=name)
+        reply = ateapi_june_pb2.CreateAtespaceResponse
+        return Call("CreateAtespace", f"the atespace `{name}`", request, reply)
+
+    def get_actor(self, name: ActorName) -> Call[ateapi_june_pb2.GetActorResponse]:
+        """Build a GetActor call."""
+        request = ateapi_june_pb2.GetActorRequest(actor_ref=_ref(name))
+        return Call("GetActor", describe_actor(name), request, ateapi_june_pb2.GetActorResponse)
+
+    def create_actor(self, name: ActorName, actor_template: str) -> Call[ateapi_june_pb2.CreateActorResponse]:
+        """Build a CreateActor call. The template's namespace has the same name as the atespace."""
+        request = ateapi_june_pb2.CreateActorRequest(
+            actor_ref=_ref(name),
+            actor_template_namespace=name.atespace,
+            actor_template_name=actor_template,
+        )
+        return Call("CreateActor", describe_actor(name), request, ateapi_june_pb2.CreateActorResponse)
+
+    def transition_actor(self, goal: Goal, name: ActorName) -> Call[Any]:
+        """Build a ResumeActor or SuspendActor call."""
+        ref, subject = _ref(name), describe_actor(name)
+        if goal is Goal.RUNNING:
+            resume = ateapi_june_pb2.ResumeActorRequest(actor_ref=ref)
+            return Call(goal.value, subject, resume, ateapi_june_pb2.ResumeActorResponse)
+        suspend = ateapi_june_pb2.SuspendActorRequest(actor_ref=ref)
+        return Call(goal.value, subject, suspend, ateapi_june_pb2.SuspendActorResponse)
+
+    def delete_actor(
+        self,
+        name: ActorName,
+        uid: str,  # noqa: ARG002
+    ) -> Call[ateapi_june_pb2.DeleteActorResponse]:
+        """Build a DeleteActor call. `uid` is ignored, because this API version has no UIDs."""
+        request = ateapi_june_pb2.DeleteActorRequest(actor_ref=_ref(name))
+        return Call("DeleteActor", describe_actor(name), request, ateapi_june_pb2.DeleteActorResponse)
+
+    def read_actor(self, reply: Any, name: ActorName) -> Actor:
+        """Extract the actor from a response and check that it is the requested one."""
+        sent: ateapi_june_pb2.Actor = reply.actor
+        actor = Actor(
+            ActorName(sent.atespace, sent.actor_id),
+            "",
+            sent.actor_template_namespace,
+            sent.actor_template_name,
+            parse_state(sent.status, ateapi_june_pb2.Actor.Status.DESCRIPTOR, name, API_NAME),
+        )
+        return validate_actor(actor, name, API_NAME, has_uid=False)
+
+
+def _ref(name: ActorName) -> ateapi_june_pb2.ActorRef:
+    return ateapi_june_pb2.ActorRef(atespace=name.atespace, name=name.name)

@@ -1,0 +1,181 @@
+"""Start a private server for one conversation.
+
+Each conversation has its own state directory, so several can run at once in the same project.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import hashlib
+import json
+import logging
+import os
+import secrets
+import shutil
+import uuid
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+from pydantic import BaseModel, ValidationError
+
+from kagent_apply.api.v1alpha1.agent_instances_pb2 import AgentInstance
+from kagent_apply.backends.local.driver import Preview
+from kagent_apply.cli.preview.agent import RunOverrides
+from kagent_apply.client import Client
+from kagent_apply.errors import ConfigError, RequestError, describe_os_error
+from kagent_apply.model.instance import PreparedRevision
+from kagent_apply.server.app import serve
+from kagent_apply.server.telemetry.logs import LogFormat, logging_to
+from kagent_apply.settings.model import Settings, state_directory
+from kagent_runtime.protocol import TERMINAL_STATES, WAITING_STATES
+
+KEPT_CONVERSATIONS: Final = 20
+"""How many conversations are kept for each project."""
+
+_LOGGER: Final = logging.getLogger(__name__)
+_RECORD: Final = "conversation.json"
+
+
+class Conversation(BaseModel):
+    """What `--continue` remembers. `pair` is `namespace/harness/template`."""
+
+    directory: Path
+    pair: str
+    model: str = ""
+    base_url: str = ""
+    instance: str = ""
+    """The ID of the instance to continue, if the user has moved to a fork."""
+
+    def switch_to(self, instance: str) -> None:
+        """Save `instance` as the one that `--continue` opens."""
+        self.instance = instance
+        try:
+            _write_private(self.directory / _RECORD, self.model_dump_json())
+        except OSError as error:
+            raise _write_error(self.directory, error) from None
+
+    @classmethod
+    def new(cls, project: Path, pair: str) -> Conversation:
+        """Choose the directory for a new conversation."""
+        return cls(directory=_home(project) / uuid.uuid4().hex[:8], pair=pair)
+
+    @classmethod
+    def latest(cls, project: Path, pair: str = "") -> Conversation:
+        """Return the project's most recently opened conversation. A non-empty `pair` filters by agent."""
+        hint = "start a new conversation without `--continue`"
+        for path in _records(_home(project)):
+            try:
+                found = cls.model_validate_json(path.read_bytes())
+            except (OSError, ValidationError):
+                raise ConfigError(f"cannot read the conversation in `{path.parent}`", hint) from None
+            if pair in ("", found.pair):
+                return found.model_copy(update={"directory": path.parent})
+        raise ConfigError("there is no conversation to continue", hint)
+
+
+@dataclass(frozen=True, slots=True)
+class Session:
+    """A client for a private server, and the instance to talk to."""
+
+    client: Client
+    instance: AgentInstance
+
+
+@contextmanager
+def open_session(
+    conversation: Conversation, revision: PreparedRevision, secrets_file: Path | None
+) -> Iterator[Session]:
+    """Serve a conversation. An existing one keeps the revision that it started with."""
+    directory, agent = conversation.directory, revision.agent
+    preview = Preview(revision, RunOverrides(conversation.model, conversation.base_url, os.environ))
+    with ExitStack() as stack:
+        try:
+            directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+            stack.enter_context(_lock(directory))
+            stack.callback(_remove_if_unused, directory)
+            log = stack.enter_context((directory / "server.log").open("a"))
+            stack.enter_context(logging_to(log, "info", LogFormat("text")))
+            token, tokens = _write_token(directory)
+            settings = Settings(
+                listen="127.0.0.1:0", state=directory, secrets=secrets_file, tokens=tokens, drain=0
+            )
+            server = stack.enter_context(serve(settings, preview=preview))
+            _LOGGER.info("ready on %s", server.address)
+            client = stack.enter_context(Client(server.address, token_file=token))
+            # With a fixed request ID, this returns the existing instance if there is one.
+            instance = client.create(
+                agent.namespace, harness=agent.harness, template=agent.agent_template, request_id="run"
+            )
+            if conversation.instance:
+                instance = client.get(agent.namespace, conversation.instance)
+            _write_private(directory / _RECORD, conversation.model_dump_json())
+        except BlockingIOError:
+            hint = "exit the other `kagent-apply run`, or start a new conversation without `--continue`"
+            raise ConfigError("the conversation is already open", hint) from None
+        except OSError as error:
+            raise _write_error(directory, error) from None
+        for path in _records(directory.parent)[KEPT_CONVERSATIONS:]:
+            with suppress(OSError), _lock(path.parent):
+                shutil.rmtree(path.parent)
+        # If the previous `run` was killed during a turn, its task would block the next message.
+        for task in client.list_tasks(agent.namespace, instance.id, limit=1).tasks:
+            if task.status.state not in TERMINAL_STATES | WAITING_STATES:
+                with suppress(RequestError):  # The server may have ended it first.
+                    client.cancel_task(agent.namespace, instance.id, task.id)
+        yield Session(client, instance)
+
+
+def _write_error(directory: Path, error: OSError) -> ConfigError:
+    message = f"cannot write to `{directory}`: {describe_os_error(error)}"
+    return ConfigError(message, "set XDG_STATE_HOME to a writable directory")
+
+
+def _home(project: Path) -> Path:
+    # The project takes the place of the ref, because one repository can contain several projects.
+    settings = Settings(repo=str(project), ref=str(project))
+    return state_directory(settings, os.environ, Path.home(), project) / "conversations"
+
+
+def _records(home: Path) -> list[Path]:
+    """List the conversation records, newest first."""
+    times = {}
+    for path in home.glob(f"*/{_RECORD}"):
+        with suppress(FileNotFoundError):  # Another `run` removed it.
+            times[path] = path.stat().st_mtime_ns
+    return sorted(times, key=times.__getitem__, reverse=True)
+
+
+@contextmanager
+def _lock(directory: Path) -> Iterator[None]:
+    with (directory / "conversation.lock").open("w") as file:
+        fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        yield
+
+
+def _remove_if_unused(directory: Path) -> None:
+    """Remove a conversation that failed to start, unless an actor's log may explain why."""
+    if not (directory / _RECORD).exists() and not any(directory.glob("substrate/logs/*")):
+        shutil.rmtree(directory, ignore_errors=True)
+
+
+def _write_token(directory: Path) -> tuple[Path, Path]:
+    """Write a random bearer token and the file that makes the server accept it. Return both paths.
+
+    Without authentication, any user on this machine could talk to the agent.
+    """
+    token = secrets.token_urlsafe(32)
+    entry = {"subject": "local", "sha256": hashlib.sha256(token.encode()).hexdigest()}
+    tokens = {"apiVersion": "apply.kagent.dev/v1alpha1", "kind": "TokenList", "spec": {"tokens": [entry]}}
+    return _write_private(directory / "token", token), _write_private(
+        directory / "tokens.yaml", json.dumps(tokens)
+    )
+
+
+def _write_private(path: Path, text: str) -> Path:
+    partial = path.with_suffix(".partial")
+    partial.touch(mode=0o600)
+    partial.write_text(text, encoding="utf-8")
+    return partial.replace(path)

@@ -1,0 +1,370 @@
+"""Send messages to the members of an instance and read their tasks. See docs/design/conversations.md."""
+
+from __future__ import annotations
+
+import asyncio
+import copy
+import hashlib
+import re
+import secrets
+from collections.abc import AsyncGenerator
+from contextlib import aclosing
+from typing import Final
+from uuid import uuid4
+
+from a2a.types import a2a_pb2
+from a2a.types.a2a_pb2 import AgentCard, ListTasksRequest, ListTasksResponse, Message, StreamResponse, Task
+from google.protobuf import json_format
+from google.protobuf.message import Message as ProtobufMessage
+
+from kagent_apply.backends.substrate.templates import template_variables
+from kagent_apply.conversations import errors
+from kagent_apply.conversations.actors import Actors
+from kagent_apply.conversations.errors import ConversationError
+from kagent_apply.conversations.log import EventLog, build_task, status_of
+from kagent_apply.conversations.reader import OpenTask, TaskLimits
+from kagent_apply.conversations.scheduler import Scheduler
+from kagent_apply.model.errors import Reason
+from kagent_apply.model.instance import Instance, LifecycleStatus, share_digest
+from kagent_apply.store.interface import LeaseRequest
+from kagent_apply.store.sql import SqlStore
+from kagent_apply.store.tasks import Conflict, Event, MemberTask, NewTask, Status, StoredTask, TaskStore
+from kagent_runtime.approvals import InvalidAnswerError, pending_calls, read_decisions
+from kagent_runtime.protocol import (
+    TERMINAL_STATES,
+    WAITING_STATES,
+    continuation_event,
+    event_number,
+    is_final,
+    is_waiting,
+    message_position,
+    set_event_number,
+)
+
+__all__ = ["LOST_KEY", "Conversations", "MemberTask"]
+
+LOST_KEY: Final = "kagent.dev/lost"
+"""Set in a task's metadata if a crash removed the turn from the agent's memory."""
+
+_TASK_ID: Final = re.compile("[-0-9a-f]{36}")
+_DEFAULT_PAGE_SIZE: Final = 50
+_MAX_PAGE_SIZE: Final = 100
+_MAX_PAGE_BYTES: Final = 3 << 20
+"""The size limit for a page of tasks. By default, gRPC clients reject responses over 4 MiB."""
+
+
+class Conversations:
+    """Sends messages to instances, and reads and cancels their tasks. Use it from one event loop.
+
+    This class does not check permissions, so the calling code must. In each method, `path` is the binding
+    path of the member to talk to, and is empty for the root agent. Methods raise ConversationError for a
+    rejected request and StoreError for a database failure.
+    """
+
+    def __init__(
+        self, tasks: TaskStore, store: SqlStore, actors: Actors, limits: TaskLimits | None = None
+    ) -> None:
+        self._tasks, self._store = tasks, store
+        self._limits = limits or TaskLimits()
+        self._log = EventLog(tasks, LeaseRequest(secrets.token_hex(16), self._limits.lease_seconds))
+        self._scheduler = Scheduler(self._log, actors, self._limits)
+
+    async def start(self) -> None:
+        """Start running tasks, including those left open by other replicas."""
+        self._scheduler.start()
+
+    async def close(self) -> None:
+        """End all clients' event streams, and release this replica's open tasks for another to take over."""
+        await self._scheduler.close()
+
+    async def send(
+        self,
+        instance: Instance,
+        message: Message,
+        *,
+        path: str = "",
+        parent: str = "",
+        timeout: float | None = None,
+    ) -> Task:
+        """Store a new task for the message and run it in the background.
+
+        If the message was sent before, return the existing task. The task fails if it has not finished after
+        `timeout` seconds. A message with a `task_id` answers that task, which must be waiting for input.
+
+        When an agent calls a Dedicated sub-agent, `parent` is the ID of the calling agent's task. The call
+        then waits if the sub-agent is busy, and the new task is canceled if the parent task ends.
+        """
+        _validate_message(instance, message)
+        if message.task_id:
+            return await asyncio.shield(self._answer(instance, path, message))
+        first = _first_event(instance, message)
+        digest = hashlib.sha256(Message(parts=message.parts).SerializeToString(deterministic=True)).digest()
+        new = NewTask(
+            id=first.task.id,
+            instance=instance.id,
+            path=path,
+            message_id=message.message_id,
+            message_digest=digest,
+            first_event=first.SerializeToString(),
+            status=status_of(first),
+            parent=parent,
+            timeout=timeout,
+        )
+        while True:
+            # If the client disconnects during the commit, the task must still start.
+            match await asyncio.shield(self._admit(instance, new)):
+                case StoredTask() as stored:
+                    return (
+                        first.task
+                        if stored.id == new.id
+                        else await asyncio.to_thread(self._build, instance, stored)
+                    )
+                case LifecycleStatus() as status:
+                    raise errors.wrong_state(status)
+                case Conflict.BUSY if parent:
+                    await asyncio.sleep(self._limits.poll_interval)
+                case Conflict.BUSY:
+                    raise errors.task_in_progress()
+                case Conflict.PARENT_ENDED:
+                    raise errors.task_finished()
+                case Conflict.MESSAGE_ID_USED:
+                    raise errors.message_id_used()
+                case Conflict.WAITING:
+                    raise errors.input_required()
+
+    async def follow(
+        self, instance: Instance, task_id: str, *, path: str = "", after: int | None = None
+    ) -> AsyncGenerator[StreamResponse, None]:
+        """Yield a task's events, starting with number `after + 1`, until it ends or pauses for input.
+
+        If `after` is None, start with the Task in its current state. If that Task is already paused, wait
+        for it to continue. Do not modify the events, because other subscribers receive the same objects.
+        """
+        stored = await asyncio.to_thread(self._find, instance, path, task_id)
+        if after is None:
+            current = StreamResponse(task=await asyncio.to_thread(self._build, instance, stored))
+            yield current
+            if is_final(current):
+                return
+            after = event_number(current)
+        async with aclosing(self._log.follow(stored, max(after, 0))) as events:
+            async for event in events:
+                # Inherited tasks have always ended, so the events of an open task need no change.
+                yield _in_context(event, instance.id) if instance.forked_from and stored.result else event
+                if is_waiting(event):
+                    last = await asyncio.to_thread(self._tasks.last_numbers, [stored.key])
+                    if last.get(stored.key) == event_number(event):  # Otherwise it was already answered.
+                        return
+
+    async def position(self, instance: Instance, message: Message) -> int:
+        """Return how many events a task of the root agent had when it accepted `message`."""
+        if not message.task_id:
+            return 0
+        stored = await asyncio.to_thread(self._find, instance, "", message.task_id)
+        events = await asyncio.to_thread(self._tasks.events, stored.key)
+        return message_position(map(StreamResponse.FromString, events), message.message_id) or 0
+
+    async def wait(self, instance: Instance, task_id: str, *, path: str = "") -> Task:
+        """Return a task once it has ended or is waiting for input."""
+        async with aclosing(self.follow(instance, task_id, path=path)) as events:
+            if not is_waiting(await anext(events)):
+                async for _ in events:
+                    pass
+        return await self.get(instance, task_id, path=path)
+
+    async def get(self, instance: Instance, task_id: str, *, path: str = "") -> Task:
+        """Return a task in its current state, without contacting the actor."""
+        return await asyncio.to_thread(lambda: self._build(instance, self._find(instance, path, task_id)))
+
+    async def cancel(self, instance: Instance, task_id: str, *, path: str = "") -> Task:
+        """Stop an open task and return its final state, which is COMPLETED if the agent finished first."""
+        stored = await asyncio.to_thread(self._find, instance, path, task_id)
+        if stored.result is not None:
+            raise errors.task_finished()
+        await asyncio.to_thread(self._tasks.cancel, stored.key)
+        while (task := await self.wait(instance, task_id, path=path)).status.state not in TERMINAL_STATES:
+            await asyncio.sleep(self._limits.poll_interval)  # A replica must first lease a waiting task.
+        return task
+
+    async def list_tasks(
+        self, instance: Instance, request: ListTasksRequest, *, path: str = ""
+    ) -> ListTasksResponse:
+        """Return a page of tasks, newest first."""
+        if not 0 <= request.page_size <= _MAX_PAGE_SIZE:
+            raise _invalid("`page_size` is out of range", f"use a value from 1 to {_MAX_PAGE_SIZE}")
+        if request.history_length < 0:
+            raise _invalid("`history_length` is negative", "omit it to get the whole history")
+        if request.page_token and not _TASK_ID.fullmatch(request.page_token):
+            raise _invalid("`page_token` is invalid", "use the `next_page_token` of the previous page")
+        try:
+            matching = Status(request.status, request.status_timestamp_after.ToMicroseconds())
+        except ValueError:
+            raise _invalid("`status_timestamp_after` is out of range", "use a valid timestamp") from None
+        return await asyncio.to_thread(self._list, instance, path, request, matching)
+
+    async def card(self, instance: Instance, *, path: str = "") -> AgentCard:
+        """Return a member's A2A agent card (its name, description and skills) from its ActorTemplate."""
+
+        def read() -> AgentCard:
+            revision = self._store.revision(instance.agent, instance.revision)
+            if revision is None:
+                raise errors.instance_not_found()
+            member = next(member for member in revision.members if member.path == path)
+            text = template_variables(member).get("KAGENT_AGENT_CARD_JSON", "{}")
+            default = AgentCard(name=path or instance.agent.agent_template)
+            return json_format.Parse(text, default, ignore_unknown_fields=True)
+
+        return await asyncio.to_thread(read)
+
+    async def resolve_token(self, token: str) -> MemberTask | None:
+        """Return the open task that a member token belongs to, or None if the token is not valid."""
+        digest = share_digest(token)
+        return None if digest is None else await asyncio.to_thread(self._tasks.find_by_token, digest)
+
+    async def _admit(self, instance: Instance, new: NewTask) -> StoredTask | Conflict | LifecycleStatus:
+        if self._log.closed:
+            raise errors.server_stopping()
+        outcome = await asyncio.to_thread(self._tasks.admit, new, self._log.lease)
+        if isinstance(outcome, StoredTask) and outcome.id == new.id:
+            self._scheduler.run(OpenTask(instance, outcome, [new.first_event]))
+        return outcome
+
+    async def _answer(self, instance: Instance, path: str, message: Message) -> Task:
+        """Continue a waiting task with the user's answer. If the answer was sent before, return the task."""
+        if self._log.closed:
+            raise errors.server_stopping()
+        stored = await asyncio.to_thread(self._find, instance, path, message.task_id)
+        task = await self.get(instance, stored.id, path=path)
+        if task.status.state in WAITING_STATES and not _was_sent(message, task):
+            event = _answer_event(task, message)
+            new = Event(stored.key, event_number(event), event.SerializeToString())
+            events = await asyncio.to_thread(self._tasks.events, stored.key)
+            outcome = await asyncio.to_thread(
+                self._tasks.answer, instance.id, new, status_of(event), self._log.lease
+            )
+            if isinstance(outcome, LifecycleStatus):
+                raise errors.wrong_state(outcome)
+            if outcome:
+                self._scheduler.run(
+                    OpenTask(instance, stored._replace(dispatched=False), [*events, new.data])
+                )
+                return event.task
+            task = await self.get(instance, stored.id, path=path)
+        if _was_sent(message, task):
+            return task
+        raise errors.task_finished() if task.status.state in TERMINAL_STATES else errors.task_in_progress()
+
+    def _find(self, instance: Instance, path: str, task_id: str) -> StoredTask:
+        stored = self._tasks.find(instance.id, path, task_id) if _TASK_ID.fullmatch(task_id) else None
+        if stored is None:
+            raise ConversationError(
+                Reason.TASK_NOT_FOUND, "task not found", "list the instance's tasks to check the ID"
+            )
+        return stored
+
+    def _build(self, instance: Instance, stored: StoredTask) -> Task:
+        if stored.result is not None:
+            task = Task.FromString(stored.result)
+        elif events := self._tasks.events(stored.key):
+            task = build_task(events)
+        else:
+            raise errors.instance_not_found()
+        if task.context_id != instance.id:
+            _set_context_id(task, instance.id)
+        if stored.lost:
+            task.metadata[LOST_KEY] = True
+        return task
+
+    def _list(
+        self, instance: Instance, path: str, request: ListTasksRequest, matching: Status
+    ) -> ListTasksResponse:
+        page = ListTasksResponse(page_size=request.page_size or _DEFAULT_PAGE_SIZE)
+        if request.context_id not in {"", instance.id}:
+            return page
+        found, page.total_size = self._tasks.page(
+            instance.id,
+            path,
+            page.page_size + 1,
+            before=request.page_token,
+            matching=matching,
+            inherited=bool(instance.forked_from),
+        )
+        size = 0
+        for stored in found:
+            task = self._build(instance, stored)
+            if not request.include_artifacts:
+                del task.artifacts[:]
+            if request.HasField("history_length"):
+                del task.history[: max(0, len(task.history) - request.history_length)]
+            size += task.ByteSize()
+            if len(page.tasks) == page.page_size or (page.tasks and size > _MAX_PAGE_BYTES):
+                page.next_page_token = page.tasks[-1].id
+                break
+            page.tasks.append(task)
+        return page
+
+
+def _validate_message(instance: Instance, message: Message) -> None:
+    if not message.message_id:
+        raise _invalid("`message.message_id` is required", "use a new UUID for each message")
+    if message.role != a2a_pb2.ROLE_USER:
+        raise _invalid("`message.role` is not `ROLE_USER`", "set it to `ROLE_USER`")
+    if message.context_id not in {"", instance.id}:
+        raise _invalid("`message.context_id` is not the instance's ID", "omit it, or use the instance's ID")
+    if not all(part.HasField("text") for part in message.parts):
+        problem = "`message.parts` contains a part that is not text"
+        raise ConversationError(Reason.UNSUPPORTED_CONTENT, problem, "send only text parts")
+    if not any(part.text.strip() for part in message.parts):
+        raise _invalid("the message is empty", "send some text")
+
+
+def _was_sent(answer: Message, task: Task) -> bool:
+    """Return whether a task has already accepted `answer`. Raise an error if another message has its ID."""
+    for earlier in task.history:
+        if earlier.message_id == answer.message_id:
+            if (earlier.parts, earlier.metadata) != (answer.parts, answer.metadata):
+                raise errors.message_id_used()
+            return True
+    return False
+
+
+def _answer_event(task: Task, answer: Message) -> StreamResponse:
+    if calls := pending_calls(task.status):
+        try:
+            read_decisions(answer, calls)
+        except InvalidAnswerError as error:
+            raise _invalid(error.message, error.hint or "") from None
+    event = continuation_event(task, answer)
+    set_event_number(event, event_number(event) + 1)
+    return event
+
+
+def _first_event(instance: Instance, message: Message) -> StreamResponse:
+    task = Task(id=str(uuid4()), context_id=instance.id, history=[message])
+    task.history[0].task_id, task.history[0].context_id = task.id, instance.id
+    task.status.state = a2a_pb2.TASK_STATE_WORKING
+    task.status.timestamp.GetCurrentTime()
+    event = StreamResponse(task=task)
+    set_event_number(event, 1)
+    return event
+
+
+def _in_context(event: StreamResponse, context_id: str) -> StreamResponse:
+    """Return a copy of an event with another context ID."""
+    copied = copy.deepcopy(event)
+    _set_context_id(copied, context_id)
+    return copied
+
+
+def _set_context_id(message: ProtobufMessage, context_id: str) -> None:
+    """Replace every context ID in an A2A message, so that a fork presents inherited tasks as its own."""
+    for field, value in message.ListFields():
+        if field.name == "context_id":
+            setattr(message, field.name, context_id)
+        elif field.message_type and field.message_type.file == a2a_pb2.DESCRIPTOR:
+            for child in [value] if isinstance(value, ProtobufMessage) else value:
+                _set_context_id(child, context_id)
+
+
+def _invalid(message: str, hint: str) -> ConversationError:
+    return ConversationError(Reason.INVALID_REQUEST, message, hint)

@@ -1,0 +1,265 @@
+"""Write task events, such as reply text and status changes, to the store and stream them to clients.
+
+Each client that follows a task (a subscriber) reads at its own pace. Recent events come from memory and older
+ones from the store, so a slow subscriber needs no queue and does not delay the others.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncGenerator, Callable, Container, Iterable, Sequence
+from dataclasses import dataclass, field
+from itertools import groupby
+from typing import Final
+
+from a2a.types.a2a_pb2 import StreamResponse, Task
+
+from kagent_apply.conversations import errors
+from kagent_apply.store.interface import LeaseRequest
+from kagent_apply.store.tasks import Event, Status, StoredTask, TaskStore
+from kagent_runtime.protocol import NUMBER_KEY, apply_event, is_final
+
+_PAGE_EVENTS: Final = 64
+_RECENT_EVENTS: Final = 8
+"""How many of a task's earlier events stay in memory for clients when new events are stored."""
+_MAX_BATCH_TASKS: Final = 10_000
+"""The most tasks in one SQL statement, because SQLite and PostgreSQL limit the number of parameters."""
+
+
+@dataclass(eq=False, slots=True)
+class Appender:
+    """Queues one task's events until they are written to the store.
+
+    A task's events are numbered from 1, and `committed` is the number of the last stored one. If a write
+    fails, `abort` is called to stop reading events from the actor.
+    """
+
+    key: int
+    committed: int
+    abort: Callable[[], object]
+    queued: list[StreamResponse] = field(default_factory=list)
+    flushed: asyncio.Event = field(default_factory=asyncio.Event)
+    closed: bool = False
+
+    @property
+    def last(self) -> int:
+        """The sequence number of the task's newest event, including events that are not yet stored."""
+        return self.committed + len(self.queued)
+
+    async def flush(self) -> None:
+        """Wait until all of the task's queued events have been written to the store."""
+        while self.queued:
+            self.flushed.clear()
+            await self.flushed.wait()
+
+
+@dataclass(slots=True)
+class _Feed:
+    """A task's latest stored events, kept in memory for the clients that are streaming the task.
+
+    `last` is the event number of the last item in `recent`.
+    """
+
+    subscribers: int = 0
+    last: int = 0
+    recent: Sequence[StreamResponse] = ()
+    ended: bool = False
+    error: Callable[[], Exception] | None = None
+    changed: asyncio.Event = field(default_factory=asyncio.Event)
+
+    def publish(self, after: int, events: Sequence[StreamResponse], *, ended: bool = False) -> None:
+        if events and after + len(events) > self.last:
+            self.recent = [*self.recent[-_RECENT_EVENTS:], *events] if after == self.last else events
+            self.last, self.ended = after + len(events), ended
+            self.changed.set()
+
+    def fail(self, error: Callable[[], Exception]) -> None:
+        self.error = error
+        self.changed.set()
+
+
+class EventLog:
+    """Writes task events to the store, and streams them to the clients connected to this replica."""
+
+    def __init__(self, tasks: TaskStore, lease: LeaseRequest) -> None:
+        self.tasks = tasks
+        self.lease = lease
+        self.closed = False
+        self._feeds: dict[int, _Feed] = {}
+        self._pending: dict[Appender, None] = {}
+        self._has_pending = asyncio.Event()
+        self._writing = asyncio.Lock()
+
+    def append(self, appender: Appender, event: StreamResponse) -> None:
+        """Queue a task's event, for the next `commit_batch()` call to write to the store."""
+        appender.queued.append(event)
+        self._pending[appender] = None
+        self._has_pending.set()
+
+    async def commit_batch(self) -> None:
+        """Wait for queued task events, store them in one transaction and pass them to streaming clients."""
+        while not self._pending:
+            self._has_pending.clear()
+            await self._has_pending.wait()
+        async with self._writing:
+            batch = {}
+            for appender in list(self._pending)[:_MAX_BATCH_TASKS]:
+                del self._pending[appender]
+                if not appender.closed:
+                    batch[appender] = appender.queued.copy()
+            held: set[int] = set()
+            try:
+                held = await asyncio.to_thread(self._write_batch, batch)
+            finally:
+                for appender, events in batch.items():
+                    if appender.key not in held:
+                        appender.closed = True
+                        appender.abort()
+                        continue
+                    if feed := self._feeds.get(appender.key):
+                        feed.publish(appender.committed, events)
+                    appender.committed += len(events)
+                    del appender.queued[: len(events)]
+                    appender.flushed.set()
+
+    async def finish(self, appender: Appender, event: StreamResponse) -> None:
+        """Store the event that ends or pauses a task, and pass it to streaming clients.
+
+        Nothing is stored if this replica no longer holds the task's lease.
+        """
+
+        def write() -> bool:
+            last = Event(appender.key, appender.last + 1, event.SerializeToString())
+            if not is_final(event):
+                return self.tasks.pause(self.lease.holder, last, status_of(event))
+            result = build_task([*self.tasks.events(appender.key), last.data]).SerializeToString()
+            return self.tasks.finish(self.lease.holder, last, status_of(event), result)
+
+        await appender.flush()
+        if await asyncio.to_thread(write) and (feed := self._feeds.get(appender.key)):
+            feed.publish(appender.last, [event], ended=is_final(event))
+
+    async def acquire(self) -> Sequence[int]:
+        """Renew this replica's task leases, take over expired ones, and return those tasks' database keys.
+
+        Wait for any write of events to finish first. The write locks its tasks' rows, and the lease query
+        skips locked rows, so those leases would not be renewed.
+        """
+        async with self._writing:
+            return await asyncio.to_thread(self.tasks.acquire, self.lease)
+
+    async def follow(self, task: StoredTask, after: int) -> AsyncGenerator[StreamResponse, None]:
+        """Yield a task's stored events, skipping the first `after`, and wait for more until the task ends."""
+        if self.closed:
+            raise errors.server_stopping()
+        # Subscribe before reading the position, so that every later commit reaches the feed.
+        feed = self._feeds.setdefault(task.key, _Feed())
+        feed.subscribers += 1
+        try:
+            await self._refresh({task.key: feed})
+            while not (feed.ended and after >= feed.last):
+                behind = feed.last - after
+                if 0 < behind <= len(feed.recent):
+                    events = feed.recent[-behind:]
+                elif feed.error is not None:
+                    raise feed.error()
+                elif behind > 0:
+                    events = await asyncio.to_thread(self._read_page, task.key, after)
+                    if not events:
+                        raise errors.instance_not_found()
+                else:
+                    feed.changed.clear()
+                    await feed.changed.wait()
+                    continue
+                after += len(events)
+                for event in events:
+                    yield event
+        finally:
+            feed.subscribers -= 1
+            if not feed.subscribers:
+                del self._feeds[task.key]
+
+    async def poll(self, local: Container[int]) -> None:
+        """Read the task events that other replicas have stored, and pass them to this replica's clients.
+
+        `local` holds the database keys of the tasks that this replica runs, which need no polling.
+        """
+        remote = [(key, feed) for key, feed in self._feeds.items() if key not in local and not feed.ended]
+        for start in range(0, len(remote), _MAX_BATCH_TASKS):
+            await self._refresh(dict(remote[start : start + _MAX_BATCH_TASKS]))
+
+    async def catch_up(self, key: int) -> None:
+        """After taking over a task, pass the events that its previous replica stored to waiting clients."""
+        if feed := self._feeds.get(key):
+            await self._refresh({key: feed})
+
+    def close(self) -> None:
+        """End every client's stream of task events with the error SERVER_STOPPING."""
+        self.closed = True
+        for feed in self._feeds.values():
+            feed.fail(errors.server_stopping)
+
+    async def _refresh(self, feeds: dict[int, _Feed]) -> None:
+        def read() -> dict[int, tuple[int, list[StreamResponse]]]:
+            pages = {}
+            for key, last in self.tasks.last_numbers(list(feeds)).items():
+                after = max(feeds[key].last, last - _PAGE_EVENTS)
+                pages[key] = after, self._read_page(key, after) if last > after else []
+            return pages
+
+        pages = await asyncio.to_thread(read)
+        for key, feed in feeds.items():
+            if key in pages:
+                after, events = pages[key]
+                feed.publish(after, events, ended=bool(events) and is_final(events[-1]))
+            else:
+                feed.fail(errors.instance_not_found)
+
+    def _read_page(self, key: int, after: int) -> list[StreamResponse]:
+        return [StreamResponse.FromString(data) for data in self.tasks.events(key, after, _PAGE_EVENTS)]
+
+    def _write_batch(self, batch: dict[Appender, list[StreamResponse]]) -> set[int]:
+        rows, statuses = [], {}
+        for appender, events in batch.items():
+            for number, event in enumerate(events, appender.committed + 1):
+                rows.append(Event(appender.key, number, event.SerializeToString()))
+                if not event.HasField("artifact_update"):
+                    statuses[appender.key] = status_of(event)
+        return self.tasks.append(self.lease.holder, rows, statuses)
+
+
+def status_of(event: StreamResponse) -> Status:
+    """Return the task state and timestamp in an event. The store keeps them for filtering task lists."""
+    status = event.task.status if event.HasField("task") else event.status_update.status
+    return Status(status.state, status.timestamp.ToMicroseconds())
+
+
+def build_task(events: Sequence[bytes]) -> Task:
+    """Rebuild a Task by replaying its serialized events, and record the event count in its metadata."""
+    task = Task()
+    for event in _merge_text(map(StreamResponse.FromString, events)):
+        apply_event(task, event)
+    task.metadata[NUMBER_KEY] = len(events)
+    return task
+
+
+def _merge_text(events: Iterable[StreamResponse]) -> Iterable[StreamResponse]:
+    """Merge consecutive events that each append text to the same reply into one event.
+
+    Applying the pieces to a Task one by one would take quadratic time.
+    """
+    for artifact, group in groupby(events, _text_delta_artifact_id):
+        if artifact is None:
+            yield from group
+        else:
+            first = next(group)
+            rest = "".join(event.artifact_update.artifact.parts[0].text for event in group)
+            first.artifact_update.artifact.parts[0].text += rest
+            yield first
+
+
+def _text_delta_artifact_id(event: StreamResponse) -> str | None:
+    update = event.artifact_update
+    artifact = update.artifact
+    parts = artifact.parts
+    return artifact.artifact_id if update.append and len(parts) == 1 and parts[0].HasField("text") else None

@@ -1,0 +1,378 @@
+"""Deliver a task's message to its actor, and store the reply text and status events that come back.
+
+This work can be interrupted at any point. The replica that next holds the task's lease continues after the
+last stored event.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import copy
+import logging
+import secrets
+import time
+from collections.abc import AsyncGenerator
+from contextlib import aclosing, suppress
+from dataclasses import dataclass
+from typing import Final
+
+from a2a.types import a2a_pb2
+from a2a.types.a2a_pb2 import StreamResponse
+from grpc import StatusCode
+from grpc.aio import AioRpcError
+
+from kagent_apply.background import FailureLog
+from kagent_apply.conversations.actors import Actors
+from kagent_apply.conversations.log import Appender, EventLog, build_task
+from kagent_apply.instances.lease import LeaseLostError
+from kagent_apply.model.errors import DriverError, DriverUnavailableError
+from kagent_apply.model.instance import Instance, new_share_token
+from kagent_apply.store.interface import StoreError
+from kagent_apply.store.tasks import Stop, StoredTask
+from kagent_render.common.net import Backoff
+from kagent_runtime import protocol
+from kagent_runtime.protocol import ActorClient, Failure
+
+_LOGGER: Final = logging.getLogger(__name__)
+_STORE_FAILURES: Final = FailureLog("cannot store the events of a task; retrying")
+
+_READ_AHEAD_EVENTS: Final = 256
+_LOG_HINT: Final = "check the Actor's log, then send the message again"
+_PERMANENT_CODES: Final = frozenset(
+    {
+        StatusCode.INVALID_ARGUMENT,
+        StatusCode.FAILED_PRECONDITION,
+        StatusCode.PERMISSION_DENIED,
+        StatusCode.UNAUTHENTICATED,
+        StatusCode.UNIMPLEMENTED,
+        StatusCode.RESOURCE_EXHAUSTED,
+    }
+)
+
+_TASK_LOST: Final = Failure(
+    "TASK_LOST",
+    "the task was interrupted by a crash, and the agent has no record of it",
+    "its tools may already have run; send the message again if that is safe",
+)
+_OUT_OF_ORDER: Final = Failure(
+    "ACTOR_PROTOCOL_ERROR", "the agent's runtime skipped part of its reply or ended it early", _LOG_HINT
+)
+_TOO_LARGE: Final = Failure(
+    "OUTPUT_TOO_LARGE", "the agent's output exceeds the limit for one task", "ask for a shorter answer"
+)
+_CHILD_NEEDS_INPUT: Final = Failure(
+    "INPUT_UNAVAILABLE",
+    "a Dedicated agent asked for input or approval, but only the top agent can reach the user",
+    "use a Shared binding for this agent",
+)
+_INTERNAL: Final = Failure("INTERNAL", "internal server error", "ask the server's operator to check its log")
+_STOP_OUTCOMES: Final = {
+    Stop.CANCELED: (a2a_pb2.TASK_STATE_CANCELED, None),
+    Stop.DRAINED: (
+        a2a_pb2.TASK_STATE_CANCELED,
+        Failure("INSTANCE_STOPPING", "the instance is being suspended or deleted", "check its state"),
+    ),
+    Stop.DEADLINE: (
+        a2a_pb2.TASK_STATE_FAILED,
+        Failure("DEADLINE_EXCEEDED", "the agent did not finish in time", "give it a smaller task"),
+    ),
+}
+
+
+@dataclass(frozen=True, slots=True)
+class TaskLimits:
+    """Timeouts, in seconds, and size limits for conversations.
+
+    Attributes:
+        idle_timeout: How long an actor may have no task before it is suspended. 0 means never suspend.
+        whole_instances: Whether to keep idle sub-agents running until their root agent is idle too.
+        lease_seconds: How long a replica may be unresponsive before another one takes over its tasks.
+        poll_interval: How often to check the store for changes made by other replicas.
+        reconnect_timeout: How long an actor may be unreachable before its task fails.
+        stop_timeout: How long to wait for an actor to confirm a cancellation.
+        max_output_bytes: Maximum total size of a task's events.
+    """
+
+    idle_timeout: float = 0.0
+    whole_instances: bool = False
+    lease_seconds: float = 15.0
+    poll_interval: float = 0.1
+    reconnect_timeout: float = 60.0
+    stop_timeout: float = 10.0
+    max_output_bytes: int = 32 << 20
+
+
+@dataclass(frozen=True, slots=True)
+class OpenTask:
+    """An unfinished task, with the events that were stored before this replica began to run it."""
+
+    instance: Instance
+    stored: StoredTask
+    events: list[bytes]
+
+
+class _InvalidOutputError(Exception):
+    def __init__(self, failure: Failure) -> None:
+        super().__init__(failure.message)
+        self.failure = failure
+
+
+class TaskReader:
+    """Sends a task's message to the actor and stores the events that come back.
+
+    It runs in the background until the task ends or pauses for input, or this replica loses the task's lease.
+    `finishing` is true once only the last event remains to be stored.
+    """
+
+    def __init__(self, task: OpenTask, log: EventLog, actors: Actors, limits: TaskLimits) -> None:
+        self._instance, self._task = task.instance, task.stored
+        self._log, self._actors, self._limits = log, actors, limits
+        current = build_task(task.events)
+        self._history = [copy.deepcopy(message) for message in current.history]
+        self.finishing = False
+        self._output_bytes = sum(map(len, task.events[1:]))
+        self._token = ""
+        # A waiting task gets a reader only to be canceled, which does not require waking the actor.
+        self._dispatched = task.stored.dispatched and current.status.state not in protocol.WAITING_STATES
+        # Whether it is safe to send the message if the actor has no record of the task. After a crash it
+        # is not: the actor may have run the task's tools and then lost the record.
+        self._may_send = not self._dispatched
+        self._responded = False
+        self._reverted = False
+        self._stop: Stop | None = None
+        self._stop_by = float("inf")
+        self._stopping = asyncio.Event()
+        if task.stored.stop:
+            self.stop(Stop(task.stored.stop))
+        self.running = asyncio.create_task(self._run())
+        self._appender = Appender(task.stored.key, len(task.events), self.running.cancel)
+
+    def stop(self, reason: Stop) -> None:
+        """Ask the actor to cancel the task. End the task after `stop_timeout` even without an answer."""
+        if self._stop is None:
+            self._stop, self._stop_by = reason, time.monotonic() + self._limits.stop_timeout
+            self._stopping.set()
+
+    async def _run(self) -> None:
+        try:
+            try:
+                final = await self._read_with_retries()
+            except (StoreError, LeaseLostError):
+                raise
+            except Exception:
+                _LOGGER.exception("cannot run a task", extra={"instance": self._instance.id})
+                final = self._failed(_INTERNAL)
+            self.finishing = True
+            protocol.set_event_number(final, self._appender.last + 1)
+            await self._log.finish(self._appender, final)
+        except LeaseLostError:
+            pass  # Another replica has taken over the task.
+        except StoreError as error:  # The task stays open, and gets a new reader when its lease is renewed.
+            _STORE_FAILURES.report(error)
+        finally:
+            self._appender.closed = True
+
+    async def _read_with_retries(self) -> StreamResponse:
+        """Store the actor's events until the task ends, reconnecting after temporary failures.
+
+        Return the event that ends or pauses the task, which the caller must store.
+        """
+        while not self._dispatched and await asyncio.to_thread(
+            self._log.tasks.is_suspending, self._instance.id
+        ):
+            await asyncio.sleep(self._limits.poll_interval)
+        backoff, give_up_at = Backoff(0.05, 2.0), None
+        while not self._stop or (self._dispatched and time.monotonic() < self._stop_by):
+            self._responded = False
+            failure = _OUT_OF_ORDER
+            try:
+                if final := await self._attach():
+                    return final
+            except TimeoutError:
+                break
+            except DriverError as error:
+                failure = Failure("ACTOR_UNAVAILABLE", error.message, error.hint)
+                if not isinstance(error, DriverUnavailableError):
+                    return self._failed(failure)
+                # The failed call may have reverted the actor.
+                self._may_send, self._reverted = not self._dispatched, True
+            except AioRpcError as error:
+                # The error's text is omitted because it may contain internal addresses.
+                message = f"the call to the agent failed with {error.code().name}"
+                failure = Failure("ACTOR_UNAVAILABLE", message, _LOG_HINT)
+                if error.code() in _PERMANENT_CODES:
+                    return self._failed(failure)
+                if self._responded:  # Routers limit the duration of healthy streams.
+                    give_up_at = None
+                    backoff.reset()
+            give_up_at = give_up_at or time.monotonic() + self._limits.reconnect_timeout
+            if time.monotonic() >= give_up_at:
+                return self._failed(failure)
+            await asyncio.sleep(backoff.next_delay())
+        return self._stopped()
+
+    async def _attach(self) -> StreamResponse | None:
+        """Connect to the actor, start the task or resume its stream, and store the events that arrive.
+
+        Return the task's final event, or None if the stream ended early. Raise TimeoutError if the actor does
+        not confirm a cancellation in time.
+        """
+        # A stop does not interrupt `connect`, or the actor could wake after its instance was suspended.
+        async with self._actors.connect(self._instance, self._task.path) as connection:
+            if connection.reverted:
+                self._may_send, self._reverted = not self._dispatched, True
+            async with asyncio.timeout(None) as timeout:
+                forwarding = asyncio.create_task(self._forward_stop(connection.client, timeout))
+                try:
+                    if self._reverted:
+                        await self._record_lost_turns(connection.client)
+                        self._reverted = False
+                    return await self._resume_or_send(connection.client)
+                except _InvalidOutputError as error:
+                    with suppress(AioRpcError):
+                        await connection.client.cancel(self._task.id)
+                    return self._failed(error.failure)
+                finally:
+                    forwarding.cancel()
+
+    async def _resume_or_send(self, client: ActorClient) -> StreamResponse | None:
+        if self._dispatched:
+            # Requesting the last event again shows that the actor is alive, even if it has nothing new.
+            stream = client.subscribe(self._task.id, self._appender.last - 1, await self._issue_token())
+            try:
+                return await self._copy(stream, resumed=True)
+            except AioRpcError as error:
+                if error.code() is not StatusCode.NOT_FOUND:
+                    raise
+            if not self._may_send:
+                return await self._lost()
+        if self._stop:
+            return self._stopped()
+        stream = client.send(self._history[-1], await self._issue_token(), self._appender.last - 1)
+        try:
+            return await self._copy(stream, resumed=False)
+        except AioRpcError as error:
+            if error.code() is not StatusCode.NOT_FOUND or len(self._history) == 1:
+                raise
+        return await self._lost()  # The message answers a question that the actor has forgotten.
+
+    async def _lost(self) -> StreamResponse:
+        await asyncio.to_thread(self._log.tasks.mark_lost, self._task.key)
+        return self._failed(_TASK_LOST)
+
+    async def _issue_token(self) -> str:
+        """Return the task's member token, creating it on first use.
+
+        A task has only one valid token, so this revokes any earlier one, such as that of a replica that died.
+        """
+        if not self._token:
+            token = new_share_token(secrets.token_bytes)
+            if not await asyncio.to_thread(
+                self._log.tasks.dispatch, self._task.key, self._log.lease, token.digest
+            ):
+                raise LeaseLostError
+            self._token, self._dispatched = token.text, True
+        return self._token
+
+    async def _copy(
+        self, stream: AsyncGenerator[StreamResponse, None], *, resumed: bool
+    ) -> StreamResponse | None:
+        appender = self._appender
+        async with aclosing(stream):
+            async for event in stream:
+                self._responded, self._may_send = True, False
+                number, expected = protocol.event_number(event), appender.last + 1
+                if 0 < number < expected:
+                    continue
+                # A runtime that does not number its events can answer, but cannot resume a stream.
+                if number > expected or (resumed and not number):
+                    raise _InvalidOutputError(_OUT_OF_ORDER)
+                self._output_bytes += event.ByteSize()
+                if self._output_bytes > self._limits.max_output_bytes:
+                    raise _InvalidOutputError(_TOO_LARGE)
+                state = self._normalize(event)
+                if state in protocol.WAITING_STATES:
+                    if event.task.status.message in self._history:
+                        continue  # Some runtimes first repeat the task as it was before the answer.
+                    if self._task.path:
+                        raise _InvalidOutputError(_CHILD_NEEDS_INPUT)
+                    return self._stopped() if self._stop else event
+                if state in protocol.TERMINAL_STATES:
+                    return self._stopped() if self._stop and state == a2a_pb2.TASK_STATE_CANCELED else event
+                if not number:
+                    protocol.set_event_number(event, expected)
+                self._log.append(appender, event)
+                if len(appender.queued) >= _READ_AHEAD_EVENTS:
+                    await appender.flush()
+        return None
+
+    def _normalize(self, event: StreamResponse) -> int | None:
+        """Overwrite an event's IDs, history and timestamp, so that an actor cannot forge them.
+
+        Return the task's new state, or None if the event only carries reply content.
+        """
+        ids = self._task.id, self._instance.id
+        if event.HasField("artifact_update"):
+            update = event.artifact_update
+            update.task_id, update.context_id = ids
+            return None
+        if event.HasField("message"):  # A2A allows a direct reply in place of a task.
+            reply = a2a_pb2.Artifact(artifact_id=protocol.REPLY_ARTIFACT, parts=event.message.parts)
+            event.task.artifacts.append(reply)
+            event.task.status.state = a2a_pb2.TASK_STATE_COMPLETED
+        if event.HasField("task"):
+            event.task.id, event.task.context_id = ids
+            del event.task.history[:]
+            event.task.history.extend(self._history)
+            status = event.task.status
+        else:
+            event.status_update.task_id, event.status_update.context_id = ids
+            status = event.status_update.status
+        if status.HasField("message"):
+            status.message.role = a2a_pb2.ROLE_AGENT
+        status.timestamp.GetCurrentTime()
+        return status.state
+
+    async def _forward_stop(self, client: ActorClient, timeout: asyncio.Timeout) -> None:
+        await self._stopping.wait()
+        timeout.reschedule(asyncio.get_running_loop().time() + self._limits.stop_timeout)
+        while True:  # Retry, because the cancellation can reach the actor before the message does.
+            with suppress(AioRpcError):
+                await client.cancel(self._task.id)
+                return
+            await asyncio.sleep(self._limits.poll_interval)
+
+    async def _record_lost_turns(self, client: ActorClient) -> None:
+        """Flag the earlier tasks that the actor forgot in a crash, so that clients can see which they are.
+
+        Tasks are checked newest first, stopping at the first one that the actor still has.
+        """
+        tasks, task = self._log.tasks, self._task
+        while True:
+            page, _ = await asyncio.to_thread(tasks.page, self._instance.id, task.path, 1, before=task.id)
+            if not page:
+                return
+            task = page[0]
+            if task.dispatched and not task.lost:
+                if await _remembers(client, task.id):
+                    return
+                await asyncio.to_thread(tasks.mark_lost, task.key)
+
+    def _failed(self, failure: Failure) -> StreamResponse:
+        return protocol.status_event(self._task.id, self._instance.id, a2a_pb2.TASK_STATE_FAILED, failure)
+
+    def _stopped(self) -> StreamResponse:
+        state, detail = _STOP_OUTCOMES[self._stop or Stop.DEADLINE]
+        return protocol.status_event(self._task.id, self._instance.id, state, detail)
+
+
+async def _remembers(client: ActorClient, task_id: str) -> bool:
+    try:
+        async with aclosing(client.subscribe(task_id)) as stream:
+            await anext(stream, None)
+    except AioRpcError as error:
+        if error.code() is StatusCode.NOT_FOUND:
+            return False
+        if error.code() not in _PERMANENT_CODES:  # Other runtimes reject subscriptions to finished tasks.
+            raise
+    return True

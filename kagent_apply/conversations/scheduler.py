@@ -1,0 +1,146 @@
+"""Run a `TaskReader` for each task whose lease this replica holds, and suspend idle actors."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from contextvars import Context
+from typing import Final
+
+from a2a.types.a2a_pb2 import StreamResponse
+
+from kagent_apply.background import FailureLog
+from kagent_apply.conversations.actors import Actors
+from kagent_apply.conversations.log import EventLog
+from kagent_apply.conversations.reader import OpenTask, TaskLimits, TaskReader
+from kagent_apply.model.errors import DriverError
+from kagent_apply.model.instance import Instance
+from kagent_apply.store.interface import StoreError
+from kagent_runtime.protocol import is_waiting
+
+_LOGGER: Final = logging.getLogger(__name__)
+
+_BATCH_SECONDS: Final = 0.02
+"""The pause between writes of task events to the store. A longer pause means fewer, larger transactions."""
+_RELEASE_SECONDS: Final = 2.0
+_CHECKS_PER_TIMEOUT: Final = 15
+
+
+class Scheduler:
+    """Runs this replica's open tasks, takes over those whose lease expired, and suspends idle actors."""
+
+    def __init__(self, log: EventLog, actors: Actors, limits: TaskLimits) -> None:
+        self._log, self._tasks, self._actors, self._limits = log, log.tasks, actors, limits
+        self._readers: dict[int, TaskReader] = {}
+        self._loops: list[asyncio.Task[None]] = []
+
+    def start(self) -> None:
+        """Start the loops that write task events, poll the store, renew leases and suspend idle actors."""
+        limits = self._limits
+        jobs = [
+            (self._log.commit_batch, _BATCH_SECONDS),
+            (self._poll, limits.poll_interval),
+            (self._acquire, limits.lease_seconds / _CHECKS_PER_TIMEOUT),
+        ]
+        if limits.idle_timeout:
+            jobs.append(
+                (self._suspend_idle, max(limits.poll_interval, limits.idle_timeout / _CHECKS_PER_TIMEOUT))
+            )
+        self._loops = [asyncio.create_task(self._repeat(*job)) for job in jobs]
+
+    async def close(self) -> None:
+        """Stop the background work, and release this replica's task leases so that another can take over.
+
+        The actors keep working on those tasks.
+        """
+        self._log.close()
+        readers = [reader.running for reader in self._readers.values()]
+        for job in (*self._loops, *readers):
+            job.cancel()
+        await asyncio.gather(*self._loops, *readers, return_exceptions=True)
+        if readers:
+            with suppress(StoreError, TimeoutError):  # The leases will expire instead.
+                async with asyncio.timeout(_RELEASE_SECONDS):
+                    await asyncio.to_thread(self._tasks.release, self._log.lease.holder)
+
+    def run(self, task: OpenTask) -> None:
+        """Start a `TaskReader` for a task if none is running. This replica must hold the task's lease."""
+        key = task.stored.key
+        # An answer can arrive before the reader that paused the task has exited.
+        if (key not in self._readers or self._readers[key].finishing) and not self._log.closed:
+            # The reader outlives the request, so it must not inherit its trace and log context.
+            reader = self._readers[key] = Context().run(
+                TaskReader, task, self._log, self._actors, self._limits
+            )
+            reader.running.add_done_callback(lambda _: self._remove(key, reader))
+
+    def _remove(self, key: int, reader: TaskReader) -> None:
+        if self._readers.get(key) is reader:
+            del self._readers[key]
+
+    async def _repeat(self, job: Callable[[], Awaitable[None]], seconds: float) -> None:
+        failures = FailureLog("background job of the gateway failed; tasks may be delayed")
+        while True:
+            try:
+                await job()
+            except Exception as error:
+                failures.report(error)
+                await asyncio.sleep(self._limits.lease_seconds / _CHECKS_PER_TIMEOUT)
+            await asyncio.sleep(seconds)
+
+    async def _poll(self) -> None:
+        await self._log.poll(self._readers)
+        if self._readers:
+            for key, reason in (
+                await asyncio.to_thread(self._tasks.stopping, self._log.lease.holder)
+            ).items():
+                if reader := self._readers.get(key):
+                    reader.stop(reason)
+
+    async def _acquire(self) -> None:
+        for key in [key for key in await self._log.acquire() if key not in self._readers]:
+            if task := await asyncio.to_thread(self._load, key):
+                await self._log.catch_up(key)
+                if key not in self._readers:
+                    self.run(task)
+
+    def _load(self, key: int) -> OpenTask | None:
+        member = self._tasks.find_open(key)
+        if member is None:
+            return None
+        events = self._tasks.events(key)
+        stored = self._tasks.find(member.instance.id, member.path, member.task_id)
+        if stored is None or stored.result is not None:
+            return None
+        if not stored.stop and is_waiting(StreamResponse.FromString(events[-1])):
+            return None  # The task paused after its lease was renewed.
+        return OpenTask(member.instance, stored, events)
+
+    async def _suspend_idle(self) -> None:
+        idle, lease = self._limits.idle_timeout, self._limits.lease_seconds
+        while claimed := await asyncio.to_thread(self._tasks.claim_idle, idle, lease):
+            instance, paths = claimed
+            suspending = asyncio.create_task(self._suspend(instance, paths))
+            try:
+                while not (await asyncio.wait([suspending], timeout=lease / 3))[0]:
+                    await asyncio.to_thread(self._tasks.renew_idle, instance.id, lease)
+            finally:
+                suspending.cancel()
+            suspended = paths if suspending.result() else None
+            await asyncio.to_thread(self._tasks.release_idle, instance.id, idle, suspended)
+
+    async def _suspend(self, instance: Instance, paths: list[str]) -> bool:
+        if self._limits.whole_instances and "" not in paths:
+            return True  # These sub-agents are listed again when the root agent becomes idle.
+        succeeded = True
+        for path in paths:
+            try:
+                await self._actors.suspend(instance, path)
+            except DriverError as error:
+                succeeded = False
+                _LOGGER.warning(
+                    "cannot suspend an idle actor", extra={"instance": instance.id, "error": error.message}
+                )
+        return succeeded

@@ -1,0 +1,180 @@
+"""Serve each Dedicated binding to its parent agent as an MCP server with one tool, `invoke(task)`.
+
+The URL is `/mcp/<binding path>`, and the bearer token is the member token of the caller's open task. Requests
+are stateless, so any replica can serve one. See docs/design/dedicated-tools.md.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import uuid
+from dataclasses import dataclass
+from http import HTTPStatus
+from importlib import import_module
+from typing import TYPE_CHECKING, Final
+
+from a2a.types import a2a_pb2
+from starlette.requests import Request
+from starlette.responses import PlainTextResponse, Response
+from starlette.types import ASGIApp, Message, Receive, Scope, Send
+
+from kagent_apply.conversations.conversations import Conversations, MemberTask
+from kagent_apply.conversations.errors import ConversationError
+from kagent_apply.model.instance import Instance
+from kagent_apply.store.interface import StoreError
+from kagent_runtime.protocol import CALL_ID_KEY, read_failure, reply_text
+
+if TYPE_CHECKING:
+    from mcp.types import CallToolRequestParams
+
+_LOGGER: Final = logging.getLogger(__name__)
+
+INVOKE_SECONDS: Final = 3_540.0
+"""The time limit for a Dedicated sub-agent's task.
+
+It is just under the parent's one-hour tool timeout, so that the parent's model is told why the call failed.
+"""
+
+_PREFIX: Final = "/mcp/"
+_TOOL: Final = "invoke"
+_INPUT_SCHEMA: Final = {
+    "type": "object",
+    "properties": {
+        "task": {
+            "type": "string",
+            "description": "The task, with its context. The agent cannot see this conversation.",
+        }
+    },
+    "required": ["task"],
+    "additionalProperties": False,
+}
+
+
+def tools_app(conversations: Conversations) -> ASGIApp:
+    """Build the ASGI application through which actors call their Dedicated sub-agents (`--tools-listen`)."""
+
+    async def app(scope: Scope, receive: Receive, send: Send) -> None:
+        if scope["type"] != "http":
+            return
+        try:
+            handler = await _route(conversations, Request(scope))
+        except (StoreError, ConversationError):
+            handler = _unavailable()
+        await handler(scope, receive, send)
+
+    return app
+
+
+async def _route(conversations: Conversations, request: Request) -> ASGIApp:
+    """Check that a request's member token allows calling the sub-agent in its URL.
+
+    Return the ASGI application that handles the call, or an error response. The request body is not read.
+    """
+    scheme, _, token = request.headers.get("authorization", "").partition(" ")
+    caller = await conversations.resolve_token(token) if scheme.lower() == "bearer" else None
+    if caller is None:
+        return PlainTextResponse(
+            "the member token is invalid or has expired",
+            HTTPStatus.UNAUTHORIZED,
+            {"WWW-Authenticate": "Bearer"},
+        )
+    path = request.scope["path"].removeprefix(_PREFIX)
+    if _parent_member(caller.instance, path) != caller.path:
+        fields = {"instance": caller.instance.id, "member": caller.path}
+        _LOGGER.warning("an agent tried to call a sub-agent that is not bound to it", extra=fields)
+        return PlainTextResponse("the agent has no such Dedicated binding", HTTPStatus.FORBIDDEN)
+    if request.method != "POST":
+        return Response(status_code=HTTPStatus.METHOD_NOT_ALLOWED, headers={"Allow": "POST"})
+    card = await conversations.card(caller.instance, path=path)
+    return _BindingServer(conversations, caller, path, card.description)
+
+
+def _parent_member(instance: Instance, path: str) -> str | None:
+    """Return the binding path of the member that calls the Dedicated agent at `path`.
+
+    For `reviewer/critic`, this is `reviewer` if the reviewer is Dedicated, and "" (the root) if it is
+    Shared. Return None if `path` is the root or is unknown.
+    """
+    paths = {member.path for member in instance.members}
+    if not path or path not in paths:
+        return None
+    return max((other for other in paths if path.startswith(f"{other}/")), key=len, default="")
+
+
+def _unavailable() -> Response:
+    return PlainTextResponse("the service is unavailable; retry", HTTPStatus.SERVICE_UNAVAILABLE)
+
+
+@dataclass(slots=True)
+class _BindingServer:
+    """Serves one authorized MCP request from an agent to one of its Dedicated sub-agents."""
+
+    conversations: Conversations
+    caller: MemberTask
+    path: str
+    description: str
+    interrupted: bool = False
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        # The SDK is slow to import. Keep that out of the server's startup and off the event loop.
+        await asyncio.to_thread(import_module, "mcp")
+        from mcp import types
+        from mcp.server.lowlevel import Server
+        from mcp.server.streamable_http_manager import StreamableHTTPSessionManager
+
+        async def list_tools(_context: object, _params: object) -> types.ListToolsResult:
+            tool = types.Tool(name=_TOOL, description=self.description, input_schema=_INPUT_SCHEMA)
+            return types.ListToolsResult(tools=[tool])
+
+        async def call_tool(_context: object, params: CallToolRequestParams) -> types.CallToolResult:
+            text, failed = await self._invoke(params)
+            return types.CallToolResult(content=[types.TextContent(text=text)], is_error=failed)
+
+        async def send_result(message: Message) -> None:
+            if not self.interrupted:
+                await send(message)
+
+        server = Server(self.path.rpartition("/")[2], on_list_tools=list_tools, on_call_tool=call_tool)
+        manager = StreamableHTTPSessionManager(server, json_response=True, stateless=True)
+        async with manager.run():
+            await manager.handle_request(scope, receive, send_result)
+        if self.interrupted:
+            # The child may still be running. After an HTTP error the runtime retries and joins its task,
+            # whereas a tool error would make the model start another one.
+            await _unavailable()(scope, receive, send)
+
+    async def _invoke(self, params: CallToolRequestParams) -> tuple[str, bool]:
+        """Send a task to the Dedicated sub-agent, wait for it to end, and return `(text, failed)`.
+
+        `text` is the sub-agent's reply or an error message, and is shown to the calling agent's model.
+        """
+        text = (params.arguments or {}).get("task")
+        if params.name != _TOOL or not isinstance(text, str) or not text.strip():
+            return "The tool takes one argument, `task`, which must be a non-empty string.", True
+        instance, parent = self.caller.instance, self.caller.task_id
+        call_id = (params.meta or {}).get(CALL_ID_KEY) or uuid.uuid4()
+        message = a2a_pb2.Message(
+            message_id=str(uuid.uuid5(uuid.NAMESPACE_URL, f"{parent}/{call_id}")),
+            role=a2a_pb2.ROLE_USER,
+            parts=[a2a_pb2.Part(text=text)],
+        )
+        try:
+            task = await self.conversations.send(
+                instance, message, path=self.path, parent=parent, timeout=INVOKE_SECONDS
+            )
+            task = await self.conversations.wait(instance, task.id, path=self.path)
+        except StoreError:
+            self.interrupted = True
+            return "", True
+        except ConversationError as error:
+            self.interrupted = error.status == "UNAVAILABLE"
+            return f"The agent did not accept the task: {error.reason}.", True
+        if task.status.state == a2a_pb2.TASK_STATE_COMPLETED:
+            return reply_text(task), False
+        if failure := read_failure(task.status):
+            # The message may contain addresses or IDs, so the model gets only the reason code.
+            fields = {"instance": instance.id, "member": self.path, "reason": failure.reason}
+            _LOGGER.warning("a Dedicated agent failed: %s", failure.message, extra=fields)
+            return f"The agent failed: {failure.reason}.", True
+        return "The agent stopped before it finished the task.", True

@@ -1,0 +1,261 @@
+"""Create, fork and delete checkpoints, and remove their unused snapshots. See docs/design/checkpoints.md."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from functools import partial
+from threading import Event, Thread
+from typing import Final
+
+from kagent_apply.backends.substrate.driver import Actor, ActorName, ActorState
+from kagent_apply.background import FailureLog
+from kagent_apply.instances.errors import (
+    OperationError,
+    abandoned_error,
+    checkpoint_not_found_error,
+    convert_errors,
+    from_rejection,
+)
+from kagent_apply.instances.events import Phase
+from kagent_apply.instances.lease import LeaseLostError
+from kagent_apply.instances.service import Operations, new_instance_id
+from kagent_apply.instances.steps import StepContext, describe_member, instance_name, require_snapshots
+from kagent_apply.instances.waiting import Waiter, await_claim, await_operation, start_waiter
+from kagent_apply.model.checkpoint import Checkpoint, CheckpointState, plan_checkpoint
+from kagent_apply.model.errors import DriverError, Reason, StatusCode
+from kagent_apply.model.instance import Instance, InstanceName, Member, Operation, Snapshot
+from kagent_apply.model.lifecycle import INSTANCE_NOT_FOUND, Rejected, begin
+from kagent_apply.model.requests import (
+    CheckpointName,
+    CreateCheckpointRequest,
+    CreateRequest,
+    ForkRequest,
+    ListCheckpointsRequest,
+)
+from kagent_apply.store.checkpoints import CheckpointStore, Refusal
+from kagent_apply.store.interface import LeaseRequest
+from kagent_render.common.net import Deadline
+
+_DELETE_SECONDS: Final = 30.0
+"""The time limit for deleting the snapshots of one checkpoint."""
+
+_LATE_SNAPSHOT_SECONDS: Final = 30.0
+"""How long to keep repeating the deletion of a failed checkpoint's snapshots.
+
+A request for a snapshot that timed out may reach Substrate after the first deletion.
+"""
+
+_REFUSALS: Final = {
+    Refusal.TASK_OPEN: Rejected(
+        StatusCode.FAILED_PRECONDITION,
+        Reason.TASK_IN_PROGRESS,
+        "cannot create a checkpoint while a task is running or waiting for input",
+        "let the task finish, or cancel it",
+    ),
+    Refusal.TOO_MANY: Rejected(
+        StatusCode.RESOURCE_EXHAUSTED,
+        Reason.TOO_MANY_CHECKPOINTS,
+        "the instance has the maximum number of checkpoints",
+        "delete one of them, or increase the server's `--max-checkpoints`",
+    ),
+}
+
+
+class Checkpoints:
+    """Creates, forks and deletes checkpoints. The `creator` argument is the calling user. Thread-safe.
+
+    Creating a checkpoint is an operation on its instance, so `operations` runs it under a lease and resumes
+    it after a crash. Methods raise OperationError or StoreError, and timeouts are in seconds.
+    """
+
+    def __init__(self, operations: Operations, store: CheckpointStore) -> None:
+        self._operations = operations
+        self._executor = operations.executor
+        self._store = store
+        self._stopped = Event()
+        self._collector = Thread(target=self._collect_until_stopped, name="checkpoints", daemon=True)
+        self._failures = FailureLog("cannot delete unused snapshots; will retry")
+        self._executor.steps[Operation.CHECKPOINT] = self._save
+
+    def create(self, creator: str, request: CreateCheckpointRequest, timeout: float) -> Checkpoint:
+        """Create a checkpoint and wait until it is READY. Idempotent for the same `request_id`."""
+        waiter = start_waiter(self._executor.clock, timeout)
+        find = partial(self._store.find_by_request, creator, request.instance.namespace, request.request_id)
+        with convert_errors():
+            while True:
+                instance = self._owned_instance(creator, request.instance)
+                found = find()
+                if found is not None and _is_finished(found, instance):
+                    return found
+                waiter.check()
+                if instance.status.operation is Operation.CHECKPOINT:
+                    # If the running operation belongs to another request, a later iteration starts ours.
+                    await_operation(self._executor, instance, instance.status, waiter)
+                elif found is None and self._run(instance, request.request_id, waiter) and find() is None:
+                    raise abandoned_error()
+
+    def get(self, creator: str, name: CheckpointName) -> Checkpoint:
+        """Return one of the caller's checkpoints."""
+        checkpoint = self._owned_checkpoint(creator, name)
+        if checkpoint.state is not CheckpointState.READY:
+            raise checkpoint_not_found_error()
+        return checkpoint
+
+    def list(self, creator: str, request: ListCheckpointsRequest) -> Sequence[Checkpoint]:
+        """Return a page of the caller's checkpoints, with one extra item if there is a next page."""
+        name = request.instance
+        if name.id:
+            self._owned_instance(creator, name)
+        return self._store.checkpoints(name.namespace, creator, name.id, request.page)
+
+    def fork(self, creator: str, request: ForkRequest, timeout: float) -> Instance:
+        """Create an instance from a checkpoint and wait until it is READY.
+
+        Repeating the `request_id` returns the same instance, even after the checkpoint is deleted.
+        """
+        source = self._owned_checkpoint(creator, request.checkpoint)
+        return self._operations.create(
+            creator, CreateRequest(source.agent, request.request_id, source), timeout
+        )
+
+    def delete(self, creator: str, name: CheckpointName, timeout: float) -> None:
+        """Delete a checkpoint. Its forks keep working.
+
+        If a fork still exists or Substrate is unavailable, the snapshots are deleted later in the background.
+        """
+        if not self._store.mark_deleting(self._owned_checkpoint(creator, name)):
+            raise checkpoint_not_found_error()
+        for checkpoint in self._store.list_garbage(name.id):
+            # The other half of the timeout is left for the response.
+            self._delete_snapshots(checkpoint, min(timeout / 2, _DELETE_SECONDS))
+
+    def collect_garbage(self) -> None:
+        """Delete the snapshots of deleted and failed checkpoints, unless a fork depends on them."""
+        for checkpoint in self._store.list_garbage():
+            if not self._stopped.is_set():
+                self._delete_snapshots(checkpoint, _DELETE_SECONDS)
+
+    def start(self) -> None:
+        """Start the thread that calls `collect_garbage` periodically."""
+        self._collector.start()
+
+    def close(self, timeout: float) -> None:
+        """Stop garbage collection, waiting up to `timeout` seconds for a deletion in progress."""
+        self._stopped.set()
+        if self._collector.is_alive():
+            self._collector.join(timeout)
+
+    def _owned_instance(self, creator: str, name: InstanceName) -> Instance:
+        instance = self._executor.store.instance(name)
+        if instance is None or instance.creator != creator:
+            raise from_rejection(INSTANCE_NOT_FOUND)
+        return instance
+
+    def _owned_checkpoint(self, creator: str, name: CheckpointName) -> Checkpoint:
+        checkpoint = self._store.checkpoint(name)
+        if checkpoint is None or checkpoint.creator != creator:
+            raise checkpoint_not_found_error()
+        return checkpoint
+
+    def _run(self, instance: Instance, request_id: str, waiter: Waiter) -> bool:
+        """Start a CHECKPOINT operation and wait until it ends. Return False if another request came first."""
+        executor, name = self._executor, instance_name(instance)
+        outcome = begin(Operation.CHECKPOINT, instance.status)
+        if isinstance(outcome, Rejected):
+            raise from_rejection(outcome)
+        revision = executor.store.revision(instance.agent, instance.revision)
+        if revision is None:
+            raise from_rejection(INSTANCE_NOT_FOUND)
+        require_snapshots(executor.drivers, revision)
+        now = executor.clock.utc_not_before(instance.updated_at)
+        checkpoint = plan_checkpoint(new_instance_id(now), instance, now)
+        fenced = replace(instance, status=outcome.status, updated_at=now)
+
+        def store_claim(lease: LeaseRequest) -> Instance | None:
+            stored = self._store.begin(checkpoint, request_id, instance, fenced, lease)
+            if isinstance(stored, Refusal):
+                raise from_rejection(_REFUSALS[stored])
+            return stored
+
+        return await_claim(executor, name, executor.claim(name, store_claim, revision), waiter) is not None
+
+    def _save(self, context: StepContext) -> Instance:
+        """Execute a CHECKPOINT operation.
+
+        The operation also ends if a snapshot fails, so that the instance accepts messages again. When it
+        ends, the store publishes the checkpoint if its snapshots were recorded, and otherwise discards it.
+        """
+        checkpoint = self._store.unfinished(context.instance.id)
+        if checkpoint is None:
+            raise LeaseLostError
+        try:
+            # An earlier attempt may have been interrupted after it recorded the snapshots.
+            if not all(snapshot.uid for snapshot in checkpoint.snapshots.values()):
+                snapshots = _take_snapshots(context, checkpoint)
+                self._store.record_snapshots(checkpoint, snapshots, self._executor.holder)
+        except (DriverError, OperationError):
+            context.finish()
+            raise
+        return context.finish()
+
+    def _delete_snapshots(self, checkpoint: Checkpoint, timeout: float) -> None:
+        revision = self._executor.store.revision(checkpoint.agent, checkpoint.revision)
+        if revision is None:  # Another replica has finished the deletion.
+            return
+        deadline = Deadline.after(timeout)
+        try:
+            driver = require_snapshots(self._executor.drivers, revision)
+            for snapshot in checkpoint.snapshots.values():
+                driver.delete_snapshot(checkpoint.agent.namespace, snapshot, deadline.remaining())
+        except (DriverError, OperationError) as error:
+            self._failures.report(error)
+        else:
+            self._store.mark_deleted(checkpoint, _LATE_SNAPSHOT_SECONDS)
+
+    def _collect_until_stopped(self) -> None:
+        while not self._stopped.wait(self._executor.limits.recovery_interval):
+            with self._failures:
+                self.collect_garbage()
+
+
+def _is_finished(existing: Checkpoint, instance: Instance) -> bool:
+    """Return whether the checkpoint of a repeated `request_id` is READY. Raise if it cannot be reused."""
+    hint = "create a checkpoint with a new `request_id`"
+    if existing.instance != instance.id:
+        message = "`request_id` was already used for a checkpoint of a different instance"
+        raise OperationError(StatusCode.ALREADY_EXISTS, Reason.REQUEST_ID_USED, message, hint)
+    if existing.state in {CheckpointState.DELETING, CheckpointState.DELETED}:
+        message = "the checkpoint with this `request_id` was deleted"
+        raise OperationError(StatusCode.FAILED_PRECONDITION, Reason.WRONG_STATE, message, hint)
+    return existing.state is CheckpointState.READY
+
+
+def _take_snapshots(context: StepContext, checkpoint: Checkpoint) -> dict[str, Snapshot]:
+    """Suspend all of an instance's actors, and then snapshot each one. Return the snapshots by binding path.
+
+    The actors stay suspended until their next task.
+    """
+    driver = require_snapshots(context.drivers, context.revision)
+    actors = {member.path: _suspend(context, member) for member in context.instance.members}
+    return {
+        path: context.call_driver(Phase.SNAPSHOT, partial(driver.save_snapshot, actors[path], planned.name))
+        for path, planned in checkpoint.snapshots.items()
+    }
+
+
+def _suspend(context: StepContext, member: Member) -> Actor:
+    name = ActorName(context.instance.agent.namespace, member.actor)
+    actor = context.call_driver(Phase.READ, partial(context.driver.actor, name))
+    problem, hint = "was deleted or replaced", "fork an earlier checkpoint, or create a new instance"
+    if actor is not None and actor.uid == member.uid and actor.state is not ActorState.DELETING:
+        actor = context.call_driver(Phase.SUSPEND, partial(context.driver.suspend, actor))
+        if actor.state is ActorState.SUSPENDED:
+            return actor
+        # The actor has crashed, so its last snapshot may lack turns that the history contains.
+        problem, hint = (
+            "has crashed",
+            "send a message that uses this agent, which restarts it, and then retry",
+        )
+    message = f"cannot create a checkpoint, because the Actor for {describe_member(member)} {problem}"
+    raise OperationError(StatusCode.FAILED_PRECONDITION, Reason.ACTOR_UNUSABLE, message, hint)

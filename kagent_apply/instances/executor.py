@@ -1,0 +1,465 @@
+"""Run operations in worker threads, renew their leases, and resume those that no replica is executing."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from dataclasses import dataclass, field
+from threading import Event, Lock, Thread
+from typing import Final
+
+from kagent_apply.backends.substrate.driver import DriverLookup
+from kagent_apply.background import FailureLog
+from kagent_apply.instances.errors import (
+    OperationError,
+    from_driver_error,
+    from_store_error,
+    internal_error,
+    server_stopping_error,
+    too_many_operations_error,
+)
+from kagent_apply.instances.events import OnEvent, OperationEvent, Phase, PhaseResult, emit_event
+from kagent_apply.instances.lease import (
+    Clock,
+    HeldLease,
+    LeaseLostError,
+    OperationLimits,
+    ServerStoppingError,
+)
+from kagent_apply.instances.steps import (
+    ERROR_RESULTS,
+    STEPS,
+    DrainTasks,
+    MemberFailedError,
+    StepContext,
+    instance_name,
+    leased_operation,
+)
+from kagent_apply.model.errors import DriverError, DriverRejectedError
+from kagent_apply.model.instance import (
+    Failure,
+    FailureReason,
+    Instance,
+    InstanceName,
+    Operation,
+    PreparedRevision,
+)
+from kagent_apply.store.interface import LeaseRequest, StoreError
+from kagent_apply.store.sql import SqlStore
+from kagent_render.common.net import Backoff
+
+Submit = Callable[[Callable[[], None]], object]
+"""Schedules a function on a worker thread."""
+
+StoreClaim = Callable[[LeaseRequest], "Instance | None"]
+"""A callback that records in the store that this replica is executing an operation.
+
+It returns the stored instance, or None if a concurrent write came first.
+"""
+
+_INITIAL_RETRY_SECONDS: Final = 1.0
+"""Delay after the first failure. It doubles with each further failure."""
+
+
+@dataclass(frozen=True, slots=True)
+class OperationExecutor:
+    """Executes operations in worker threads, holding a lease on each.
+
+    An operation continues even if the request that started it times out.
+    """
+
+    store: SqlStore
+    drivers: DriverLookup
+    holder: str
+    limits: OperationLimits
+    clock: Clock
+    runs: RunRegistry
+    retries: RetrySchedule
+    submit: Submit
+    on_event: OnEvent
+    drain_tasks: DrainTasks
+    steps: dict[Operation, Callable[[StepContext], Instance]] = field(default_factory=STEPS.copy)
+    """The function that executes each kind of operation."""
+    stop: Event = field(default_factory=Event)
+    """Set during shutdown to stop operations before their next driver call."""
+
+    def claim(
+        self, name: InstanceName, store_claim: StoreClaim, revision: PreparedRevision | None = None
+    ) -> Run | None:
+        """Start a new operation on an instance in a worker thread, and return a handle to wait on.
+
+        `store_claim` must write the operation and its lease to the store. Return None if that write
+        conflicts with another one, or if this process is already executing an operation on the instance.
+        """
+        return self._start(self.runs.begin(name), store_claim, revision, claimed=True)
+
+    def take_over(self, instance: Instance, *, recovered: bool = False) -> Run | None:
+        """Resume an unfinished operation. Return None if another thread or replica is executing it."""
+        if self._is_leased_elsewhere(instance):
+            return None
+        run = self.runs.begin(instance_name(instance), recovered=recovered)
+        return self._start(
+            run, lambda lease_request: self._acquire_lease(instance, lease_request), None, claimed=False
+        )
+
+    def _acquire_lease(self, instance: Instance, lease_request: LeaseRequest) -> Instance | None:
+        stored = self.store.replace(instance, instance, lease_request)
+        in_progress = instance.status.operation
+        changed_holder = instance.lease is None or instance.lease.holder != self.holder
+        if stored is not None and in_progress is not None and changed_holder:
+            event = OperationEvent(
+                in_progress, instance_name(instance), Phase.TAKE_OVER, 0.0, PhaseResult.DONE
+            )
+            emit_event(self.on_event, event)
+        return stored
+
+    def request_preemption(self, instance: Instance) -> bool:
+        """Ask an instance's current operation to give way to a delete request.
+
+        Return True if no replica is executing an operation on the instance, so the deletion can start now.
+        If this process is executing one, tell it to stop retrying Substrate calls that time out.
+        """
+        run = self.runs.find(instance_name(instance))
+        if run is not None:
+            run.preempted.set()
+        return run is None and not self._is_leased_elsewhere(instance)
+
+    def _is_leased_elsewhere(self, instance: Instance) -> bool:
+        lease = instance.lease
+        return lease is not None and not lease.expired and lease.holder != self.holder
+
+    def _start(
+        self, run: Run | None, store_claim: StoreClaim, revision: PreparedRevision | None, *, claimed: bool
+    ) -> Run | None:
+        if run is None:
+            return None
+        started = self.clock.monotonic()
+        lease_request = LeaseRequest(self.holder, self.limits.lease_seconds)
+        try:
+            stored = store_claim(lease_request)
+        except BaseException:
+            self.runs.end(run)
+            raise
+        if stored is None:
+            self.runs.end(run)
+            return None
+        lease = HeldLease(
+            self.store, lease_request, self.clock, self.limits, self.stop.is_set, stored, started
+        )
+        run.lease = lease
+        run.claim_resolved.set()
+        self._schedule(run, lambda: self._execute(run, lease, revision, claimed=claimed))
+        return run
+
+    def _schedule(self, run: Run, work: Callable[[], None]) -> None:
+        try:
+            self.submit(work)
+        except RuntimeError:  # The thread pool has been shut down.
+            run.error = server_stopping_error()
+            self.runs.end(run)
+
+    def _execute(
+        self, run: Run, lease: HeldLease, revision: PreparedRevision | None, *, claimed: bool
+    ) -> None:
+        started = self.clock.monotonic()
+        outcome, error = PhaseResult.INTERNAL, ""
+        run.error = internal_error()
+        try:
+            outcome = self._record_outcome(run, lease, revision, claimed=claimed)
+        except Exception as unexpected:  # A bug must not leave callers waiting.
+            error = type(unexpected).__name__
+        finally:
+            self._update_retries(run, outcome)
+            self.runs.end(run)
+            seconds = self.clock.monotonic() - started
+            message = _error_message(run)
+            event = OperationEvent(
+                leased_operation(lease), run.name, Phase.WHOLE, seconds, outcome, error, message
+            )
+            emit_event(self.on_event, event)
+
+    def _update_retries(self, run: Run, outcome: PhaseResult) -> None:
+        unfinished = run.lease and run.lease.instance.status.operation
+        if outcome is PhaseResult.LOST or unfinished is None:
+            self.retries.forget(run.name)
+        else:
+            self.retries.record_failure(run.name)
+
+    def _record_outcome(
+        self, run: Run, lease: HeldLease, revision: PreparedRevision | None, *, claimed: bool
+    ) -> PhaseResult:
+        """Execute the operation and save its result or error in `run`."""
+        try:
+            run.result = self._run_steps(run, lease, revision, claimed=claimed)
+        except LeaseLostError:
+            run.error = None
+            return PhaseResult.LOST
+        except ServerStoppingError:
+            run.error = server_stopping_error()
+            return PhaseResult.STOPPED
+        except DriverError as error:
+            run.error = from_driver_error(error)
+            return ERROR_RESULTS.get(type(error), PhaseResult.UNAVAILABLE)
+        except StoreError as error:
+            run.error = from_store_error(error)
+            return PhaseResult.INTERNAL
+        except OperationError as error:
+            run.error = error
+            return PhaseResult.UNAVAILABLE
+        run.error = None
+        return PhaseResult.FAILED if run.result.status.failure else PhaseResult.DONE
+
+    def _supports_target(self, target: str) -> bool:
+        """Return whether this replica can run revisions rendered for the Substrate API version `target`."""
+        try:
+            self.drivers(target)
+        except DriverRejectedError:
+            return False
+        return True
+
+    def _run_steps(
+        self, run: Run, lease: HeldLease, revision: PreparedRevision | None, *, claimed: bool
+    ) -> Instance:
+        """Execute the operation's steps and return the updated instance.
+
+        The instance becomes FAILED if an actor is unusable or Substrate refuses to create it. Other
+        Substrate errors are raised. They also cancel the operation, if it has not changed Substrate yet and
+        was newly started (`claimed`) rather than resumed.
+        """
+        instance = lease.instance
+        pinned = revision or self.store.revision(instance.agent, instance.revision)
+        if pinned is None:
+            raise StoreError("the instance's revision is missing from the store")
+        context = StepContext(
+            lease,
+            self.drivers,
+            pinned,
+            claimed,
+            self.clock,
+            self.limits,
+            self.on_event,
+            run.preempted.is_set,
+            self.drain_tasks,
+        )
+        try:
+            return self.steps[leased_operation(lease)](context)
+        except MemberFailedError as error:
+            return context.fail(error.failure)
+        except DriverRejectedError as refused:
+            if leased_operation(lease) is Operation.CREATE and self._supports_target(pinned.target):
+                return context.fail(Failure(FailureReason.ACTOR_REFUSED, refused.message))
+            context.abandon()
+            raise
+        except DriverError:
+            context.abandon()
+            raise
+
+
+def _error_message(run: Run) -> str:
+    failure = run.result.status.failure if run.result else None
+    cause = run.error or failure
+    return cause.message if cause else ""
+
+
+@dataclass(eq=False, slots=True)
+class Run:
+    """One attempt to execute an operation in this process.
+
+    Attributes:
+        claim_resolved: Set once the attempt has acquired the operation's lease, or failed to acquire it.
+        done: Set when the attempt ends. If the attempt lost the lease or never got it, `result` and
+            `error` are both None, and the caller must read the instance from the store.
+        preempted: Set when a request to delete the instance needs the attempt to end.
+    """
+
+    name: InstanceName
+    recovered: bool = False
+    claim_resolved: Event = field(default_factory=Event)
+    done: Event = field(default_factory=Event)
+    preempted: Event = field(default_factory=Event)
+    lease: HeldLease | None = None
+    result: Instance | None = None
+    error: OperationError | None = None
+
+
+class RunRegistry:
+    """Tracks the operations that this process is executing, allowing one per instance. Thread-safe."""
+
+    def __init__(self, max_runs: int) -> None:
+        self.idle = Event()
+        self.idle.set()
+        self._max_runs = max_runs
+        self._lock = Lock()
+        self._runs: dict[InstanceName, Run] = {}
+        self.draining = False
+
+    def begin(self, name: InstanceName, *, recovered: bool = False) -> Run | None:
+        """Register an attempt to execute an operation, before its lease is acquired.
+
+        Return None if this process is already executing an operation on the instance.
+
+        Raises:
+            OperationError: The server is draining or has reached its operation limit.
+        """
+        with self._lock:
+            if self.draining:
+                raise server_stopping_error()
+            if name in self._runs:
+                return None
+            if len(self._runs) >= self._max_runs:
+                raise too_many_operations_error()
+            run = self._runs[name] = Run(name, recovered)
+            self.idle.clear()
+            return run
+
+    def end(self, run: Run) -> None:
+        """Unregister a finished attempt at an operation, and wake the threads that wait for it."""
+        with self._lock:
+            del self._runs[run.name]
+            if not self._runs:
+                self.idle.set()
+        run.claim_resolved.set()
+        run.done.set()
+
+    def find(self, name: InstanceName) -> Run | None:
+        """Return the operation that this process is executing on the instance, if any."""
+        with self._lock:
+            return self._runs.get(name)
+
+    def active(self) -> list[Run]:
+        """Return the operations that this process is currently executing."""
+        with self._lock:
+            return list(self._runs.values())
+
+    def start_draining(self) -> None:
+        """Reject new operations from now on."""
+        with self._lock:
+            self.draining = True
+
+
+class RetrySchedule:
+    """Tracks the backoff of each operation that is waiting for a background retry."""
+
+    def __init__(self, clock: Clock, max_delay: float) -> None:
+        self._clock = clock
+        self._max_delay = max_delay
+        self._lock = Lock()
+        self._waiting: dict[InstanceName, tuple[Backoff, float]] = {}
+
+    def __len__(self) -> int:
+        return len(self._waiting)
+
+    def record_failure(self, name: InstanceName) -> None:
+        """Schedule a retry of an instance's failed operation, with exponential backoff and jitter."""
+        with self._lock:
+            if name in self._waiting:
+                backoff = self._waiting[name][0]
+            else:
+                backoff = Backoff(_INITIAL_RETRY_SECONDS, self._max_delay, (0.5, 1.0), self._clock.jitter)
+            self._waiting[name] = (backoff, self._clock.monotonic() + backoff.next_delay())
+
+    def forget(self, name: InstanceName) -> None:
+        """Discard the retry delay of an instance's operation."""
+        with self._lock:
+            self._waiting.pop(name, None)
+
+    def prune(self, pending: Collection[InstanceName], lease: float) -> None:
+        """Forget the retry delays of operations that no longer need a retry.
+
+        A delay is kept if its instance is in `pending`, the instances known to have an unfinished
+        operation. A recently failed operation appears there only after its lease expires. Other delays are
+        therefore kept until the retry is overdue by `lease`, the lease duration in seconds.
+        """
+        with self._lock:
+            now = self._clock.monotonic()
+            self._waiting = {
+                name: (backoff, due)
+                for name, (backoff, due) in self._waiting.items()
+                if name in pending or now < due + lease
+            }
+
+    def is_due(self, name: InstanceName) -> bool:
+        """Return whether the instance's operation may be retried now."""
+        with self._lock:
+            return name not in self._waiting or self._clock.monotonic() >= self._waiting[name][1]
+
+
+class BackgroundLoops:
+    """Two threads: one renews this replica's leases, and one resumes operations that have no valid lease."""
+
+    def __init__(self, executor: OperationExecutor) -> None:
+        self._executor = executor
+        self._stopped = Event()
+        self._threads: list[Thread] = []
+
+    def start(self) -> None:
+        """Start one thread that renews leases and another that resumes interrupted operations."""
+        limits = self._executor.limits
+        self._start_loop("leases", self.renew, limits.lease_seconds / 4)
+        self._start_loop("recovery", self.recover, limits.recovery_interval)
+
+    def renew(self) -> None:
+        """Renew the lease of each operation that this process is executing, unless recently renewed."""
+        for run in self._executor.runs.active():
+            if run.lease is not None:
+                run.lease.renew_if_due()
+
+    def recover(self) -> int:
+        """Resume unfinished operations that have no valid lease, and return how many were resumed.
+
+        An operation that recently failed on this replica is skipped until its retry delay has passed.
+        """
+        active = self._executor.runs.active()
+        capacity = self._executor.limits.max_recovering - sum(run.recovered for run in active)
+        if capacity <= 0:
+            return 0
+        limit = capacity + len(self._executor.retries) + len(active)
+        names = self._executor.store.list_orphaned(limit)
+        if len(names) < limit:
+            pending = {*names, *(run.name for run in active)}
+            self._executor.retries.prune(pending, self._executor.limits.lease_seconds)
+        taken = 0
+        for name in names:
+            if taken < capacity and self._executor.retries.is_due(name) and self._take_over(name):
+                taken += 1
+        return taken
+
+    def drain(self, timeout: float) -> bool:
+        """Stop executing operations. Return whether all of them stopped and their leases were released.
+
+        Running operations get half of `timeout` to finish. They are then told to stop, and get the other
+        half to complete their current Substrate call.
+        """
+        executor = self._executor
+        executor.runs.start_draining()
+        executor.clock.wait(executor.runs.idle, timeout / 2)
+        executor.stop.set()
+        idle = executor.clock.wait(executor.runs.idle, timeout / 2)
+        self._stopped.set()
+        for thread in self._threads:
+            thread.join(executor.limits.lease_seconds)
+        return idle and self._release_leases()
+
+    def _release_leases(self) -> bool:
+        try:
+            self._executor.store.release(self._executor.holder)
+        except StoreError:
+            return False
+        return True
+
+    def _take_over(self, name: InstanceName) -> bool:
+        instance = self._executor.store.instance(name)
+        if instance is None or instance.status.operation is None:
+            return False
+        return self._executor.take_over(instance, recovered=True) is not None
+
+    def _start_loop(self, name: str, action: Callable[[], object], seconds: float) -> None:
+        thread = Thread(target=self._repeat, args=(name, action, seconds), name=name, daemon=True)
+        self._threads.append(thread)
+        thread.start()
+
+    def _repeat(self, name: str, action: Callable[[], object], seconds: float) -> None:
+        failures = FailureLog(f"background job `{name}` failed; retrying")
+        while not self._stopped.is_set():
+            with failures:
+                action()
+            self._executor.clock.wait(self._stopped, seconds * (1 + self._executor.clock.jitter()) / 2)

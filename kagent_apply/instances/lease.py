@@ -1,0 +1,204 @@
+"""Operation leases, and the timeouts and clock they depend on.
+
+See docs/design/decisions/rpc-timeouts-within-leases.md.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
+from threading import Event, Lock
+from typing import Final
+
+from kagent_apply.backends.substrate.calls import SystemClock
+from kagent_apply.background import FailureLog
+from kagent_apply.errors import ApplyError
+from kagent_apply.model.instance import Instance, LifecycleStatus, Member
+from kagent_apply.store.interface import LeaseRequest, StoreError
+from kagent_apply.store.sql import SqlStore
+
+_RENEWAL_FAILURES: Final = FailureLog("cannot renew the lease of an operation")
+
+_RENEW_FRACTION: Final = 0.7
+"""A lease is renewed when less than this fraction of it remains."""
+
+
+@dataclass(frozen=True, slots=True)
+class OperationLimits:
+    """Timeouts, in seconds, and concurrency limits for operations.
+
+    Attributes:
+        lease_seconds: How long a replica can be unresponsive before another may take over its operations.
+        rpc_timeout: Timeout of a Substrate call that is expected to return at once, such as a read.
+        step_timeout: Timeout for starting or suspending an actor, and the total time for repeating any other
+            Substrate call that times out.
+        workers: Number of worker threads.
+        max_operations: Maximum number of running and queued operations.
+        max_recovering: Maximum number of interrupted operations to resume in the background at once.
+        recovery_interval: Maximum time between scans for unfinished operations without a valid lease.
+        max_backoff: Maximum delay before retrying a failed operation.
+    """
+
+    lease_seconds: float = 15.0
+    rpc_timeout: float = 10.0
+    step_timeout: float = 120.0
+    workers: int = 32
+    max_operations: int = 1000
+    max_recovering: int = 8
+    recovery_interval: float = 5.0
+    max_backoff: float = 60.0
+
+    def __post_init__(self) -> None:
+        if not 0 < self.rpc_timeout <= self.lease_seconds * 0.7:
+            raise ValueError("`rpc_timeout` must be positive and at most 70% of `lease_seconds`")
+        if min(self.workers, self.max_operations, self.max_recovering) < 1:
+            raise ValueError("`workers`, `max_operations` and `max_recovering` must be at least 1")
+
+    @property
+    def lease_margin(self) -> float:
+        """The safety margin, in seconds, between a Substrate call's timeout and the lease's expiry."""
+        return self.lease_seconds / 15
+
+
+@dataclass(frozen=True, slots=True)
+class Clock:
+    """Sources of time and randomness, replaceable in tests. `jitter` returns a value from 0 to 1."""
+
+    utc: Callable[[], datetime]
+    monotonic: Callable[[], float]
+    wait: Callable[[Event, float], bool]
+    jitter: Callable[[], float]
+
+    def utc_not_before(self, earlier: datetime) -> datetime:
+        """Return the current UTC time or `earlier`, whichever is later, so timestamps never go back."""
+        return max(self.utc(), earlier)
+
+    def sleep(self, seconds: float) -> None:
+        """Block for `seconds`."""
+        self.wait(Event(), seconds)
+
+
+def system_clock() -> Clock:
+    """Return a clock backed by the operating system."""
+    return Clock(
+        utc=lambda: datetime.now(UTC),
+        monotonic=SystemClock().now,
+        wait=lambda event, seconds: event.wait(max(0.0, seconds)),
+        jitter=random.random,
+    )
+
+
+class LeaseLostError(ApplyError):
+    """The lease is no longer held, so this replica must stop executing the operation."""
+
+
+class ServerStoppingError(ApplyError):
+    """Shutdown interrupted an operation. The operation stays in the store and is resumed later."""
+
+
+class HeldLease:
+    """A lease held by this replica, with the last stored version of the instance.
+
+    `started` is the monotonic time just before the lease was requested. Expiry is counted from then, so
+    that this replica never relies on a lease that has already expired in the store.
+    """
+
+    def __init__(
+        self,
+        store: SqlStore,
+        lease_request: LeaseRequest,
+        clock: Clock,
+        limits: OperationLimits,
+        stopping: Callable[[], bool],
+        instance: Instance,
+        started: float,
+    ) -> None:
+        self.instance = instance
+        self.claimed = instance.status
+        self.acquired_at = started
+        self._store = store
+        self._request = lease_request
+        self._clock = clock
+        self._limits = limits
+        self._stopping = stopping
+        self._expires_at = started + lease_request.seconds
+        self._lock = Lock()
+
+    def update(self, status: LifecycleStatus, members: tuple[Member, ...]) -> Instance:
+        """Store the instance's status and members, and extend the lease.
+
+        Raise LeaseLostError if another replica has modified the instance.
+        """
+        return self._replace(status, members, self._request)
+
+    def release(self, status: LifecycleStatus, members: tuple[Member, ...]) -> Instance:
+        """Store the instance's status at the end of the operation, and release the lease.
+
+        Raise LeaseLostError if another replica has modified the instance.
+        """
+        return self._replace(status, members, None)
+
+    def rpc_timeout(self, requested: float) -> float:
+        """Return a timeout, in seconds, for a Substrate call that must end before the lease expires.
+
+        The lease is renewed first if needed. Substrate knows nothing about leases, so a longer call could
+        interfere with a replica that takes over the operation.
+
+        Raises:
+            LeaseLostError: Another replica took over the operation.
+            ServerStoppingError: The server is shutting down.
+        """
+        if self._stopping():
+            raise ServerStoppingError
+        if self._remaining() < requested:
+            with self._lock:
+                self._renew()
+        if (remaining := self._remaining()) <= 0:
+            raise LeaseLostError
+        return min(requested, remaining)
+
+    def renew_if_due(self) -> None:
+        """Renew the lease if less than `_RENEW_FRACTION` of it remains and no other thread is writing it.
+
+        A failed renewal is only logged, because the lease is checked again before every Substrate call.
+        """
+        if self._remaining() < self._limits.lease_seconds * _RENEW_FRACTION and self._lock.acquire(
+            blocking=False
+        ):
+            try:
+                self._renew()
+            except LeaseLostError:
+                return
+            except StoreError as error:
+                _RENEWAL_FAILURES.report(error)
+            finally:
+                self._lock.release()
+
+    def _remaining(self) -> float:
+        return self._expires_at - self._limits.lease_margin - self._clock.monotonic()
+
+    def _renew(self) -> None:
+        started = self._clock.monotonic()
+        self._record_write(started, self._store.renew(self.instance, self._request), self._request)
+
+    def _replace(
+        self, status: LifecycleStatus, members: tuple[Member, ...], lease_request: LeaseRequest | None
+    ) -> Instance:
+        with self._lock:
+            started = self._clock.monotonic()
+            now = self._clock.utc_not_before(self.instance.updated_at)
+            after = replace(self.instance, status=status, members=members, updated_at=now)
+            return self._record_write(
+                started, self._store.replace(self.instance, after, lease_request), lease_request
+            )
+
+    def _record_write(
+        self, started: float, stored: Instance | None, lease_request: LeaseRequest | None
+    ) -> Instance:
+        self._expires_at = started + lease_request.seconds if lease_request and stored else float("-inf")
+        if stored is None:
+            raise LeaseLostError
+        self.instance = stored
+        return stored

@@ -1,0 +1,296 @@
+"""The entry point for lifecycle requests: start an operation unless it is running, and await its result."""
+
+from __future__ import annotations
+
+import secrets
+import uuid
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from contextvars import copy_context
+from dataclasses import replace
+from datetime import datetime
+from typing import Final
+
+from kagent_apply.backends.substrate.driver import DriverLookup, RevisionCheck
+from kagent_apply.instances.errors import (
+    OperationError,
+    checkpoint_not_found_error,
+    convert_errors,
+    different_source_error,
+    from_not_served,
+    from_rejection,
+)
+from kagent_apply.instances.events import OnEvent, ignore_event
+from kagent_apply.instances.executor import (
+    BackgroundLoops,
+    OperationExecutor,
+    RetrySchedule,
+    Run,
+    RunRegistry,
+    Submit,
+)
+from kagent_apply.instances.lease import Clock, OperationLimits, system_clock
+from kagent_apply.instances.steps import DrainTasks, instance_name
+from kagent_apply.instances.waiting import Waiter, await_claim, await_operation, start_waiter
+from kagent_apply.model.checkpoint import as_fork
+from kagent_apply.model.errors import DriverError
+from kagent_apply.model.instance import (
+    Instance,
+    InstanceName,
+    LifecycleStatus,
+    Operation,
+    PreparedRevision,
+    Reservation,
+    plan_members,
+)
+from kagent_apply.model.lifecycle import (
+    INITIAL_STATUS,
+    AlreadyDone,
+    ChangeOperation,
+    Claimed,
+    Joined,
+    Outcome,
+    Rejected,
+    begin,
+    begin_creation,
+)
+from kagent_apply.model.requests import CreateRequest
+from kagent_apply.revisions.status import NotServed, Revisions
+from kagent_apply.store.interface import CheckpointGoneError, LeaseRequest
+from kagent_apply.store.sql import SqlStore
+
+_ReserveError = OperationError | DriverError
+
+_UUID_VERSION: Final = 0x7 << 76
+_UUID_VARIANT: Final = 0b10 << 62
+_UUID_RANDOM_MASK: Final = (1 << 76) - 1 - (0b11 << 62)
+"""The random bits of a version 7 UUID (RFC 9562, section 5.7)."""
+
+
+class Operations:
+    """Creates, suspends, resumes and deletes instances. Thread-safe.
+
+    Each request waits up to `timeout` seconds and raises OperationError on failure. After a timeout, the
+    operation continues in the background. Once `start` has been called, an operation that is interrupted
+    after it may have changed Substrate is retried automatically.
+    """
+
+    def __init__(
+        self,
+        store: SqlStore,
+        revisions: Revisions,
+        drivers: DriverLookup,
+        *,
+        limits: OperationLimits | None = None,
+        on_event: OnEvent = ignore_event,
+        drain_tasks: DrainTasks = lambda _instance: True,
+        clock: Clock | None = None,
+        submit: Submit | None = None,
+    ) -> None:
+        limits = limits or OperationLimits()
+        clock = clock or system_clock()
+        self._revisions = revisions
+        self._pool = ThreadPoolExecutor(limits.workers, "operation")
+        self.executor = OperationExecutor(
+            store=store,
+            drivers=drivers,
+            holder=secrets.token_hex(16),
+            limits=limits,
+            clock=clock,
+            runs=RunRegistry(limits.max_operations),
+            retries=RetrySchedule(clock, limits.max_backoff),
+            submit=submit or self._submit,
+            on_event=on_event,
+            drain_tasks=drain_tasks,
+        )
+        self._loops = BackgroundLoops(self.executor)
+
+    def create(self, creator: str, request: CreateRequest, timeout: float) -> Instance:
+        """Create an instance and wait until it is READY. Idempotent for the same `request_id`.
+
+        Most requests are new, so this tries the insert first and looks for an existing instance only if that
+        fails.
+        """
+        waiter = start_waiter(self.executor.clock, timeout)
+        with convert_errors():
+            while True:
+                run, error = self._reserve(creator, request)
+                if run is not None:
+                    result = await_claim(self.executor, run.name, run, waiter)
+                else:
+                    result = self._join_existing(creator, request, waiter, error)
+                if result is not None:
+                    return result
+
+    def suspend(self, creator: str, name: InstanceName, timeout: float) -> Instance:
+        """Suspend a READY instance and wait until it is SUSPENDED."""
+        return self._change(Operation.SUSPEND, creator, name, timeout)
+
+    def resume(self, creator: str, name: InstanceName, timeout: float) -> Instance:
+        """Resume a SUSPENDED instance and wait until it is READY."""
+        return self._change(Operation.RESUME, creator, name, timeout)
+
+    def delete(self, creator: str, name: InstanceName, timeout: float) -> Instance:
+        """Delete an instance and its actors, and return the instance's record in the state DELETED."""
+        return self._change(Operation.DELETE, creator, name, timeout)
+
+    def start(self) -> None:
+        """Start the threads that renew leases and resume operations that no replica is executing."""
+        self._loops.start()
+
+    def recover(self) -> int:
+        """Scan once for unfinished operations that have no valid lease, and return how many were resumed."""
+        return self._loops.recover()
+
+    @property
+    def draining(self) -> bool:
+        """Whether new operations are rejected because the server is shutting down."""
+        return self.executor.runs.draining
+
+    def drain(self, timeout: float) -> bool:
+        """Reject new operations and wait up to `timeout` seconds for running ones to stop.
+
+        Returns True if all of them stopped and their leases were released. Otherwise the leases are left to
+        expire.
+        """
+        idle = self._loops.drain(timeout)
+        self._pool.shutdown(wait=False)
+        return idle
+
+    def _submit(self, work: Callable[[], None]) -> object:
+        """Run `work` in the pool with the caller's trace context."""
+        return self._pool.submit(copy_context().run, work)
+
+    def _change(
+        self, operation: ChangeOperation, creator: str, name: InstanceName, timeout: float
+    ) -> Instance:
+        waiter = start_waiter(self.executor.clock, timeout)
+        with convert_errors():
+            while True:
+                instance = self.executor.store.instance(name)
+                if instance is not None and instance.creator != creator:
+                    instance = None
+                outcome = self._decide(operation, instance)
+                if instance is None or not isinstance(outcome, Claimed):
+                    result = self._resolve_without_claim(instance, outcome, waiter)
+                else:
+                    result = self._claim(instance, outcome.status, waiter)
+                if result is not None:
+                    return result
+
+    def _decide(self, operation: ChangeOperation, instance: Instance | None) -> Outcome:
+        if instance is None:
+            return begin(operation, None)
+        deletes = operation is Operation.DELETE is not instance.status.operation
+        return begin(
+            operation, instance.status, stalled=deletes and self.executor.request_preemption(instance)
+        )
+
+    def _resolve_without_claim(
+        self, instance: Instance | None, outcome: Outcome, waiter: Waiter
+    ) -> Instance | None:
+        if isinstance(outcome, Rejected):
+            raise from_rejection(outcome)
+        if instance is not None and isinstance(outcome, Joined):
+            return await_operation(self.executor, instance, outcome.status, waiter)
+        return instance if isinstance(outcome, AlreadyDone) else None
+
+    def _claim(self, instance: Instance, status: LifecycleStatus, waiter: Waiter) -> Instance | None:
+        now = self.executor.clock.utc_not_before(instance.updated_at)
+        after = replace(instance, status=status, updated_at=now)
+        run = self.executor.claim(
+            instance_name(instance),
+            lambda lease_request: self.executor.store.replace(instance, after, lease_request),
+        )
+        return await_claim(self.executor, instance_name(instance), run, waiter)
+
+    def _reserve(self, creator: str, request: CreateRequest) -> tuple[Run | None, _ReserveError | None]:
+        """Store a new instance and start creating its actors in the background.
+
+        Return `(operation, None)` on success, `(None, error)` on failure, and `(None, None)` if the
+        `request_id` is already used.
+        """
+        try:
+            revision = self._serving_revision(request)
+            planned = self._new_instance(creator, request, revision)
+
+            def put(lease_request: LeaseRequest) -> Instance | None:
+                return planned if self.executor.store.reserve(planned, revision, lease_request) else None
+
+            return self.executor.claim(instance_name(planned), put, revision), None
+        except CheckpointGoneError:
+            return None, checkpoint_not_found_error()
+        except (OperationError, DriverError) as error:
+            return None, error
+
+    def _join_existing(
+        self, creator: str, request: CreateRequest, waiter: Waiter, error: _ReserveError | None
+    ) -> Instance | None:
+        """Wait for and return the instance that an earlier request with the same `request_id` created.
+
+        If there is no such instance, raise `error`, the reason that this request could not store a new one.
+        If `error` is None too, return None so that the caller tries again.
+        """
+        waiter.check()
+        instance = self.executor.store.find_by_request(creator, request.agent.namespace, request.request_id)
+        if instance is None:
+            if error is not None:
+                raise error
+            return None
+        if instance.forked_from != (request.source.id if request.source else ""):
+            raise different_source_error()
+        reserved = Reservation(instance.agent, instance.status)
+        return self._resolve_without_claim(
+            instance, begin_creation(request.agent, reserved, prepared=False), waiter
+        )
+
+    def _serving_revision(self, request: CreateRequest) -> PreparedRevision:
+        """Return the revision for a new instance. Raise if there is none or the backend cannot run it."""
+        revision = (
+            self.executor.store.revision(request.agent, request.source.revision)
+            if request.source
+            else self._revisions.serving(request.agent)
+        )
+        if revision is None:
+            raise CheckpointGoneError
+        if isinstance(revision, NotServed):
+            raise from_not_served(revision)
+        driver = self.executor.drivers(revision.target)
+        if isinstance(driver, RevisionCheck):
+            driver.check(revision)
+        return revision
+
+    def _new_instance(self, creator: str, request: CreateRequest, revision: PreparedRevision) -> Instance:
+        """Build the record to store for a new instance.
+
+        The create operation is marked from the start as having possibly changed Substrate (`issued`). After
+        a transient error, it is therefore retried instead of canceled.
+        """
+        now = self.executor.clock.utc()
+        instance_id = new_instance_id(now)
+        instance = Instance(
+            id=instance_id,
+            agent=request.agent,
+            creator=creator,
+            request_id=request.request_id,
+            revision=revision.revision,
+            labels=revision.labels,
+            status=replace(INITIAL_STATUS, issued=True),
+            members=plan_members(instance_id, revision),
+            created_at=now,
+            updated_at=now,
+        )
+        return as_fork(instance, request.source) if request.source else instance
+
+
+def new_instance_id(now: datetime) -> str:
+    """Generate an instance or checkpoint ID: a version 7 UUID, which starts with the creation time.
+
+    Sorting by ID therefore lists instances oldest first, and inserts into database indexes stay cheap.
+    """
+    milliseconds = int(now.timestamp() * 1000)
+    return str(
+        uuid.UUID(
+            int=milliseconds << 80 | _UUID_VERSION | _UUID_VARIANT | secrets.randbits(76) & _UUID_RANDOM_MASK
+        )
+    )

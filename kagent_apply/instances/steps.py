@@ -1,0 +1,521 @@
+"""The steps that create, suspend, resume and delete an instance's actors.
+
+The actors of Dedicated sub-agents start before their parent's actor and stop after it, so a running agent
+can always reach its sub-agents. Every step is idempotent, and an interrupted operation restarts from the
+beginning.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import Final, TypeVar
+
+from kagent_apply.backends.substrate.driver import (
+    Actor,
+    ActorDriver,
+    ActorName,
+    ActorState,
+    ActorWaker,
+    DriverLookup,
+    SnapshotDriver,
+)
+from kagent_apply.backends.substrate.transport import cancellable
+from kagent_apply.errors import ApplyError
+from kagent_apply.instances.errors import checkpoints_unsupported_error, templates_not_ready_error
+from kagent_apply.instances.events import OnEvent, OperationEvent, Phase, PhaseResult, emit_event
+from kagent_apply.instances.lease import Clock, HeldLease, LeaseLostError, OperationLimits
+from kagent_apply.instances.workers import start_together
+from kagent_apply.model import lifecycle
+from kagent_apply.model.errors import (
+    ActorGoneError,
+    DriverDeniedError,
+    DriverError,
+    DriverRejectedError,
+    DriverUnavailableError,
+    SnapshotUnusableError,
+)
+from kagent_apply.model.instance import (
+    Failure,
+    FailureReason,
+    Instance,
+    InstanceName,
+    LifecycleStatus,
+    Member,
+    MemberProgress,
+    Operation,
+    PreparedMember,
+    PreparedRevision,
+    State,
+)
+from kagent_apply.model.lifecycle import Rejected
+
+_LONG_PHASES: Final = {Phase.RESUME, Phase.SUSPEND, Phase.SNAPSHOT}
+"""Steps that transfer a snapshot. Substrate discards its progress if such a call times out."""
+
+_STOPPED_STATES: Final = {ActorState.SUSPENDED, ActorState.CRASHED, ActorState.DELETING}
+
+T = TypeVar("T")
+
+
+DrainTasks = Callable[[str], bool]
+"""Asks the open tasks of the instance with this ID to stop, and returns True if there are none."""
+
+_DRAIN_POLL_SECONDS: Final = 0.05
+
+_TIMEOUT_FRACTION: Final = 0.8
+"""A failed call counts as timed out if it used at least this fraction of its timeout."""
+
+
+_STOP_POLL_SECONDS: Final = 0.5
+"""How often a sleeping operation checks for shutdown."""
+
+
+ERROR_RESULTS: Final[dict[type[DriverError], PhaseResult]] = {
+    DriverUnavailableError: PhaseResult.UNAVAILABLE,
+    DriverDeniedError: PhaseResult.DENIED,
+    DriverRejectedError: PhaseResult.REFUSED,
+    ActorGoneError: PhaseResult.GONE,
+    SnapshotUnusableError: PhaseResult.REFUSED,
+}
+"""The outcome to report in logs and metrics for each type of failed Substrate call."""
+
+Actors = dict[str, "Actor"]
+"""Actors by member path."""
+
+_FAILURE_TEXT: Final = {
+    FailureReason.ACTOR_MISSING: "no longer exists",
+    FailureReason.ACTOR_MISMATCH: "does not belong to this instance",
+    FailureReason.ACTOR_CRASHED: "has crashed",
+}
+
+
+def create(context: StepContext) -> Instance:
+    """Create all actors, store their UIDs, set their egress policies and start them."""
+    if not context.call_driver(Phase.PREPARE, partial(context.driver.prepare, context.revision)):
+        raise templates_not_ready_error(context.revision.target)
+    actors: Actors = {}
+    for member in _leaves_first(context):
+        actors[member.path] = _require_alive(member, _ensure_actor(context, member))
+    context.record(_with_progress(context, MemberProgress.CREATED, actors))
+    _start_actors(context, actors)
+    return context.finish(MemberProgress.RUNNING)
+
+
+def suspend(context: StepContext) -> Instance:
+    """Drain the open tasks, verify that all actors exist and suspend them."""
+    context.drain()
+    actors = _require_actors(context)
+    context.issue(_with_progress(context, MemberProgress.FENCED, actors))
+    for member in context.instance.members:
+        if member.path not in actors:
+            continue
+        suspended = _call_existing(
+            context, member, Phase.SUSPEND, partial(context.driver.suspend, actors[member.path])
+        )
+        _require_state(member, suspended, ActorState.SUSPENDED)
+    return context.finish(MemberProgress.SUSPENDED)
+
+
+def resume(context: StepContext) -> Instance:
+    """Verify that all actors exist, then set their egress policies and start them."""
+    actors = _require_actors(context)
+    context.issue(context.instance.members)
+    _start_actors(context, actors)
+    return context.finish(MemberProgress.RUNNING)
+
+
+def delete(context: StepContext) -> Instance:
+    """Drain the open tasks, verify that the actors belong to the instance, then suspend and delete them.
+
+    If the instance was still being created, this first waits for any CreateActor call that may be in
+    flight. An actor that cannot be suspended within `OperationLimits.step_timeout` is deleted anyway.
+    """
+    if context.instance.status.state is State.CREATING and _has_unconfirmed_actors(context):
+        context.wait_for_earlier_calls()
+    context.drain()
+    found = {member.path: _get_actor(context, member) for member in context.instance.members}
+    actors = {path: actor for path, actor in found.items() if actor is not None}
+    context.issue(_with_progress(context, MemberProgress.FENCED, actors))
+    stuck: dict[str, DriverUnavailableError] = {}
+    for member in context.instance.members:
+        if member.path in actors and actors[member.path].state not in _STOPPED_STATES:
+            _suspend_for_deletion(context, member, actors, stuck)
+    for member in _leaves_first(context):
+        if member.path in actors:
+            _delete_actor(context, actors[member.path], stuck.get(member.path))
+    return context.finish(MemberProgress.DELETED)
+
+
+STEPS: Final[dict[Operation, Callable[[StepContext], Instance]]] = {
+    Operation.CREATE: create,
+    Operation.SUSPEND: suspend,
+    Operation.RESUME: resume,
+    Operation.DELETE: delete,
+}
+
+
+class MemberFailedError(ApplyError):
+    """An actor is missing, replaced or crashed, so the instance must become FAILED."""
+
+    def __init__(self, failure: Failure) -> None:
+        super().__init__(failure.message)
+        self.failure = failure
+
+
+@dataclass(frozen=True, slots=True)
+class StepContext:
+    """Lets an operation call Substrate and update the store while it holds its lease.
+
+    `claimed` is true if this attempt began the operation, and false if it resumed an interrupted one.
+    `is_preempted` returns whether a delete request is waiting to replace the operation.
+    """
+
+    lease: HeldLease
+    drivers: DriverLookup
+    revision: PreparedRevision
+    claimed: bool
+    clock: Clock
+    limits: OperationLimits
+    on_event: OnEvent
+    is_preempted: Callable[[], bool]
+    drain_tasks: DrainTasks
+
+    @property
+    def instance(self) -> Instance:
+        """The most recently stored version of the instance."""
+        return self.lease.instance
+
+    @property
+    def driver(self) -> ActorDriver:
+        """The client for the Substrate API version that the instance's revision was rendered for."""
+        return self.drivers(self.revision.target)
+
+    def prepared_member(self, member: Member) -> PreparedMember:
+        """Return the ActorTemplate and egress rules for a member."""
+        return next(prepared for prepared in self.revision.members if prepared.path == member.path)
+
+    def call_driver(self, phase: Phase, call: Callable[[float], T]) -> T:
+        """Invoke `call` with a timeout in seconds, but only while this replica holds the lease.
+
+        A step that transfers a snapshot gets all of `limits.step_timeout` for one call. Other steps get a
+        timeout that ends before the lease expires. If they time out, they are repeated until
+        `limits.step_timeout` passes or a request arrives to delete the instance.
+        """
+        if phase in _LONG_PHASES:
+            return self._call_long(phase, call)
+        deadline = self.clock.monotonic() + self.limits.step_timeout
+        while True:
+            timeout = self.lease.rpc_timeout(self.limits.rpc_timeout)
+            started = self.clock.monotonic()
+            try:
+                return self._call_and_report(phase, call, timeout)
+            except DriverUnavailableError:
+                now = self.clock.monotonic()
+                if now - started < timeout * _TIMEOUT_FRACTION or now >= deadline or self.is_preempted():
+                    raise
+
+    def _call_long(self, phase: Phase, call: Callable[[float], T]) -> T:
+        """Make a call that can take longer than the lease, which is renewed in the meantime.
+
+        The call is canceled if the lease is lost or the server stops. After `limits.rpc_timeout`, it is also
+        canceled for a request to delete the instance.
+        """
+        preemptible_at = self.clock.monotonic() + self.limits.rpc_timeout
+
+        def check() -> None:
+            self.lease.rpc_timeout(self.limits.lease_margin)  # Renews the lease and checks for shutdown.
+            if self.is_preempted() and self.clock.monotonic() >= preemptible_at:
+                raise DriverUnavailableError("the instance is being deleted", "get it to check its state")
+
+        self.lease.rpc_timeout(self.limits.rpc_timeout)
+        with cancellable(check):
+            return self._call_and_report(phase, call, self.limits.step_timeout)
+
+    def _call_and_report(self, phase: Phase, call: Callable[[float], T], timeout: float) -> T:
+        started = self.clock.monotonic()
+        try:
+            reply = call(timeout)
+        except DriverError as error:
+            self._emit(phase, started, ERROR_RESULTS.get(type(error), PhaseResult.UNAVAILABLE))
+            raise
+        self._emit(phase, started, PhaseResult.DONE)
+        return reply
+
+    def wait_for_earlier_calls(self) -> None:
+        """Wait until Substrate calls from the previous lease holder have had time to finish or time out."""
+        until = self.lease.acquired_at + self.limits.rpc_timeout
+        while (left := until - self.clock.monotonic()) > 0:
+            self.lease.rpc_timeout(self.limits.rpc_timeout)  # Renews the lease and checks for shutdown.
+            self.clock.sleep(min(left, _STOP_POLL_SECONDS))
+
+    def drain(self) -> None:
+        """Cancel the tasks of all members and wait until they have stopped.
+
+        No new task can start, because an instance rejects messages while an operation is in progress.
+        """
+        deadline = self.clock.monotonic() + self.limits.step_timeout
+        while not self.drain_tasks(self.instance.id):
+            if self.clock.monotonic() >= deadline:
+                raise DriverUnavailableError("the instance's tasks have not stopped yet", "retry the request")
+            self.lease.rpc_timeout(self.limits.rpc_timeout)  # Renews the lease and checks for shutdown.
+            self.clock.sleep(_DRAIN_POLL_SECONDS)
+
+    def record(self, members: tuple[Member, ...]) -> None:
+        """Write the members' actor UIDs and last completed steps to the store, if they changed."""
+        if members != self.instance.members:
+            self.lease.update(self.instance.status, members)
+
+    def issue(self, members: tuple[Member, ...]) -> None:
+        """Record in the store that the operation is about to change Substrate and cannot be canceled.
+
+        For a deletion, this also sets the state to DELETING. `members` is saved in the same write. Nothing
+        is written if the stored status is already up to date.
+        """
+        issued = _require_status(lifecycle.issue(self.instance.status, self.lease.claimed))
+        if issued != self.instance.status:
+            self.lease.update(issued, members)
+
+    def finish(self, progress: MemberProgress | None = None) -> Instance:
+        """Record that the operation has ended, and release its lease.
+
+        `progress`, such as RUNNING or SUSPENDED, is stored as every member's last completed step if given.
+        """
+        members = tuple(
+            replace(member, progress=progress or member.progress) for member in self.instance.members
+        )
+        ended = lifecycle.finish(self.instance.status, self.lease.claimed)
+        return self.lease.release(_require_status(ended), members)
+
+    def fail(self, failure: Failure) -> Instance:
+        """Suspend any actors that the operation started, mark the instance FAILED and release the lease."""
+        _release_workers(self)
+        failed = lifecycle.fail(self.instance.status, self.lease.claimed, failure)
+        return self.lease.release(_require_status(failed), self.instance.members)
+
+    def abandon(self) -> None:
+        """Cancel the operation after an error, if it has not changed anything in Substrate yet.
+
+        An operation that was resumed after an interruption is never canceled.
+        """
+        current = self.instance.status
+        abandoned = lifecycle.abandon(current, self.lease.claimed)
+        if self.claimed and abandoned != current:
+            self.lease.release(abandoned, self.instance.members)
+
+    def _emit(self, phase: Phase, started: float, outcome: PhaseResult) -> None:
+        seconds = self.clock.monotonic() - started
+        emit_event(
+            self.on_event,
+            OperationEvent(
+                leased_operation(self.lease), instance_name(self.instance), phase, seconds, outcome
+            ),
+        )
+
+
+def instance_name(instance: Instance) -> InstanceName:
+    """Return the namespace and ID of an instance."""
+    return InstanceName(instance.agent.namespace, instance.id)
+
+
+def leased_operation(lease: HeldLease) -> Operation:
+    """Return the operation that a lease was acquired for."""
+    held = lease.claimed.operation
+    if held is None:
+        raise ValueError("no operation is in progress")
+    return held
+
+
+def require_snapshots(drivers: DriverLookup, revision: PreparedRevision) -> SnapshotDriver:
+    """Return the driver for a revision. Raise OperationError if it cannot take snapshots."""
+    driver = drivers(revision.target)
+    if not isinstance(driver, SnapshotDriver):
+        raise checkpoints_unsupported_error(revision.target)
+    return driver
+
+
+def _require_alive(member: Member, actor: Actor | None) -> Actor:
+    if actor is None or actor.state is ActorState.DELETING:
+        raise _member_failure(member, FailureReason.ACTOR_MISSING)
+    if actor.state is ActorState.CRASHED:
+        raise _member_failure(member, FailureReason.ACTOR_CRASHED)
+    return actor
+
+
+def _with_progress(
+    context: StepContext, progress: MemberProgress, actors: Mapping[str, Actor]
+) -> tuple[Member, ...]:
+    """Return copies of the instance's members with `progress` as their last completed step.
+
+    A member that has no actor UID yet gets it from `actors`.
+    """
+    return tuple(
+        replace(
+            member,
+            progress=progress,
+            uid=member.uid or (actors[member.path].uid if member.path in actors else ""),
+        )
+        for member in context.instance.members
+    )
+
+
+def _require_actors(context: StepContext) -> Actors:
+    """Read the actors to suspend or resume. Fail the instance if one is gone, replaced or crashed.
+
+    If the driver can restart crashed actors when the next message arrives, a crashed actor is only left out
+    of the result.
+    """
+    actors: Actors = {}
+    for member in context.instance.members:
+        actor = _get_actor(context, member)
+        if not (actor and actor.state is ActorState.CRASHED and isinstance(context.driver, ActorWaker)):
+            actors[member.path] = _require_alive(member, actor)
+    return actors
+
+
+def _call_existing(context: StepContext, member: Member, phase: Phase, call: Callable[[float], T]) -> T:
+    """Make a Substrate call for a member's actor. Raise MemberFailedError if the actor is gone."""
+    try:
+        return context.call_driver(phase, call)
+    except ActorGoneError:
+        raise _member_failure(member, FailureReason.ACTOR_MISSING) from None
+
+
+def _require_state(member: Member, actor: Actor, state: ActorState) -> None:
+    if _require_alive(member, actor).state is not state:
+        message = f"the Actor for {describe_member(member)} is `{actor.state}`, expected `{state}`"
+        raise DriverUnavailableError(message, "retry the request")
+
+
+def _get_actor(context: StepContext, member: Member) -> Actor | None:
+    name = _actor_name(context, member)
+    actor = context.call_driver(Phase.READ, lambda timeout: context.driver.actor(name, timeout))
+    return None if actor is None else _check_identity(context, member, actor)
+
+
+def _member_failure(member: Member, reason: FailureReason) -> MemberFailedError:
+    return MemberFailedError(
+        Failure(reason, f"the Actor for {describe_member(member)} {_FAILURE_TEXT[reason]}")
+    )
+
+
+def describe_member(member: Member) -> str:
+    """Name a member in an error message."""
+    return f"`{member.path}`" if member.path else "the root agent"
+
+
+def _actor_name(context: StepContext, member: Member) -> ActorName:
+    return ActorName(context.instance.agent.namespace, member.actor)
+
+
+def _check_identity(context: StepContext, member: Member, actor: Actor) -> Actor:
+    """Return the actor if its template and UID match the member; otherwise fail the instance."""
+    template = (actor.template_namespace, actor.actor_template)
+    expected = (context.instance.agent.namespace, member.actor_template)
+    if template != expected or (member.uid and actor.uid != member.uid):
+        raise _member_failure(member, FailureReason.ACTOR_MISMATCH)
+    return actor
+
+
+def _has_unconfirmed_actors(context: StepContext) -> bool:
+    return any(member.progress is MemberProgress.PLANNED for member in context.instance.members)
+
+
+def _leaves_first(context: StepContext) -> list[Member]:
+    """Return the instance's members with each sub-agent before its parent."""
+    return list(reversed(context.instance.members))
+
+
+def _ensure_actor(context: StepContext, member: Member) -> Actor | None:
+    """Create a member's actor, or read it if the store says that it was already created.
+
+    If that actor has since disappeared, return None instead of creating another.
+    """
+    if member.progress is not MemberProgress.PLANNED:
+        return _get_actor(context, member)
+    name, prepared = _actor_name(context, member), context.prepared_member(member)
+    if member.source is None:
+        call = partial(context.driver.create, name, prepared)
+    else:
+        call = partial(
+            require_snapshots(context.drivers, context.revision).restore, name, prepared, member.source
+        )
+    try:
+        return _check_identity(context, member, context.call_driver(Phase.CREATE, call))
+    except SnapshotUnusableError as error:
+        message = f"cannot restore {describe_member(member)} from the checkpoint: {error.message}"
+        raise MemberFailedError(Failure(FailureReason.SNAPSHOT_UNUSABLE, message)) from None
+
+
+def _start_actors(context: StepContext, actors: Actors) -> None:
+    """Set the actors' egress policies and start them. If workers are lacking, leave none of them running."""
+    members = {member.path: member for member in _leaves_first(context) if member.path in actors}
+    restricted: Actors = {}
+    for path, member in members.items():
+        call = partial(context.driver.restrict, actors[path], context.prepared_member(member))
+        restricted[path] = _call_existing(context, member, Phase.RESTRICT, call)
+
+    def start(path: str) -> Actor:
+        call = partial(context.driver.resume, restricted[path])
+        running = _call_existing(context, members[path], Phase.RESUME, call)
+        _require_state(members[path], running, ActorState.RUNNING)
+        return running
+
+    def release(path: str) -> None:
+        call = partial(context.driver.suspend, restricted[path])
+        _call_existing(context, members[path], Phase.SUSPEND, call)
+
+    start_together(restricted, start, release, context.clock)
+
+
+def _release_workers(context: StepContext) -> None:
+    """Suspend the actors of an instance that failed to start, so that they do not keep their workers.
+
+    A failed call is only logged, so that it does not hide the reason why the instance failed.
+    """
+    status = context.instance.status
+    starting = status.operation in {Operation.CREATE, Operation.RESUME}
+    if not (starting and status.issued) or _has_unconfirmed_actors(context):
+        return  # The operation has not started any actor.
+    context.record(_with_progress(context, MemberProgress.FENCED, {}))
+    for member in context.instance.members:
+        with suppress(DriverError, MemberFailedError):
+            actor = _get_actor(context, member)
+            if actor is not None and actor.state not in _STOPPED_STATES:
+                context.call_driver(Phase.SUSPEND, partial(context.driver.suspend, actor))
+
+
+def _suspend_for_deletion(
+    context: StepContext, member: Member, actors: Actors, stuck: dict[str, DriverUnavailableError]
+) -> None:
+    started = context.clock.monotonic()
+    try:
+        context.call_driver(Phase.SUSPEND, partial(context.driver.suspend, actors[member.path]))
+    except ActorGoneError:
+        del actors[member.path]
+    except DriverUnavailableError as error:
+        if context.clock.monotonic() - started < context.limits.step_timeout * _TIMEOUT_FRACTION:
+            raise
+        stuck[member.path] = error
+
+
+def _delete_actor(context: StepContext, actor: Actor, stuck: DriverUnavailableError | None) -> None:
+    """Delete an actor, even if it could not be suspended.
+
+    `stuck` is the error from the failed suspend, if any. It is raised if the deletion fails too.
+    """
+    try:
+        context.call_driver(Phase.DELETE, partial(context.driver.delete, actor))
+    except (DriverUnavailableError, DriverRejectedError):
+        if stuck is None:
+            raise
+        raise stuck from None
+
+
+def _require_status(outcome: LifecycleStatus | Rejected) -> LifecycleStatus:
+    """Return the new status, or raise LeaseLostError if the state machine rejected the change."""
+    if not isinstance(outcome, LifecycleStatus):
+        raise LeaseLostError
+    return outcome

@@ -1,0 +1,130 @@
+"""Start all actors of an instance, or none, when Substrate has too few workers.
+
+Substrate assigns workers one actor at a time. If instances kept their first workers while waiting for the
+rest, they could fill the pool and wait for each other forever.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from threading import Lock
+from typing import Final
+
+from kagent_apply.backends.substrate.driver import Actor, ActorName, ActorState
+from kagent_apply.instances.lease import Clock
+from kagent_apply.model.errors import DriverError, PoolFullError
+
+_LOGGER: Final = logging.getLogger(__name__)
+
+_STATES_WITH_WORKER: Final = {ActorState.RESUMING, ActorState.RUNNING, ActorState.SUSPENDING}
+"""The states in which an actor occupies a worker. An interrupted call can leave it resuming or suspending."""
+
+_RETRY_LOCK: Final = Lock()
+"""Makes the agent instances that found the worker pool full retry one at a time, within this replica."""
+
+_WAITING: Final[dict[ActorName, tuple[str, str]]] = {}
+"""The last PoolFullError's message and hint for each waiting instance, keyed by its first actor's name."""
+
+_MAX_WAITING: Final = 10_000
+"""`_WAITING` is cleared at this size, because deleted instances are not removed from it."""
+
+# How long an instance waits for the lock, depending on whether it already has some of its workers.
+_PARTLY_STARTED_WAIT_SECONDS: Final = 60.0
+_UNSTARTED_WAIT_SECONDS: Final = 1.0
+
+_MAX_JITTER_SECONDS: Final = 1.0
+
+
+def start_together(
+    actors: dict[str, Actor], start: Callable[[str], Actor], suspend: Callable[[str], object], clock: Clock
+) -> None:
+    """Start an instance's actors. If the worker pool is full, suspend those that are already running.
+
+    First attempts run concurrently, but retries hold a lock. Otherwise, waiting instances could keep taking
+    one free worker each, and none would ever get enough. An instance that got only some of its workers
+    retries once and, if that fails, suspends its actors to free their workers. Replicas do not share the
+    lock, so a random delay separates their attempts.
+
+    Args:
+        actors: The actors by binding path, in the order in which to start them. Updated as they start.
+        start: Starts the actor at a binding path and returns it.
+        suspend: Suspends the actor at a binding path.
+        clock: The source of the random delay.
+
+    Raises:
+        PoolFullError: There are too few workers. The caller should retry after a delay. If an actor could
+            not be suspended, the failure is logged, and the next attempt tries to suspend it if needed.
+    """
+    group = _Group(actors, start, suspend)
+    if len(actors) <= 1:
+        group.start_all()
+        return
+    key = next(iter(actors.values())).name
+    try:
+        if (previous := _WAITING.pop(key, None)) is None or group.holding_workers():
+            _first_attempt(group, clock)
+            return
+        with _take_turn(_UNSTARTED_WAIT_SECONDS) as has_turn:
+            if not has_turn:
+                raise PoolFullError(*previous)
+            group.start_all_or_release()
+    except PoolFullError as error:
+        if len(_WAITING) >= _MAX_WAITING:
+            _WAITING.clear()
+        _WAITING[key] = error.message, error.hint
+        raise
+
+
+@dataclass(frozen=True, slots=True)
+class _Group:
+    """The actors of one instance, and the functions that start and suspend them."""
+
+    actors: dict[str, Actor]
+    start: Callable[[str], Actor]
+    suspend: Callable[[str], object]
+
+    def holding_workers(self) -> list[str]:
+        return [path for path, actor in self.actors.items() if actor.state in _STATES_WITH_WORKER]
+
+    def start_all(self) -> None:
+        for path in self.actors:
+            self.actors[path] = self.start(path)
+
+    def start_all_or_release(self) -> None:
+        try:
+            self.start_all()
+        except PoolFullError:
+            for path in reversed(self.holding_workers()):
+                try:
+                    self.suspend(path)
+                except DriverError as error:
+                    details = {"actor": self.actors[path].name.name, "error": error.message}
+                    _LOGGER.warning("cannot suspend an actor to free its worker", extra=details)
+            raise
+
+
+def _first_attempt(group: _Group, clock: Clock) -> None:
+    try:
+        group.start_all()
+    except PoolFullError:
+        if not group.holding_workers():
+            raise
+        clock.sleep(clock.jitter() * _MAX_JITTER_SECONDS)
+        # Continue without the lock after a timeout, so that a stuck lock holder cannot keep this instance
+        # from releasing its workers.
+        with _take_turn(_PARTLY_STARTED_WAIT_SECONDS):
+            group.start_all_or_release()
+
+
+@contextmanager
+def _take_turn(timeout: float) -> Iterator[bool]:
+    """Hold the retry lock and yield True, or yield False if it is not free within `timeout` seconds."""
+    acquired = _RETRY_LOCK.acquire(timeout=timeout)
+    try:
+        yield acquired
+    finally:
+        if acquired:
+            _RETRY_LOCK.release()

@@ -1,0 +1,95 @@
+"""Build the authenticator, policy, limiter and audit log from configuration."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+
+from kagent_apply.server.auth.audit import AuditLog, open_audit_file
+from kagent_apply.server.auth.authn import (
+    AuthenticatorChain,
+    AuthMethod,
+    CertificateAuth,
+    CertificateField,
+    LoopbackAuth,
+    StaticTokenAuth,
+    parse_tokens,
+)
+from kagent_apply.server.auth.files import WatchedFile
+from kagent_apply.server.auth.limits import RequestLimiter
+from kagent_apply.server.auth.model import Authenticator, Authorizer, Clock, Issuer, Warn
+from kagent_apply.server.auth.policy import PolicyFile, default_policy, parse_policy
+from kagent_apply.settings.model import Settings
+
+
+@dataclass(frozen=True, slots=True)
+class AccessControl:
+    """The authentication, access policy, request limits and audit log that apply to each request."""
+
+    authenticator: Authenticator
+    authorizer: Authorizer
+    limits: RequestLimiter
+    audit: AuditLog | None
+    _reloads: tuple[Callable[[], None], ...] = ()
+
+    def reload(self) -> None:
+        """Reload the configuration files and OIDC keys, and reopen the audit log.
+
+        This takes locks, so do not call it directly from a signal handler.
+        """
+        for reload in self._reloads:
+            reload()
+        if self.audit:
+            self.audit.reopen()
+
+    def close(self) -> None:
+        """Close the audit log."""
+        if self.audit:
+            self.audit.close()
+
+
+def open_access_control(settings: Settings, warn: Warn, clock: Clock = time.monotonic) -> AccessControl:
+    """Load the token and policy files, open the audit log, and start fetching OIDC keys in the background.
+
+    Raises:
+        AccessConfigError: A file or an issuer setting is invalid. An unreachable issuer is not an error.
+    """
+    reloads: list[Callable[[], None]] = []
+    methods = tuple(_open_methods(settings, warn, clock, reloads))
+    authorizer: Authorizer = default_policy()
+    if settings.policy:
+        policy = WatchedFile(str(settings.policy), parse_policy, warn, clock, private=False)
+        reloads.append(policy.reload)
+        authorizer = PolicyFile(policy)
+    audit = AuditLog(lambda: open_audit_file(str(settings.audit)), warn) if settings.audit else None
+    limits = RequestLimiter(settings.rate_limit, settings.max_rpcs_per_caller, clock)
+    return AccessControl(AuthenticatorChain(methods), authorizer, limits, audit, tuple(reloads))
+
+
+def _open_methods(
+    settings: Settings, warn: Warn, clock: Clock, reloads: list[Callable[[], None]]
+) -> Iterator[AuthMethod]:
+    """Yield the authentication methods in the order in which they are tried."""
+    if settings.tokens:
+        tokens = WatchedFile(str(settings.tokens), parse_tokens, warn, clock, private=True)
+        reloads.append(tokens.reload)
+        yield StaticTokenAuth(tokens)
+    if settings.oidc_issuer:
+        from kagent_apply.server.auth.oidc import open_issuer  # PyJWT takes 0.1 seconds to import.
+
+        issuer = Issuer(
+            settings.oidc_issuer,
+            settings.oidc_audiences,
+            jwks_file=str(settings.oidc_jwks or ""),
+            ca_file=str(settings.oidc_ca or ""),
+            groups_claim=settings.oidc_groups_claim,
+            prefix=settings.oidc_prefix,
+        )
+        method = open_issuer(issuer, warn, clock)
+        reloads.append(method.reload)
+        yield method
+    if settings.client_cert_identity:
+        yield CertificateAuth(tuple(map(CertificateField, settings.client_cert_identity)))
+    if not settings.authenticated:
+        yield LoopbackAuth()

@@ -1,0 +1,203 @@
+"""The audit log, which has one JSON line per request.
+
+Write failures do not fail requests; see docs/design/decisions/audit-log-fails-open.md.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+import stat
+import threading
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import Final
+
+from kagent_apply.server.auth.model import AccessConfigError, Caller, Verb, Warn
+
+_MAX_VALUE_CHARS: Final = 300
+"""The length at which fields of an audit record are truncated. Only invalid requests have longer values."""
+
+_UNSAFE_MODE_BITS: Final = stat.S_IWGRP | stat.S_IRWXO
+
+
+@dataclass(frozen=True, slots=True)
+class RpcRecord:
+    """A completed request, for the audit log and the server log.
+
+    Optional fields are empty if the request failed before they were known.
+
+    Attributes:
+        method: The RPC, as `Service/Method`.
+        status: The name of the gRPC status code.
+        verb: The permission that was checked, such as `create`.
+        name: The instance, share or agent that the request refers to.
+        incident: For an internal error, an ID that appears in both the response and the server log.
+        cause: For an internal error, the exception's type and location.
+    """
+
+    method: str
+    status: str
+    started_at: datetime
+    seconds: float
+    peer: str
+    caller: Caller | None = None
+    verb: Verb | None = None
+    namespace: str = ""
+    name: str = ""
+    request_id: str = ""
+    incident: str = ""
+    cause: str = ""
+
+
+def request_digest(request_id: str) -> str:
+    """Hash a request ID, so that retries can be correlated without logging the ID."""
+    return hashlib.sha256(request_id.encode(errors="surrogatepass")).hexdigest()[:16]
+
+
+def encode_record(record: RpcRecord) -> bytes:
+    """Encode a record as one line of ASCII JSON."""
+    caller = record.caller
+    return _encode_line(
+        {
+            "time": record.started_at.astimezone(UTC).isoformat(timespec="milliseconds"),
+            "subject": caller.subject if caller else "",
+            "method": caller.method if caller else "",
+            "call": record.method,
+            "verb": record.verb.value if record.verb else "",
+            "namespace": record.namespace,
+            "target": record.name,
+            "request": request_digest(record.request_id) if record.request_id else "",
+            "status": record.status,
+            "duration": round(record.seconds, 6),
+            "peer": record.peer,
+        }
+    )
+
+
+def _encode_line(values: Mapping[str, str | float]) -> bytes:
+    truncated = {key: _truncate(value) for key, value in values.items()}
+    return json.dumps(truncated, ensure_ascii=True, separators=(",", ":")).encode("ascii") + b"\n"
+
+
+def _truncate(value: str | float) -> str | float:
+    return (
+        value[:_MAX_VALUE_CHARS] + "..."
+        if isinstance(value, str) and len(value) > _MAX_VALUE_CHARS
+        else value
+    )
+
+
+class AuditFileError(AccessConfigError):
+    """The audit log cannot be opened or has unsafe permissions."""
+
+
+def open_audit_file(path: str) -> int:
+    """Open a file for appending and return its descriptor. A new file gets mode 0600.
+
+    Raises:
+        AuditFileError: The file cannot be opened, is not a regular file, or has unsafe permissions.
+    """
+    flags = os.O_RDWR | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW | os.O_NONBLOCK
+    try:
+        descriptor = os.open(path, flags, 0o600)
+    except (OSError, ValueError) as error:
+        cause = (isinstance(error, OSError) and error.strerror) or "invalid path"
+        message = f"cannot open the audit log: {cause.lower()}"
+        raise AuditFileError(message, "check the path and permissions; symlinks are not allowed") from None
+    status = os.fstat(descriptor)
+    if not stat.S_ISREG(status.st_mode) or status.st_mode & _UNSAFE_MODE_BITS:
+        os.close(descriptor)
+        message = "the audit log is not a regular file, or its permissions are too open"
+        raise AuditFileError(message, "use a regular file and run `chmod 640` on it")
+    return descriptor
+
+
+class AuditLog:
+    """A thread-safe, unbuffered writer of audit records.
+
+    A record that cannot be written is dropped. `warn` is called when writes start to fail and when they
+    recover, and the number of dropped records is then written to the log.
+    """
+
+    def __init__(self, open_descriptor: Callable[[], int], warn: Warn) -> None:
+        self._open_descriptor = open_descriptor
+        self._warn = warn
+        self._lock = threading.Lock()
+        self._descriptor = open_descriptor()
+        self._lost = self._unreported_losses = 0
+        self._partial_line = _ends_mid_line(self._descriptor)
+
+    @property
+    def lost(self) -> int:
+        """The number of records that could not be written."""
+        return self._lost
+
+    def write(self, record: RpcRecord) -> None:
+        """Append a record, or count it as lost if the write fails."""
+        line = encode_record(record)
+        with self._lock:
+            if self._append(self._recovery_prefix() + line):
+                self._record_success()
+            else:
+                self._record_loss()
+
+    def reopen(self) -> None:
+        """Reopen the log after rotation. Keep the old file if the new one cannot be opened."""
+        try:
+            descriptor = self._open_descriptor()
+        except AuditFileError as error:
+            self._warn(f"still writing to the old audit log: {error.message}; {error.hint}")
+            return
+        with self._lock:
+            previous, self._descriptor = self._descriptor, descriptor
+            self._partial_line = _ends_mid_line(descriptor)
+        os.close(previous)
+
+    def close(self) -> None:
+        """Close the file."""
+        with self._lock:
+            os.close(self._descriptor)
+
+    def _recovery_prefix(self) -> bytes:
+        """Return what to write before the next audit record if earlier writes failed.
+
+        That is a newline to end any half-written line, followed by a JSON line with the number of lost
+        records.
+        """
+        end = b"\n" if self._partial_line else b""
+        if not self._unreported_losses:
+            return end
+        now = datetime.now(UTC).isoformat(timespec="milliseconds")
+        return end + _encode_line({"time": now, "lost": self._unreported_losses})
+
+    def _append(self, data: bytes) -> bool:
+        try:
+            written = os.write(self._descriptor, data)
+        except OSError:
+            return False
+        if 0 < written < len(data):
+            self._partial_line = data[:written][-1:] != b"\n"
+        return written == len(data)
+
+    def _record_loss(self) -> None:
+        if not self._unreported_losses:
+            self._warn("cannot write to the audit log, so requests are not recorded; check disk space")
+        self._lost += 1
+        self._unreported_losses += 1
+
+    def _record_success(self) -> None:
+        if self._unreported_losses:
+            self._warn(f"the audit log is writable again; records lost: {self._unreported_losses}")
+        self._unreported_losses, self._partial_line = 0, False
+
+
+def _ends_mid_line(descriptor: int) -> bool:
+    """Return whether the file ends with a partial line, as it can after the disk was full."""
+    try:
+        size = os.fstat(descriptor).st_size
+        return size > 0 and os.pread(descriptor, 1, size - 1) != b"\n"
+    except OSError:
+        return False

@@ -1,0 +1,334 @@
+"""Authenticate callers by static token, client certificate or loopback address.
+
+`AuthenticatorChain` combines these methods with the OIDC method from `kagent_apply.server.auth.oidc`.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import hmac
+import re
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+from enum import StrEnum
+from typing import Annotated, Final, Literal, Protocol, Self
+
+from pydantic import Field, model_validator
+
+from kagent_apply.server.auth.files import (
+    MAX_ITEMS,
+    ConfigDocument,
+    ConfigModel,
+    FileProblem,
+    InvalidFileError,
+    Name,
+    Names,
+    WatchedFile,
+    parse_document,
+    require,
+)
+from kagent_apply.server.auth.model import (
+    Caller,
+    Credentials,
+    PeerCertificate,
+    UnauthenticatedError,
+    is_valid_name,
+)
+from kagent_apply.settings.loopback import is_loopback_host
+
+_BEARER: Final = re.compile(r"bearer +(?P<token>[!-~]+) *", re.IGNORECASE)
+"""Matches a `Bearer TOKEN` header. Unlike RFC 6750, it allows any visible ASCII character in the token."""
+
+_HEADER_HINT: Final = "send a single `authorization: Bearer TOKEN` header"
+
+MIN_TOKEN_CHARS: Final = 32
+"""The minimum length of a token in the `--tokens` file. 32 hexadecimal digits hold 128 bits."""
+
+_SHA256: Final = re.compile(r"[0-9a-f]{64}")
+_TOKEN: Final = re.compile(rf"[!-~]{{{MIN_TOKEN_CHARS},}}")
+_TOKENS_METHOD: Final = "tokens"
+
+LOCAL_CALLER: Final = Caller("local", (), "local")
+"""The identity of every caller when no authentication method is configured."""
+
+_LOCAL_SCHEMES: Final = ("unix:", "unix-abstract:")
+_PEER: Final = re.compile(r"ipv[46]:(?:\[(?P<bracketed>.+)\]|(?P<plain>[^\[\]]+)):[0-9]+")
+
+
+def read_credentials(
+    metadata: Iterable[tuple[str, str | bytes]], auth_context: Mapping[str, Iterable[bytes]], peer: str
+) -> Credentials:
+    """Extract credentials from a request's gRPC metadata and TLS context.
+
+    The client certificate in `auth_context` is not checked here, because the TLS handshake already verified
+    it.
+
+    Raises:
+        UnauthenticatedError: The `authorization` header is repeated or is not a bearer token.
+    """
+    values = [value for key, value in metadata if key.lower() == "authorization"]
+    if len(values) > 1:
+        raise UnauthenticatedError("the request has several `authorization` headers", _HEADER_HINT)
+    return Credentials(_parse_bearer(values[0]) if values else None, _read_certificate(auth_context), peer)
+
+
+def _parse_bearer(value: str | bytes) -> str:
+    found = _BEARER.fullmatch(value) if isinstance(value, str) else None
+    if found is None:
+        raise UnauthenticatedError("the `authorization` header is not a bearer token", _HEADER_HINT)
+    return found["token"]
+
+
+def _read_certificate(auth_context: Mapping[str, Iterable[bytes]]) -> PeerCertificate | None:
+    if not _decode_property(auth_context, "x509_pem_cert"):
+        return None
+    names = _decode_property(auth_context, "x509_common_name")
+    return PeerCertificate(
+        names[0] if len(names) == 1 else "", tuple(_decode_property(auth_context, "peer_uri"))
+    )
+
+
+def _decode_property(auth_context: Mapping[str, Iterable[bytes]], key: str) -> list[str]:
+    return [value.decode(errors="backslashreplace") for value in auth_context.get(key, ())]
+
+
+@dataclass(frozen=True, slots=True)
+class Rejected:
+    """An authentication method's verdict that credentials are invalid, for example an expired token.
+
+    The request then fails without trying the remaining authentication methods.
+    """
+
+    message: str
+    hint: str
+
+
+INVALID_TOKEN = Rejected("the bearer token is not valid", "retry with a new token")
+"""The rejection for a bad token. It is vague, so that an attacker cannot tell which check failed."""
+
+EXPIRED_TOKEN = Rejected("the bearer token has expired", "retry with a new token")
+
+
+class AuthMethod(Protocol):
+    """An authentication method. Implementations must be thread-safe."""
+
+    @property
+    def name(self) -> str:
+        """The method's name in the audit log."""
+
+    @property
+    def accepts(self) -> str:
+        """A description of the expected credentials, for error hints."""
+
+    @property
+    def uses_token(self) -> bool:
+        """Whether the method checks bearer tokens."""
+
+    def identify(self, credentials: Credentials) -> Caller | Rejected | None:
+        """Identify or reject the caller, or return None to let the next method try.
+
+        Raises:
+            AuthenticationUnavailableError: The credentials cannot be verified right now.
+        """
+        ...
+
+
+@dataclass(frozen=True, slots=True)
+class AuthenticatorChain:
+    """Tries authentication methods in order until one recognizes the credentials.
+
+    An invalid bearer token never falls back to a certificate or a loopback address; see
+    docs/design/decisions/no-fallback-after-invalid-token.md.
+    """
+
+    methods: tuple[AuthMethod, ...]
+
+    def authenticate(self, credentials: Credentials) -> Caller:
+        """Return the caller, or raise an `AuthenticationError`."""
+        for method in self._applicable_methods(credentials):
+            result = method.identify(credentials)
+            if isinstance(result, Caller):
+                return result
+            if result is not None:
+                raise UnauthenticatedError(result.message, result.hint)
+        raise UnauthenticatedError(self._failure_message(credentials), f"send {self._accepted_credentials()}")
+
+    def _applicable_methods(self, credentials: Credentials) -> Iterator[AuthMethod]:
+        by_token = self._uses_token(credentials)
+        return (method for method in self.methods if method.uses_token is by_token)
+
+    def _uses_token(self, credentials: Credentials) -> bool:
+        return credentials.bearer is not None and any(method.uses_token for method in self.methods)
+
+    def _failure_message(self, credentials: Credentials) -> str:
+        return INVALID_TOKEN.message if self._uses_token(credentials) else "authentication is required"
+
+    def _accepted_credentials(self) -> str:
+        kinds = list(dict.fromkeys(method.accepts for method in self.methods))
+        return " or ".join(kinds) or "requests to a server that has an authentication method"
+
+
+@dataclass(frozen=True, slots=True)
+class StaticToken:
+    """The SHA-256 digest of a token, and the caller that the token identifies."""
+
+    caller: Caller
+    digest: bytes = field(repr=False)
+
+
+@dataclass(frozen=True, slots=True)
+class StaticTokenAuth:
+    """Authenticates bearer tokens against the last valid version of the `--tokens` file."""
+
+    file: WatchedFile[tuple[StaticToken, ...]]
+    name: str = _TOKENS_METHOD
+    accepts: str = "a bearer token from the server's token list"
+    uses_token: bool = True
+
+    def identify(self, credentials: Credentials) -> Caller | None:
+        """Return the token's owner, or None if the token is not in the list."""
+        if credentials.bearer is None:
+            return None
+        digest = _hash_token(credentials.bearer)
+        found = None
+        # Compare every entry in constant time to prevent timing attacks.
+        for entry in self.file.current():
+            if hmac.compare_digest(entry.digest, digest):
+                found = entry.caller
+        return found
+
+
+_Token = Annotated[str, require(_TOKEN.fullmatch, f"at least {MIN_TOKEN_CHARS} visible ASCII characters")]
+_Digest = Annotated[str, require(_SHA256.fullmatch, "64 lowercase hexadecimal digits")]
+
+
+class _TokenEntry(ConfigModel):
+    subject: Name
+    groups: Names | None = None
+    token: _Token | None = None
+    sha256: _Digest | None = None
+
+    @model_validator(mode="after")
+    def _require_one_secret(self) -> Self:
+        if (self.token is None) == (self.sha256 is None):
+            raise ValueError("must have exactly one of `sha256` and `token`")
+        return self
+
+
+class _TokenListSpec(ConfigModel):
+    tokens: list[_TokenEntry] = Field(max_length=MAX_ITEMS)
+
+
+class _TokenList(ConfigDocument):
+    kind: Literal["TokenList"]
+    spec: _TokenListSpec
+
+
+def parse_tokens(path: str, data: bytes) -> tuple[StaticToken, ...]:
+    """Parse the `--tokens` file, a YAML document of kind TokenList that maps bearer tokens to callers.
+
+    Raises:
+        InvalidFileError: The document is invalid. The error never contains a token.
+    """
+    document, locator = parse_document(path, data, _TokenList)
+    tokens: dict[bytes, StaticToken] = {}
+    for index, entry in enumerate(document.spec.tokens):
+        digest = _hash_token(entry.token) if entry.token else bytes.fromhex(entry.sha256 or "")
+        if digest in tokens:
+            line, _ = locator.locate(("spec", "tokens", index))
+            raise InvalidFileError(
+                FileProblem(path, line, "duplicate token", "give each entry a unique token")
+            )
+        tokens[digest] = StaticToken(Caller(entry.subject, tuple(entry.groups or ()), _TOKENS_METHOD), digest)
+    return tuple(tokens.values())
+
+
+def _hash_token(token: str) -> bytes:
+    return hashlib.sha256(token.encode(errors="surrogatepass")).digest()
+
+
+_NO_IDENTITY = Rejected(
+    "the client certificate has no usable identity", "use a certificate with exactly one URI SAN"
+)
+
+
+class CertificateField(StrEnum):
+    """A certificate field that can identify the caller."""
+
+    URI = "uri"
+    COMMON_NAME = "common-name"
+
+
+@dataclass(frozen=True, slots=True)
+class CertificateAuth:
+    """Authenticates callers by client certificate.
+
+    The caller's name is the first field in `sources` that the certificate has.
+    """
+
+    sources: tuple[CertificateField, ...] = (CertificateField.URI, CertificateField.COMMON_NAME)
+    name: str = "certificate"
+    accepts: str = "a client certificate"
+    uses_token: bool = False
+
+    def identify(self, credentials: Credentials) -> Caller | Rejected | None:
+        """Identify the certificate's holder, or return None if there is no certificate."""
+        if credentials.certificate is None:
+            return None
+        for source in self.sources:
+            if (found := _read_identity(credentials.certificate, source)) is not None:
+                return Caller(found, (), self.name) if is_valid_name(found) else _NO_IDENTITY
+        return _NO_IDENTITY
+
+
+def _read_identity(certificate: PeerCertificate, source: CertificateField) -> str | None:
+    """Return the caller's name from the certificate field `source`, or None if that field is absent.
+
+    Return an empty string if the field must be rejected, for example because it has several URIs.
+    """
+    return (
+        _read_uri(certificate.uris)
+        if source is CertificateField.URI
+        else _read_common_name(certificate.common_name)
+    )
+
+
+def _read_uri(uris: tuple[str, ...]) -> str | None:
+    """Return the certificate's URI, None if it has none, or an empty string if it has several.
+
+    SPIFFE allows only one URI (X.509-SVID, section 2).
+    """
+    if not uris:
+        return None
+    return uris[0] if len(uris) == 1 else ""
+
+
+def _read_common_name(text: str) -> str | None:
+    """Read a certificate's common name for use as the caller's identity.
+
+    A name that looks like a URI is not accepted, because it could impersonate a SPIFFE ID.
+    """
+    if not text:
+        return None
+    return "" if "://" in text else text
+
+
+@dataclass(frozen=True, slots=True)
+class LoopbackAuth:
+    """Accepts loopback callers without credentials. Intended for local development."""
+
+    name: str = "local"
+    accepts: str = "the request from a loopback address"
+    uses_token: bool = False
+
+    def identify(self, credentials: Credentials) -> Caller | None:
+        """Identify a client on this machine as the user `local`. Return None for a remote client."""
+        return LOCAL_CALLER if is_local_peer(credentials.peer) else None
+
+
+def is_local_peer(peer: str) -> bool:
+    """Return whether a gRPC peer string is a loopback address or a Unix socket."""
+    if peer.startswith(_LOCAL_SCHEMES):
+        return True
+    found = _PEER.fullmatch(peer.replace("%5B", "[").replace("%5D", "]"))
+    return found is not None and is_loopback_host(found["bracketed"] or found["plain"])

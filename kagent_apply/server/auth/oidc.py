@@ -1,0 +1,244 @@
+"""Authenticate callers with JSON Web Tokens from an OpenID Connect issuer."""
+
+from __future__ import annotations
+
+import json
+import math
+import threading
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Final
+from urllib.parse import urlsplit
+
+import jwt
+
+from kagent_apply.server.auth.authn import EXPIRED_TOKEN, INVALID_TOKEN, Rejected
+from kagent_apply.server.auth.files import FileProblem, InvalidFileError, WatchedFile
+from kagent_apply.server.auth.model import (
+    AccessConfigError,
+    AuthenticationUnavailableError,
+    Caller,
+    Clock,
+    Credentials,
+    Issuer,
+    Warn,
+    is_valid_name,
+)
+from kagent_apply.settings.loopback import is_loopback_host
+from kagent_render.common.net import create_tls_context
+
+ALGORITHMS: Final = ("RS256", "RS384", "RS512", "ES256", "ES384", "ES512", "EdDSA")
+"""The accepted signature algorithms. HMAC is excluded, since anyone could sign with a published key."""
+
+CLOCK_SKEW_SECONDS: Final = 30
+
+REFRESH_SECONDS: Final = 600
+"""The age at which keys are fetched again."""
+
+MAX_KEY_AGE_SECONDS: Final = 24 * 3600
+"""How long keys stay valid while the issuer is unreachable."""
+
+_COOLDOWN_SECONDS: Final = 10
+"""The minimum time between fetches, so that forged key IDs cannot flood the issuer."""
+
+_TIMEOUT_SECONDS: Final = 10
+
+_TOKEN_TYPES: Final = ("jwt", "at+jwt", "application/jwt", "application/at+jwt")
+"""The `typ` values of ID and access tokens. Other JWTs are rejected (RFC 8725, section 3.11)."""
+
+_ACCEPT: Final = "application/json, application/jwk-set+json"
+"""kube-apiserver serves its keys only as the second type."""
+
+_INVALID_DATA: Final = (jwt.PyJWTError, ValueError, TypeError, RecursionError)
+
+Keys = Sequence[jwt.PyJWK]
+
+
+@dataclass(frozen=True, slots=True)
+class OidcAuth:
+    """Authenticates bearer tokens from one issuer.
+
+    Attributes:
+        find_key: Returns the signing key for a token's `kid` header, or None if there is no such key.
+        reload: Reads or fetches the keys again.
+    """
+
+    issuer: Issuer
+    find_key: Callable[[str | None], jwt.PyJWK | None]
+    reload: Callable[[], None]
+    name: str = "oidc"
+    accepts: str = "a bearer token from a trusted OIDC issuer"
+    uses_token: bool = True
+
+    def identify(self, credentials: Credentials) -> Caller | Rejected | None:
+        """Verify the token, or return None if it does not claim to come from this issuer."""
+        token = credentials.bearer or ""
+        try:
+            unverified = jwt.decode_complete(token, options={"verify_signature": False})
+        except _INVALID_DATA:
+            return None
+        if unverified["payload"].get("iss") != self.issuer.url:
+            return None
+        header = unverified["header"]
+        is_supported = str(header.get("typ", "jwt")).lower() in _TOKEN_TYPES
+        key = self.find_key(header.get("kid")) if is_supported else None
+        return INVALID_TOKEN if key is None else self._verify(token, key)
+
+    def _verify(self, token: str, key: jwt.PyJWK) -> Caller | Rejected:
+        try:
+            claims = jwt.decode(
+                token,
+                key,
+                algorithms=ALGORITHMS,
+                audience=self.issuer.audiences,
+                issuer=self.issuer.url,
+                leeway=CLOCK_SKEW_SECONDS,
+                options={"require": ["exp", "sub"], "enforce_minimum_key_length": True},
+            )
+        except jwt.ExpiredSignatureError:
+            return EXPIRED_TOKEN
+        except _INVALID_DATA:
+            return INVALID_TOKEN
+        groups = claims.get(self.issuer.groups_claim, []) if self.issuer.groups_claim else []
+        names = [claims["sub"], *(groups if isinstance(groups, list) else [groups])]
+        if not all(is_valid_name(name) and is_valid_name(self.issuer.prefix + name) for name in names):
+            return INVALID_TOKEN
+        subject, *groups = (self.issuer.prefix + name for name in names)
+        return Caller(subject, tuple(groups), self.name)
+
+
+def open_issuer(issuer: Issuer, warn: Warn, clock: Clock) -> OidcAuth:
+    """Return the authenticator for an issuer. Unless its keys are in a file, fetch them in the background.
+
+    Raises:
+        AccessConfigError: A setting, the JWKS file or the CA bundle is invalid.
+    """
+    if not _is_safe_url(issuer.url):
+        raise AccessConfigError("`--oidc-issuer` is not an HTTPS URL", "use the `iss` claim of your tokens")
+    if not issuer.audiences or not all(issuer.audiences):
+        raise AccessConfigError("`--oidc-audiences` is empty", "list the `aud` values of your tokens")
+    if not is_valid_name(f"{issuer.prefix}a"):
+        raise AccessConfigError("`--oidc-prefix` cannot begin a name", "use a prefix such as `corp:`")
+    if issuer.jwks_file:
+        file = WatchedFile(issuer.jwks_file, _read_key_file, warn, clock, private=False)
+        return OidcAuth(issuer, lambda key_id: _select_key(file.current(), key_id), file.reload)
+    keys = _PublishedKeys(issuer, warn, clock)
+    keys.refresh_in_background()
+    return OidcAuth(issuer, keys.find, keys.refresh_in_background)
+
+
+class _PublishedKeys:
+    """The keys that an issuer publishes, found by OIDC discovery.
+
+    `PyJWKClient`'s own cache is not used, because it drops the keys when they expire and then makes every
+    request wait for an issuer that is down.
+    """
+
+    def __init__(self, issuer: Issuer, warn: Warn, clock: Clock) -> None:
+        try:
+            self._tls = create_tls_context(issuer.ca_file)
+        except (OSError, ValueError):
+            message, hint = "cannot read a certificate from the file", "use a CA bundle in PEM format"
+            raise InvalidFileError(FileProblem(issuer.ca_file, 1, message, hint)) from None
+        self._url, self._warn, self._clock = issuer.url, warn, clock
+        self._fetching = threading.Lock()
+        self._keys: Keys = ()
+        self._fetched_at = self._attempted_at = -math.inf
+        self._problem = ""
+
+    def find(self, key_id: str | None) -> jwt.PyJWK | None:
+        """Return a key, first fetching the keys again if they are old or the ID is unknown.
+
+        Raises:
+            AuthenticationUnavailableError: The ID is unknown, and the fetch failed or has not finished.
+        """
+        if (key := self._cached(key_id)) and self._clock() - self._fetched_at < REFRESH_SECONDS:
+            return key
+        is_current = self._refresh()
+        if (key := self._cached(key_id)) or is_current:
+            return key
+        raise AuthenticationUnavailableError("the OIDC signing keys are unavailable", "retry later")
+
+    def refresh_in_background(self) -> None:
+        """Fetch the keys in a new thread."""
+        threading.Thread(target=self._refresh, name="oidc-keys", daemon=True).start()
+
+    def _cached(self, key_id: str | None) -> jwt.PyJWK | None:
+        is_valid = self._clock() - self._fetched_at < MAX_KEY_AGE_SECONDS
+        return _select_key(self._keys, key_id) if is_valid else None
+
+    def _refresh(self) -> bool:
+        """Fetch the keys unless that was just attempted, and return whether the last attempt succeeded."""
+        # Wait for another thread only at startup, so that a slow issuer cannot block every request.
+        if not self._fetching.acquire(timeout=_TIMEOUT_SECONDS if self._attempted_at == -math.inf else 0):
+            return False
+        try:
+            if self._clock() - self._attempted_at >= _COOLDOWN_SECONDS:
+                self._fetch()
+                self._attempted_at = self._clock()
+            return not self._problem
+        finally:
+            self._fetching.release()
+
+    def _fetch(self) -> None:
+        try:
+            self._keys = _parse_keys(self._download(self._discover()))
+        except (OSError, *_INVALID_DATA) as error:
+            if (problem := str(error.__cause__ or error)) != self._problem:
+                self._warn(f"cannot fetch OIDC signing keys; using cached keys: {problem}")
+            self._problem = problem
+        else:
+            self._fetched_at, self._problem = self._clock(), ""
+
+    def _discover(self) -> str:
+        """Return the URL of the keys (OpenID Connect Discovery, section 4)."""
+        document = self._download(f"{self._url.rstrip('/')}/.well-known/openid-configuration")
+        if document.get("issuer") != self._url:
+            raise ValueError("the discovery document belongs to a different issuer")
+        url = str(document.get("jwks_uri"))
+        if not _is_safe_url(url) or urlsplit(url).scheme not in ("https", urlsplit(self._url).scheme):
+            raise ValueError("the discovery document has no HTTPS `jwks_uri`")
+        return url
+
+    def _download(self, url: str) -> dict[str, Any]:
+        """Download a JSON object without following redirects."""
+        client = jwt.PyJWKClient(
+            url,
+            cache_jwk_set=False,
+            headers={"Accept": _ACCEPT},
+            timeout=_TIMEOUT_SECONDS,
+            ssl_context=self._tls,
+        )
+        return dict(client.fetch_data())
+
+
+def _is_safe_url(url: str) -> bool:
+    """Return whether a URL has no credentials, and uses HTTPS or a loopback host."""
+    try:
+        parts = urlsplit(url)
+    except ValueError:
+        return False
+    if not parts.hostname or "@" in parts.netloc:
+        return False
+    return parts.scheme == "https" or (parts.scheme == "http" and is_loopback_host(parts.hostname))
+
+
+def _read_key_file(path: str, data: bytes) -> Keys:
+    try:
+        return _parse_keys(dict(json.loads(data)))
+    except _INVALID_DATA:
+        problem = FileProblem(path, 1, "the file has no usable keys", "save the issuer's JWKS in this file")
+        raise InvalidFileError(problem) from None
+
+
+def _parse_keys(document: Mapping[str, Any]) -> Keys:
+    """Return the signing keys in a JWKS, except those published with their private part, `d`."""
+    public = [key for key in document.get("keys", ()) if isinstance(key, dict) and "d" not in key]
+    return jwt.PyJWKSet([key for key in public if key.get("use", "sig") == "sig"]).keys
+
+
+def _select_key(keys: Keys, key_id: str | None) -> jwt.PyJWK | None:
+    """Return the key with an ID. A token needs no ID if there is only one key."""
+    if key_id is None:
+        return keys[0] if len(keys) == 1 else None
+    return jwt.PyJWKClient.match_kid(list(keys), key_id)

@@ -1,0 +1,147 @@
+"""Authorization rules: the AccessPolicy file, and the permissions that shares grant."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Annotated, Final, Literal, Self
+
+from pydantic import Field, model_validator
+
+from kagent_apply.model.instance import Permission
+from kagent_apply.server.auth.files import (
+    MAX_ITEMS,
+    ConfigDocument,
+    ConfigModel,
+    Names,
+    WatchedFile,
+    parse_document,
+    require,
+)
+from kagent_apply.server.auth.model import Caller, Verb
+from kagent_render.manifests.syntax import is_dns_label
+
+ANY: Final = "*"
+"""The wildcard that matches any subject, group or namespace."""
+
+WILDCARD_VERBS: Final = frozenset(Verb) - {Verb.ALL_CREATORS}
+"""The verbs that `*` grants: all except `all-creators`, which lists other callers' instances."""
+
+_VERBS: Final = ", ".join(f"`{verb}`" for verb in Verb)
+
+
+@dataclass(frozen=True, slots=True)
+class PolicyRule:
+    """Grants `verbs` in `namespaces` to callers that match `subjects` or `groups`."""
+
+    subjects: frozenset[str]
+    groups: frozenset[str]
+    namespaces: frozenset[str]
+    verbs: frozenset[Verb]
+
+    def allows(self, caller: Caller, verb: Verb, namespace: str) -> bool:
+        """Return whether this rule allows the request."""
+        return verb in self.verbs and _matches(self.namespaces, namespace) and self._applies_to(caller)
+
+    def _applies_to(self, caller: Caller) -> bool:
+        return _matches(self.subjects, caller.subject) or any(
+            _matches(self.groups, group) for group in caller.groups
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class Policy:
+    """A list of allow rules. Requests that match no rule are denied."""
+
+    rules: tuple[PolicyRule, ...]
+
+    def allows(self, caller: Caller, verb: Verb, namespace: str, name: str = "") -> bool:  # noqa: ARG002
+        """Return whether any rule lets the caller perform `verb` in `namespace`.
+
+        The instance, share or agent in `name` is ignored, because rules apply to whole namespaces.
+        """
+        return any(rule.allows(caller, verb, namespace) for rule in self.rules)
+
+
+def default_policy() -> Policy:
+    """Return a policy that lets all callers manage their own instances in every namespace."""
+    everywhere = frozenset({ANY})
+    return Policy((PolicyRule(everywhere, frozenset(), everywhere, WILDCARD_VERBS),))
+
+
+def _matches(patterns: frozenset[str], name: str) -> bool:
+    return ANY in patterns or name in patterns
+
+
+@dataclass(frozen=True, slots=True)
+class PolicyFile:
+    """Authorizes requests against the last valid version of a policy file."""
+
+    file: WatchedFile[Policy]
+
+    def allows(self, caller: Caller, verb: Verb, namespace: str, name: str = "") -> bool:
+        """Return whether the current policy allows the request."""
+        return self.file.current().allows(caller, verb, namespace, name)
+
+
+_Namespace = Annotated[str, require(lambda text: text == ANY or is_dns_label(text), "a namespace or `*`")]
+_VerbName = Annotated[str, require(lambda text: text in {ANY, *Verb}, f"{_VERBS} or `*`")]
+
+
+class _RuleEntry(ConfigModel):
+    subjects: Names | None = None
+    groups: Names | None = None
+    namespaces: list[_Namespace] = Field(min_length=1, max_length=MAX_ITEMS)
+    verbs: list[_VerbName] = Field(min_length=1, max_length=MAX_ITEMS)
+
+    @model_validator(mode="after")
+    def _require_callers(self) -> Self:
+        if self.subjects is None and self.groups is None:
+            raise ValueError("must have `subjects` or `groups`")
+        return self
+
+    def to_rule(self) -> PolicyRule:
+        verbs = frozenset(Verb(verb) for verb in self.verbs if verb != ANY)
+        return PolicyRule(
+            frozenset(self.subjects or ()),
+            frozenset(self.groups or ()),
+            frozenset(self.namespaces),
+            verbs | WILDCARD_VERBS if ANY in self.verbs else verbs,
+        )
+
+
+class _PolicySpec(ConfigModel):
+    rules: list[_RuleEntry] = Field(max_length=MAX_ITEMS)
+
+
+class _AccessPolicy(ConfigDocument):
+    kind: Literal["AccessPolicy"]
+    spec: _PolicySpec
+
+
+def parse_policy(path: str, data: bytes) -> Policy:
+    """Parse an AccessPolicy document, or raise `InvalidFileError`."""
+    document, _ = parse_document(path, data, _AccessPolicy)
+    return Policy(tuple(entry.to_rule() for entry in document.spec.rules))
+
+
+class SharedAction(StrEnum):
+    """An action on the tasks of a shared instance."""
+
+    GET = "get"
+    LIST = "list"
+    SUBSCRIBE = "subscribe"
+    SEND = "send"
+    CANCEL = "cancel"
+
+
+_READ_ACTIONS: Final = frozenset({SharedAction.GET, SharedAction.LIST, SharedAction.SUBSCRIBE})
+_PERMITTED: Final = {
+    Permission.READ_ONLY: _READ_ACTIONS,
+    Permission.READ_WRITE: _READ_ACTIONS | {SharedAction.SEND, SharedAction.CANCEL},
+}
+
+
+def share_permits(permission: Permission, action: SharedAction) -> bool:
+    """Return whether a read-only or read-write share allows `action`, such as sending a message."""
+    return action in _PERMITTED[permission]

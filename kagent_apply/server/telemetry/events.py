@@ -1,0 +1,165 @@
+"""Write logs and metrics for RPCs, instance operations, Git polls and the Kubernetes controller."""
+
+from __future__ import annotations
+
+import logging
+import time
+from typing import Final
+
+from kagent_apply.controller.events import ControllerEvent, EventKind
+from kagent_apply.instances.events import OperationEvent, Phase, PhaseResult
+from kagent_apply.model.instance import AgentName
+from kagent_apply.revisions import status as revisions
+from kagent_apply.server.telemetry.logs import Deduplicator
+from kagent_apply.server.telemetry.metrics import Metrics
+
+CONTROLLER_MESSAGES: Final = {
+    EventKind.SYNCED: (logging.INFO, "watching resource"),
+    EventKind.ABSENT: (logging.INFO, "resource is not installed in the cluster"),
+    EventKind.WATCH_FAILED: (logging.WARNING, "cannot watch resource"),
+    EventKind.STATUS_WRITTEN: (logging.DEBUG, "updated status"),
+    EventKind.STATUS_LEFT: (logging.INFO, "skipped status fields owned by another field manager"),
+    EventKind.STATUS_REFUSED: (logging.WARNING, "the API server rejected a status update"),
+    EventKind.TEMPLATE_DELETED: (logging.INFO, "deleted unused ActorTemplate"),
+    EventKind.TEMPLATE_KEPT: (logging.INFO, "cancelled deletion of ActorTemplate"),
+    EventKind.DELETION_HELD: (logging.WARNING, "garbage collection is paused"),
+    EventKind.LEADING: (logging.INFO, "this replica is the leader"),
+    EventKind.FOLLOWING: (logging.INFO, "this replica is not the leader"),
+    EventKind.FAILED: (logging.WARNING, "reconciliation failed"),
+}
+"""The log level and message for each kind of controller event."""
+
+_NORMAL_OUTCOMES: Final = {
+    PhaseResult.DONE: "operation finished",
+    PhaseResult.LOST: "operation was taken over by another replica or replaced by a newer request",
+    PhaseResult.STOPPED: "operation paused for shutdown",
+}
+
+_RPC_LOG: Final = logging.getLogger("kagent_apply.rpc")
+_OPERATION_LOG: Final = logging.getLogger("kagent_apply.instances")
+_REVISION_LOG: Final = logging.getLogger("kagent_apply.revisions")
+_CLUSTER_LOG: Final = logging.getLogger("kagent_apply.cluster")
+
+
+class EventReporter:
+    """Thread-safe callbacks that turn the server's events into logs and metrics.
+
+    A repeated warning about an operation or a Kubernetes object is logged at debug level instead.
+    """
+
+    def __init__(self, metrics: Metrics) -> None:
+        self._metrics = metrics
+        self._deduplicator = Deduplicator()
+        self._synced = False
+
+    def on_rpc(self, method: str, status: str, seconds: float, incident: str = "", cause: str = "") -> None:
+        """Log a completed RPC at debug level, or at error level if it had an internal error.
+
+        For an internal error, `incident` is an ID for finding the log line, and `cause` says what failed.
+        """
+        fields: dict[str, object] = {"method": method, "status": status, "seconds": round(seconds, 3)}
+        if incident:
+            _RPC_LOG.error("internal error in RPC", extra=fields | {"incident": incident, "cause": cause})
+        else:
+            _RPC_LOG.debug("RPC finished", extra=fields)
+
+    def on_operation(self, event: OperationEvent) -> None:
+        """Record the progress of an operation on an instance in metrics and logs.
+
+        The event says that a step ended, that the whole operation ended, or that this replica took over an
+        interrupted operation.
+        """
+        fields: dict[str, object] = {"namespace": event.instance.namespace, "instance": event.instance.id}
+        if event.phase is Phase.TAKE_OVER:
+            self._metrics.record_takeover()
+            _OPERATION_LOG.info("resuming an interrupted operation", extra=fields)
+        elif event.phase is Phase.WHOLE:
+            self._metrics.record_operation(event.operation.name, event.outcome, event.seconds)
+            self._log_outcome(event, fields)
+        else:
+            self._metrics.record_step(event.operation.name, event.phase, event.outcome, event.seconds)
+
+    def _log_outcome(self, event: OperationEvent, fields: dict[str, object]) -> None:
+        operation, failed = event.operation.name, event.outcome not in _NORMAL_OUTCOMES
+        subject = f"{operation} {event.instance.namespace}/{event.instance.id}"
+        is_new = self._deduplicator.should_log(subject, event.outcome if failed else "")
+        fields |= {"operation": operation, "outcome": event.outcome, "seconds": round(event.seconds, 3)}
+        level = logging.INFO
+        if event.error:
+            level, fields["error"] = logging.ERROR, event.error
+        elif failed:
+            level = logging.WARNING if is_new else logging.DEBUG
+        if failed and event.problem:
+            fields["problem"] = event.problem
+        _OPERATION_LOG.log(level, _NORMAL_OUTCOMES.get(event.outcome, "operation failed"), extra=fields)
+
+    def on_revision(self, event: revisions.RevisionEvent) -> None:
+        """Log or record a result of polling Git, such as a new commit, a new revision or a read error."""
+        log = _REVISION_LOG
+        match event:
+            case revisions.RevisionPromoted() | revisions.PairProblem():
+                self._log_pair(event)
+            case revisions.PairWithdrawn(agent, commit):
+                log.info("agent was removed", extra=_pair_fields(agent) | {"commit": commit})
+            case revisions.RefProblem(""):
+                log.info("the Git ref is readable again")
+            case revisions.RefProblem(problem):
+                log.warning("cannot read the Git ref; will retry", extra={"problem": problem})
+            case revisions.RefRead():
+                self._metrics.record_ref_read(time.time())
+            case revisions.CommitRead(commit, 0):
+                hint = "commit the rendered output, and check its target, `--ref` and `--root`"
+                log.warning("the commit has no agents to serve", extra={"commit": commit, "hint": hint})
+            case revisions.CommitRead(commit, pairs):
+                log.info("loaded commit", extra={"commit": commit, "pairs": pairs})
+            case revisions.ListingProblem(problem, commit):
+                log.warning(
+                    "cannot load all agents of the commit", extra={"problem": problem, "commit": commit}
+                )
+            case revisions.InitialSyncDone():
+                self._log_initial_sync(event)
+            case revisions.CacheWriteFailed(problem):
+                log.warning("cannot update the revision cache", extra={"problem": problem})
+
+    def _log_pair(self, event: revisions.RevisionPromoted | revisions.PairProblem) -> None:
+        level, fields = logging.INFO, _pair_fields(event.agent)
+        if isinstance(event, revisions.RevisionPromoted):
+            message, fields["revision"] = "serving new revision", event.revision
+        elif event.problem:
+            level = logging.WARNING
+            message, fields["problem"] = "cannot serve the committed revision", event.problem
+        else:
+            message = "agent recovered"
+        fields["commit"] = event.commit
+        # At startup, a single summary replaces the lines for individual pairs.
+        _REVISION_LOG.log(level if self._synced else logging.DEBUG, message, extra=fields)
+
+    def _log_initial_sync(self, event: revisions.InitialSyncDone) -> None:
+        self._synced = True
+        if not event.current and not event.behind:
+            return
+        fields: dict[str, object] = {"commit": event.commit, "pairs": event.current + event.behind}
+        if event.example is None:
+            _REVISION_LOG.info("all agents are up to date", extra=fields)
+        else:
+            fields |= {"behind": event.behind, "problem": event.example.problem}
+            fields |= _pair_fields(event.example.agent)
+            _REVISION_LOG.warning(
+                "some agents do not serve their committed revision; showing one", extra=fields
+            )
+
+    def on_controller(self, event: ControllerEvent) -> None:
+        """Count and log an event from the Kubernetes controller, such as a failed watch."""
+        self._metrics.record_cluster_event(event.kind)
+        level, message = CONTROLLER_MESSAGES[event.kind]
+        problem = event.message if level >= logging.WARNING else ""
+        subject = f"cluster {event.resource} {event.namespace}/{event.name}"
+        is_new = self._deduplicator.should_log(subject, problem)
+        optional = {"resource": event.resource, "namespace": event.namespace, "object": event.name}
+        fields = {"kind": event.kind, "detail": event.message}
+        fields |= {key: value for key, value in optional.items() if value}
+        _CLUSTER_LOG.log(logging.DEBUG if problem and not is_new else level, message, extra=fields)
+
+
+def _pair_fields(agent: AgentName) -> dict[str, object]:
+    return {"namespace": agent.namespace, "harness": agent.harness, "agent_template": agent.agent_template}

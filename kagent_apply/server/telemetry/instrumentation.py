@@ -1,0 +1,151 @@
+"""Wrappers that add metrics and spans to RPCs, Substrate calls and store calls."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager
+from dataclasses import dataclass
+from functools import wraps
+from typing import Any, Final, TypeVar, cast
+
+from google.protobuf.message import Message
+from opentelemetry.trace import NoOpTracer, SpanKind, Tracer
+
+from kagent_apply.backends.substrate.transport import Transport
+from kagent_apply.server.telemetry.metrics import Metrics
+from kagent_apply.server.telemetry.tracing import continue_trace, mark_failed, start_span
+from kagent_render.compiler.targets.messages import call_path
+
+_UNTRACED: Final = ("/grpc.health.", "/grpc.reflection.")
+"""Services that are counted but not traced, because probes and tools call them constantly."""
+
+_SERVER_ERROR_CODES: Final = frozenset(
+    {"UNKNOWN", "DEADLINE_EXCEEDED", "UNIMPLEMENTED", "INTERNAL", "UNAVAILABLE", "DATA_LOSS"}
+)
+"""Statuses that mark a server span as failed, per OpenTelemetry's semantic conventions for gRPC."""
+
+Headers = Sequence[tuple[str, str | bytes]]
+
+ReplyT = TypeVar("ReplyT", bound=Message)
+
+T = TypeVar("T")
+
+
+@dataclass(slots=True)
+class RpcOutcome:
+    """The gRPC status name to record for an RPC. The code that serves the RPC sets it on failure."""
+
+    code: str = "OK"
+
+
+@contextmanager
+def measure_rpc(
+    metrics: Metrics, tracer: Tracer, path: str | None, system: str, headers: Headers
+) -> Iterator[RpcOutcome]:
+    """Record metrics and a tracing span for the RPC that the `with` block serves.
+
+    `system` is the protocol: `grpc`, `jsonrpc` or `http`. `path` is `/package.Service/Method`. Pass None for
+    an unknown method, which is recorded as `other` so that clients cannot create new time series.
+    """
+    path = path or "/other/other"
+    name, outcome, started = path.lstrip("/"), RpcOutcome(), time.monotonic()
+    tracer = NoOpTracer() if path.startswith(_UNTRACED) else tracer
+    attributes = {"rpc.system.name": system, "rpc.method": name}
+    metrics.record_rpc_start()
+    with continue_trace(headers), start_span(tracer, name, SpanKind.SERVER, attributes) as span:
+        try:
+            yield outcome
+        except Exception:
+            outcome.code = "UNKNOWN"
+            raise
+        finally:
+            span.set_attribute("rpc.response.status_code", outcome.code)
+            if outcome.code in _SERVER_ERROR_CODES:
+                mark_failed(span, outcome.code)
+            metrics.record_rpc(path, outcome.code, time.monotonic() - started)
+
+
+class InstrumentedTransport:
+    """Wraps a connection to Substrate, and records metrics and a tracing span for each call."""
+
+    def __init__(self, transport: Transport, metrics: Metrics, tracer: Tracer) -> None:
+        self._transport = transport
+        self._metrics = metrics
+        self._tracer = tracer
+
+    def call(self, method: str, request: Message, reply_type: type[ReplyT], timeout: float) -> ReplyT:
+        """Call a Substrate API method, and record its status and duration."""
+        name = call_path(method, request).removeprefix("/")
+        started, code = time.monotonic(), "OK"
+        try:
+            with start_span(
+                self._tracer, name, SpanKind.CLIENT, {"rpc.system.name": "grpc", "rpc.method": name}
+            ) as span:
+                try:
+                    return self._transport.call(method, request, reply_type, timeout)
+                except Exception as error:
+                    code = _error_code(error)
+                    mark_failed(span, code)
+                    raise
+                finally:
+                    span.set_attribute("rpc.response.status_code", code)
+        finally:
+            self._metrics.record_substrate_call(method, code, time.monotonic() - started)
+
+    def close(self) -> None:
+        """Close the connection to Substrate."""
+        self._transport.close()
+
+
+def _error_code(error: Exception) -> str:
+    code = getattr(error, "code", None)
+    return code if isinstance(code, str) and code else "INTERNAL"
+
+
+def instrument_store(store: T, metrics: Metrics, tracer: Tracer) -> T:
+    """Return a proxy for the store that times and traces each call and counts failures."""
+
+    @contextmanager
+    def around(call: str) -> Iterator[None]:
+        started, failed = time.monotonic(), True
+        try:
+            with start_span(tracer, f"store {call}", SpanKind.CLIENT):
+                yield
+            failed = False
+        finally:
+            metrics.record_store_call(call, time.monotonic() - started, failed=failed)
+
+    return _wrap_methods(store, around)
+
+
+def trace_methods(component: T, name: str, tracer: Tracer) -> T:
+    """Return a proxy that runs each method in a span called `<name> <method>`, if tracing is enabled."""
+    if isinstance(tracer, NoOpTracer):
+        return component
+    return _wrap_methods(component, lambda call: start_span(tracer, f"{name} {call}"))
+
+
+def _wrap_methods(component: T, around: Callable[[str], AbstractContextManager[object]]) -> T:
+    """Return a proxy for `component` that runs each public method in a `with around(method_name)` block."""
+    names = [
+        name
+        for name in dir(type(component))
+        if not name.startswith("_") and callable(getattr(component, name))
+    ]
+    methods: dict[str, Any] = {
+        name: staticmethod(_wrap_method(getattr(component, name), name, around)) for name in names
+    }
+    methods["__getattr__"] = lambda _, name: getattr(component, name)
+    return cast("T", type(f"Measured{type(component).__name__}", (), methods)())
+
+
+def _wrap_method(
+    method: Callable[..., Any], name: str, around: Callable[[str], AbstractContextManager[object]]
+) -> Callable[..., Any]:
+    @wraps(method)
+    def call(*arguments: Any, **keywords: Any) -> Any:
+        with around(name):
+            return method(*arguments, **keywords)
+
+    return call

@@ -1,0 +1,295 @@
+"""Log setup, formatting, redaction and deduplication.
+
+Every record, including those from libraries, passes through `sanitize_record`, which removes credentials and
+limits its size. Exception messages are never logged, because they can quote requests.
+"""
+
+from __future__ import annotations
+
+import json
+import logging
+import re
+import threading
+import time
+import traceback
+from collections import OrderedDict
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from enum import StrEnum
+from functools import partial
+from types import TracebackType
+from typing import IO, Any, Final
+
+from opentelemetry.trace import format_span_id, format_trace_id, get_current_span
+
+from kagent_render.common.diagnostics.text import printable
+from kagent_render.manifests.credentials import looks_like_credential, redact_credentials
+from kagent_render.sources.git.command import strip_credentials_in_text
+
+APP_LOGGER: Final = "kagent_apply"
+"""The parent of all loggers in this package."""
+
+
+_MAX_MESSAGE_CHARS: Final = 4096
+_MAX_VALUE_CHARS: Final = 1024
+_STANDARD_ATTRIBUTES: Final = frozenset({*vars(logging.makeLogRecord({})), "message", "asctime", "taskName"})
+
+FieldValue = str | int | float | bool | None
+
+REDACTED: Final = "(withheld)"
+
+_SECRET_ASSIGNMENT: Final = re.compile(
+    r"(password|passwd|secret|token|api[_-]?key)=[^\s&;,'\"]+", re.IGNORECASE
+)
+_AUTH_HEADER: Final = re.compile(r"\b(Bearer|Basic)\s+[A-Za-z0-9._~+/-]{8,}=*", re.IGNORECASE)
+_SECRET_NAME: Final = re.compile(
+    r"password|passwd|secret|token$|authorization|cookie|api_?key", re.IGNORECASE
+)
+
+_PROJECT_PACKAGES: Final = ("kagent_apply.", "kagent_render.")
+_MAX_FRAMES: Final = 8
+
+REPEAT_AFTER_SECONDS: Final = 3600.0
+
+_MAX_SUBJECTS: Final = 2048
+
+
+class LogFormat(StrEnum):
+    """The values of `--log-format`. `auto` selects text on a terminal and JSON otherwise."""
+
+    AUTO = "auto"
+    JSON = "json"
+    TEXT = "text"
+
+
+@contextmanager
+def logging_to(stream: IO[str], level: str, style: LogFormat) -> Iterator[None]:
+    """Send logs to `stream` during the block. Libraries log only warnings and errors."""
+    handler = _Handler(stream)
+    is_text = style is LogFormat.TEXT or is_interactive(stream, style)
+    handler.setFormatter(TextFormatter() if is_text else JsonFormatter())
+    handler.addFilter(_LibraryRepeatFilter())
+    root, app = logging.getLogger(), logging.getLogger(APP_LOGGER)
+    previous = root.level, app.level
+    hook = threading.excepthook
+    threading.excepthook = _log_thread_exception
+    root.addHandler(handler)
+    root.setLevel(logging.WARNING)
+    app.setLevel(level.upper())
+    try:
+        yield
+    finally:
+        threading.excepthook = hook
+        root.removeHandler(handler)
+        root.setLevel(previous[0])
+        app.setLevel(previous[1])
+
+
+class _Handler(logging.StreamHandler[IO[str]]):
+    def handleError(self, record: logging.LogRecord) -> None:  # noqa: N802
+        """Ignore write errors instead of printing an unredacted traceback."""
+
+
+def _log_thread_exception(args: threading.ExceptHookArgs) -> None:
+    """Log an uncaught exception as a structured record instead of a raw traceback."""
+    if args.exc_value is None or issubclass(args.exc_type, SystemExit):
+        return
+    name = args.thread.name if args.thread else ""
+    info = (args.exc_type, args.exc_value, args.exc_traceback)
+    logging.getLogger(APP_LOGGER).error(
+        "uncaught exception in thread", exc_info=info, extra={"thread_name": name}
+    )
+
+
+def is_interactive(stream: IO[str], style: LogFormat) -> bool:
+    """Return whether logs are shown as text on a terminal."""
+    return stream.isatty() and style is not LogFormat.JSON
+
+
+class JsonFormatter(logging.Formatter):
+    """Formats a record as one line of ASCII JSON."""
+
+    def format(self, record: logging.LogRecord) -> str:
+        """Return the log record as redacted JSON, without a trailing newline."""
+        return json.dumps(sanitize_record(record), separators=(",", ":"))
+
+
+class TextFormatter(logging.Formatter):
+    """Formats a record as time, level, message and `name=value` fields."""
+
+    def format(self, record: logging.LogRecord) -> str:
+        """Return the log record as one redacted line of text, with control characters replaced."""
+        line = sanitize_record(record)
+        fields = [
+            f"{printable(name)}={_quote_value(value)}" for name, value in line.get("fields", {}).items()
+        ]
+        trace = [f"trace_id={line['trace_id']}"] if "trace_id" in line else []
+        return " ".join(
+            [line["time"], f"{line['level'].upper():<7}", printable(line["message"]), *fields, *trace]
+        )
+
+
+def _quote_value(value: FieldValue) -> str:
+    """Format a log field's value, quoting it if it is empty or contains a space, quote or `=`."""
+    plain = isinstance(value, str) and value and not set(value) & set(' "=')
+    return printable(str(value) if plain else json.dumps(value, ensure_ascii=False))
+
+
+def sanitize_record(record: logging.LogRecord) -> dict[str, Any]:
+    """Redact and truncate a record, and add the current trace IDs. Never raises.
+
+    The result has `time`, `level`, `logger` and `message`, and may have `trace_id`, `span_id` and `fields`.
+    `fields` holds the values passed to the logger as `extra`, and the type and location of any exception.
+    """
+    created = datetime.fromtimestamp(record.created, UTC)
+    line: dict[str, Any] = {
+        "time": created.isoformat(timespec="milliseconds").replace("+00:00", "Z"),
+        "level": record.levelname.lower(),
+        "logger": record.name,
+        "message": _redact_and_truncate(_format_message(record), _MAX_MESSAGE_CHARS, redact_text),
+    }
+    if (span := get_current_span().get_span_context()).is_valid:
+        line |= {"trace_id": format_trace_id(span.trace_id), "span_id": format_span_id(span.span_id)}
+    fields = {
+        name: _sanitize_value(name, value)
+        for name, value in vars(record).items()
+        if name not in _STANDARD_ATTRIBUTES
+    }
+    if record.exc_info and (kind := record.exc_info[0]):
+        fields |= {
+            "exception": kind.__qualname__,
+            "raised_at": " < ".join(project_frames(record.exc_info[2])),
+        }
+    return {**line, "fields": fields} if fields else line
+
+
+def _format_message(record: logging.LogRecord) -> str:
+    message, arguments = _safe_str(record.msg), record.args
+    try:
+        if isinstance(arguments, Mapping):
+            return message % {name: _hide_exception_text(argument) for name, argument in arguments.items()}
+        return (
+            message % tuple(_hide_exception_text(argument) for argument in arguments)
+            if arguments
+            else message
+        )
+    except Exception:  # The arguments do not match the format, or their `__str__` failed.
+        return message
+
+
+def _hide_exception_text(value: object) -> object:
+    """Return the class name if a log argument is an exception, or else the argument unchanged.
+
+    An exception's message must not be logged, because it may contain request data.
+    """
+    return type(value).__qualname__ if isinstance(value, BaseException) else value
+
+
+def _sanitize_value(name: str, value: object) -> FieldValue:
+    if value is None or isinstance(value, bool):
+        return value
+    if isinstance(value, int) and abs(value) < 1 << 53:  # Many JSON parsers round larger integers.
+        return int(value)
+    if isinstance(value, float) and abs(value) < float("inf"):
+        return float(value)
+    return _redact_and_truncate(_safe_str(value), _MAX_VALUE_CHARS, partial(redact_field, name))
+
+
+def _safe_str(value: object) -> str:
+    """Convert any value to a string that can be encoded as UTF-8."""
+    try:
+        return str(_hide_exception_text(value)).encode(errors="replace").decode()
+    except Exception:
+        return "(cannot be shown)"
+
+
+def _redact_and_truncate(text: str, max_chars: int, mask: Callable[[str], str]) -> str:
+    """Remove credentials from `text` with the function `mask`, and cut the result to `max_chars`.
+
+    For speed, text beyond twice that length is discarded before searching for credentials.
+    """
+    window = text[: 2 * max_chars]
+    if len(window) < len(text):
+        # Drop the last word: a truncated credential might no longer match its pattern.
+        window = f"{window.rpartition(' ')[0]}…"
+    masked = mask(window)
+    return masked if len(masked) <= max_chars else f"{masked[: max_chars - 1]}…"
+
+
+def redact_text(text: str) -> str:
+    """Remove credentials in known formats, including those in URLs."""
+    text = redact_credentials(strip_credentials_in_text(text), REDACTED)
+    return _AUTH_HEADER.sub(rf"\1 {REDACTED}", _SECRET_ASSIGNMENT.sub(rf"\1={REDACTED}", text))
+
+
+def redact_field(name: str, value: str) -> str:
+    """Remove credentials from a log field's value. Hide the whole value if `name` is, say, `password`."""
+    sensitive = _SECRET_NAME.search(name) is not None
+    return REDACTED if sensitive or looks_like_credential(name, value) else redact_text(value)
+
+
+def project_frames(trace: TracebackType | None) -> list[str]:
+    """Return `module:line` for up to eight traceback frames in kagent-gitops code, innermost first."""
+    frames = ((frame.f_globals.get("__name__"), line) for frame, line in traceback.walk_tb(trace))
+    found = [f"{name}:{line}" for name, line in frames if str(name).startswith(_PROJECT_PACKAGES)]
+    return found[::-1][:_MAX_FRAMES]
+
+
+@dataclass(frozen=True, slots=True)
+class _LastLogged:
+    problem: str
+    at: float
+
+
+class Deduplicator:
+    """Suppresses repeated log messages about the same problem.
+
+    It remembers the last problem of up to `max_subjects` subjects. A subject is the thing that has the
+    problem, such as a readiness check.
+    """
+
+    def __init__(
+        self, clock: Callable[[], float] = time.monotonic, max_subjects: int = _MAX_SUBJECTS
+    ) -> None:
+        self._clock = clock
+        self._max_subjects = max_subjects
+        self._logged: OrderedDict[str, _LastLogged] = OrderedDict()
+        self._lock = threading.Lock()
+
+    def should_log(self, subject: str, problem: str) -> bool:
+        """Return whether to log the state of `subject`, such as the name of a readiness check.
+
+        The result is True if `problem` is new, has changed, has just been resolved or was last logged at
+        least an hour ago. Pass an empty `problem` if the subject is healthy. After returning True, this
+        method assumes that the caller logs the message.
+        """
+        with self._lock:
+            last = self._logged.get(subject)
+            if not problem:
+                return self._logged.pop(subject, None) is not None
+            now = self._clock()
+            if last is not None and last.problem == problem and now - last.at < REPEAT_AFTER_SECONDS:
+                return False
+            self._logged[subject] = _LastLogged(problem, now)
+            self._logged.move_to_end(subject)
+            while len(self._logged) > self._max_subjects:
+                self._logged.popitem(last=False)
+            return True
+
+
+class _LibraryRepeatFilter(logging.Filter):
+    """Drops a third-party library's log message if the same one was logged within the last hour."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._deduplicator = Deduplicator()
+
+    def filter(self, record: logging.LogRecord) -> bool:
+        if record.name.partition(".")[0] == APP_LOGGER:
+            return True
+        # Compare the format string, so that changing arguments do not defeat the filter.
+        return self._deduplicator.should_log(
+            f"{record.name} {record.levelno} {str(record.msg)[:512]}", "seen"
+        )

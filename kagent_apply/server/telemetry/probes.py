@@ -1,0 +1,155 @@
+"""Readiness checks, and the HTTP handlers for `/livez`, `/readyz` and `/metrics`."""
+
+from __future__ import annotations
+
+import json
+import logging
+import threading
+import time
+from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import Future
+from dataclasses import dataclass, field
+from http import HTTPStatus
+from typing import Final
+
+from prometheus_client import CollectorRegistry
+from prometheus_client.exposition import choose_encoder
+from starlette.applications import Starlette
+from starlette.requests import Request
+from starlette.responses import PlainTextResponse, Response
+from starlette.routing import Route
+
+from kagent_apply.revisions.status import Revisions
+from kagent_apply.server.telemetry.logs import Deduplicator, redact_text
+
+_LOGGER: Final = logging.getLogger(__name__)
+
+CHECK_TIMEOUT_SECONDS: Final = 2.0
+"""The total time allowed for all checks. It must be shorter than the Kubernetes probe timeout."""
+
+MAX_REPORTED_PAIRS: Final = 100
+
+
+@dataclass(frozen=True, slots=True)
+class ReadinessCheck:
+    """A check that `/readyz` runs on one thing that the server depends on, such as the store.
+
+    Attributes:
+        run: Returns a description of the problem, or an empty string. It may block or raise.
+        required: Whether a failure makes the replica unready, instead of only being reported.
+    """
+
+    name: str
+    run: Callable[[], str]
+    required: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class ReadinessReport:
+    """The error messages of failed readiness checks, by check name.
+
+    Failures in `missing` make the replica unready. Those in `problems` are only reported.
+    """
+
+    missing: Mapping[str, str]
+    problems: Mapping[str, str]
+
+    @property
+    def ready(self) -> bool:
+        """Whether all required checks passed."""
+        return not self.missing
+
+
+@dataclass(slots=True)
+class ReadinessChecker:
+    """Runs readiness checks in parallel threads.
+
+    A check is not started again while it is still running, so one that hangs cannot pile up threads.
+    """
+
+    checks: Sequence[ReadinessCheck]
+    timeout: float = CHECK_TIMEOUT_SECONDS
+    _pending: dict[str, Future[str]] = field(default_factory=dict, init=False)
+    _deduplicator: Deduplicator = field(default_factory=Deduplicator, init=False)
+    _lock: threading.Lock = field(default_factory=threading.Lock, init=False)
+
+    def run(self) -> ReadinessReport:
+        """Run all checks. One that exceeds the timeout counts as failed."""
+        deadline = time.monotonic() + self.timeout
+        started = [(check, self._start(check)) for check in self.checks]
+        results = [(check, self._wait(future, deadline)) for check, future in started]
+        for check, problem in results:
+            self._log(check, problem)
+        return ReadinessReport(
+            {check.name: problem for check, problem in results if problem and check.required},
+            {check.name: problem for check, problem in results if problem and not check.required},
+        )
+
+    def _log(self, check: ReadinessCheck, problem: str) -> None:
+        if self._deduplicator.should_log(check.name, problem):
+            message = "readiness check failed" if problem else "readiness check recovered"
+            level = logging.WARNING if problem else logging.INFO
+            _LOGGER.log(
+                level, message, extra={"check": check.name, "problem": problem, "required": check.required}
+            )
+
+    def _start(self, check: ReadinessCheck) -> Future[str]:
+        with self._lock:
+            future = self._pending.get(check.name)
+            if future is None or future.done():
+                future = self._pending[check.name] = Future()
+                thread = threading.Thread(
+                    target=_run_check, args=(future, check), name=f"check-{check.name}", daemon=True
+                )
+                thread.start()
+            return future
+
+    def _wait(self, future: Future[str], deadline: float) -> str:
+        try:
+            return future.result(max(0.0, deadline - time.monotonic()))
+        except TimeoutError:
+            return f"timed out after {self.timeout:g} s"
+
+
+def _run_check(future: Future[str], check: ReadinessCheck) -> None:
+    try:
+        future.set_result(redact_text(check.run()))
+    except Exception as error:
+        # Probes are unauthenticated, so report only the exception's type.
+        _LOGGER.debug("readiness check raised an exception", extra={"check": check.name}, exc_info=True)
+        future.set_result(f"the check failed with `{type(error).__name__}`")
+
+
+def probe_app(registry: CollectorRegistry, checks: ReadinessChecker, revisions: Revisions) -> Starlette:
+    """Return the ASGI application for `/metrics`, `/livez` and `/readyz`."""
+
+    async def livez(_request: Request) -> Response:
+        return PlainTextResponse("ok\n")
+
+    # These two can block, so they are not coroutines, and Starlette runs them in a thread.
+
+    def metrics(request: Request) -> Response:
+        encode, media_type = choose_encoder(request.headers.get("Accept", ""))
+        return Response(encode(registry), media_type=media_type)
+
+    def readyz(_request: Request) -> Response:
+        readiness, pairs = checks.run(), _pair_problems(revisions)
+        document = {
+            "ready": readiness.ready,
+            "missing": readiness.missing,
+            "problems": readiness.problems,
+            "pairs": dict(sorted(pairs.items())[:MAX_REPORTED_PAIRS]),
+            "pairsLeftOut": max(0, len(pairs) - MAX_REPORTED_PAIRS),
+        }
+        status = HTTPStatus.OK if readiness.ready else HTTPStatus.SERVICE_UNAVAILABLE
+        return Response(json.dumps(document, indent=2) + "\n", status, media_type="application/json")
+
+    return Starlette(routes=[Route("/metrics", metrics), Route("/livez", livez), Route("/readyz", readyz)])
+
+
+def _pair_problems(revisions: Revisions) -> Mapping[str, str]:
+    return {
+        f"{pair.agent.namespace}/{pair.agent.harness}/{pair.agent.agent_template}": pair.problem
+        for pair in revisions.pairs()
+        if pair.problem
+    }

@@ -1,0 +1,1 @@
+"""Diagnostics, file formats, errors and other code that every tier uses."""

@@ -1,0 +1,182 @@
+"""Command line support shared by both programs: error handling, lazy commands, color and completion."""
+
+from __future__ import annotations
+
+import os
+import sys
+import traceback
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from enum import IntEnum
+from importlib import import_module
+from typing import Any, TextIO
+
+import click
+
+from kagent_render.common.errors import RenderError
+
+
+class ExitCode(IntEnum):
+    """The exit codes of all commands."""
+
+    CLEAN = 0
+    FINDINGS = 1
+    USAGE = 2
+    BUG = 3
+    INTERRUPTED = 130
+    BROKEN_PIPE = 141
+
+
+@contextmanager
+def handle_errors(program: str, interrupted: str) -> Iterator[None]:
+    """Convert any exception into a short message on stderr and an exit code.
+
+    Args:
+        program: The name of the executable.
+        interrupted: The message to print after Ctrl-C.
+    """
+    try:
+        yield
+    except click.ClickException as error:
+        error.show()
+        sys.exit(error.exit_code)
+    except (KeyboardInterrupt, click.Abort):
+        click.echo(f"interrupted: {interrupted}", err=True)
+        sys.exit(ExitCode.INTERRUPTED)
+    except Exception as error:
+        sys.exit(report_error(error) or _report_bug(program, error))
+
+
+def report_error(error: Exception) -> int | None:
+    """Print an error that is meant for users and return its exit code. Return None for any other error.
+
+    An error is meant for users if it has an `exit_code` attribute, or if its type is `RenderError`
+    itself and not a subclass. Other exceptions are not printed, because their messages may quote
+    credentials from the input.
+    """
+    exit_code = ExitCode.USAGE if type(error) is RenderError else getattr(error, "exit_code", None)
+    if exit_code is not None:
+        print_error(str(error), getattr(error, "hint", None))
+    return exit_code
+
+
+def print_error(message: str, hint: str | None = None) -> None:
+    """Print an error message and its hint to stderr."""
+    click.echo(f"error: {message}", err=True)
+    if hint:
+        click.echo(f"  hint: {hint}", err=True)
+
+
+def silence_streams() -> None:
+    """Redirect stdout and stderr to /dev/null, so that Python does not report a broken pipe at exit."""
+    devnull = os.open(os.devnull, os.O_WRONLY)
+    for stream in (sys.stdout, sys.stderr):
+        os.dup2(devnull, stream.fileno())
+
+
+def _report_bug(program: str, error: Exception) -> ExitCode:
+    """Report an unexpected exception as a bug, printing its type and source line.
+
+    The exception's message may quote credentials, so it is printed only if the user asks for a
+    traceback, for example with `KAGENT_RENDER_TRACEBACK=1`.
+    """
+    package = program.replace("-", "_")
+    debug_variable = f"{package.upper()}_TRACEBACK"
+    if os.environ.get(debug_variable):
+        traceback.print_exc()
+        return ExitCode.BUG
+    package_prefix = f"{package}{os.sep}"
+    frames = [
+        f"{frame.filename.rpartition(package_prefix)[2]}:{frame.lineno}"
+        for frame in traceback.extract_tb(error.__traceback__)
+        if package_prefix in frame.filename
+    ]
+    location = f" at {frames[-1]}" if frames else ""
+    click.echo(f"bug: {program} failed with {type(error).__name__}{location}", err=True)
+    click.echo(f"  hint: please report this; set `{debug_variable}=1` to see the traceback", err=True)
+    return ExitCode.BUG
+
+
+class LazyGroup(click.Group):
+    """A command group that imports a command's module only when the command runs.
+
+    Args:
+        package: The package with one module per command. Each module defines `command`.
+        summaries: The one-line help of each command, in display order.
+        locations: The `module:attribute` of each command that does not follow that convention.
+    """
+
+    def __init__(
+        self,
+        *,
+        package: str,
+        summaries: Mapping[str, str],
+        locations: Mapping[str, str] | None = None,
+        **options: Any,
+    ) -> None:
+        super().__init__(**options)
+        self._package = package
+        self._summaries = summaries
+        self._locations = locations or {}
+
+    def list_commands(self, ctx: click.Context) -> list[str]:  # noqa: ARG002
+        """Return the command names in display order."""
+        return list(self._summaries)
+
+    def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:  # noqa: ARG002
+        """Import and return a command, or return None if the name is unknown."""
+        if cmd_name not in self._summaries:
+            return None
+        module, attribute = self._locations.get(cmd_name, f"{cmd_name.replace('-', '_')}:command").split(":")
+        command: click.Command = getattr(import_module(f"{self._package}.{module}"), attribute)
+        return command
+
+    def invoke(self, ctx: click.Context) -> Any:
+        """Run a command and report its errors. Exit silently if the reader of the output closed the pipe."""
+        try:
+            return super().invoke(ctx)
+        except BrokenPipeError:
+            silence_streams()
+            raise click.exceptions.Exit(ExitCode.BROKEN_PIPE) from None
+        except (click.ClickException, click.exceptions.Exit):
+            raise
+        except Exception as error:
+            if (exit_code := report_error(error)) is None:
+                raise
+            raise click.exceptions.Exit(exit_code) from None
+
+    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:  # noqa: ARG002
+        """List the commands in the help text without importing them."""
+        with formatter.section("Commands"):
+            formatter.write_dl(list(self._summaries.items()))
+
+
+def use_color(choice: str, stream: TextIO) -> bool:
+    """Decide whether to color a stream, given the value of `--color`. Honors https://no-color.org."""
+    if choice != "auto":
+        return choice == "always"
+    return stream.isatty() and not os.environ.get("NO_COLOR") and os.environ.get("TERM") != "dumb"
+
+
+def completion_command(program: str) -> click.Command:
+    """Build the `completion` command for the executable named `program`."""
+    help_text = f"""Print the tab completion script for a shell.
+
+    \b
+    bash:  source <({program} completion bash)
+    zsh:   source <({program} completion zsh)
+    fish:  {program} completion fish | source
+    """
+
+    @click.command(help=help_text)
+    @click.argument("shell", type=click.Choice(["bash", "zsh", "fish"]))
+    @click.pass_context
+    def command(context: click.Context, shell: str) -> None:
+        from click.shell_completion import get_completion_class
+
+        completion = get_completion_class(shell)
+        assert completion is not None
+        variable = f"_{program.replace('-', '_').upper()}_COMPLETE"
+        click.echo(completion(context.find_root().command, {}, program, variable).source())
+
+    return command

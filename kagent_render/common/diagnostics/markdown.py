@@ -1,0 +1,130 @@
+"""Format diagnostics as Markdown for pull request comments and job summaries.
+
+Messages can quote untrusted manifests, so all text is escaped to prevent links, mentions and HTML.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+from kagent_render.common.diagnostics.ci import Finding, sort_by_severity, truncate
+from kagent_render.common.diagnostics.text import format_counts, printable
+from kagent_render.common.diagnostics.wording import plural
+
+MAX_COMMENT_BYTES: Final = 65_536
+"""GitHub's comment size limit. GitHub counts characters, so counting bytes is conservative."""
+
+MAX_STEP_SUMMARY_BYTES: Final = 1024 * 1024
+"""GitHub's size limit for a step summary."""
+
+MIN_REPORT_BYTES: Final = 2_048
+"""The smallest size limit that leaves space for a useful report."""
+
+_TITLE: Final = "### kagent-render"
+_TABLE_HEADER: Final = ("", "| file | reason | finding |", "|---|---|---|")
+_FOOTER_BYTES: Final = 200
+"""Space reserved for the lines that count omitted findings."""
+
+_MAX_SUMMARY_LENGTH: Final = 300
+_FENCES: Final = re.compile("`+")
+
+# Words that cannot form a mention, link, emoji or HTML tag. All other words are formatted as code.
+_PLAIN: Final = re.compile(
+    r"""["'(]*(?:[^\W\d_]+(?:['’-][^\W\d_]+)*|\d{1,6}|[-–—…✓✗])?[)"',.;:?]*""",
+)
+
+
+def format_markdown_report(
+    findings: Iterable[Finding], summaries: Sequence[str], size: int = MAX_COMMENT_BYTES
+) -> str:
+    """Format project summaries and a table of findings in at most `size` bytes of UTF-8.
+
+    If the findings do not all fit, the least severe ones are omitted and counted in a footer.
+    """
+    lines = [f"- {escape_prose(truncate(text, _MAX_SUMMARY_LENGTH))}" for text in summaries]
+    remaining = size - _count_bytes([_TITLE, ""]) - _FOOTER_BYTES
+    listed = lines[: _count_fitting_lines(lines, remaining // 2)]
+    remaining -= _count_bytes([*listed, *_TABLE_HEADER])
+    ordered = sort_by_severity(findings)
+    count = _count_fitting_lines([_format_row(finding) for finding in ordered], remaining)
+    shown, omitted = ordered[:count], ordered[count:]
+    rows = [_format_row(finding) for finding in sorted(shown, key=_by_file)]
+    table = [*_TABLE_HEADER, *rows] if rows else []
+    footer = [*_format_omitted_findings(omitted), *_format_omitted_roots(len(lines) - len(listed))]
+    return "\n".join([_TITLE, "", *listed, *table, *footer]) + "\n"
+
+
+def escape_prose(text: str) -> str:
+    """Make a message safe for Markdown, so that it cannot create links, mentions or HTML.
+
+    Words with special characters become inline code, as does text that is already in backticks.
+    """
+    parts = printable(text).split("`")
+    pieces = []
+    for index, part in enumerate(parts):
+        quoted = index % 2 == 1 and index < len(parts) - 1
+        pieces += [code_span(part)] if quoted else [_escape_words(part)]
+    joined = ""
+    for piece in filter(None, pieces):
+        joined += f" {piece}" if joined.endswith("`") and piece.startswith("`") else piece
+    return joined
+
+
+def code_span(text: str) -> str:
+    """Format text as Markdown inline code, replacing `|` with `│` so that it cannot end a table cell."""
+    content = " ".join(printable(text).replace("|", "│").split())
+    if not content:
+        return ""
+    longest = max((len(run) for run in _FENCES.findall(content)), default=0)
+    padding = " " if longest else ""
+    fence = "`" * (longest + 1)
+    return f"{fence}{padding}{content}{padding}{fence}"
+
+
+def _escape_words(text: str) -> str:
+    """Wrap words that Markdown could interpret in backticks, preserving leading and trailing space."""
+    words = " ".join(word if _PLAIN.fullmatch(word) else code_span(word) for word in text.split())
+    before, after = text[:1].isspace(), text[-1:].isspace()
+    return f"{' ' if before else ''}{words}{' ' if after and words else ''}"
+
+
+def _format_row(finding: Finding) -> str:
+    diagnostic = finding.diagnostic
+    location = code_span(f"{truncate(finding.path, _MAX_SUMMARY_LENGTH)}:{finding.line}")
+    hint = f"<br>hint: {escape_prose(finding.hint)}" if finding.hint else ""
+    message = escape_prose(finding.message)
+    return f"| {location} | {diagnostic.severity} {code_span(diagnostic.reason)} | {message}{hint} |"
+
+
+def _format_omitted_findings(findings: Sequence[Finding]) -> list[str]:
+    if not findings:
+        return []
+    return [
+        "",
+        format_counts(finding.diagnostic for finding in findings) + " omitted to fit the size limit",
+    ]
+
+
+def _format_omitted_roots(count: int) -> list[str]:
+    return ["", f"{plural(count, 'project summary', 'project summaries')} omitted"] if count else []
+
+
+def _count_fitting_lines(lines: Sequence[str], remaining: int) -> int:
+    """Count how many of the leading lines fit in `remaining` bytes."""
+    count = 0
+    for line in lines:
+        remaining -= _count_bytes([line])
+        if remaining < 0:
+            break
+        count += 1
+    return count
+
+
+def _count_bytes(lines: Iterable[str]) -> int:
+    return sum(len(line.encode()) + 1 for line in lines)
+
+
+def _by_file(finding: Finding) -> tuple[str, int, int]:
+    return finding.path, finding.line, finding.column

@@ -1,0 +1,240 @@
+"""The `Diagnostic` type, with deduplication and JSON serialization."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Iterable
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Any, Final
+
+from kagent_render.common.diagnostics.reasons import Condition, Reason
+
+FieldPath = tuple[str | int, ...]
+"""Keys and indexes that lead to a field, such as `("spec", "tools", 1, "agent")`."""
+
+
+_ARTIFACT_REASONS: Final = frozenset({Reason.PLUGIN_MANIFEST_IGNORED, Reason.SKILL_INVALID})
+_RUNTIME_REASONS: Final = frozenset(
+    {Reason.CAPABILITY_UNSUPPORTED, Reason.CAPABILITY_UNPROVEN, Reason.FIELD_IGNORED}
+)
+
+
+class Severity(StrEnum):
+    """The severity of a diagnostic. Only errors make a command fail."""
+
+    ERROR = "error"
+    WARNING = "warning"
+    INFO = "info"
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class ObjectRef:
+    """The API version, kind, namespace and name of a Kubernetes object."""
+
+    api_version: str
+    kind: str
+    namespace: str | None
+    name: str | None
+
+    @property
+    def group(self) -> str:
+        """The API group; empty for the core group."""
+        return self.api_version.rpartition("/")[0]
+
+    def __str__(self) -> str:
+        return f"{self.kind}/{self.name}" if self.name else self.kind
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class PairRef:
+    """The names that identify a pair: a Harness and a root AgentTemplate in one namespace.
+
+    For a kagent 1.0 Agent, `template` is the name of the Agent.
+    """
+
+    namespace: str
+    harness: str
+    template: str
+
+    def __str__(self) -> str:
+        return f"{self.namespace}/{self.harness}/{self.template}"
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class PlatformAgentRef:
+    """The namespace and name of a PlatformAgent."""
+
+    namespace: str
+    name: str
+
+    def __str__(self) -> str:
+        return f"{self.namespace}/{self.name}"
+
+
+class AgentNames:
+    """Names the agents of a project in messages. `pairs` are all the pairs that the reader could mean."""
+
+    def __init__(self, pairs: Iterable[PairRef] = ()) -> None:
+        self._harnesses: dict[tuple[str, str], set[str]] = {}
+        for pair in pairs:
+            self._harnesses.setdefault((pair.namespace, pair.template), set()).add(pair.harness)
+
+    def format(self, agent: PairRef | PlatformAgentRef) -> str:
+        """Return `namespace/name`, or `namespace/harness/name` if the template has another Harness too."""
+        if isinstance(agent, PlatformAgentRef):
+            return str(agent)
+        others = self._harnesses.get((agent.namespace, agent.template), set()) - {agent.harness}
+        return str(agent) if others else f"{agent.namespace}/{agent.template}"
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class SourcePosition:
+    """A position in a source file. Line and column are 1-based."""
+
+    path: str
+    line: int
+    column: int
+
+    def __str__(self) -> str:
+        return f"{self.path}:{self.line}:{self.column}"
+
+
+@dataclass(frozen=True, slots=True)
+class Diagnostic:
+    """An error, warning or note about the user's input.
+
+    Messages and hints must never contain credentials or content from files outside the repository.
+
+    Attributes:
+        message: What is wrong, as one sentence without a final period. Literals go in backticks.
+        hint: How to fix the problem.
+        pair: The pair that was being compiled, if any.
+        sensitive: Whether to hide the source line because it may contain a credential.
+    """
+
+    reason: Reason
+    message: str
+    severity: Severity = Severity.ERROR
+    hint: str | None = None
+    object: ObjectRef | None = None
+    field: str | None = None
+    source: SourcePosition | None = None
+    pair: PairRef | None = None
+    sensitive: bool = dataclasses.field(default=False, compare=False)
+
+    @property
+    def condition(self) -> Condition | None:
+        """The pair's status condition that this kind of problem affects, such as `ResolvedRefs`, or None."""
+        return self.reason.condition
+
+    @property
+    def is_error(self) -> bool:
+        """Whether the severity is `ERROR`."""
+        return self.severity is Severity.ERROR
+
+    def with_pair(self, pair: PairRef) -> Diagnostic:
+        """Return the diagnostic marked as found while compiling `pair`, unless it already names a pair."""
+        return self if self.pair is not None else dataclasses.replace(self, pair=pair)
+
+
+def format_field(path: FieldPath) -> str:
+    """Format a field path in Kubernetes style, such as `spec.tools[1].agent.name`."""
+    text = ""
+    for step in path:
+        if isinstance(step, int) or "." in step or "/" in step or not step:
+            text += f"[{step}]"
+        else:
+            text += f".{step}" if text else step
+    return text
+
+
+def deduplicate(diagnostics: Iterable[Diagnostic]) -> list[Diagnostic]:
+    """Keep the first diagnostic for each reason, object and field, and sort by position.
+
+    There are two exceptions. If a field is unsupported on several Harnesses, one diagnostic per Harness is
+    kept, unless the messages are identical. A warning or note about an artifact's content appears only
+    once, even if several manifests refer to the artifact.
+    """
+    kept: dict[tuple[object, ...], Diagnostic] = {}
+    for diagnostic in diagnostics:
+        position = diagnostic.source if diagnostic.object is None or diagnostic.field is None else None
+        key = (diagnostic.reason, diagnostic.object, diagnostic.field, position)
+        kept.setdefault((*key, _harness_key(diagnostic)), diagnostic)
+    unique: dict[object, Diagnostic] = {}
+    for diagnostic in sorted(kept.values(), key=_source_order):
+        unique.setdefault(_display_key(diagnostic), diagnostic)
+    return list(unique.values())
+
+
+def _harness_key(diagnostic: Diagnostic) -> str | None:
+    """Return the Harness name if the diagnostic is about which features its runtime supports, or else None.
+
+    `deduplicate` uses the name to keep one such diagnostic per Harness.
+    """
+    pair = diagnostic.pair if diagnostic.reason in _RUNTIME_REASONS else None
+    return pair.harness if pair is not None else None
+
+
+def _display_key(diagnostic: Diagnostic) -> object:
+    """Return a key that is equal for diagnostics that a user would see as repetitions."""
+    if diagnostic.reason in _ARTIFACT_REASONS and not diagnostic.is_error:
+        return diagnostic.reason, diagnostic.message
+    if diagnostic.reason in _RUNTIME_REASONS:
+        return diagnostic.reason, diagnostic.object, diagnostic.field, diagnostic.message
+    return diagnostic
+
+
+def escalate_warnings(diagnostics: Iterable[Diagnostic], *, strict: bool) -> list[Diagnostic]:
+    """Turn warnings into errors if `strict` is set."""
+    if not strict:
+        return list(diagnostics)
+    return [
+        dataclasses.replace(item, severity=Severity.ERROR) if item.severity is Severity.WARNING else item
+        for item in diagnostics
+    ]
+
+
+def _source_order(diagnostic: Diagnostic) -> tuple[object, ...]:
+    source = diagnostic.source
+    position = (source.path, source.line, source.column) if source else ("", 0, 0)
+    return (*position, diagnostic.reason.value, diagnostic.field or "", str(diagnostic.pair or ""))
+
+
+def serialize_diagnostic(diagnostic: Diagnostic) -> dict[str, Any]:
+    """Convert a diagnostic for JSON output. Every key is present, with null for missing values."""
+    return {
+        "reason": diagnostic.reason.value,
+        "condition": diagnostic.condition.value if diagnostic.condition else None,
+        "severity": diagnostic.severity.value,
+        "message": diagnostic.message,
+        "hint": diagnostic.hint,
+        "object": serialize_object_ref(diagnostic.object),
+        "field": diagnostic.field,
+        "source": _serialize_source(diagnostic.source),
+        "pair": _serialize_pair(diagnostic.pair),
+    }
+
+
+def serialize_object_ref(ref: ObjectRef | None) -> dict[str, Any] | None:
+    """Convert an object reference for JSON output."""
+    if ref is None:
+        return None
+    return {
+        "apiVersion": ref.api_version,
+        "kind": ref.kind,
+        "namespace": ref.namespace,
+        "name": ref.name,
+    }
+
+
+def _serialize_source(source: SourcePosition | None) -> dict[str, Any] | None:
+    if source is None:
+        return None
+    return {"path": source.path, "line": source.line, "column": source.column}
+
+
+def _serialize_pair(pair: PairRef | None) -> dict[str, Any] | None:
+    if pair is None:
+        return None
+    return {"namespace": pair.namespace, "harness": pair.harness, "template": pair.template}

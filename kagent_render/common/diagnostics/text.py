@@ -1,0 +1,203 @@
+"""Format diagnostics for a terminal, with source excerpts and optional colour."""
+
+from __future__ import annotations
+
+import re
+import unicodedata
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import Final
+
+from kagent_render.common.diagnostics.model import AgentNames, Diagnostic, Severity
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.wording import plural
+from kagent_render.common.values import value_class
+
+_COLOURS = {Severity.ERROR: "1;31", Severity.WARNING: "1;33", Severity.INFO: "1;36"}
+
+_MAX_LOCATIONS = 3
+_TAB = "    "
+
+
+_NOUNS: Final = {Severity.ERROR: "error", Severity.WARNING: "warning", Severity.INFO: "note"}
+
+
+_INVISIBLE: Final = re.compile(
+    "[\u034f\u115f\u1160\u17b4\u17b5\u180b-\u180f\u2800\u3164\ufe00-\ufe0d\uffa0\U000e0100-\U000e01ef]"
+    "|(?<![#*0-9\xa9\xae\u203c-\u3299\U0001f000-\U0001faff])[\ufe0e\ufe0f]"
+)
+"""Invisible characters that `str.isprintable` accepts. A variation selector after an emoji is allowed."""
+
+
+@value_class
+class Style:
+    """ANSI text styles. If `colour` is False, all methods return the text unchanged."""
+
+    colour: bool = False
+
+    def _wrap(self, code: str, text: str) -> str:
+        return f"\033[{code}m{text}\033[0m" if self.colour else text
+
+    def severity(self, severity: Severity, text: str) -> str:
+        """Colour text according to a severity."""
+        return self._wrap(_COLOURS[severity], text)
+
+    def bold(self, text: str) -> str:
+        """Make text bold."""
+        return self._wrap("1", text)
+
+    def dim(self, text: str) -> str:
+        """Dim secondary text."""
+        return self._wrap("2", text)
+
+    def frame(self, text: str) -> str:
+        """Colour the gutter and arrows of a source excerpt."""
+        return self._wrap("34", text)
+
+    def hint(self, text: str) -> str:
+        """Colour the label of a hint."""
+        return self._wrap("1;36", text)
+
+    def good(self, text: str) -> str:
+        """Colour text green to indicate success."""
+        return self._wrap("32", text)
+
+    def bad(self, text: str) -> str:
+        """Colour text red to indicate failure."""
+        return self._wrap("31", text)
+
+
+def format_diagnostics(
+    diagnostics: Sequence[Diagnostic],
+    style: Style,
+    source_line: Callable[[str, int], str | None],
+    display_path: Callable[[str], str],
+    names: AgentNames | None = None,
+) -> str:
+    """Format warnings and notes grouped by reason, followed by each error with its source line.
+
+    `source_line` returns the text at a path and line number. `display_path` converts a path for display.
+    `names` defaults to the names of the agents that the diagnostics mention.
+    """
+    names = names or AgentNames(it.pair for it in diagnostics if it.pair)
+    others: dict[tuple[Severity, Reason], list[Diagnostic]] = {}
+    for diagnostic in diagnostics:
+        if not diagnostic.is_error:
+            others.setdefault((diagnostic.severity, diagnostic.reason), []).append(diagnostic)
+    blocks = [_format_group(group, style, display_path) for group in others.values()]
+    errors = (diagnostic for diagnostic in diagnostics if diagnostic.is_error)
+    blocks += [_format_error(error, style, source_line, display_path, names) for error in errors]
+    return escape_log_commands("\n\n".join("\n".join(block) for block in blocks))
+
+
+def escape_log_commands(text: str) -> str:
+    """Escape `##[`, which CI runners interpret as a command anywhere in a log line."""
+    return text.replace("##[", "##\\[")
+
+
+def format_counts(diagnostics: Iterable[Diagnostic], *, notes_hidden: bool = False) -> str:
+    """Summarize diagnostics, for example as `2 errors, 1 warning`.
+
+    If `notes_hidden` is set, notes are counted as `3 notes with -v`, to tell the user how to see them.
+    """
+    counts = {Severity.ERROR: 0, Severity.WARNING: 0, Severity.INFO: 0}
+    for diagnostic in diagnostics:
+        counts[diagnostic.severity] += 1
+    parts = [plural(count, _NOUNS[severity]) for severity, count in counts.items() if count]
+    return ", ".join(parts) + (" with -v" if notes_hidden and counts[Severity.INFO] else "")
+
+
+def _format_group(group: list[Diagnostic], style: Style, display_path: Callable[[str], str]) -> Iterator[str]:
+    """Format diagnostics that share a reason, printing each distinct message and hint once."""
+    messages: dict[str, list[Diagnostic]] = {}
+    for diagnostic in group:
+        messages.setdefault(diagnostic.message, []).append(diagnostic)
+    last = {diagnostic.hint: diagnostic.message for diagnostic in group if diagnostic.hint}
+    for message, same in messages.items():
+        yield from _format_heading(same[0], style)
+        # A migration reports these places only once, so the user must be able to see all of them.
+        shows_all = same[0].reason in (Reason.MIGRATION_LOSSY, Reason.MIGRATION_INCOMPLETE)
+        limit = len(same) if shows_all else _MAX_LOCATIONS
+        for diagnostic in same[:limit]:
+            yield f"  {style.frame('-->')} {_format_location(diagnostic, display_path)}"
+        if len(same) > limit:
+            yield f"  {style.frame('=')} and {plural(len(same) - limit, 'more location')}"
+        for hint in (hint for hint, last_message in last.items() if last_message == message):
+            yield f"  {style.hint('hint')}: {printable(hint)}"
+
+
+def _format_error(
+    error: Diagnostic,
+    style: Style,
+    source_line: Callable[[str, int], str | None],
+    display_path: Callable[[str], str],
+    names: AgentNames,
+) -> Iterator[str]:
+    yield from _format_heading(error, style)
+    if error.source is not None:
+        yield f"  {style.frame('-->')} {_format_location(error, display_path)}"
+        yield from _format_excerpt(error, style, source_line)
+    if error.pair is not None:
+        yield f"  {style.frame('=')} while preparing {printable(names.format(error.pair))}"
+    if error.hint:
+        yield f"  {style.hint('hint')}: {printable(error.hint)}"
+
+
+def _format_heading(diagnostic: Diagnostic, style: Style) -> Iterator[str]:
+    label = style.severity(diagnostic.severity, f"{diagnostic.severity.value}[{diagnostic.reason}]")
+    yield f"{label}: {style.bold(printable(diagnostic.message))}"
+
+
+def _format_location(diagnostic: Diagnostic, display_path: Callable[[str], str]) -> str:
+    source = diagnostic.source
+    if source is None:
+        return printable(str(diagnostic.object))
+    location = f"{display_path(printable(source.path))}:{source.line}:{source.column}"
+    suffix = f" in {diagnostic.object}" if diagnostic.object and diagnostic.object.kind else ""
+    return location + printable(suffix + (f" at {diagnostic.field}" if diagnostic.field else ""))
+
+
+def _format_excerpt(
+    diagnostic: Diagnostic, style: Style, source_line: Callable[[str, int], str | None]
+) -> Iterator[str]:
+    """Underline the field in its source line, unless the line may contain a credential."""
+    source = diagnostic.source
+    if source is None or diagnostic.sensitive:
+        return
+    text = source_line(source.path, source.line)
+    if text is None:
+        return
+    number = str(source.line)
+    before, shown = text[: source.column - 1], printable(text.replace("\t", _TAB).rstrip())
+    indent = " " * _display_width(before)
+    length = max(1, _display_width(text[source.column - 1 :].split(":", 1)[0].rstrip()))
+    margin = " " * len(number)
+    yield f" {margin} {style.frame('|')}"
+    yield f" {style.frame(number)} {style.frame('|')} {shown[:200]}"
+    if len(indent) < 200:
+        carets = "^" * min(length, 200 - len(indent))
+        yield f" {margin} {style.frame('|')} {indent}{style.severity(diagnostic.severity, carets)}"
+
+
+def _display_width(text: str) -> int:
+    """Return the number of terminal columns that the text occupies."""
+    return sum(_character_width(character) for character in text.replace("\t", _TAB))
+
+
+def _character_width(character: str) -> int:
+    if unicodedata.combining(character):
+        return 0
+    return 2 if unicodedata.east_asian_width(character) in "WF" else 1
+
+
+def printable(text: str) -> str:
+    """Replace control and invisible characters with U+FFFD.
+
+    This prevents a manifest from injecting terminal escape sequences or hiding text from a reviewer.
+    """
+    if text.isascii() and text.isprintable():
+        return text
+    shown = "".join(
+        character if character.isprintable() or character == " " else "\N{REPLACEMENT CHARACTER}"
+        for character in text
+    )
+    return shown if shown.isascii() else _INVISIBLE.sub("\N{REPLACEMENT CHARACTER}", shown)

@@ -1,0 +1,206 @@
+"""Parsed manifests that can report the source position of any field."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Any, Protocol
+
+from kagent_render.common.diagnostics.model import (
+    Diagnostic,
+    FieldPath,
+    ObjectRef,
+    Severity,
+    SourcePosition,
+    format_field,
+)
+from kagent_render.common.diagnostics.reasons import Reason
+
+
+class Locator(Protocol):
+    """Maps the fields of a YAML document to 1-based line and column numbers."""
+
+    def locate(self, field: FieldPath) -> tuple[int, int]:
+        """Return the position of a key or list item, or of its nearest ancestor if it is missing."""
+        ...
+
+    def locate_literal(self, field: FieldPath) -> tuple[int, int] | None:
+        """Return the first line number and indentation of a `|` block, or None for any other value."""
+        ...
+
+
+class BuildOrigin(ABC):
+    """The locator of an object that kustomize or Helm built, whose fields may come from several files.
+
+    Attributes:
+        entrypoint: The label of the entry point that built the object.
+        unresolved: The fields that contain a Flux variable with an unknown value, each with a message.
+        hashed_secrets: The fields that name a generated Secret whose name has a hash of its files.
+    """
+
+    entrypoint: str | None
+    unresolved: Sequence[tuple[FieldPath, str]]
+    hashed_secrets: Sequence[FieldPath]
+
+    @abstractmethod
+    def position(self, field: FieldPath) -> SourcePosition:
+        """Return the place in the repository that sets a field."""
+
+
+@dataclass(frozen=True, eq=False)
+class Document:
+    """A Kubernetes object parsed from a source file.
+
+    Attributes:
+        value: The object as JSON-compatible data.
+        prefix: The object's path within its YAML document, such as `("items", 0)` in a List.
+    """
+
+    path: str
+    value: Mapping[str, Any]
+    locator: Locator
+    prefix: FieldPath = ()
+
+    @cached_property
+    def ref(self) -> ObjectRef:
+        """The object's API version, kind, namespace and name. Each is None or "" unless set to a string."""
+        metadata = self.value.get("metadata")
+        metadata = metadata if isinstance(metadata, dict) else {}
+        return ObjectRef(
+            _string_or_none(self.value.get("apiVersion")) or "",
+            _string_or_none(self.value.get("kind")) or "",
+            _string_or_none(metadata.get("namespace")),
+            _string_or_none(metadata.get("name")),
+        )
+
+    @property
+    def entrypoint(self) -> str | None:
+        """The label of the entry point that built the object, or None if it was read as written."""
+        return self.locator.entrypoint if isinstance(self.locator, BuildOrigin) else None
+
+    def source_field(self, field: FieldPath) -> FieldPath:
+        """Return the path of `field` as it is written in the manifest. See `TranslatedDocument`."""
+        return field
+
+    def position(self, field: FieldPath) -> SourcePosition:
+        """Return the position of `field`, or of its nearest ancestor if it is missing."""
+        if isinstance(self.locator, BuildOrigin):
+            return self.locator.position(self.prefix + field)
+        line, column = self.locator.locate(self.prefix + field)
+        return SourcePosition(self.path, line, column)
+
+    def text_position(self, field: FieldPath, line: int, column: int) -> SourcePosition:
+        """Convert a 1-based position within a string field to a position in the file.
+
+        This is exact only for `|` blocks. For other strings, the position of the field is returned.
+        """
+        literal = self.locator.locate_literal(self.prefix + field)
+        if literal is None:
+            return self.position(field)
+        return SourcePosition(self.path, literal[0] + line - 1, literal[1] + column)
+
+    def diagnostic(
+        self,
+        reason: Reason,
+        field: FieldPath,
+        message: str,
+        *,
+        hint: str | None = None,
+        severity: Severity = Severity.ERROR,
+        sensitive: bool = False,
+    ) -> Diagnostic:
+        """Create a diagnostic that points to `field`."""
+        return Diagnostic(
+            reason,
+            message,
+            severity=severity,
+            hint=hint,
+            object=self.ref,
+            field=format_field(self.source_field(field)) or None,
+            source=self.position(field),
+            sensitive=sensitive,
+        )
+
+
+@dataclass(frozen=True, eq=False)
+class SensitiveDocument(Document):
+    """A manifest that may contain credentials in the fields whose paths are listed in `literals`.
+
+    Its diagnostics do not show the source lines of those fields.
+    """
+
+    literals: tuple[FieldPath, ...] = ()
+
+    @cached_property
+    def _sensitive_lines(self) -> frozenset[int]:
+        return frozenset(self.position(field).line for field in self.literals)
+
+    def diagnostic(
+        self,
+        reason: Reason,
+        field: FieldPath,
+        message: str,
+        *,
+        hint: str | None = None,
+        severity: Severity = Severity.ERROR,
+        sensitive: bool = False,
+    ) -> Diagnostic:
+        """Create a diagnostic for `field`, without quoting its line if a credential may be on that line."""
+        hidden = sensitive or self.position(field).line in self._sensitive_lines
+        return super().diagnostic(reason, field, message, hint=hint, severity=severity, sensitive=hidden)
+
+
+def mark_sensitive(document: Document, literals: Iterable[FieldPath]) -> SensitiveDocument:
+    """Return a copy of `document` whose diagnostics do not quote lines that may contain credentials.
+
+    `literals` has the paths of the fields to hide. A document that is already a SensitiveDocument is
+    returned unchanged, and keeps its original list of fields.
+    """
+    if isinstance(document, SensitiveDocument):
+        return document
+    return SensitiveDocument(
+        document.path, document.value, document.locator, document.prefix, tuple(literals)
+    )
+
+
+@dataclass(frozen=True, eq=False, kw_only=True)
+class TranslatedDocument(Document):
+    """A view of the manifest `original` that accepts the field paths of another API version.
+
+    `translate` converts such a path to the one in the manifest, so diagnostics show what the user wrote.
+    """
+
+    original: Document
+    translate: Callable[[FieldPath], FieldPath]
+
+    def source_field(self, field: FieldPath) -> FieldPath:
+        """Return the path of `field` as it is written in the manifest."""
+        return self.translate(field)
+
+    def position(self, field: FieldPath) -> SourcePosition:
+        """Return the position of `field`, or of its nearest ancestor if it is missing."""
+        return self.original.position(self.translate(field))
+
+    def text_position(self, field: FieldPath, line: int, column: int) -> SourcePosition:
+        """Convert a 1-based position within a string field to a position in the file."""
+        return self.original.text_position(self.translate(field), line, column)
+
+
+def translate_fields(document: Document, translate: Callable[[FieldPath], FieldPath]) -> TranslatedDocument:
+    """Return a view of `document` that passes field paths through `translate`, unless it is one already."""
+    if isinstance(document, TranslatedDocument):
+        return document
+    return TranslatedDocument(
+        document.path,
+        document.value,
+        document.locator,
+        document.prefix,
+        original=document,
+        translate=translate,
+    )
+
+
+def _string_or_none(value: object) -> str | None:
+    return value if isinstance(value, str) else None

@@ -1,0 +1,217 @@
+"""Deterministic JSON encoding, digests and strict JSON parsing.
+
+Digests use the canonical form defined by RFC 8785. The standard library's C encoder matches that form except
+for floats, very large integers and the order of keys outside the Basic Multilingual Plane. If its output
+might contain one of these, the value is encoded again by a slower Python implementation.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import re
+from json.encoder import encode_basestring
+from typing import Any, Final
+
+from kagent_render.common.diagnostics.model import FieldPath, format_field
+from kagent_render.common.errors import RenderError
+
+MAX_SAFE_INTEGER: Final = 2**53
+"""A 64-bit float represents every integer up to this magnitude exactly."""
+
+_SORTED: Final = json.JSONEncoder(ensure_ascii=False, sort_keys=True, separators=(",", ":"))
+_UNSORTED: Final = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"))
+# Matches floats and long integers. A false match inside a string only costs time.
+# One pattern per prefix is several times faster than a combined one, because `re` scans for literal prefixes.
+_SLOW_PATH_NUMBERS: Final = tuple(
+    re.compile(prefix + r"-?[0-9NI](?:[0-9]{15}|[0-9]*(?:\.[0-9]|e[-+])|aN|nfinity)")
+    for prefix in ('":', ",", r"\[")
+)
+_NON_BMP: Final = re.compile("[\U00010000-\U0010ffff]")
+_INVALID_IN_YAML: Final = re.compile("[\x7f-\x9f\ufffe\uffff]")
+_UNPAIRED_SURROGATE: Final = re.compile("[\ud800-\udfff]")
+
+_MAX_DEPTH: Final = 100
+
+
+class CanonicalFormError(RenderError, ValueError):
+    """A value, such as NaN, cannot be written as deterministic JSON or YAML. `path` locates its field."""
+
+    def __init__(self, path: FieldPath, problem: str) -> None:
+        super().__init__(f"`{format_field(path)}` {problem}" if path else f"the value {problem}")
+        self.path = path
+        self.problem = problem
+
+
+def json_digest(value: Any) -> str:
+    """Return the `sha256:<hex>` digest of a value's canonical JSON."""
+    return "sha256:" + hashlib.sha256(canonical_json(value)).hexdigest()
+
+
+def text_digest(text: str) -> str:
+    """Return the `sha256:<hex>` digest of UTF-8 text."""
+    return "sha256:" + hashlib.sha256(text.encode()).hexdigest()
+
+
+def canonical_json(value: Any) -> bytes:
+    """Encode a value as canonical JSON (RFC 8785).
+
+    Raises:
+        CanonicalFormError: The value contains NaN, infinity, an integer beyond 2^53, an unpaired surrogate or
+            a non-JSON type, or is nested too deeply.
+    """
+    return _encode(value, _SORTED).encode()
+
+
+def compact_json(value: Any) -> str:
+    """Encode a value as JSON without whitespace, for embedding in YAML.
+
+    Unlike `canonical_json`, this preserves key order, allows integers of any size and escapes characters that
+    YAML forbids.
+
+    Raises:
+        CanonicalFormError: The value cannot be represented in JSON.
+    """
+    text = _encode(value, _UNSORTED)
+    if _INVALID_IN_YAML.search(text):
+        return _INVALID_IN_YAML.sub(lambda found: f"\\u{ord(found[0]):04x}", text)
+    return text
+
+
+def format_number(value: float) -> str:
+    """Format a finite float as ECMAScript does (RFC 8785, section 3.2.2.3)."""
+    if value == 0:
+        return "0"
+    mantissa, _, exponent = repr(abs(value)).partition("e")
+    whole, _, fraction = mantissa.partition(".")
+    digits = (whole + fraction).lstrip("0")
+    point = int(exponent or 0) + len(whole) - (len(whole + fraction) - len(digits))
+    return ("-" if value < 0 else "") + _insert_decimal_point(digits.rstrip("0"), point)
+
+
+def _insert_decimal_point(digits: str, point: int) -> str:
+    """Format the number `0.<digits> * 10**point`."""
+    if len(digits) <= point <= 21:
+        return digits + "0" * (point - len(digits))
+    if 0 < point <= 21:
+        return f"{digits[:point]}.{digits[point:]}"
+    if -6 < point <= 0:
+        return "0." + "0" * -point + digits
+    fraction = f".{digits[1:]}" if len(digits) > 1 else ""
+    return f"{digits[0]}{fraction}e{point - 1:+d}"
+
+
+def _encode(value: Any, encoder: json.JSONEncoder) -> str:
+    if isinstance(value, int | float):
+        return _encode_in_python(value, encoder)
+    try:
+        text = encoder.encode(value)
+    except (TypeError, ValueError, RecursionError):
+        return _encode_in_python(value, encoder)
+    needs_slow_path = any(pattern.search(text) for pattern in _SLOW_PATH_NUMBERS) or (
+        not text.isascii() and (_NON_BMP.search(text) or _UNPAIRED_SURROGATE.search(text))
+    )
+    return _encode_in_python(value, encoder) if needs_slow_path else text
+
+
+def _encode_in_python(value: Any, encoder: json.JSONEncoder) -> str:
+    out: list[str] = []
+    try:
+        _write(value, (), out, encoder.sort_keys)
+    except RecursionError:
+        raise CanonicalFormError((), "is nested too deeply or has a circular reference") from None
+    return "".join(out)
+
+
+def _write(value: Any, path: FieldPath, out: list[str], canonical: bool) -> None:
+    if isinstance(value, dict):
+        _write_mapping(value, path, out, canonical)
+    elif isinstance(value, list | tuple):
+        opening = "["
+        for index, item in enumerate(value):
+            out.append(opening)
+            _write(item, (*path, index), out, canonical)
+            opening = ","
+        out.append("]" if value else "[]")
+    else:
+        out.append(_format_scalar(value, path, canonical))
+
+
+def _write_mapping(value: dict[Any, Any], path: FieldPath, out: list[str], canonical: bool) -> None:
+    for key in value:
+        if not isinstance(key, str):
+            raise CanonicalFormError(path, "has a key that is not a string")
+        if _UNPAIRED_SURROGATE.search(key):
+            raise CanonicalFormError(path, "has a key with an unpaired surrogate")
+    opening = "{"
+    for key in sorted(value, key=_utf16_units) if canonical else value:
+        out.append(f"{opening}{encode_basestring(key)}:")
+        _write(value[key], (*path, key), out, canonical)
+        opening = ","
+    out.append("}" if value else "{}")
+
+
+def _utf16_units(key: str) -> bytes:
+    return key.encode("utf-16-be")
+
+
+def _format_scalar(value: Any, path: FieldPath, canonical: bool) -> str:
+    if isinstance(value, str):
+        if _UNPAIRED_SURROGATE.search(value):
+            raise CanonicalFormError(path, "contains an unpaired surrogate")
+        return encode_basestring(value)
+    if value is None or isinstance(value, bool):
+        return {None: "null", True: "true", False: "false"}[value]
+    if isinstance(value, int):
+        if canonical and abs(value) > MAX_SAFE_INTEGER:
+            raise CanonicalFormError(path, "is an integer beyond 2^53")
+        return int.__repr__(value)
+    if isinstance(value, float):
+        if value != value or value in (float("inf"), float("-inf")):
+            raise CanonicalFormError(path, "is not a finite number")
+        return format_number(value)
+    raise CanonicalFormError(path, f"has the unsupported type `{type(value).__name__}`")
+
+
+class InvalidJsonError(RenderError):
+    """The input is not strict JSON. Callers put the file name in front of the message.
+
+    If the JSON comes from an AgentPlugin's image, the message is recorded in a lock, so rewording it changes
+    rendered output.
+    """
+
+
+def read_json(data: bytes) -> Any:
+    """Parse untrusted JSON. The caller must limit the size of `data`.
+
+    Raises:
+        InvalidJsonError: The input is malformed, is not UTF-8, is nested too deeply, or contains duplicate
+            keys, NaN or infinity.
+    """
+    try:
+        value = json.loads(
+            data.decode(), object_pairs_hook=_reject_duplicate_keys, parse_constant=_reject_constant
+        )
+        json.dumps(value, ensure_ascii=False).encode()  # rejects unpaired surrogates
+    except (ValueError, RecursionError):
+        raise InvalidJsonError("is not JSON in UTF-8") from None
+    if _is_deeper(value, _MAX_DEPTH):
+        raise InvalidJsonError(f"is nested more than {_MAX_DEPTH} levels deep")
+    return value
+
+
+def _reject_duplicate_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    fields = dict(pairs)
+    if len(fields) != len(pairs):
+        raise InvalidJsonError("has a duplicate key")
+    return fields
+
+
+def _reject_constant(name: str) -> None:
+    raise ValueError(name)
+
+
+def _is_deeper(value: object, levels: int) -> bool:
+    if isinstance(value, dict):
+        value = list(value.values())
+    return isinstance(value, list) and (levels == 0 or any(_is_deeper(child, levels - 1) for child in value))

@@ -1,0 +1,173 @@
+"""Write deterministic YAML that means the same to YAML 1.1 and 1.2 parsers.
+
+Keys keep their order, indentation is two spaces, and lines are never folded. Strings are unquoted if that is
+unambiguous, and multi-line strings use `|` blocks. Strings with quotes or backslashes are single-quoted when
+possible, which keeps embedded JSON readable. All other strings are double-quoted.
+"""
+
+from __future__ import annotations
+
+import functools
+import math
+import re
+from json.encoder import encode_basestring
+from typing import Any, Final
+
+from kagent_render.common.formats.json import MAX_SAFE_INTEGER, CanonicalFormError
+from kagent_render.common.formats.yaml_scalars import resolve_plain
+
+MAX_SIMPLE_KEY_LENGTH: Final = 128
+"""Longer keys use the explicit `? key` syntax, as in libyaml's emitter."""
+
+_MAX_CACHED_LENGTH: Final = 128
+# Characters that must be escaped: control characters, YAML 1.1 line breaks, byte order marks, noncharacters,
+# and bidirectional controls that could mislead a reviewer. Tab and newline are handled separately.
+_UNSAFE: Final = "\0-\x08\x0b-\x1f\x7f-\x9f\u2028\u2029\u202a-\u202e\u2066-\u2069\ufeff\ufffe\uffff"
+_SURROGATES: Final = "\ud800-\udfff"
+_TO_ESCAPE: Final = re.compile(f"[{_UNSAFE}]")
+_UNPAIRED_SURROGATE: Final = re.compile(f"[{_SURROGATES}]")
+_PLAIN: Final = re.compile(
+    rf"""
+    (?! (?: ~ | null | true | false | yes | no | on | off | y | n | = | <<
+          | [-+]? \.? (?: inf | infinity | nan )
+          | [-+]? [.0-9] [0-9_.,:]* (?: e [-+]? [0-9_.]* )?         # decimal, sexagesimal, grouped
+          | [-+]? 0 [xob] [0-9a-f_]*
+          | [0-9]{{4}} - [0-9]{{1,2}} - [0-9]{{1,2}} .*             # dates and times
+          | \.\.\. [ ] .*                                           # the end of a document
+        ) \Z )
+    (?: [a-z0-9_/.+$()^;~=<\\] | -{{1,2}} [a-z]
+      | [^\0-\xa0\u1680\u2000-\u200b\u202f\u205f\u3000{_UNSAFE}{_SURROGATES}] )
+    (?: [^: \t\n{_UNSAFE}{_SURROGATES}]++ | : (?! [ ] | \Z ) | [ ] (?! [ ]* (?: [#] | \Z ) ) )* \Z
+    """,
+    re.VERBOSE | re.IGNORECASE | re.ASCII,
+)
+_SINGLE_QUOTED: Final = re.compile(rf"""(?=.*["\\]) [^\t\n{_UNSAFE}{_SURROGATES}]* \Z""", re.VERBOSE)
+_LITERAL: Final = re.compile(rf"[^\s{_UNSAFE}{_SURROGATES}] [^{_UNSAFE}{_SURROGATES}]* \Z", re.VERBOSE)
+# Editors and commit hooks strip these, which would change a `|` block.
+_TRAILING_BLANK: Final = re.compile(r"[ \t]$", re.MULTILINE)
+
+
+def dump_yaml(value: Any) -> str:
+    """Encode JSON-compatible data as a canonical YAML document that ends with a newline.
+
+    Raises:
+        CanonicalFormError: The value contains NaN, infinity, an integer beyond 64 bits, a whole float beyond
+            2^53, an unpaired surrogate or a non-JSON type, or is nested too deeply.
+    """
+    out: list[str] = []
+    try:
+        _write(value, "", "", True, out)
+    except RecursionError:
+        raise CanonicalFormError((), "is nested too deeply or has a circular reference") from None
+    return "".join(out)
+
+
+def _write(value: Any, head: str, inner: str, inline: bool, out: list[str]) -> None:
+    """Append the YAML lines for `value` to `out`.
+
+    `head` is the text before the value on its first line, such as `key: ` or `- `. `inner` is the
+    indentation of nested entries. With `inline`, a mapping or list starts right after `head` instead of on
+    a new line.
+    """
+    if isinstance(value, str):
+        _write_string(value, head, inner, out)
+    elif isinstance(value, dict) and value:
+        if not inline:
+            out.append(head[:-1] + "\n")
+        _write_mapping(value, head if inline else inner, inner, out)
+    elif isinstance(value, list | tuple) and value:
+        if inline:
+            _write_sequence(value, head, inner, out)
+        else:
+            out.append(head[:-1] + "\n")
+            _write_sequence(value, inner[2:], inner[2:], out)
+    else:
+        out.append(f"{head}{_format_non_string(value)}\n")
+
+
+def _write_mapping(value: dict[Any, Any], lead: str, indent: str, out: list[str]) -> None:
+    inner = indent + "  "
+    for key, item in value.items():
+        text = _format_key(key)
+        if len(text) > MAX_SIMPLE_KEY_LENGTH:
+            text = f"? {text}\n{indent}"
+        # Fast path for short strings, the most common values.
+        if type(item) is str and len(item) <= _MAX_CACHED_LENGTH and "\n" not in item:
+            out.append(f"{lead}{text}: {_format_short_string(item)}\n")
+        else:
+            _write(item, f"{lead}{text}: ", inner, False, out)
+        lead = indent
+
+
+def _write_sequence(value: list[Any] | tuple[Any, ...], lead: str, indent: str, out: list[str]) -> None:
+    inner = indent + "  "
+    for item in value:
+        _write(item, lead + "- ", inner, True, out)
+        lead = indent
+
+
+def _write_string(text: str, head: str, inner: str, out: list[str]) -> None:
+    if "\n" not in text or not _LITERAL.match(text) or _TRAILING_BLANK.search(text):
+        out.append(f"{head}{_format_string(text)}\n")
+        return
+    ended = text.endswith("\n")
+    style = "|-" if not ended else "|+" if text.endswith("\n\n") else "|"
+    out.append(f"{head}{style}\n")
+    indent = inner or "  "
+    lines = text.removesuffix("\n").split("\n")
+    out.extend(f"{indent}{line}\n" if line else "\n" for line in lines)
+
+
+def _format_string(text: str) -> str:
+    return _format_short_string(text) if len(text) <= _MAX_CACHED_LENGTH else _format_inline_string(text)
+
+
+def _format_inline_string(text: str) -> str:
+    # Kubernetes also reads unusual forms such as `0_b1` as numbers.
+    if _PLAIN.match(text) and resolve_plain(text) == text:
+        return text
+    if _SINGLE_QUOTED.match(text):
+        return "'" + text.replace("'", "''") + "'"
+    quoted = encode_basestring(text)
+    if text.isascii() and "\x7f" not in text:
+        return quoted
+    if _UNPAIRED_SURROGATE.search(text):
+        raise CanonicalFormError((), "contains an unpaired surrogate")
+    return _TO_ESCAPE.sub(lambda found: f"\\u{ord(found[0]):04x}", quoted)
+
+
+@functools.lru_cache(maxsize=4096)
+def _format_key(key: object) -> str:
+    if not isinstance(key, str):
+        raise CanonicalFormError((), "has a key that is not a string")
+    return _format_inline_string(key)
+
+
+_format_short_string = functools.lru_cache(maxsize=4096)(_format_inline_string)
+
+
+def _format_non_string(value: Any) -> str:
+    """Format an empty collection, null, boolean or number."""
+    if value is None or isinstance(value, bool):
+        return {None: "null", True: "true", False: "false"}[value]
+    if isinstance(value, int):
+        if not -(2**63) <= value < 2**64:
+            raise CanonicalFormError((), "is an integer beyond 64 bits")
+        return int.__repr__(value)
+    if isinstance(value, float):
+        return _format_float(value)
+    if isinstance(value, dict | list | tuple):
+        return "{}" if isinstance(value, dict) else "[]"
+    raise CanonicalFormError((), f"has the unsupported type `{type(value).__name__}`")
+
+
+def _format_float(value: float) -> str:
+    """Format a float in YAML 1.1 syntax. Whole numbers become integers, as they do in Kubernetes."""
+    if not math.isfinite(value):
+        raise CanonicalFormError((), "is not a finite number")
+    if not value.is_integer():
+        mantissa, exponent, power = repr(value).partition("e")
+        return f"{mantissa if '.' in mantissa else mantissa + '.0'}{exponent}{power}"
+    if abs(value) > MAX_SAFE_INTEGER:
+        raise CanonicalFormError((), "is a whole number beyond 2^53")
+    return str(int(value))

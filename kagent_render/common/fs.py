@@ -1,0 +1,318 @@
+"""Interfaces for reading project files and writing output, independent of where the files are stored.
+
+This module does no I/O. Readers for the working tree, the Git index and commits are in `source.readers`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import dataclass, field, replace
+from enum import Enum
+from typing import Final, Protocol
+
+from kagent_render.common.errors import RenderError
+from kagent_render.common.values import value_class
+
+MAX_READ_BYTES: Final = 32 * 1024 * 1024
+"""Default size limit for reading a file."""
+
+UNRESOLVED_CONFLICT: Final = "has an unresolved merge conflict"
+"""`ReadError.problem` for a file with a merge conflict in the Git index."""
+
+STANDARD_INPUT: Final = "<stdin>"
+"""Placeholder path for manifests read from standard input."""
+
+
+CONFIG_FILE: Final = "kagent-render.yaml"
+"""Name of the file that marks a project root."""
+
+
+class ReadError(RenderError):
+    """A file or directory cannot be read. The message is the path followed by `problem`."""
+
+    def __init__(self, path: str, problem: str) -> None:
+        super().__init__(f"`{path}` {problem}")
+        self.path = path
+        self.problem = problem
+
+
+class TooLargeError(ReadError):
+    """A file exceeds the caller's size limit."""
+
+
+class SkipReason(Enum):
+    """Why a directory listing skipped a path. Values are used in messages: "<path> is a symbolic link"."""
+
+    FILE_LINK = "is a symbolic link to a file"
+    LINK = "is a symbolic link"
+    SUBMODULE = "is a submodule that is not checked out"
+    SPARSE = "is tracked by Git, but is outside the sparse checkout"
+    NAME = "has a name that is not UTF-8"
+
+
+@value_class
+class SkippedEntry:
+    """A path that a listing skipped, such as a submodule or symlink. `target` is where a symlink points."""
+
+    path: str
+    reason: SkipReason
+    target: str = ""
+    commit: str = ""
+    """The commit that a submodule is pinned to."""
+
+
+@value_class
+class Listing:
+    """The result of `Reader.files`: sorted file paths, unreadable directories, and skipped paths."""
+
+    paths: tuple[str, ...]
+    unreadable: tuple[ReadError, ...] = ()
+    skipped: tuple[SkippedEntry, ...] = ()
+
+
+class Reader(Protocol):
+    """Read-only access to a directory tree.
+
+    Paths are relative and use `/`. Symbolic links are never followed.
+    """
+
+    def files(self, directory: str = "", *, hidden: bool = False, without: Collection[str] = ()) -> Listing:
+        """List the regular files under `directory`, recursively.
+
+        Hidden subdirectories are skipped unless `hidden` is set. Directories in `without` and names that are
+        not valid UTF-8 are always skipped. A missing directory yields an empty listing.
+        """
+        ...
+
+    def read(self, path: str, limit: int = MAX_READ_BYTES) -> bytes:
+        """Return the content of a file.
+
+        Raises:
+            ReadError: The file is missing, unreadable or larger than `limit` bytes.
+        """
+        ...
+
+    def exists(self, path: str) -> bool:
+        """Return whether `path` is a regular file."""
+        ...
+
+    def mode(self, path: str) -> int | None:
+        """Return 0o755 for an executable file, 0o644 for any other file, or None if it is missing."""
+        ...
+
+
+def split_path(path: str) -> tuple[str, ...]:
+    """Split a relative path into its components.
+
+    Raises:
+        ReadError: The path is not normalized or could escape the root.
+    """
+    parts = tuple(path.split("/")) if path else ()
+    if "\0" in path or not {"", ".", ".."}.isdisjoint(parts):
+        raise ReadError(path, "is not a valid path inside the project")
+    return parts
+
+
+def is_listed(path: str, directory: str, *, hidden: bool, without: Collection[str]) -> bool:
+    """Return whether the listing from `Reader.files(directory, ...)` should include `path`.
+
+    The path must be under `directory` and outside the directories in `without`. Paths in hidden
+    subdirectories are included only if `hidden` is set.
+    """
+    if directory and not path.startswith(f"{directory}/"):
+        return False
+    directories = path[len(directory) :].lstrip("/").split("/")[:-1]
+    if not hidden and any(name.startswith(".") for name in directories):
+        return False
+    return not any(path.startswith(f"{excluded}/") for excluded in without)
+
+
+def check_size(path: str, data: bytes, limit: int) -> bytes:
+    """Return `data`, or raise `ReadError` if it is larger than `limit` bytes."""
+    if len(data) > limit:
+        raise TooLargeError(path, f"is larger than {limit:,} bytes")
+    return data
+
+
+@value_class
+class MemoryFiles:
+    """An in-memory `Reader`, for tests and generated input."""
+
+    contents: Mapping[str, bytes]
+    executable: frozenset[str] = field(default_factory=frozenset)
+
+    def files(self, directory: str = "", *, hidden: bool = False, without: Collection[str] = ()) -> Listing:
+        """List the files under `directory`."""
+        split_path(directory)
+        return Listing(
+            tuple(
+                path
+                for path in sorted(self.contents)
+                if is_listed(path, directory, hidden=hidden, without=without)
+            )
+        )
+
+    def read(self, path: str, limit: int = MAX_READ_BYTES) -> bytes:
+        """Return the content of a file."""
+        split_path(path)
+        if path not in self.contents:
+            raise ReadError(path, "does not exist")
+        return check_size(path, self.contents[path], limit)
+
+    def exists(self, path: str) -> bool:
+        """Return whether the file exists."""
+        return path in self.contents
+
+    def mode(self, path: str) -> int | None:
+        """Return the file mode, or None if the file is missing."""
+        if path not in self.contents:
+            return None
+        return 0o755 if path in self.executable else 0o644
+
+
+@value_class
+class Subdirectory:
+    """A `Reader` rooted at a subdirectory of another reader."""
+
+    base: Reader
+    directory: str
+
+    def files(self, directory: str = "", *, hidden: bool = False, without: Collection[str] = ()) -> Listing:
+        """List the files under `directory`."""
+        start = self._path(directory)
+        listing = self.base.files(start, hidden=hidden, without=[self._path(path) for path in without])
+        return Listing(
+            tuple(map(self._relative, listing.paths)),
+            tuple(ReadError(self._relative(error.path), error.problem) for error in listing.unreadable),
+            tuple(replace(entry, path=self._relative(entry.path)) for entry in listing.skipped),
+        )
+
+    def read(self, path: str, limit: int = MAX_READ_BYTES) -> bytes:
+        """Return the content of a file."""
+        try:
+            return self.base.read(self._path(path), limit)
+        except ReadError as error:
+            raise ReadError(path, error.problem) from None
+
+    def exists(self, path: str) -> bool:
+        """Return whether the file exists."""
+        return self.base.exists(self._path(path))
+
+    def mode(self, path: str) -> int | None:
+        """Return the file mode, or None if the file is missing."""
+        return self.base.mode(self._path(path))
+
+    def _path(self, path: str) -> str:
+        split_path(path)
+        return "/".join(part for part in (self.directory, path) if part)
+
+    def _relative(self, path: str) -> str:
+        return path.removeprefix(f"{self.directory}/") if self.directory else path
+
+
+@value_class
+class ExplicitFiles:
+    """A `Reader` that adds the in-memory files in `contents` to another reader, `base`.
+
+    Listing the top directory returns only the in-memory files. The files of `base` can still be read by
+    path, and its subdirectories can still be listed.
+    """
+
+    base: Reader
+    contents: Mapping[str, bytes]
+
+    def files(self, directory: str = "", *, hidden: bool = False, without: Collection[str] = ()) -> Listing:
+        """List the in-memory files for the root, or delegate to `base` for a subdirectory."""
+        if directory:
+            return self.base.files(directory, hidden=hidden, without=without)
+        return Listing(tuple(sorted(self.contents)))
+
+    def read(self, path: str, limit: int = MAX_READ_BYTES) -> bytes:
+        """Return the content of a file."""
+        if path in self.contents:
+            return check_size(path, self.contents[path], limit)
+        return self.base.read(path, limit)
+
+    def exists(self, path: str) -> bool:
+        """Return whether the file exists."""
+        return path in self.contents or self.base.exists(path)
+
+    def mode(self, path: str) -> int | None:
+        """Return the file mode, or None if the file is missing."""
+        return 0o644 if path in self.contents else self.base.mode(path)
+
+
+class StandardInput(ExplicitFiles):
+    """A `Reader` whose only source file is the data read from standard input."""
+
+    def __init__(self, base: Reader, data: bytes) -> None:
+        super().__init__(base, {STANDARD_INPUT: data})
+
+
+class OutputEntryKind(Enum):
+    """The type of an entry in the output directory."""
+
+    FILE = "file"
+    EMPTY_DIRECTORY = "empty directory"
+    OTHER = "other"
+    """A symbolic link, a device, or a directory nested more deeply than kagent-render ever writes."""
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class OutputEntry:
+    """A file, link or empty directory found when listing the output directory."""
+
+    path: str
+    kind: OutputEntryKind = OutputEntryKind.FILE
+
+
+class OutputError(RenderError):
+    """The output directory cannot be read or written. No file is left partially written."""
+
+    def __init__(self, path: str, problem: str, hint: str | None = None) -> None:
+        super().__init__(f"`{path}` {problem}", hint)
+        self.path = path
+        self.problem = problem
+
+
+class OutputBlockedError(OutputError):
+    """A path cannot be written, because a symlink or something else that was not rendered is in the way."""
+
+
+class OutputReader(Protocol):
+    """Read-only access to an output directory on disk, in the Git index or in a commit."""
+
+    def entries(self) -> Iterable[OutputEntry]:
+        """List all entries recursively, in no particular order."""
+        ...
+
+    def read(self, path: str, limit: int) -> bytes:
+        """Return the first `limit` bytes of a file."""
+        ...
+
+
+class OutputDirectory(OutputReader, Protocol):
+    """A writable output directory. All methods raise `OutputError` on failure."""
+
+    def create(self, path: str, data: bytes, *, executable: bool = False) -> None:
+        """Create a new file and its parent directories. A failed write leaves no file behind."""
+        ...
+
+    def replace(self, source: str, target: str) -> None:
+        """Atomically rename `source` to `target`, which must be in the same directory.
+
+        If `source` is a file, it overwrites any existing file at `target`.
+        """
+        ...
+
+    def remove(self, path: str) -> None:
+        """Remove a file."""
+        ...
+
+    def remove_directory(self, path: str) -> bool:
+        """Remove a directory if it is empty, and return whether it is now absent."""
+        ...
+
+    def remove_tree(self, path: str) -> None:
+        """Remove a path recursively, without following symbolic links."""
+        ...

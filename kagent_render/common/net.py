@@ -1,0 +1,211 @@
+"""Limits, timeouts, TLS setup and error classification shared by all network clients.
+
+Servers are untrusted, so every exchange is limited in both time and size.
+`ssl` is imported on demand because most runs never use the network.
+"""
+
+from __future__ import annotations
+
+import random
+import threading
+import time
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Final, TypeVar
+
+from kagent_render.common.values import value_class
+
+if TYPE_CHECKING:
+    import ssl
+
+T = TypeVar("T")
+
+MIB: Final = 1 << 20
+CHUNK_BYTES: Final = 1 << 16
+
+
+@value_class
+class Timeouts:
+    """Download timeouts, in seconds. The defaults detect an unresponsive server within 15 seconds.
+
+    Attributes:
+        connect: Timeout for one connection attempt.
+        read: Timeout for one socket read.
+        headers: Time to receive response headers, including redirects.
+        body: Total time to download one artifact.
+        retry_window: Time after which no request to a registry is retried. Zero also disables S3 retries.
+        retry_delay: Delay before the first retry.
+    """
+
+    connect: float = 4
+    read: float = 6
+    headers: float = 9
+    body: float = 300
+    retry_window: float = 7
+    retry_delay: float = 0.25
+
+
+@value_class
+class SizeLimits:
+    """Size limits for one artifact.
+
+    Attributes:
+        entries: Maximum number of entries, checked before and after links are expanded.
+        content: Maximum total size of all files, in bytes.
+        archive: Maximum size of the download, in bytes.
+        ratio: Maximum ratio of decompressed to compressed size.
+        ratio_threshold: Decompressed size, in bytes, below which any ratio is accepted.
+    """
+
+    entries: int = 10_000
+    content: int = 100 * MIB
+    archive: int = 128 * MIB
+    ratio: int = 200
+    ratio_threshold: int = MIB
+
+
+def _ignore_progress(size: int) -> None:
+    pass
+
+
+@value_class
+class FetchContext:
+    """The size limits and timeouts for artifact downloads.
+
+    `on_received` is called with the size in bytes of each downloaded chunk, to report progress.
+    """
+
+    limits: SizeLimits = field(default_factory=SizeLimits)
+    timeouts: Timeouts = field(default_factory=Timeouts)
+    on_received: Callable[[int], None] = _ignore_progress
+
+
+@value_class
+class Deadline:
+    """A point in time on a monotonic clock."""
+
+    end: float
+    clock: Callable[[], float] = time.monotonic
+
+    @classmethod
+    def after(cls, seconds: float, clock: Callable[[], float] = time.monotonic) -> Deadline:
+        """Return a deadline that expires `seconds` from now."""
+        return cls(clock() + seconds, clock)
+
+    def remaining(self) -> float:
+        """Return the number of seconds left, or 0 if the deadline has passed."""
+        return max(0.0, self.end - self.clock())
+
+    def is_expired(self) -> bool:
+        """Return whether the deadline has passed."""
+        return self.clock() >= self.end
+
+
+@dataclass(slots=True)
+class Backoff:
+    """Exponential backoff with jitter. Not thread-safe.
+
+    Attributes:
+        initial: First delay, in seconds. It doubles after each failure.
+        maximum: Longest delay before jitter is applied, in seconds.
+        jitter: Range of the random factor that each delay is multiplied by.
+        rng: Source of random numbers between 0 and 1.
+    """
+
+    initial: float = 0.5
+    maximum: float = 30.0
+    jitter: tuple[float, float] = (0.8, 1.0)
+    rng: Callable[[], float] = random.random
+    _failures: int = field(default=0, init=False)
+
+    def next_delay(self) -> float:
+        """Record a failure and return the number of seconds to wait before retrying."""
+        delay = min(self.maximum, self.initial * 2.0 ** min(self._failures, 30))
+        self._failures += 1
+        low, high = self.jitter
+        return delay * (low + (high - low) * self.rng())
+
+    def reset(self) -> None:
+        """Return to the initial delay after a success."""
+        self._failures = 0
+
+
+def run_with_timeout(seconds: float, work: Callable[[], T]) -> T:
+    """Call `work` on a daemon thread and wait up to `seconds` for its result or exception.
+
+    This limits the total time of a request. A socket timeout cannot do that, because it restarts
+    whenever the server sends another byte.
+
+    Raises:
+        TimeoutError: `work` did not finish in time. Its thread keeps running.
+    """
+    results: list[T] = []
+    errors: list[BaseException] = []
+
+    def run() -> None:
+        try:
+            results.append(work())
+        except BaseException as error:
+            errors.append(error)
+
+    worker = threading.Thread(target=run, daemon=True)
+    worker.start()
+    worker.join(seconds)
+    if errors:
+        # Left in the list, the error would form a reference cycle that keeps a failed download in memory.
+        raise errors.pop()
+    if not results:
+        raise TimeoutError
+    return results[0]
+
+
+def read_limited(
+    read: Callable[[int], bytes],
+    limit: int,
+    overflow_error: Exception,
+    on_received: Callable[[int], None] = _ignore_progress,
+) -> bytes:
+    """Read a stream to its end, raising `overflow_error` as soon as it exceeds `limit` bytes."""
+    data = bytearray()
+    while chunk := read(CHUNK_BYTES):
+        data += chunk
+        on_received(len(chunk))
+        if len(data) > limit:
+            raise overflow_error
+    return bytes(data)
+
+
+def create_tls_context(ca_file: str | None = None) -> ssl.SSLContext:
+    """Create a client context for TLS 1.2 or later.
+
+    The context trusts only `ca_file` if one is given. Otherwise it trusts the system CAs, which
+    `SSL_CERT_FILE` and `SSL_CERT_DIR` can override.
+
+    Raises:
+        OSError: `ca_file` cannot be loaded.
+    """
+    import ssl
+
+    context = ssl.create_default_context(cafile=ca_file or None)
+    context.minimum_version = ssl.TLSVersion.TLSv1_2
+    return context
+
+
+def is_certificate_error(error: object) -> bool:
+    """Return whether `error`, or an exception that it wraps, is a certificate verification failure."""
+    import ssl
+
+    pending = [error]
+    while pending:
+        cause = pending.pop()
+        if isinstance(cause, ssl.SSLCertVerificationError):
+            return True
+        if isinstance(cause, BaseException):
+            # requests and urllib3 store the original exception in `args` or `reason`.
+            pending += [cause.__cause__, *cause.args, getattr(cause, "reason", None)]
+    return False
+
+
+def is_transient_status(status: int) -> bool:
+    """Return whether a request that failed with this HTTP status is worth retrying."""
+    return status == 429 or status >= 500

@@ -1,0 +1,40 @@
+"""Adapters that translate a bundle into the configuration of a specific runtime."""
+
+from __future__ import annotations
+
+import functools
+from typing import TYPE_CHECKING
+
+from kagent_render.manifests.hub import Variant
+
+if TYPE_CHECKING:
+    from kagent_render.compiler.adapters.base import Adapter
+
+
+@functools.cache
+def get_adapter(variant: Variant, *, stock: bool = False) -> Adapter:
+    """Return the adapter for a Harness variant, importing it on first use.
+
+    With `stock`, return the adapter for the runtime that kagent's controller starts.
+    """
+    if stock:
+        from kagent_render.compiler.adapters.stock import ADAPTERS
+
+        return ADAPTERS[variant]
+    match variant:
+        case Variant.PYTHON | Variant.KAGENT:
+            from kagent_render.compiler.adapters import python as python
+
+            return python
+        case Variant.BYO:
+            from kagent_render.compiler.adapters import byo as byo
+
+            return byo
+        case Variant.CLAUDE:
+            from kagent_render.compiler.adapters import claude as claude
+
+            return claude
+        case Variant.CODEX:
+            from kagent_render.compiler.adapters import codex as codex
+
+            return codex

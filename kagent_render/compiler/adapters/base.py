@@ -1,0 +1,232 @@
+"""The adapter protocol and the configuration helpers that adapters share."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Any, Protocol
+
+from kagent_render.common.diagnostics.model import Diagnostic
+from kagent_render.common.formats.json import compact_json
+from kagent_render.common.values import value_class
+from kagent_render.compiler.bundle import (
+    AgentConfiguration,
+    Bundle,
+    DedicatedTool,
+    McpTool,
+    Requirement,
+    ResolvedSkill,
+)
+from kagent_render.compiler.capabilities import CapabilityRecord
+from kagent_render.compiler.env import EnvVar, Provenance
+from kagent_render.compiler.origins import s3_endpoint
+from kagent_render.compiler.policy import Policy
+from kagent_render.compiler.providers import Provider
+from kagent_render.manifests.hub import ArtifactSource, ConfigMapKeyRef, GitSource, ModelConfig, OciSource
+
+KeyHeaders = Mapping[str, tuple[tuple[str, str], ...]]
+"""Maps an API key variable to the (header, value prefix) pairs that a client may send it in."""
+
+CONFIG_VARIABLE = "KAGENT_CONFIG_JSON"
+CARD_VARIABLE = "KAGENT_AGENT_CARD_JSON"
+
+INVOKE = "invoke"
+"""The MCP tool through which a parent calls a Dedicated agent."""
+
+INVOKE_TIMEOUT = 3600
+"""The timeout, in seconds, for a call to a Dedicated agent. It must cover a whole task."""
+
+INVOKE_PREFIX = "http://127.0.0.1:8082/mcp/"
+"""The start of every MCP URL that stands for a Dedicated agent. The agent's binding path follows."""
+
+
+_SAFE_DOCUMENT_LENGTH = 32_000
+"""A length, in characters, at which a JSON document fits in an environment variable on every target."""
+
+
+@value_class
+class ModelVariable:
+    """An environment variable that a model needs, and the field that selected the model."""
+
+    variable: EnvVar
+    chosen_by: Provenance
+
+
+@value_class
+class AdapterOutput:
+    """The configuration of a runtime, as environment variables.
+
+    Attributes:
+        models: Model settings and credentials, root agent first.
+        servers: Credentials for MCP server headers, in tool order.
+        documents: JSON documents, which go last in the container's environment.
+        builtin_tools: The tools, such as a shell, that the runtime adds to those in the manifests.
+    """
+
+    name: str
+    format: int
+    models: tuple[ModelVariable, ...]
+    servers: tuple[EnvVar, ...]
+    documents: tuple[EnvVar, ...]
+    diagnostics: tuple[Diagnostic, ...] = ()
+    builtin_tools: tuple[str, ...] = ()
+
+    @property
+    def env(self) -> tuple[EnvVar, ...]:
+        """The environment variables for models and MCP servers, which precede the Harness's own."""
+        return (*(model.variable for model in self.models), *self.servers)
+
+
+class Adapter(Protocol):
+    """The interface that each adapter module implements.
+
+    Attributes:
+        FORMAT: The output version. Increment it when the same bundle produces different bytes.
+        CREDENTIAL_PREFIX: The name prefix of variables that contain Secrets for MCP server headers.
+        KEY_HEADERS: The headers in which the runtime's model clients send each API key.
+    """
+
+    NAME: str
+    FORMAT: int
+    CREDENTIAL_PREFIX: str
+    KEY_HEADERS: KeyHeaders
+
+    def adapt(self, bundle: Bundle, policy: Policy, record: CapabilityRecord) -> AdapterOutput:
+        """Build a boundary's configuration for the runtime that `record` describes."""
+        ...
+
+    def origins(self, provider: Provider) -> tuple[str, ...]:
+        """Return each `scheme://host:port` that the runtime contacts to call a model."""
+        ...
+
+    def is_reserved_env(self, name: str) -> bool:
+        """Return whether a Harness is forbidden to set this environment variable."""
+        ...
+
+    def can_express(self, requirement: Requirement) -> bool:
+        """Return whether the runtime's configuration format supports a feature that an agent needs."""
+        ...
+
+
+def runtime_name(name: str) -> str:
+    """Convert an agent name to an identifier by replacing `-` and `.` with `_`."""
+    return name.replace("-", "_").replace(".", "_")
+
+
+def agent_card(agent: AgentConfiguration) -> dict[str, Any]:
+    """Build the A2A agent card, which advertises one gRPC interface on the loopback address."""
+    return {
+        "name": runtime_name(agent.name),
+        "description": agent.description,
+        "supportedInterfaces": [
+            {"url": "http://127.0.0.1:80", "protocolBinding": "GRPC", "protocolVersion": "1.0"}
+        ],
+        "version": "v1",
+        "capabilities": {"streaming": True},
+        "defaultInputModes": ["text"],
+        "defaultOutputModes": ["application/json" if agent.output_schema else "text"],
+        "skills": [],
+    }
+
+
+def invoke_url(tool: DedicatedTool) -> str:
+    """Return the loopback URL at which the runtime exposes a Dedicated agent as an MCP server."""
+    return f"{INVOKE_PREFIX}{tool.path}"
+
+
+def all_tools(agent: AgentConfiguration) -> Iterator[McpTool | DedicatedTool]:
+    """Iterate over the tool bindings of an agent and its Shared agents."""
+    return (tool for member in agent.members() for tool in member.tools)
+
+
+def skill_resource(skill: ResolvedSkill, policy: Policy) -> dict[str, Any]:
+    """Build the entry that a runtime uses to download a skill and verify the digest of its files."""
+    return {
+        "name": skill.name,
+        "source": _source_entry(skill.source, policy),
+        "sha256": skill.digest.removeprefix("sha256:"),
+    }
+
+
+def _source_entry(source: ArtifactSource, policy: Policy) -> dict[str, Any]:
+    origin = source.origin
+    entry: dict[str, Any]
+    if isinstance(origin, OciSource):
+        entry = {"oci": origin.reference}
+    elif isinstance(origin, GitSource):
+        entry = {"git": {"url": origin.url, "commit": origin.commit}}
+    else:
+        object_ = {
+            "endpoint": s3_endpoint(origin, policy.s3_endpoint, policy.s3_region),
+            "bucket": origin.bucket,
+            "key": origin.key,
+            "versionId": origin.version_id,
+        }
+        if region := origin.region or policy.s3_region:
+            object_["region"] = region
+        entry = {"s3": object_}
+    if source.path:
+        entry["path"] = source.path
+    return entry
+
+
+def document_variables(bundle: Bundle, documents: Mapping[str, Mapping[str, Any]]) -> tuple[EnvVar, ...]:
+    """Serialize a runtime's JSON configuration documents into environment variables.
+
+    Each variable records the manifest field at which to report errors. If the configuration may be too
+    large, this is the field that contributes the most text, so that the user knows what to shorten.
+    """
+    texts = {name: compact_json(value) for name, value in documents.items()}
+    fits = all(len(text) <= _SAFE_DOCUMENT_LENGTH for text in texts.values())
+    longest = prompt_field(bundle.agent) if fits else largest_field(bundle)
+    origins = {CARD_VARIABLE: description_field(bundle.agent)}
+    return tuple(EnvVar(name, text, origins.get(name, longest)) for name, text in texts.items())
+
+
+def largest_field(bundle: Bundle) -> Provenance:
+    """Return the source field that contributes the most bytes to a boundary's configuration."""
+    texts = [text for member in bundle.agent.members() for text in agent_strings(member)]
+    texts += (text for provider in bundle.providers for text in _model_headers(provider.model))
+    return max(texts, key=lambda text: len(compact_json(text[0]).encode()))[1]
+
+
+def prompt_field(agent: AgentConfiguration) -> Provenance:
+    """Return the field that contains or references an agent's system prompt."""
+    inline = not isinstance(agent.template.system_prompt, ConfigMapKeyRef)
+    prompt = ("spec", "systemPrompt") if inline else ("spec", "systemPromptFrom", "key")
+    return Provenance(agent.template.document, prompt)
+
+
+def description_field(agent: AgentConfiguration) -> Provenance:
+    """Return the `description` field of an agent's binding, or of the template for the root agent."""
+    return Provenance(agent.provenance.document, (*agent.provenance.field, "description"))
+
+
+def agent_strings(agent: AgentConfiguration) -> Iterator[tuple[str, Provenance]]:
+    """Yield the user-written text in an agent's configuration, each with its manifest field.
+
+    This covers the prompt, description, model name, output schema and MCP server settings.
+    """
+    yield agent.instruction, prompt_field(agent)
+    yield agent.description, description_field(agent)
+    if provider := agent.optional_provider:
+        yield provider.model.model, Provenance(provider.model.document, ("spec", "model"))
+    if output := agent.output_schema:
+        yield compact_json(output.schema), output.provenance
+    for tool in agent.tools:
+        if isinstance(tool, McpTool):
+            yield from _server_strings(tool)
+
+
+def _server_strings(tool: McpTool) -> Iterator[tuple[str, Provenance]]:
+    origin, server = tool.provenance, tool.server.server
+    for index, name in enumerate(tool.tools):
+        yield name, Provenance(origin.document, (*origin.field, "tools", index))
+    yield server.url, Provenance(server.document, ("spec", "url"))
+    for index, (_, value) in enumerate(tool.server.headers):
+        if isinstance(value, str):
+            yield value, Provenance(server.document, ("spec", "headersFrom", index))
+
+
+def _model_headers(model: ModelConfig) -> Iterator[tuple[str, Provenance]]:
+    for name, value in (model.spec.get("defaultHeaders") or {}).items():
+        yield value, Provenance(model.document, ("spec", "defaultHeaders", name))

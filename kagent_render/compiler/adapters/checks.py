@@ -1,0 +1,169 @@
+"""Checks that adapters share: model providers, HTTP headers and ignored fields."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Collection, Iterator, Sequence
+
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.wording import format_choices
+from kagent_render.compiler.bundle import AgentConfiguration
+from kagent_render.compiler.providers import Provider
+from kagent_render.manifests.hub import (
+    ManifestObject,
+    McpProtocol,
+    McpServer,
+    ModelConfig,
+    SecretKeyRef,
+)
+from kagent_render.manifests.providers import PROVIDERS
+
+_HEADER_NAME = re.compile(r"[!#$%&'*+.^_`|~0-9A-Za-z-]+")
+_HEADER_VALUE = re.compile(r"(?:[!-~](?:[ -~\t]*[!-~])?)?")
+
+_SERVED_PATH = "/mcp"
+
+
+def check_providers(
+    agent: AgentConfiguration,
+    program: str,
+    supported: Sequence[str],
+    check: Callable[[Provider], Iterator[Diagnostic]],
+) -> Iterator[Diagnostic]:
+    """Report each model whose provider is not in `supported`, and run `check` on the other models.
+
+    `program` is the name to use in messages, such as `Codex`.
+    """
+    for member in agent.members():
+        model, chosen_by = member.provider.model, member.model_choice
+        if model.provider in supported:
+            yield from check(member.provider)
+            continue
+        yield chosen_by.document.diagnostic(
+            Reason.PROVIDER_UNSUPPORTED,
+            chosen_by.field,
+            f"ModelConfig `{model.name}` uses provider `{model.provider}`, which {program} does not support",
+            hint=f"use provider {format_choices(supported)}, or attach the template to another Harness",
+        )
+
+
+def is_header_name(text: str) -> bool:
+    """Return whether `text` is a valid header name (RFC 9110 §5.6.2)."""
+    return _HEADER_NAME.fullmatch(text) is not None
+
+
+def is_header_value(text: str) -> bool:
+    """Return whether `text` is printable ASCII without leading or trailing whitespace."""
+    return _HEADER_VALUE.fullmatch(text) is not None
+
+
+def check_model_headers(model: ModelConfig, program: str, reserved: Collection[str]) -> Iterator[Diagnostic]:
+    """Report the `defaultHeaders` that `program` would drop or change.
+
+    `reserved` lists, in lowercase, the headers that the program sets itself.
+    """
+    seen: set[str] = set()
+    for name, value in (model.spec.get("defaultHeaders") or {}).items():
+        if name.lower() in seen:
+            message, hint = f"duplicate header; {program} sends only one", "remove the duplicate"
+        elif name.lower() in reserved:
+            message, hint = f"{program} sets the header itself", "remove the header"
+        elif not is_header_name(name) or not is_header_value(value):
+            message = "the header has an invalid name or value"
+            hint = "use printable ASCII without leading or trailing whitespace"
+        else:
+            seen.add(name.lower())
+            continue
+        yield model.document.diagnostic(
+            Reason.CAPABILITY_UNSUPPORTED,
+            ("spec", "defaultHeaders", name),
+            message,
+            hint=hint,
+            sensitive=True,
+        )
+
+
+def check_ignored_model_fields(provider: Provider, configured: Collection[str]) -> Iterator[Diagnostic]:
+    """Warn about ModelConfig fields that the runtime does not receive.
+
+    `configured` lists the provider fields that the adapter writes to the configuration.
+    """
+    model, name = provider.model, PROVIDERS[provider.model.provider].block
+    used = {*configured, *_fields_passed_in_env(provider, name)}
+    for field, value in provider.block.items():
+        if field not in used and not _is_unset(value):
+            yield _ignored_field_warning(
+                model, ("spec", name, field), f"ignores `{field}` for provider `{model.provider}`"
+            )
+        elif _is_zero(value):
+            yield _ignored_zero_warning(model, ("spec", name, field))
+    yield from _check_ignored_key(provider)
+
+
+def _fields_passed_in_env(provider: Provider, block: str) -> Iterator[str]:
+    if provider.endpoint_key is not None:
+        yield "endpointFrom"
+    for variable in provider.env:
+        if variable.origin is not None and variable.origin.field[:2] == ("spec", block):
+            yield str(variable.origin.field[2])
+
+
+def _check_ignored_key(provider: Provider) -> Iterator[Diagnostic]:
+    """Warn if a ModelConfig sets `apiKeySecret` or `apiKeySecretKey` but its provider ignores the field."""
+    model = provider.model
+    used = [variable.value for variable in provider.env if isinstance(variable.value, SecretKeyRef)]
+    given = {"apiKeySecret": [key.name for key in used], "apiKeySecretKey": [key.key for key in used]}
+    for field, values in given.items():
+        if model.spec.get(field) and model.spec[field] not in values:
+            behavior = f"ignores `{field}` for provider `{model.provider}`"
+            yield _ignored_field_warning(model, ("spec", field), behavior)
+
+
+def check_ignored_server_fields(server: McpServer) -> Iterator[Diagnostic]:
+    """Warn about MCP server fields that the runtime does not receive."""
+    if server.protocol is McpProtocol.SSE and server.spec.get("terminateOnClose") is False:
+        yield _ignored_field_warning(
+            server, ("spec", "terminateOnClose"), "ignores `terminateOnClose` for protocol `SSE`"
+        )
+    yield from _check_ignored_path(server)
+    last = {header.name: index for index, header in enumerate(server.headers)}
+    for index, header in enumerate(server.headers):
+        if index != last[header.name]:
+            yield _ignored_field_warning(
+                server, ("spec", "headersFrom", index), f"uses only the last `{header.name}` header"
+            )
+
+
+def _check_ignored_path(server: McpServer) -> Iterator[Diagnostic]:
+    """Warn about a custom MCPServer path, because kagent always uses `/mcp`."""
+    transport = server.spec.get("httpTransport")
+    path = transport.get("path") if isinstance(transport, dict) else None
+    if path not in (None, "", _SERVED_PATH):
+        behavior = f"ignores `path` and calls every MCPServer at `{_SERVED_PATH}`"
+        alternative = "or use a RemoteMCPServer with the full URL"
+        yield _ignored_field_warning(server, ("spec", "httpTransport", "path"), behavior, alternative)
+
+
+def _is_unset(value: object) -> bool:
+    return value is None or value is False or value in ("", {}, [])
+
+
+def _is_zero(value: object) -> bool:
+    return isinstance(value, int) and not isinstance(value, bool) and value == 0
+
+
+def _ignored_zero_warning(model: ModelConfig, field: FieldPath) -> Diagnostic:
+    return _ignored_field_warning(model, field, f"treats `{field[-1]}: 0` as unset", "or set another value")
+
+
+def _ignored_field_warning(
+    source: ManifestObject, field: FieldPath, behavior: str, alternative: str = ""
+) -> Diagnostic:
+    return source.document.diagnostic(
+        Reason.FIELD_IGNORED,
+        field,
+        f"the runtime {behavior}",
+        hint=f"remove the field {alternative}".rstrip(),
+        severity=Severity.WARNING,
+    )

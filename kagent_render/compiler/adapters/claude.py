@@ -1,0 +1,165 @@
+"""The adapter for the `claude` variant, which kagent-runtime runs on Claude Code.
+
+The configuration has the same format as for the `python` variant. This module adds checks for the model
+settings that Claude Code would silently drop or change.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from kagent_render.common.diagnostics.model import Diagnostic
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.compiler.adapters.base import AdapterOutput, KeyHeaders
+from kagent_render.compiler.adapters.checks import check_model_headers, check_providers
+from kagent_render.compiler.adapters.python import CREDENTIAL_PREFIX, build_output
+from kagent_render.compiler.bundle import Bundle, Requirement
+from kagent_render.compiler.capabilities import CapabilityRecord
+from kagent_render.compiler.policy import Policy
+from kagent_render.compiler.providers import Provider
+
+__all__ = [
+    "CREDENTIAL_PREFIX",
+    "FORMAT",
+    "KEY_HEADERS",
+    "NAME",
+    "adapt",
+    "can_express",
+    "is_reserved_env",
+    "origins",
+]
+
+NAME = "claude"
+FORMAT = 2
+KEY_HEADERS: KeyHeaders = {
+    "ANTHROPIC_API_KEY": (("x-api-key", ""),),
+    "AWS_BEARER_TOKEN_BEDROCK": (("authorization", "Bearer "),),
+}
+
+_SUPPORTED_OPTIONS = ("maxTokens", "defaultHeaders")
+"""The model options that Claude Code reads from environment variables."""
+
+RESERVED_ENV_PREFIXES = (
+    "ANTHROPIC_",
+    "API_",
+    "AWS_ENDPOINT_URL",
+    "BUN_",
+    "CCR_",
+    "CLAUDE",
+    "DISABLE_",
+    "ENABLE_",
+    "FALLBACK_",
+    "LD_",
+    "MAX_",
+    "MCP_",
+    "NODE_",
+    "VERTEX_",
+)
+RESERVED_ENV_NAMES = frozenset(
+    {
+        "AWS_CONFIG_FILE",
+        "AWS_PROFILE",
+        "AWS_SHARED_CREDENTIALS_FILE",
+        "CLOUD_ML_REGION",
+        "HOME",
+        "IS_SANDBOX",
+        "PATH",
+        "SLASH_COMMAND_TOOL_CHAR_BUDGET",
+        "XDG_CONFIG_HOME",
+    }
+)
+OVERRIDABLE_ENV = frozenset({"ANTHROPIC_API_KEY"})
+"""Variables that a Harness may set although they have a reserved prefix."""
+
+_PROVIDERS = ("Anthropic", "AnthropicVertexAI", "Bedrock")
+_MODEL_ALIAS = re.compile(r"best|fable|haiku|inherit|opus|opusplan|sonnet", re.IGNORECASE)
+_MODEL_SUFFIX = re.compile(r"\[[12]m\]", re.IGNORECASE)
+_BLANK = re.compile(r"\s|\ufeff")
+_REGION = re.compile(r"[a-z]{2,}(?:-[a-z0-9]+){0,4}", re.IGNORECASE | re.ASCII)
+_REGION_FIELDS: dict[str, tuple[str, str, str]] = {
+    "AnthropicVertexAI": ("anthropicVertexAI", "location", "us-east5"),
+    "Bedrock": ("bedrock", "region", "us-east-1"),
+}
+"""By provider: (ModelConfig section, region field, region that Claude Code uses if the value is invalid)."""
+
+
+_RESERVED_MODEL_HEADERS = frozenset({"anthropic-beta", "content-length", "content-type", "transfer-encoding"})
+_CREDENTIAL_HEADERS = {
+    "Anthropic": "x-api-key",  # would replace the key from the Secret
+    "AnthropicVertexAI": "authorization",
+    "Bedrock": "authorization",
+}
+
+
+_MULTI_REGIONS = ("eu", "us")
+
+
+def adapt(
+    bundle: Bundle,
+    policy: Policy,
+    record: CapabilityRecord,  # noqa: ARG001 - required by the Adapter protocol
+) -> AdapterOutput:
+    """Build a boundary's configuration, and report the model settings that Claude Code cannot apply."""
+    return build_output(
+        bundle, policy, NAME, FORMAT, check_providers(bundle.agent, "Claude Code", _PROVIDERS, _check_model)
+    )
+
+
+def can_express(requirement: Requirement) -> bool:
+    """Return False for model options that Claude Code has no setting for."""
+    option = (requirement.member or "").partition(".")[2]
+    return requirement.capability != "modelOptions" or option in _SUPPORTED_OPTIONS
+
+
+def is_reserved_env(name: str) -> bool:
+    """Return whether a variable could override the generated Claude Code configuration."""
+    return name not in OVERRIDABLE_ENV and (
+        name in RESERVED_ENV_NAMES or name.startswith(RESERVED_ENV_PREFIXES)
+    )
+
+
+def origins(provider: Provider) -> tuple[str, ...]:
+    """Return each `scheme://host:port` that Claude Code contacts to call a model.
+
+    For a Vertex AI multi-region location, the host is `aiplatform.<location>.rep.googleapis.com`.
+    """
+    location = provider.block.get("location")
+    if provider.model.provider == "AnthropicVertexAI" and location in _MULTI_REGIONS:
+        return (f"https://aiplatform.{location}.rep.googleapis.com:443",)
+    return provider.origins
+
+
+def _check_model(provider: Provider) -> Iterator[Diagnostic]:
+    model = provider.model
+    if not _is_sent_as_written(model.model):
+        yield model.document.diagnostic(
+            Reason.PROVIDER_UNSUPPORTED,
+            ("spec", "model"),
+            f"Claude Code would not send the model name `{model.model}` unchanged",
+            hint="use the full model name, such as `claude-sonnet-4-5`",
+        )
+    yield from _check_region(provider)
+    yield from check_model_headers(
+        model, "Claude Code", {*_RESERVED_MODEL_HEADERS, _CREDENTIAL_HEADERS[model.provider]}
+    )
+
+
+def _is_sent_as_written(name: str) -> bool:
+    if not name or _BLANK.match(name[0]) or _BLANK.match(name[-1]):
+        return False
+    return not _MODEL_ALIAS.fullmatch(name) and not _MODEL_SUFFIX.search(name)
+
+
+def _check_region(provider: Provider) -> Iterator[Diagnostic]:
+    if provider.model.provider not in _REGION_FIELDS:
+        return
+    block, name, fallback = _REGION_FIELDS[provider.model.provider]
+    region = str(provider.block[name])
+    if not _REGION.fullmatch(region):
+        yield provider.model.document.diagnostic(
+            Reason.PROVIDER_UNSUPPORTED,
+            ("spec", block, name),
+            f"Claude Code does not recognize the region `{region}` and would use `{fallback}`",
+            hint=f"use a region name such as `{fallback}`",
+        )

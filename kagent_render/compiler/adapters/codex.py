@@ -1,0 +1,145 @@
+"""The adapter for the `codex` variant, which kagent-runtime runs on Codex.
+
+The configuration has the same format as for the `python` variant. This module adds checks for the model
+settings that Codex would silently drop or change.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.compiler.adapters.base import AdapterOutput, KeyHeaders
+from kagent_render.compiler.adapters.checks import check_model_headers, check_providers, is_header_value
+from kagent_render.compiler.adapters.python import CREDENTIAL_PREFIX, build_output
+from kagent_render.compiler.bundle import Bundle, Requirement
+from kagent_render.compiler.capabilities import CapabilityRecord
+from kagent_render.compiler.policy import Policy
+from kagent_render.compiler.providers import Provider
+
+__all__ = [
+    "CREDENTIAL_PREFIX",
+    "FORMAT",
+    "KEY_HEADERS",
+    "NAME",
+    "adapt",
+    "can_express",
+    "is_reserved_env",
+    "origins",
+]
+
+NAME = "codex"
+FORMAT = 2
+KEY_HEADERS: KeyHeaders = {
+    "OPENAI_API_KEY": (("authorization", "Bearer "),),
+    "AWS_BEARER_TOKEN_BEDROCK": (("authorization", "Bearer "),),
+}
+
+
+_SUPPORTED_OPTIONS = ("OpenAI.reasoningEffort", "OpenAI.defaultHeaders", "Bedrock.defaultHeaders")
+
+
+RESERVED_ENV_PREFIXES = ("AWS_ENDPOINT_URL", "CODEX_", "LD_", "OPENAI_")
+RESERVED_ENV_NAMES = frozenset(
+    {"AWS_CONFIG_FILE", "AWS_PROFILE", "AWS_SHARED_CREDENTIALS_FILE", "HOME", "PATH"}
+)
+OVERRIDABLE_ENV = frozenset({"OPENAI_API_KEY", "OPENAI_ORGANIZATION"})
+"""Variables that a Harness may set although they have a reserved prefix."""
+
+
+_PROVIDERS = ("OpenAI", "Bedrock")
+_RESERVED_MODEL_HEADERS = frozenset(
+    {"accept", "authorization", "content-length", "content-type", "transfer-encoding"}
+)
+_BEDROCK_MODEL = re.compile(r"(?:.*[./])?gpt-.*")
+_BEDROCK_REGIONS = (
+    "ap-northeast-1",
+    "ap-south-1",
+    "ap-southeast-3",
+    "eu-central-1",
+    "eu-north-1",
+    "eu-south-1",
+    "eu-west-1",
+    "eu-west-2",
+    "sa-east-1",
+    "us-east-1",
+    "us-east-2",
+    "us-gov-east-1",
+    "us-gov-west-1",
+    "us-west-2",
+)
+"""The Bedrock regions that Codex accepts."""
+
+
+def adapt(
+    bundle: Bundle,
+    policy: Policy,
+    record: CapabilityRecord,  # noqa: ARG001 - required by the Adapter protocol
+) -> AdapterOutput:
+    """Build a boundary's configuration, and report the model settings that Codex cannot apply."""
+    return build_output(
+        bundle, policy, NAME, FORMAT, check_providers(bundle.agent, "Codex", _PROVIDERS, _check_model)
+    )
+
+
+def can_express(requirement: Requirement) -> bool:
+    """Return False for model options that Codex has no setting for."""
+    return requirement.capability != "modelOptions" or requirement.member in _SUPPORTED_OPTIONS
+
+
+def is_reserved_env(name: str) -> bool:
+    """Return whether a variable could override the generated Codex configuration."""
+    return name not in OVERRIDABLE_ENV and (
+        name in RESERVED_ENV_NAMES or name.startswith(RESERVED_ENV_PREFIXES)
+    )
+
+
+def origins(provider: Provider) -> tuple[str, ...]:
+    """Return each `scheme://host:port` that Codex contacts to call a model.
+
+    Codex uses the OpenAI Responses API, which Bedrock serves from a different host than its own API.
+    """
+    if provider.model.provider == "Bedrock":
+        return (f"https://bedrock-mantle.{provider.block['region']}.api.aws:443",)
+    return provider.origins
+
+
+def _check_model(provider: Provider) -> Iterator[Diagnostic]:
+    document = provider.model.document
+    for field, message, hint in (*_openai_problems(provider), *_bedrock_problems(provider)):
+        yield document.diagnostic(Reason.PROVIDER_UNSUPPORTED, field, message, hint=hint)
+    yield from check_model_headers(provider.model, "Codex", _RESERVED_MODEL_HEADERS)
+
+
+def _openai_problems(provider: Provider) -> Iterator[tuple[FieldPath, str, str]]:
+    if provider.model.provider != "OpenAI":
+        return
+    if provider.block.get("apiFormat") != "responses":
+        message = "Codex supports only the Responses API, but `apiFormat` is `chatCompletions` or unset"
+        yield (
+            ("spec", "openAI", "apiFormat"),
+            message,
+            "set `apiFormat: responses` if the endpoint supports it",
+        )
+    if re.search("[?#]", str(provider.block.get("baseUrl") or "")):
+        message = "`baseUrl` cannot have a query or fragment, because Codex appends a path to it"
+        yield ("spec", "openAI", "baseUrl"), message, "remove the query or fragment"
+    organization = str(provider.block.get("organization") or "-")
+    if not is_header_value(organization):
+        message = "Codex sends `organization` as a header, but this is not a valid header value"
+        yield ("spec", "openAI", "organization"), message, "use the organization ID"
+
+
+def _bedrock_problems(provider: Provider) -> Iterator[tuple[FieldPath, str, str]]:
+    if provider.model.provider != "Bedrock":
+        return
+    if not _BEDROCK_MODEL.fullmatch(provider.model.model):
+        message = f"Codex supports only `gpt-` models on Bedrock, not `{provider.model.model}`"
+        yield ("spec", "model"), message, "choose a model such as `openai.gpt-5.5`"
+    region = provider.block.get("region")
+    if region not in _BEDROCK_REGIONS:
+        known = ", ".join(f"`{name}`" for name in _BEDROCK_REGIONS)
+        message = f"Codex does not support the Bedrock region `{region}`"
+        yield ("spec", "bedrock", "region"), message, f"use one of {known}"

@@ -1,0 +1,327 @@
+"""The adapter for the `python` and `kagent` variants, which read kagent's AgentConfig format.
+
+Key names and their order match the output of the kagent controller.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any
+
+from kagent_render.common.diagnostics.model import Diagnostic
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.compiler.adapters.base import (
+    CARD_VARIABLE,
+    CONFIG_VARIABLE,
+    INVOKE,
+    INVOKE_TIMEOUT,
+    AdapterOutput,
+    KeyHeaders,
+    ModelVariable,
+    agent_card,
+    document_variables,
+    invoke_url,
+    runtime_name,
+    skill_resource,
+)
+from kagent_render.compiler.adapters.checks import check_ignored_model_fields, check_ignored_server_fields
+from kagent_render.compiler.adapters.python_limits import check_runtime_limits
+from kagent_render.compiler.bundle import (
+    AgentConfiguration,
+    Bundle,
+    DedicatedTool,
+    McpTool,
+    Requirement,
+    tool_protocol,
+)
+from kagent_render.compiler.capabilities import CapabilityRecord
+from kagent_render.compiler.env import EnvVar, Provenance
+from kagent_render.compiler.mcp import CREDENTIAL_PREFIX, ResolvedServer, credential_env, format_headers
+from kagent_render.compiler.policy import Policy
+from kagent_render.compiler.providers import Provider
+from kagent_render.manifests.hub import McpProtocol
+from kagent_render.manifests.providers import PROVIDERS
+
+__all__ = [
+    "CREDENTIAL_PREFIX",
+    "FORMAT",
+    "KEY_HEADERS",
+    "NAME",
+    "adapt",
+    "can_express",
+    "is_reserved_env",
+    "origins",
+]
+
+NAME = "python"
+FORMAT = 1
+
+_VARIABLE_SYNTAX = "__KAGENT_ENV[{}]__"
+_SESSION_DATABASE = "sqlite+aiosqlite:////data/sessions.db"
+
+KEY_HEADERS: KeyHeaders = {it.key_variable: it.key_headers for it in PROVIDERS.values() if it.key_variable}
+
+_GUARDRAIL_FIELDS = ("identifier", "version", "trace")
+
+_RESERVED_AGENT_NAME = "user"
+
+
+def adapt(
+    bundle: Bundle,
+    policy: Policy,
+    record: CapabilityRecord,  # noqa: ARG001 - required by the Adapter protocol
+) -> AdapterOutput:
+    """Build the AgentConfig and agent card for a boundary."""
+    return build_output(bundle, policy, NAME, FORMAT, check_agent_name(bundle))
+
+
+def build_output(
+    bundle: Bundle, policy: Policy, engine: str, version: int, problems: Iterable[Diagnostic]
+) -> AdapterOutput:
+    """Build the configuration for one of kagent-runtime's engines: `python`, `claude` or `codex`.
+
+    `version` is the calling adapter's FORMAT, and `problems` holds the results of its own checks.
+    """
+    diagnostics = list(problems)
+    members = bundle.agent.members()
+    config = _agent_config(bundle.agent, policy, diagnostics)
+    if engine != NAME:
+        config["engine"] = engine
+    for member in members:
+        diagnostics += check_tool_names(member, bundle)
+        if bundle.on_kagent_runtime:
+            diagnostics += check_runtime_limits(member, engine)
+    return AdapterOutput(
+        engine,
+        version,
+        models=model_variables(bundle),
+        servers=tuple(variable for member in members for variable in _mcp_env(member)),
+        documents=document_variables(
+            bundle, {CONFIG_VARIABLE: config, CARD_VARIABLE: agent_card(bundle.agent)}
+        ),
+        diagnostics=tuple(diagnostics),
+    )
+
+
+def model_variables(bundle: Bundle) -> tuple[ModelVariable, ...]:
+    """Return the environment variables of all models in a boundary, starting with the top agent's."""
+    models = [(member.optional_provider, member.model_choice) for member in bundle.agent.members()]
+    models += [(model.provider, model.provenance) for model in bundle.harness_models]
+    return tuple(
+        ModelVariable(variable, field) for provider, field in models if provider for variable in provider.env
+    )
+
+
+def is_reserved_env(name: str) -> bool:  # noqa: ARG001 - required by the Adapter protocol
+    """Return False, because this adapter does not forbid a Harness to set any environment variable.
+
+    Names that are forbidden for all runtimes are checked by `check_harness_env`.
+    """
+    return False
+
+
+def can_express(requirement: Requirement) -> bool:  # noqa: ARG001 - required by the Adapter protocol
+    """Return True, because this adapter rejects no feature that an agent needs.
+
+    A setting that kagent's AgentConfig format cannot hold gets a `FieldIgnored` warning instead.
+    """
+    return True
+
+
+def origins(provider: Provider) -> tuple[str, ...]:
+    """Return each `scheme://host:port` that the runtime contacts to call a model."""
+    return provider.origins
+
+
+def _mcp_env(agent: AgentConfiguration) -> list[EnvVar]:
+    servers = [tool.server for tool in agent.tools if isinstance(tool, McpTool)]
+    return [variable for server in servers for variable in credential_env(server)]
+
+
+def _agent_config(agent: AgentConfiguration, policy: Policy, diagnostics: list[Diagnostic]) -> dict[str, Any]:
+    config: dict[str, Any] = {}
+    if provider := agent.optional_provider:
+        config["model"], model_diagnostics = model_settings(provider)
+        diagnostics.extend(model_diagnostics)
+    config |= {"description": agent.description, "instruction": agent.instruction}
+    for tool in agent.tools:
+        if isinstance(tool, McpTool):
+            diagnostics.extend(check_ignored_server_fields(tool.server.server))
+    for key, tools in tools_by_key(agent.tools).items():
+        if tools:
+            config[key] = [_tool_entry(tool) for tool in tools]
+    config["stream"] = provider is None or provider.model.spec.get("stream", True)
+    if output := agent.output_schema:
+        config["output"] = {"json_schema": output.schema, **({"strict": True} if output.strict else {})}
+    if agent.skills:
+        config["agent_plugins"] = {"skills": [skill_resource(skill, policy) for skill in agent.skills]}
+    config["session_db_url"] = _SESSION_DATABASE
+    config["name"] = runtime_name(agent.name)
+    if agent.children:
+        config["sub_agents"] = [_agent_config(child, policy, diagnostics) for child in agent.children]
+    return config
+
+
+def tools_by_key(
+    tools: tuple[McpTool | DedicatedTool, ...],
+) -> dict[str, list[McpTool | DedicatedTool]]:
+    """Group tools by transport, under the AgentConfig keys `http_tools` and `sse_tools`."""
+    keys = {"http_tools": McpProtocol.STREAMABLE_HTTP, "sse_tools": McpProtocol.SSE}
+    return {
+        key: [tool for tool in tools if tool_protocol(tool) is protocol] for key, protocol in keys.items()
+    }
+
+
+def _tool_entry(tool: McpTool | DedicatedTool) -> dict[str, Any]:
+    if isinstance(tool, DedicatedTool):
+        params = {
+            "url": invoke_url(tool),
+            "headers": {},
+            "timeout": INVOKE_TIMEOUT,
+            "sse_read_timeout": INVOKE_TIMEOUT,
+            "terminate_on_close": True,
+        }
+        return {"params": params, "tools": [INVOKE]}
+    entry: dict[str, Any] = {"params": _connection_params(tool.server)}
+    if tool.tools:
+        entry["tools"] = list(tool.tools)
+    if tool.require_approval:
+        entry["require_approval"] = True
+    return entry
+
+
+def _connection_params(resolved: ResolvedServer) -> dict[str, Any]:
+    server = resolved.server
+    params: dict[str, Any] = {"url": server.url, "headers": format_headers(resolved, _VARIABLE_SYNTAX)}
+    if server.timeout is not None:
+        params["timeout"] = server.timeout
+    if server.sse_read_timeout is not None:
+        params["sse_read_timeout"] = server.sse_read_timeout
+    if server.terminate_on_close is not None:
+        params["terminate_on_close"] = server.terminate_on_close
+    if server.tls is not None:
+        params.update(tls_settings(server.tls.disable_verify, server.tls.disable_system_cas))
+    return params
+
+
+def model_settings(provider: Provider) -> tuple[dict[str, Any], list[Diagnostic]]:
+    """Build the `model` object of an AgentConfig, and report invalid numbers and ignored fields."""
+    model, info = provider.model, PROVIDERS[provider.model.provider]
+    settings: dict[str, Any] = {"type": info.runtime_type, "model": provider.model_name[0]}
+    settings.update(_common_settings(model.spec))
+    options = {option.key: option for option in info.options if option.key}
+    diagnostics = list(check_ignored_model_fields(provider, {option.field for option in options.values()}))
+    for key, option in options.items():
+        field, kind = option.field, option.form
+        value = provider.block.get(field)
+        if kind == "always":
+            settings[key] = value or (provider.endpoint if field == "endpoint" else "") or ""
+        elif kind == "number" and value not in (None, ""):
+            number = _parse_number(value)
+            if number is None:
+                diagnostics.append(_invalid_number_error(provider, field))
+            settings[key] = number
+        elif kind == "unless default" and value not in (None, option.default):
+            settings[key] = value
+        elif kind == "guardrail" and value:
+            settings[key] = {name: value[name] for name in _GUARDRAIL_FIELDS if name in value}
+        elif kind == "value" and value not in (None, "", 0, False, {}, []):
+            settings[key] = _sort_keys(value)
+    return settings, diagnostics
+
+
+def _sort_keys(value: Any) -> Any:
+    """Sort mapping keys recursively, so that their order in the manifest does not affect the output."""
+    if isinstance(value, dict):
+        return {key: _sort_keys(value[key]) for key in sorted(value)}
+    return [_sort_keys(item) for item in value] if isinstance(value, list) else value
+
+
+def _common_settings(spec: Mapping[str, Any]) -> Iterator[tuple[str, Any]]:
+    if headers := spec.get("defaultHeaders"):
+        yield "headers", dict(sorted(headers.items()))
+    tls = spec.get("tls") or {}
+    yield from tls_settings(bool(tls.get("disableVerify")), bool(tls.get("disableSystemCAs")))
+    if spec.get("apiKeyPassthrough"):
+        yield "api_key_passthrough", True
+
+
+def tls_settings(disable_verify: bool, disable_system_cas: bool) -> Iterator[tuple[str, Any]]:
+    """Yield the `tls_*` keys and values of an AgentConfig, or nothing if both arguments are false."""
+    if disable_verify or disable_system_cas:
+        yield "tls_insecure_skip_verify", disable_verify
+        yield "tls_ca_cert_path", ""
+        yield "tls_disable_system_cas", disable_system_cas
+
+
+def _parse_number(text: str) -> float | None:
+    """Parse a finite decimal number like Go's `strconv.ParseFloat`, or return None."""
+    try:
+        number = float(text) if text.isascii() and "_" not in text and text == text.strip() else None
+    except ValueError:
+        return None
+    return number if number is not None and number - number == 0 else None
+
+
+def _invalid_number_error(provider: Provider, field: str) -> Diagnostic:
+    model = provider.model
+    return model.document.diagnostic(
+        Reason.PROVIDER_UNSUPPORTED,
+        ("spec", PROVIDERS[model.provider].block, field),
+        f"`{field}` is not a decimal number",
+        hint='write it as a quoted number such as `"0.7"`',
+    )
+
+
+def check_agent_name(bundle: Bundle) -> Iterator[Diagnostic]:
+    """Report a root agent name that Google's Agent Development Kit (ADK) rejects.
+
+    Sub-agents are named after their bindings, which `check_binding_names` validates. The rule does not
+    apply to kagent 1.0 Agents, which this adapter never configures for the ADK.
+    """
+    if bundle.path or bundle.harness.is_v1:
+        return
+    name = runtime_name(bundle.agent.name)
+    if name != _RESERVED_AGENT_NAME and name.isidentifier():
+        return
+    why = "the name is reserved" if name == _RESERVED_AGENT_NAME else "names cannot start with a digit"
+    yield bundle.agent.template.document.diagnostic(
+        Reason.NAME_INVALID,
+        ("metadata", "name"),
+        f"invalid agent name `{name}` for the `python` runtime: {why}",
+        hint="rename the AgentTemplate",
+    )
+
+
+def check_tool_names(agent: AgentConfiguration, bundle: Bundle) -> Iterator[Diagnostic]:
+    """Report tools that the model would see under the same name."""
+    first = {"load_skill": "the tool that reads skills"} if bundle.on_kagent_runtime and agent.skills else {}
+    for name, description, provenance in _tool_names(agent, bundle):
+        if name not in first:
+            first[name] = description
+        else:
+            yield provenance.document.diagnostic(
+                Reason.NAME_INVALID,
+                provenance.field,
+                f"{description} and {first[name]} are both named `{name}`, so the runtime could call only"
+                " one",
+                hint="select one of them, or rename the binding or the tool",
+            )
+
+
+def _tool_names(agent: AgentConfiguration, bundle: Bundle) -> Iterator[tuple[str, str, Provenance]]:
+    """Yield the name, description and source field of each tool."""
+    for tool in agent.tools:
+        if isinstance(tool, McpTool):
+            origin = tool.provenance
+            for index, name in enumerate(tool.tools):
+                field = (*origin.field, "tools", index)
+                description = f"a tool of the MCP server `{tool.server.server.name}`"
+                yield name, description, Provenance(origin.document, field)
+        elif bundle.on_kagent_runtime:
+            origin = Provenance(tool.provenance.document, (*tool.provenance.field, "name"))
+            yield runtime_name(tool.name), f"the Dedicated agent `{tool.name}`", origin
+    for child in agent.children:
+        origin = child.provenance
+        description = f"the Shared agent `{child.name}`"
+        yield runtime_name(child.name), description, Provenance(origin.document, (*origin.field, "name"))

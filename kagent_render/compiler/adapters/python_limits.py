@@ -1,0 +1,139 @@
+"""Report settings that the `python` adapter can write but kagent-runtime cannot apply.
+
+The capability record cannot express these rules, because most of them depend on a field's value.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.compiler.adapters.base import INVOKE_PREFIX
+from kagent_render.compiler.bundle import AgentConfiguration, McpTool, OutputSchema
+from kagent_render.compiler.output_schema import walk_schemas
+from kagent_render.compiler.providers import Provider, uses_ollama_cloud
+
+_Problem = tuple[FieldPath, str, str]
+"""An unsupported setting, as (field path relative to `spec`, description, hint)."""
+
+_OLLAMA_OPTIONS: Final[Mapping[str, type]] = {
+    "frequency_penalty": float,
+    "num_predict": int,
+    "presence_penalty": float,
+    "seed": int,
+    "stop": str,
+    "temperature": float,
+    "top_p": float,
+}
+"""The options that Ollama's OpenAI-compatible API accepts."""
+
+_SYSTEM_CAS: Final[_Problem] = (
+    ("tls", "disableSystemCAs"),
+    "`disableSystemCAs`",
+    "remove the field, and set SSL_CERT_FILE in the image to use other CAs",
+)
+_RESERVED_URL: Final[_Problem] = (
+    ("url",),
+    f"MCP servers under `{INVOKE_PREFIX}`, which is reserved for Dedicated agents",
+    "write `localhost` instead of `127.0.0.1`, or use another port",
+)
+
+
+def check_runtime_limits(agent: AgentConfiguration, engine: str) -> Iterator[Diagnostic]:
+    """Report the unsupported settings of one agent's model and MCP servers."""
+    problems = [
+        (agent.provider.model.document, problem) for problem in _model_problems(agent.provider, engine)
+    ]
+    servers = [tool.server.server for tool in agent.tools if isinstance(tool, McpTool)]
+    problems += [(each.document, _SYSTEM_CAS) for each in servers if each.tls and each.tls.disable_system_cas]
+    problems += [(each.document, _RESERVED_URL) for each in servers if each.url.startswith(INVOKE_PREFIX)]
+    if output := agent.output_schema:
+        problems += [(output.provenance.document, problem) for problem in _pattern_problems(output)]
+    for document, (field, feature, hint) in problems:
+        yield document.diagnostic(
+            Reason.CAPABILITY_UNSUPPORTED,
+            ("spec", *field),
+            f"kagent-runtime does not support {feature}",
+            hint=hint,
+        )
+
+
+def _pattern_problems(output: OutputSchema) -> Iterator[_Problem]:
+    r"""Report RE2 syntax, such as `\p{L}` or `[[:alpha:]]`, that Python's regular expressions lack."""
+    for _, schema in walk_schemas(output.schema):
+        if not _is_python_pattern(pattern := schema.get("pattern", "")):
+            hint = "use syntax that Python also accepts, such as `[A-Za-z]`"
+            yield output.provenance.field[1:], f"the pattern `{pattern}`", hint
+
+
+def _is_python_pattern(pattern: str) -> bool:
+    try:
+        return not re.search(r"\[:\^?[a-z]+:\]", pattern) and bool(re.compile(pattern))
+    except re.error:
+        return False
+
+
+def _model_problems(provider: Provider, engine: str) -> Iterator[_Problem]:
+    spec = provider.model.spec
+    tls = spec.get("tls") or {}
+    if spec.get("apiKeyPassthrough"):
+        yield ("apiKeyPassthrough",), "forwarding the caller's credentials", "use `apiKeySecret` instead"
+    if tls.get("disableSystemCAs"):
+        yield _SYSTEM_CAS
+    if spec.get("stream") is False and engine != "python":
+        yield ("stream",), f"`stream: false` on the `{engine}` variant", "remove the field"
+    match provider.model.provider:
+        case "SAPAICore":
+            yield ("provider",), "SAP AI Core", "use another provider, or an OpenAI-compatible proxy"
+        case "Bedrock" if tls.get("disableVerify"):
+            yield ("tls", "disableVerify"), "`disableVerify` for Bedrock", "remove it"
+        case "AzureOpenAI" if provider.block.get("apiFormat") == "responses":
+            yield ("azureOpenAI", "apiFormat"), "Azure's Responses API", "set `apiFormat: chatCompletions`"
+        case "Foundry" if provider.block.get("apiFormat") == "Anthropic":
+            yield (
+                ("foundry", "apiFormat"),
+                "Anthropic's API on Foundry",
+                "use `provider: Anthropic` with a `baseUrl`",
+            )
+        case "OpenAI":
+            yield from _openai_problems(provider.block)
+        case "Gemini" if "baseUrl" in provider.block:
+            yield (
+                ("gemini", "baseUrl"),
+                "`baseUrl` for Gemini",
+                "remove it, or use an OpenAI-compatible proxy",
+            )
+        case "Ollama":
+            yield from _ollama_problems(provider)
+
+
+def _openai_problems(block: Mapping[str, object]) -> Iterator[_Problem]:
+    if block.get("n") not in (None, 0, 1):
+        yield ("openAI", "n"), "more than one completion per request", "remove `n`"
+    for name in ("seed", "frequencyPenalty", "presencePenalty"):
+        if block.get(name) and block.get("apiFormat") == "responses":
+            yield (
+                ("openAI", name),
+                f"`{name}` with the Responses API",
+                "remove it, or set `apiFormat: chatCompletions`",
+            )
+
+
+def _ollama_problems(provider: Provider) -> Iterator[_Problem]:
+    if uses_ollama_cloud(provider.model):
+        hint = (
+            "set `host` to your own server, or use `provider: OpenAI` with `baseUrl: https://ollama.com/v1`"
+        )
+        yield ("ollama", "host"), "Ollama Cloud", hint
+    for name, value in (provider.block.get("options") or {}).items():
+        field = ("ollama", "options", name)
+        if name not in _OLLAMA_OPTIONS:
+            yield field, f"the Ollama option `{name}`", "set it as a PARAMETER in the model's Modelfile"
+            continue
+        try:
+            _OLLAMA_OPTIONS[name](value)
+        except ValueError:
+            yield field, f"this value for `{name}`", 'write it as a quoted number, such as `"1"`'

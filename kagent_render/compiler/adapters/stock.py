@@ -1,0 +1,246 @@
+"""The adapters for the stock runtimes, the images that ship with kagent 1.0. Used by the target `kagent/v1`.
+
+kagent's controller writes the configuration of these runtimes. The adapters work out which credentials and
+tools an agent gets, and report the settings that the controller rejects or ignores. Limits that a capability
+record can express are in `capabilities/catalog/stock/` instead.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, replace
+from typing import Any, Final
+
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.compiler.adapters import python
+from kagent_render.compiler.adapters.base import AdapterOutput, KeyHeaders, all_tools
+from kagent_render.compiler.bundle import AgentConfiguration, Bundle, McpTool, Requirement
+from kagent_render.compiler.capabilities import CapabilityRecord
+from kagent_render.compiler.env import EnvVar, Provenance
+from kagent_render.compiler.mcp import credential_env
+from kagent_render.compiler.policy import Policy
+from kagent_render.compiler.providers import Provider
+from kagent_render.manifests.hub import Variant
+from kagent_render.manifests.providers import PROVIDERS
+
+_DEFAULT_MCP_TIMEOUT: Final = 30
+_AWS_VARIABLES: Final = "AWS_(REGION|BEARER_TOKEN_BEDROCK|ACCESS_KEY_ID|SECRET_ACCESS_KEY|SESSION_TOKEN)"
+_OTHER_HARNESS: Final = "use a `kagent` Harness"
+
+
+@dataclass
+class StockAdapter:
+    """The `Adapter` for one of kagent's runtimes.
+
+    Attributes:
+        builtin_tools: The tools that every agent gets in addition to those in its manifests.
+        reserved_env: A regular expression for the variable names that a Harness cannot set.
+    """
+
+    NAME: str
+    CREDENTIAL_PREFIX: str = python.CREDENTIAL_PREFIX
+    builtin_tools: tuple[str, ...] = ()
+    reserved_env: str = "(?!)"
+    FORMAT: int = 1
+
+    def __post_init__(self) -> None:
+        self.KEY_HEADERS: KeyHeaders = {**python.KEY_HEADERS, "ANTHROPIC_API_KEY": (("x-api-key", ""),)}
+
+    def adapt(self, bundle: Bundle, policy: Policy, record: CapabilityRecord) -> AdapterOutput:
+        """Return a boundary's environment variables, built-in tools and diagnostics.
+
+        The result also has a runtime configuration. It is never deployed, as the controller writes its own.
+        """
+        output = python.adapt(bundle, policy, record)
+        tools = [tool for tool in all_tools(bundle.agent) if isinstance(tool, McpTool)]
+        servers = [it for tool in tools for it in credential_env(tool.server, self.CREDENTIAL_PREFIX)]
+        if bundle.harness.variant in (Variant.CLAUDE, Variant.CODEX):
+            diagnostics = [*_check_claude_or_codex(bundle), *_check_servers(bundle)]
+            servers += _claude_variables(bundle)
+        else:
+            # The python adapter's warnings and its rule for agent names do not apply to kagent's Go runtime.
+            diagnostics = [it for it in output.diagnostics if it.is_error and it.field != "metadata.name"]
+            diagnostics += _check_token_passthrough(bundle, tools)
+        return replace(
+            output,
+            name=self.NAME,
+            format=self.FORMAT,
+            servers=tuple(servers),
+            diagnostics=tuple(diagnostics),
+            builtin_tools=self.builtin_tools,
+        )
+
+    def origins(self, provider: Provider) -> tuple[str, ...]:
+        """Return each `scheme://host:port` that the runtime contacts to call a model."""
+        return provider.origins
+
+    def is_reserved_env(self, name: str) -> bool:
+        """Return whether the controller rejects a Harness that sets this variable."""
+        return re.fullmatch(self.reserved_env, name) is not None
+
+    def can_express(self, requirement: Requirement) -> bool:  # noqa: ARG002 - required by the Adapter protocol
+        """Return True, because the capability record lists what the runtime lacks."""
+        return True
+
+
+_KAGENT: Final = StockAdapter(
+    python.NAME,
+    builtin_tools=("bash", "read_file", "write_file", "edit_file", "list_files", "grep_file", "ask_user"),
+)
+ADAPTERS: Final[Mapping[Variant, StockAdapter]] = {
+    Variant.KAGENT: _KAGENT,
+    Variant.PYTHON: _KAGENT,
+    Variant.BYO: StockAdapter("byo"),
+    Variant.CLAUDE: StockAdapter(
+        "claude",
+        "KAGENT_CLAUDE_MCP_CREDENTIAL",
+        builtin_tools=("Bash", "Read", "Write", "Edit", "the other default tools of Claude Code"),
+        reserved_env=f"{_AWS_VARIABLES}|ANTHROPIC_(API_KEY|BASE_URL|VERTEX_PROJECT_ID)|CLAUDE_CONFIG_DIR"
+        "|CLAUDE_CODE_(USE_BEDROCK|USE_VERTEX|ENABLE_TELEMETRY|ENHANCED_TELEMETRY_BETA)|DISABLE_UPDATES"
+        "|IS_SANDBOX|OTEL_(TRACES|METRICS|LOGS)_EXPORTER|OTEL_LOG_(?!LEVEL$).*|TRACEPARENT|TRACESTATE"
+        "|OTEL_EXPORTER_PROMETHEUS_(HOST|PORT)|KAGENT_CLAUDE_MCP_CREDENTIAL_.*",
+    ),
+    Variant.CODEX: StockAdapter(
+        "codex",
+        "KAGENT_CODEX_MCP_CREDENTIAL",
+        builtin_tools=("shell", "apply_patch (edits files)", "the other default tools of Codex"),
+        reserved_env=f"{_AWS_VARIABLES}|OPENAI_API_KEY|CODEX_HOME|KAGENT_CODEX_MCP_CREDENTIAL_.*",
+    ),
+}
+
+
+def _claude_variables(bundle: Bundle) -> Iterator[EnvVar]:
+    """Yield the variables that the controller adds for Claude. They count toward Substrate's size limits."""
+    if bundle.harness.variant is Variant.CLAUDE:
+        provider = bundle.agent.provider
+        yield EnvVar("IS_SANDBOX", "1")
+        if provider.model.provider == "Bedrock":
+            yield EnvVar("CLAUDE_CODE_USE_BEDROCK", "1")
+        elif url := provider.block.get("baseUrl"):
+            yield EnvVar("ANTHROPIC_BASE_URL", url)
+
+
+def _check_claude_or_codex(bundle: Bundle) -> Iterator[Diagnostic]:
+    harness, root = bundle.harness, bundle.agent
+    variant = harness.variant
+    for name, words in (("command", harness.command), ("args", harness.args)):
+        if words:
+            field = Provenance(harness.document, ("spec", "workload", name))
+            yield _ignored(variant, field, f"`{name}`", "remove the field")
+    for member in root.members():
+        yield from _check_model(variant, member.provider)
+    for child in root.children:
+        for tool in child.tools:
+            hint = f"move the binding to the parent, or {_OTHER_HARNESS}"
+            yield _rejected(variant, tool.provenance, "does not allow a sub-agent to have tools", hint)
+        if _connection_settings(child) != _connection_settings(root):
+            problem = "requires a sub-agent to use its parent's provider settings and credentials"
+            hint = f"use a ModelConfig that differs from `{root.provider.model.name}` only in `model`"
+            yield _rejected(variant, child.model_choice, problem, hint)
+
+
+def _connection_settings(agent: AgentConfiguration) -> dict[str, Any]:
+    return {**agent.provider.model.spec, "model": None, "allowedNamespaces": None}
+
+
+def _check_model(variant: Variant, provider: Provider) -> Iterator[Diagnostic]:
+    model = provider.model
+
+    def reject(field: tuple[str, ...], problem: str, hint: str) -> Diagnostic:
+        return _rejected(variant, Provenance(model.document, ("spec", *field)), problem, hint)
+
+    if model.provider not in ("Bedrock", "OpenAI" if variant is Variant.CODEX else "Anthropic"):
+        return  # The capability record rejects the provider.
+    if not model.spec.get("apiKeySecret") and not model.actor_jwt and not model.passthrough_field:
+        yield reject(("apiKeySecret",), "requires a credential for the model", "set `apiKeySecret`")
+    if model.provider == "OpenAI":
+        block = PROVIDERS[model.provider].block
+        if provider.block.get("apiFormat") != "responses":
+            yield reject(
+                (block, "apiFormat"), "requires the Responses API", "set `openAI.apiFormat: responses`"
+            )
+        if provider.block.get("organization"):
+            yield reject((block, "organization"), "does not support `organization`", "remove the field")
+    elif model.provider == "Bedrock":
+        if variant is Variant.CODEX and not model.model.startswith("gpt-"):
+            yield reject(
+                ("model",), "runs only OpenAI models on Bedrock", "use a model ID that starts with `gpt-`"
+            )
+        if variant is Variant.CLAUDE and model.spec.get("apiKeySecretKey"):
+            problem = "reads the Bedrock token from the Secret key `AWS_BEARER_TOKEN_BEDROCK`"
+            yield reject(("apiKeySecretKey",), problem, "remove `apiKeySecretKey`")
+
+
+def _check_servers(bundle: Bundle) -> Iterator[Diagnostic]:
+    variant, seen = bundle.harness.variant, set()
+    for tool in (tool for tool in bundle.agent.tools if isinstance(tool, McpTool)):
+        server, binding = tool.server.server, tool.provenance
+        if server.name in seen:
+            hint = f"merge the bindings of `{server.name}`, or {_OTHER_HARNESS}"
+            yield _rejected(variant, binding, "allows only one binding per MCP server", hint)
+        seen.add(server.name)
+        yield from _check_variable_references(variant, tool)
+        if variant is Variant.CLAUDE and tool.tools:
+            field = Provenance(binding.document, (*binding.field, "tools"))
+            hint = "remove the list, and limit the tools on the server itself"
+            yield _ignored(
+                variant, field, f"this list, so the agent can call every tool of `{server.name}`", hint
+            )
+        for name, is_set in (
+            ("tls", server.tls is not None and server.tls.disable_verify),
+            ("timeout", server.timeout not in (None, _DEFAULT_MCP_TIMEOUT)),
+            ("terminateOnClose", server.terminate_on_close is False),
+        ):
+            if is_set:
+                yield _ignored(
+                    variant, Provenance(server.document, ("spec", name)), f"`{name}`", "remove the field"
+                )
+
+
+def _check_variable_references(variant: Variant, tool: McpTool) -> Iterator[Diagnostic]:
+    """Report `${NAME}` in an MCP server's URL or headers, which could send a credential to that server."""
+    server = tool.server.server
+    values: dict[FieldPath, object] = {("url",): server.url}
+    for index, header in enumerate(tool.server.headers):
+        values["headersFrom", index] = header[1]
+    for field, value in values.items():
+        if isinstance(value, str) and "${" in value:
+            yield server.document.diagnostic(
+                Reason.CAPABILITY_UNSUPPORTED,
+                ("spec", *field),
+                f"the `{variant}` runtime of kagent 1.0 could expand `${{...}}` from its environment",
+                hint="remove `${`; to send a Secret, use `headersFrom` with `valueFrom`",
+                sensitive=True,
+            )
+
+
+def _check_token_passthrough(bundle: Bundle, tools: list[McpTool]) -> Iterator[Diagnostic]:
+    """Report an origin for which only some of the models and MCP servers forward the caller's token."""
+    clients = [
+        *((origin, provider.model) for provider in bundle.providers for origin in provider.origins),
+        *((tool.server.origin, tool.server.server) for tool in tools),
+    ]
+    without_token = {origin: client for origin, client in clients if not client.spec.get("tokenPassthrough")}
+    for origin, client in clients:
+        if client.spec.get("tokenPassthrough") and origin in without_token:
+            yield _rejected(
+                bundle.harness.variant,
+                Provenance(client.document, ("spec", "tokenPassthrough")),
+                f"cannot forward the caller's token to `{origin}`, because {without_token[origin].title}"
+                " calls the same origin without it",
+                "set `tokenPassthrough` on both objects, or use separate host names",
+            )
+
+
+def _rejected(variant: Variant, origin: Provenance, problem: str, hint: str) -> Diagnostic:
+    message = f"the `{variant}` runtime of kagent 1.0 {problem}"
+    return origin.document.diagnostic(Reason.CAPABILITY_UNSUPPORTED, origin.field, message, hint=hint)
+
+
+def _ignored(variant: Variant, origin: Provenance, what: str, hint: str) -> Diagnostic:
+    message = f"the `{variant}` runtime of kagent 1.0 ignores {what}"
+    return origin.document.diagnostic(
+        Reason.FIELD_IGNORED, origin.field, message, hint=hint, severity=Severity.WARNING
+    )

@@ -1,0 +1,346 @@
+"""Compile PlatformAgents with their plugins.
+
+`compile_agents` handles a whole project and collects diagnostics. `compile_agent` reproduces the operator's
+result for one agent.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from typing import Final
+
+from kagent_render.common.diagnostics.model import (
+    Diagnostic,
+    ObjectRef,
+    PlatformAgentRef,
+    Severity,
+    escalate_warnings,
+)
+from kagent_render.common.formats.document import Document
+from kagent_render.compiler.agentplugin.checks import check_agent, check_images
+from kagent_render.compiler.agentplugin.config import check_configs, read_config
+from kagent_render.compiler.agentplugin.configmap import (
+    config_hash,
+    config_map_data,
+    operator_config,
+    operator_overlay,
+)
+from kagent_render.compiler.agentplugin.environment import (
+    check_secret_keys,
+    gateway_variables,
+    operator_defaults,
+)
+from kagent_render.compiler.agentplugin.model import (
+    DEFAULT_PROFILE,
+    PLATFORM_PROFILE,
+    AgentOutcome,
+    CompiledAgent,
+    ImageOutcome,
+    PlatformAgents,
+    PluginImage,
+    PluginVolume,
+    PullFailure,
+    ResolvedImages,
+)
+from kagent_render.compiler.agentplugin.status import (
+    admit_plugins,
+    agent_image_volumes,
+    find_orphans,
+    orphan_statuses,
+    plugin_statuses,
+    report_orphans,
+    select_plugins,
+    volume_name,
+)
+from kagent_render.manifests.hub import KUBEAGENTS_GROUP, AgentPlugin, Inventory, PlatformAgent, Secret
+from kagent_render.manifests.objects import suggest_kind
+from kagent_render.manifests.packages.errors import ArtifactError
+
+_PROFILE_MOUNT_ROOT: Final = "/opt/agent-plugins"
+"""The directory under which plugins with a `targetProfile` are mounted.
+
+A profile is a separate agent configuration with its own directory in the agent's home. Mounting a plugin
+there would stop the pod from creating the profile.
+"""
+
+_DEFAULT_PULL_POLICY: Final = "IfNotPresent"
+
+
+def compile_agents(
+    documents: Sequence[Document],
+    inventory: Inventory,
+    kube_version: str | None,
+    resolve: Callable[[Sequence[str]], ResolvedImages],
+    rejected: Collection[ObjectRef | None] = (),
+    *,
+    strict: bool,
+    unreadable_sources: bool = False,
+) -> PlatformAgents:
+    """Compile every PlatformAgent in a project.
+
+    Args:
+        documents: All source documents, including those that failed validation.
+        inventory: The valid objects.
+        kube_version: RenderConfig's `spec.kubeVersion`.
+        resolve: Resolves image references. It is called once.
+        rejected: Objects that already have an error.
+        strict: Whether to treat warnings as errors.
+        unreadable_sources: If true, no agent is compiled, because an unreadable file may contain a plugin.
+    """
+    plugins = list(inventory.agent_plugins.values())
+    blocked = _find_blocked(documents, inventory, unreadable_sources=unreadable_sources)
+    blocked |= {_agent_ref(agent) for agent in inventory.platform_agents.values() if agent.ref in rejected}
+    agents = [agent for agent in inventory.platform_agents.values() if _agent_ref(agent) not in blocked]
+    by_agent = _group_by_agent(plugins)
+    required = {image for agent in agents for image in required_images(agent, by_agent[_agent_ref(agent)])}
+    compiler = _AgentCompiler(by_agent, inventory.secrets, kube_version, resolve(sorted(required)))
+    outcomes = [AgentOutcome(ref, None, blocked=True) for ref in blocked]
+    outcomes += [compiler.compile(agent) for agent in agents]
+    existing = {(ref.namespace, ref.name) for ref in blocked} | inventory.platform_agents.keys()
+    incomplete = unreadable_sources or any(
+        _is_unidentified_agent(document, existing) for document in documents
+    )
+    orphaned = () if incomplete else find_orphans(plugins, existing)
+    return PlatformAgents(
+        tuple(sorted(outcomes, key=lambda outcome: outcome.ref)),
+        tuple(escalate_warnings([*report_orphans(orphaned, existing), *compiler.diagnostics], strict=strict)),
+        orphan_statuses(orphaned),
+    )
+
+
+def _group_by_agent(plugins: Iterable[AgentPlugin]) -> Mapping[PlatformAgentRef, Sequence[AgentPlugin]]:
+    groups: defaultdict[PlatformAgentRef, list[AgentPlugin]] = defaultdict(list)
+    for plugin in plugins:
+        groups[PlatformAgentRef(plugin.namespace, plugin.agent)].append(plugin)
+    return groups
+
+
+class _AgentCompiler:
+    """Compiles PlatformAgents. Problems that do not prevent writing output are collected in `diagnostics`."""
+
+    def __init__(
+        self,
+        plugins: Mapping[PlatformAgentRef, Sequence[AgentPlugin]],
+        secrets: Mapping[tuple[str, str], Secret],
+        kube_version: str | None,
+        images: ResolvedImages,
+    ) -> None:
+        self.diagnostics: list[Diagnostic] = []
+        self._plugins = plugins
+        self._secrets = secrets
+        self._kube_version = kube_version
+        self._images = images
+
+    def compile(self, agent: PlatformAgent) -> AgentOutcome:
+        """Compile and check one PlatformAgent. This fails only if plugin images cannot be resolved."""
+        plugins = self._plugins[_agent_ref(agent)]
+        required = required_images(agent, plugins)
+        selected = [plugin for plugin in select_plugins(agent, plugins) if plugin.image in required]
+        errors = [
+            *_report_registry_errors(selected, self._images.selected),
+            *self._check_lost_pins(agent, selected),
+        ]
+        if errors:
+            return AgentOutcome(_agent_ref(agent), None, tuple(errors))
+        images = _omit_registry_errors({name: self._images.selected[name] for name in required})
+        compiled = compile_agent(agent, plugins, self._kube_version, images)
+        self.diagnostics += check_agent(compiled, images)
+        overlays = {
+            "": operator_overlay(agent, DEFAULT_PROFILE),
+            PLATFORM_PROFILE: operator_overlay(agent, PLATFORM_PROFILE),
+        }
+        self.diagnostics += check_configs(compiled.configured, operator_config(agent), overlays)
+        self.diagnostics += check_images(
+            compiled, self._images.locked, self._images.current, operator_defaults(agent)
+        )
+        self.diagnostics += _report_unverified(compiled.rendered, self._images.unverified)
+        self.diagnostics += check_secret_keys(compiled, self._secrets)
+        return AgentOutcome(_agent_ref(agent), compiled)
+
+    def _check_lost_pins(self, agent: PlatformAgent, selected: Sequence[AgentPlugin]) -> Iterator[Diagnostic]:
+        """Report an error if a corrupt lock may have held the only record of an image tag's digest.
+
+        Resolving the tag again could silently select a different image.
+        """
+        lock_error = self._images.lock_errors.get(_agent_ref(agent))
+        tags = [plugin.image for plugin in selected if "@" not in plugin.image]
+        if lock_error is not None and any(tag not in self._images.locked for tag in tags):
+            yield lock_error
+
+
+def _report_unverified(
+    plugins: Sequence[AgentPlugin], failures: Mapping[str, ArtifactError]
+) -> Iterator[Diagnostic]:
+    """Warn about plugin images whose digest is used unchecked because the registry was unreachable."""
+    for plugin in plugins:
+        if (failure := failures.get(plugin.image)) is not None:
+            message = f"{failure.message}; using the digest without checking that it can be pulled"
+            yield _image_diagnostic(plugin, failure, message, Severity.WARNING)
+
+
+def _image_diagnostic(
+    plugin: AgentPlugin, failure: ArtifactError, message: str, severity: Severity
+) -> Diagnostic:
+    return plugin.document.diagnostic(
+        failure.reason, ("spec", "image"), message, hint=failure.hint, severity=severity
+    )
+
+
+def _omit_registry_errors(outcomes: Mapping[str, ImageOutcome]) -> dict[str, PluginImage | PullFailure]:
+    return {name: image for name, image in outcomes.items() if not isinstance(image, ArtifactError)}
+
+
+def _agent_ref(agent: PlatformAgent) -> PlatformAgentRef:
+    return PlatformAgentRef(agent.namespace, agent.name)
+
+
+def _report_registry_errors(
+    plugins: Sequence[AgentPlugin], images: Mapping[str, ImageOutcome]
+) -> Iterator[Diagnostic]:
+    for plugin in plugins:
+        outcome = images.get(plugin.image)
+        if isinstance(outcome, ArtifactError):
+            yield _image_diagnostic(plugin, outcome, outcome.message, Severity.ERROR)
+
+
+def _find_blocked(
+    documents: Sequence[Document], inventory: Inventory, *, unreadable_sources: bool
+) -> set[PlatformAgentRef]:
+    """Return the PlatformAgents to skip because their manifest, or possibly a plugin's, is invalid."""
+    known = {*map(_agent_ref, inventory.platform_agents.values())}
+    blocked = {
+        PlatformAgentRef(namespace, name)
+        for kind, namespace, name in inventory.broken
+        if kind == "PlatformAgent"
+    }
+    if unreadable_sources:
+        return blocked | known
+    for document in documents:
+        if _is_broken_plugin(document, inventory):
+            blocked |= {agent for agent in known if _may_reference(document, agent)}
+    return blocked
+
+
+def _is_broken_plugin(document: Document, inventory: Inventory) -> bool:
+    """Return whether a document looks like an AgentPlugin but failed validation."""
+    ref = document.ref
+    return (
+        _resembles_kind(document, "AgentPlugin") and (ref.namespace, ref.name) not in inventory.agent_plugins
+    )
+
+
+def _is_unidentified_agent(document: Document, existing: Collection[tuple[str, str]]) -> bool:
+    """Return whether a document resembles a PlatformAgent whose (namespace, name) is not in `existing`."""
+    ref = document.ref
+    return _resembles_kind(document, "PlatformAgent") and (ref.namespace, ref.name) not in existing
+
+
+def _resembles_kind(document: Document, kind: str) -> bool:
+    ref = document.ref
+    return ref.group == KUBEAGENTS_GROUP and (suggest_kind(ref.group, ref.kind) or ref.kind) == kind
+
+
+def _may_reference(document: Document, agent: PlatformAgentRef) -> bool:
+    """Return whether an invalid plugin could belong to `agent`.
+
+    If the plugin's namespace or `agentRef` cannot be read, that field is assumed to match.
+    """
+    spec, namespace = document.value.get("spec"), document.ref.namespace
+    name = spec.get("agentRef") if isinstance(spec, dict) else None
+    same_namespace = not namespace or namespace == agent.namespace
+    return same_namespace and (not isinstance(name, str) or name == agent.name)
+
+
+def required_images(agent: PlatformAgent, plugins: Iterable[AgentPlugin]) -> tuple[str, ...]:
+    """Return the distinct image references of the plugins that the operator accepts for an agent."""
+    return tuple(dict.fromkeys(plugin.image for plugin in admit_plugins(select_plugins(agent, plugins))))
+
+
+def compile_agent(
+    agent: PlatformAgent,
+    plugins: Iterable[AgentPlugin],
+    kube_version: str | None,
+    images: Mapping[str, PluginImage | PullFailure],
+) -> CompiledAgent:
+    """Compute the ConfigMap, volumes, variables and statuses that the operator would produce for an agent.
+
+    `images` maps each plugin's image reference to the result of looking it up. If the cluster supports image
+    volumes, a plugin whose image cannot be pulled gets a status but is not installed, because mounting that
+    image would stop the pod from starting.
+    """
+    selected = select_plugins(agent, plugins)
+    volumes = agent_image_volumes(agent, kube_version)
+    admitted = admit_plugins(selected)
+    rendered = _pullable_plugins(admitted, images) if volumes.supported else admitted
+    configured = tuple((plugin, read_config(plugin.config)) for plugin in rendered)
+    configs = {plugin.name: config for plugin, config in configured}
+    data = config_map_data(agent, configured)
+    return CompiledAgent(
+        agent=agent,
+        selected=selected,
+        rendered=rendered,
+        image_volumes=volumes,
+        data=data,
+        config_hash=config_hash(data),
+        volumes=plugin_volumes(agent.home, rendered, images) if volumes.supported else (),
+        env=gateway_variables(rendered),
+        statuses=plugin_statuses(agent, selected, images, configs, image_volumes=volumes.supported),
+        images=_resolved_images(rendered, images),
+        pull_failures=_pull_failures(admitted, images),
+        configured=configured,
+    )
+
+
+def _pullable_plugins(
+    plugins: Iterable[AgentPlugin], images: Mapping[str, PluginImage | PullFailure]
+) -> tuple[AgentPlugin, ...]:
+    return tuple(plugin for plugin in plugins if not isinstance(images.get(plugin.image), PullFailure))
+
+
+def _resolved_images(
+    plugins: Iterable[AgentPlugin], images: Mapping[str, PluginImage | PullFailure]
+) -> dict[str, PluginImage]:
+    results = ((plugin.image, images.get(plugin.image)) for plugin in plugins)
+    return {reference: image for reference, image in results if isinstance(image, PluginImage)}
+
+
+def _pull_failures(
+    plugins: Iterable[AgentPlugin], images: Mapping[str, PluginImage | PullFailure]
+) -> dict[str, PullFailure]:
+    results = ((plugin.image, images.get(plugin.image)) for plugin in plugins)
+    return {reference: image for reference, image in results if isinstance(image, PullFailure)}
+
+
+def plugin_volumes(
+    home: str, plugins: Iterable[AgentPlugin], images: Mapping[str, PluginImage | PullFailure]
+) -> tuple[PluginVolume, ...]:
+    """Return one image volume per plugin, in the given order."""
+    return tuple(
+        PluginVolume(
+            plugin=plugin,
+            name=volume_name(plugin.name),
+            reference=pin_reference(plugin.image, images.get(plugin.image)),
+            pull_policy=plugin.pull_policy or _DEFAULT_PULL_POLICY,
+            mount_path=mount_path(home, plugin),
+        )
+        for plugin in plugins
+    )
+
+
+def mount_path(home: str, plugin: AgentPlugin) -> str:
+    """Return the directory at which a plugin's image is mounted in the agent's container.
+
+    Without a `targetProfile`, this is `<home>/plugins/<name>`. If `home` ends in a slash, the path contains
+    `//`, as it does in the operator's output.
+    """
+    if plugin.profile:
+        return f"{_PROFILE_MOUNT_ROOT}/{plugin.profile}/{plugin.name}"
+    return f"{home}/plugins/{plugin.name}"
+
+
+def pin_reference(reference: str, image: PluginImage | PullFailure | None) -> str:
+    """Append `@<digest>` to an image reference, unless it already has a digest."""
+    if "@" in reference or not isinstance(image, PluginImage):
+        return reference
+    return f"{reference}@{image.digest}"

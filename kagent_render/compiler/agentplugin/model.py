@@ -1,0 +1,260 @@
+"""Data types for compiled PlatformAgents and their plugins.
+
+A PlatformAgent runs on the Hermes runtime, which hosts several named agent configurations, called profiles,
+in one pod. HermesManifest, PluginImage and PullFailure are written to the lock, so changing their fields
+changes the lock format.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import field
+from typing import Any, Final
+
+from kagent_render.common.diagnostics.model import Diagnostic, PlatformAgentRef
+from kagent_render.common.values import value_class
+from kagent_render.manifests.hub import AgentPlugin, Inventory, PlatformAgent, PluginEnvVar
+from kagent_render.manifests.packages.errors import ArtifactError
+
+DEFAULT_PROFILE: Final = "default"
+"""The profile (named agent configuration) that loads the plugins that have no `targetProfile`."""
+
+PLATFORM_PROFILE: Final = "platform"
+"""A profile (named agent configuration) that the pod creates at startup, besides the default one."""
+
+CLUSTER_CLASS_KEY: Final = "profileclass-cluster.overlay.yaml"
+"""The ConfigMap key of the settings shared by all profiles (agent configurations) named `cluster-*`."""
+
+UPSTREAM: Final = "gke-labs/kube-agents@f4e8b934"
+"""The operator commit whose behaviour this package reproduces."""
+
+ConfiguredPlugin = tuple["AgentPlugin", "PluginConfig"]
+"""A plugin and its parsed `spec.config`."""
+
+BUILT_IN_PROFILES: Final = (PLATFORM_PROFILE,)
+"""The `targetProfile` values that work even before a cluster is added to kube-agents."""
+
+
+def overlay_key(profile: str) -> str:
+    """Return the ConfigMap key that holds the settings for one profile (named agent configuration)."""
+    return f"profile-{profile}.overlay.yaml"
+
+
+def is_cluster_profile(profile: str) -> bool:
+    """Return whether a `targetProfile` names an agent configuration that kube-agents creates per cluster."""
+    return profile.startswith("cluster-")
+
+
+@value_class
+class PluginConfig:
+    """A plugin's parsed `spec.config`.
+
+    Attributes:
+        values: The top-level keys that a plugin may set, with YAML aliases expanded into copies.
+        dropped: The other top-level keys, sorted.
+        problem: Why the whole config is ignored, or empty if it is valid.
+        line: The 1-based line of the problem, or None if it has no single location.
+        hint: How to fix the problem.
+    """
+
+    values: Mapping[str, Any] = field(default_factory=dict)
+    dropped: tuple[str, ...] = ()
+    problem: str = ""
+    line: int | None = 1
+    hint: str | None = None
+
+
+@value_class
+class HermesManifest:
+    """The fields that kagent-render checks in a plugin image's `plugin.yaml`.
+
+    `name` is empty if the file is missing or has no name. Hermes, the PlatformAgent's runtime, then names the
+    plugin after its directory.
+    """
+
+    name: str
+    version: str = ""
+    requires_plugins: tuple[str, ...] = ()
+    requires_env: tuple[str, ...] = ()
+
+
+@value_class
+class PluginImage:
+    """A plugin image, pinned by digest.
+
+    If `manifest` is None, `note` says why the image was not inspected. Otherwise `note` lists any problems
+    with its contents.
+    """
+
+    reference: str
+    digest: str
+    manifest: HermesManifest | None = None
+    note: str = ""
+
+
+@value_class
+class PullFailure:
+    """An image that cannot be pulled, for example because it does not exist or access is denied."""
+
+    reference: str
+    cause: str
+    hint: str | None = None
+
+
+@value_class
+class ImageVolumes:
+    """Whether the cluster can mount plugin images as Kubernetes image volumes, and how that was decided.
+
+    `decided_by` is `annotation` if an annotation on the PlatformAgent gave the answer, or `kubeVersion` if
+    the Kubernetes version in `kagent-render.yaml` did. It is `default` if neither did, and image volumes then
+    count as unsupported.
+    """
+
+    supported: bool
+    decided_by: str
+
+
+@value_class
+class PluginVolume:
+    """A plugin's image volume and its mount in the `platform-agent` container.
+
+    `reference` includes the digest. It is empty if the plugin has no image.
+    """
+
+    plugin: AgentPlugin
+    name: str
+    reference: str
+    pull_policy: str
+    mount_path: str
+
+
+@value_class
+class PluginVariable:
+    """An environment variable from a plugin. `index` is its position in the plugin's `spec.env`."""
+
+    plugin: AgentPlugin
+    index: int
+    variable: PluginEnvVar
+
+    @property
+    def name(self) -> str:
+        """The variable's name."""
+        return self.variable.name
+
+
+@value_class
+class PluginStatus:
+    """The status that the operator would give a plugin, without timestamps.
+
+    `target_agents` names the PlatformAgents that the plugin is attached to, and is None if the referenced
+    agent does not exist. `observed_generation` is None if the manifest has no `metadata.generation`.
+    """
+
+    plugin: AgentPlugin
+    phase: str
+    reason: str
+    message: str
+    target_agents: tuple[str, ...] | None
+    observed_generation: int | None = None
+
+    @property
+    def is_ready(self) -> bool:
+        """Whether the condition `Ready` is True."""
+        return self.phase == "Ready"
+
+
+@value_class
+class CompiledAgent:
+    """A PlatformAgent compiled with its plugins.
+
+    Attributes:
+        selected: All plugins that reference the agent, sorted by name.
+        rendered: The selected plugins that appear in the output.
+        data: The data of the agent's ConfigMap.
+        config_hash: The hash of `data`, used as a pod annotation.
+        images: The rendered plugins' images, keyed by reference.
+        pull_failures: The images that could not be pulled, keyed by reference.
+        configured: The rendered plugins with their parsed configs.
+    """
+
+    agent: PlatformAgent
+    selected: tuple[AgentPlugin, ...]
+    rendered: tuple[AgentPlugin, ...]
+    image_volumes: ImageVolumes
+    data: Mapping[str, str]
+    config_hash: str
+    volumes: tuple[PluginVolume, ...]
+    env: tuple[PluginVariable, ...]
+    statuses: tuple[PluginStatus, ...]
+    images: Mapping[str, PluginImage]
+    pull_failures: Mapping[str, PullFailure] = field(default_factory=dict)
+    configured: tuple[ConfiguredPlugin, ...] = ()
+
+    def image_of(self, plugin: AgentPlugin) -> PluginImage | None:
+        """Return a plugin's pinned image, or None if the plugin is omitted or the image is unresolved."""
+        return self.images.get(plugin.image) if plugin in self.rendered else None
+
+
+ImageOutcome = PluginImage | PullFailure | ArtifactError
+
+
+@value_class
+class ResolvedImages:
+    """The results of resolving plugin images, keyed by reference.
+
+    Attributes:
+        selected: The result to render for each image.
+        locked: The images that existing locks pin.
+        current: Fresh registry responses for pinned images, if the command requested them.
+        unverified: The error for each image whose digest was accepted while its registry was unreachable.
+        lock_errors: The diagnostic for each agent whose lock could not be read.
+    """
+
+    selected: Mapping[str, ImageOutcome] = field(default_factory=dict)
+    locked: Mapping[str, PluginImage] = field(default_factory=dict)
+    current: Mapping[str, PluginImage | PullFailure] = field(default_factory=dict)
+    unverified: Mapping[str, ArtifactError] = field(default_factory=dict)
+    lock_errors: Mapping[PlatformAgentRef, Diagnostic] = field(default_factory=dict)
+
+
+@value_class
+class AgentOutcome:
+    """The result of compiling one PlatformAgent.
+
+    On failure `compiled` is None. `blocked` is true if the agent was skipped because a manifest is invalid.
+    That manifest's errors are reported by validation and are not repeated here.
+    """
+
+    ref: PlatformAgentRef
+    compiled: CompiledAgent | None
+    errors: tuple[Diagnostic, ...] = ()
+    blocked: bool = False
+
+
+@value_class
+class PlatformAgents:
+    """The results of compiling all PlatformAgents in a project.
+
+    Attributes:
+        diagnostics: Problems with individual plugins. Output is written even if some are errors.
+        orphans: The statuses of plugins whose agent does not exist.
+    """
+
+    outcomes: tuple[AgentOutcome, ...] = ()
+    diagnostics: tuple[Diagnostic, ...] = ()
+    orphans: tuple[PluginStatus, ...] = ()
+
+    @property
+    def errors(self) -> list[Diagnostic]:
+        """The errors that prevent the output files of PlatformAgents from being written."""
+        return [error for outcome in self.outcomes for error in outcome.errors]
+
+
+def has_platform_agents(inventory: Inventory) -> bool:
+    """Return whether the project defines any PlatformAgent or AgentPlugin, even an invalid one."""
+    kinds = ("AgentPlugin", "PlatformAgent")
+    return bool(
+        inventory.platform_agents
+        or inventory.agent_plugins
+        or any(kind in kinds for kind, *_ in inventory.broken)
+    )

@@ -1,0 +1,254 @@
+"""Assemble a boundary's bundle and build its container environment."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
+
+from kagent_render.common.diagnostics.model import Diagnostic, PairRef, Severity, format_field
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.compiler.adapters import get_adapter
+from kagent_render.compiler.adapters.base import (
+    CARD_VARIABLE,
+    CONFIG_VARIABLE,
+    Adapter,
+    ModelVariable,
+)
+from kagent_render.compiler.bundle import AgentConfiguration, Bundle, DedicatedTool, McpTool
+from kagent_render.compiler.env import EnvVar, Provenance, deduplicate
+from kagent_render.compiler.origins import artifact_origin, url_origin
+from kagent_render.compiler.policy import Policy
+from kagent_render.compiler.requirements import derive_requirements
+from kagent_render.compiler.resolve import ResolvedTemplate
+from kagent_render.compiler.tree.tree import AgentNode
+from kagent_render.manifests.hub import AgentBinding, Harness, Isolation, Variant
+
+TOOLS_URL = "KAGENT_TOOLS_URL"
+FIXED_NAMES = (
+    "KAGENT_NAME",
+    "KAGENT_NAMESPACE",
+    "KAGENT_URL",
+    "KAGENT_GRPC_URL",
+    "PORT",
+    "KAGENT_A2A_GRPC_ADDRESS",
+    "KAGENT_PRE_RESPONSE_TRACE_FLUSH",
+    TOOLS_URL,
+)
+"""The variables that the renderer sets, in output order."""
+RESERVED_NAMES = frozenset({*FIXED_NAMES, CONFIG_VARIABLE, CARD_VARIABLE})
+
+
+def assemble_bundle(
+    pair: PairRef,
+    head: AgentNode,
+    harness: Harness,
+    image: str,
+    resolved: Mapping[str, ResolvedTemplate],
+    policy: Policy,
+    runtime: str,
+    binding: Provenance | None = None,
+) -> Bundle:
+    """Build the bundle for the boundary that starts at the tree node `head`.
+
+    `resolved` is keyed by template `key`. `binding` is the field that binds `head` as a Dedicated agent, or
+    None if `head` is the pair's root. `runtime` is the runtime name in the image's capability record.
+    """
+    agent = _configure_agent(head, resolved, binding)
+    bundle = Bundle(
+        namespace=pair.namespace,
+        root_template=pair.template,
+        path=head.path,
+        harness=harness,
+        image=image,
+        agent=agent,
+        egress=(),
+        stock=policy.stock_runtimes,
+        harness_models=resolved[head.template.key].harness_models,
+        egress_policies=resolved[head.template.key].egress_policies,
+        requirements=derive_requirements(agent, harness),
+        # Before kagent 1.0, the `kagent` variant stood for kagent's own image.
+        on_kagent_runtime=runtime == "kagent-runtime"
+        and (harness.is_v1 or harness.variant is not Variant.KAGENT),
+    )
+    return replace(bundle, egress=tuple(sorted(set(_egress_origins(bundle, policy)))))
+
+
+def _configure_agent(
+    node: AgentNode, resolved: Mapping[str, ResolvedTemplate], binding: Provenance | None
+) -> AgentConfiguration:
+    template = node.template
+    resolved_template = resolved[template.key]
+    children = {child.tool: child for child in node.children}
+    tools: list[McpTool | DedicatedTool] = []
+    shared: list[AgentConfiguration] = []
+    for index, tool in enumerate(template.tools):
+        if not isinstance(tool, AgentBinding):
+            provenance = Provenance(template.document, ("spec", "tools", index, "mcp"))
+            tools.append(
+                McpTool(resolved_template.servers[index], tool.tools, provenance, tool.require_approval)
+            )
+            continue
+        provenance = Provenance(template.document, ("spec", "tools", index, "agent"))
+        child = children[index]
+        if child.isolation is Isolation.SHARED:
+            shared.append(_configure_agent(child, resolved, provenance))
+        else:
+            tools.append(DedicatedTool(child.path, child.name, child.description, provenance))
+    return AgentConfiguration(
+        path=node.path,
+        name=node.name,
+        description=node.description,
+        instruction=resolved_template.prompt.text,
+        optional_provider=resolved_template.provider,
+        tools=tuple(tools),
+        skills=resolved_template.skills,
+        template=template,
+        provenance=binding or Provenance(template.document, ("spec",)),
+        children=tuple(shared),
+        output_schema=None if node.path else resolved_template.output_schema,
+    )
+
+
+def _egress_origins(bundle: Bundle, policy: Policy) -> Iterator[str]:
+    if bundle.calls_controller:
+        yield from filter(None, map(url_origin, policy.controller_urls))
+    yield from (origin for origin, _ in bundle.public_model_origins())
+    for provider in bundle.providers:
+        yield from get_adapter(bundle.harness.variant, stock=bundle.stock).origins(provider)
+    for egress_policy in bundle.egress_policies:
+        yield from (destination.origin for destination in egress_policy.destinations)
+    for member in bundle.agent.members():
+        for tool in member.tools:
+            if isinstance(tool, DedicatedTool):
+                yield from filter(None, (url_origin(policy.tools_url),))
+            elif tool.server.origin:
+                yield tool.server.origin
+        for skill in bundle.fetched_skills(member):
+            origin = artifact_origin(
+                skill.source.origin, policy.s3_endpoint, policy.s3_region, policy.insecure_registries
+            )
+            yield from filter(None, (origin,))
+
+
+def fixed_variables(name: str, namespace: str, policy: Policy, *, tools: bool) -> tuple[EnvVar, ...]:
+    """Return the environment variables that every runtime gets, such as `KAGENT_NAME` and `PORT`.
+
+    If `tools` is true, also include the URL through which the boundary calls its Dedicated sub-agents.
+    """
+    values = {
+        "KAGENT_NAME": name,
+        "KAGENT_NAMESPACE": namespace,
+        "KAGENT_URL": policy.controller_url,
+        "KAGENT_GRPC_URL": policy.controller_grpc,
+        "PORT": "80",
+        "KAGENT_A2A_GRPC_ADDRESS": "[::]:80",
+        "KAGENT_PRE_RESPONSE_TRACE_FLUSH": "true",
+    }
+    if tools:
+        values[TOOLS_URL] = policy.tools_url
+    return tuple(EnvVar(key, value) for key, value in values.items())
+
+
+def harness_variables(harness: Harness) -> tuple[EnvVar, ...]:
+    """Convert a Harness's `spec.env` to environment variables, preserving order."""
+    return tuple(
+        EnvVar(
+            entry.name,
+            entry.credential if entry.credential is not None else entry.value or "",
+            Provenance(harness.document, ("spec", "env", index, "name")),
+        )
+        for index, entry in enumerate(harness.env)
+    )
+
+
+def order_environment(
+    adapter: Iterable[EnvVar], harness: Iterable[EnvVar], fixed: Iterable[EnvVar]
+) -> tuple[EnvVar, ...]:
+    """Merge the environment variables set by the adapter, the Harness and the renderer.
+
+    If a name is repeated, the later of these three sources supplies the value.
+    """
+    return deduplicate((*adapter, *harness, *fixed))
+
+
+def check_harness_env(
+    adapter_env: tuple[EnvVar, ...],
+    harness: tuple[EnvVar, ...],
+    adapter: Adapter,
+    reserved: Mapping[str, str],
+    generated: frozenset[str] = RESERVED_NAMES,
+) -> Iterator[Diagnostic]:
+    """Report entries in a Harness's `spec.env` that would override generated configuration.
+
+    `adapter_env` holds the variables generated for models and MCP servers. `reserved` maps each name that the
+    target forbids a Harness to set to the explanation to show. `generated` names the variables that the
+    renderer sets for every runtime.
+    """
+    provided = {variable.name for variable in adapter_env}
+    for variable in harness:
+        if variable.name in generated:
+            yield _variable_diagnostic(
+                variable,
+                Reason.RESERVED_ENV_NAME,
+                f"`{variable.name}` is set for every runtime and cannot be set by a Harness",
+                "remove the entry",
+            )
+        elif variable.name in reserved:
+            message = f"`{variable.name}` {reserved[variable.name]}"
+            yield _variable_diagnostic(variable, Reason.RESERVED_ENV_NAME, message, "remove the entry")
+        elif adapter.is_reserved_env(variable.name):
+            yield _variable_diagnostic(
+                variable,
+                Reason.RESERVED_ENV_NAME,
+                f"`{variable.name}` is reserved because it could override the configuration of the"
+                f" `{adapter.NAME}` runtime",
+                "remove the entry",
+            )
+        elif variable.name in provided:
+            yield _variable_diagnostic(
+                variable,
+                Reason.ENV_OVERRIDES_PROVIDER,
+                f"the Harness overrides `{variable.name}`, which is also set by a ModelConfig or MCP server",
+                "remove the entry unless it should apply to every template on this Harness",
+                Severity.WARNING,
+            )
+
+
+def check_collisions(models: Iterable[ModelVariable], overridden: frozenset[str]) -> Iterator[Diagnostic]:
+    """Report environment variables for which two agents in one runtime need different values.
+
+    `overridden` names the variables that the Harness sets. They are skipped, because the Harness's value
+    replaces those of both agents.
+    """
+    first: dict[str, EnvVar] = {}
+    for model in models:
+        variable, chosen_by = model.variable, model.chosen_by
+        other = first.setdefault(variable.name, variable)
+        if other.value != variable.value and variable.name not in overridden:
+            yield chosen_by.document.diagnostic(
+                Reason.CREDENTIAL_UNSUPPORTED,
+                chosen_by.field,
+                f"`{variable.name}` has conflicting values in one boundary, from"
+                f" {_describe_origin(variable)} and from {_describe_origin(other)}",
+                hint=f"use the same ModelConfig settings as the parent, or {chosen_by.isolation_hint}",
+            )
+
+
+def _describe_origin(variable: EnvVar) -> str:
+    if variable.origin is None:
+        return "a ModelConfig that leaves it unset"
+    field = format_field(variable.origin.field)
+    return f"`{field}` of {variable.origin.document.ref.kind} `{variable.origin.document.ref.name}`"
+
+
+def _variable_diagnostic(
+    variable: EnvVar,
+    reason: Reason,
+    message: str,
+    hint: str,
+    severity: Severity = Severity.ERROR,
+) -> Diagnostic:
+    assert variable.origin is not None
+    return variable.origin.document.diagnostic(
+        reason, variable.origin.field, message, hint=hint, severity=severity
+    )

@@ -1,0 +1,186 @@
+"""Data types for a bundle: the resolved, runtime-independent configuration of one boundary."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING, Any
+
+from kagent_render.common.values import value_class
+from kagent_render.compiler.env import Provenance
+from kagent_render.manifests.hub import McpProtocol, OciSource, Variant
+
+if TYPE_CHECKING:
+    from kagent_render.compiler.mcp import ResolvedServer
+    from kagent_render.compiler.providers import Provider
+    from kagent_render.manifests.hub import AgentTemplate, ArtifactSource, EgressPolicy, Harness
+
+
+@value_class
+class Requirement:
+    """A feature that the runtime must support because a manifest field uses it.
+
+    Attributes:
+        minimum: The lowest acceptable value of a limit, such as `maxNativeAgentDepth`.
+        member: An item that the capability must list, such as `sse` for `mcpTransports`.
+        detail: An optional explanation for error messages.
+    """
+
+    capability: str
+    provenance: Provenance = dataclasses.field(compare=False)
+    minimum: int | None = None
+    member: str | None = None
+    detail: str = dataclasses.field(default="", compare=False)
+
+    def __str__(self) -> str:
+        if self.member is not None:
+            return f"{self.capability}={self.member}"
+        return self.capability if self.minimum is None else f"{self.capability}>={self.minimum}"
+
+
+@value_class
+class ResolvedSkill:
+    """A skill with its source and a SHA-256 digest of the files in its directory."""
+
+    name: str
+    source: ArtifactSource
+    digest: str
+    provenance: Provenance
+
+
+@value_class
+class McpTool:
+    """The tools that one binding selects from an MCP server. Empty `tools` means all of them."""
+
+    server: ResolvedServer
+    tools: tuple[str, ...]
+    provenance: Provenance
+    require_approval: bool = False
+
+
+@value_class
+class OutputSchema:
+    """The JSON Schema that an agent's final answer must match."""
+
+    schema: Mapping[str, Any]
+    strict: bool
+    provenance: Provenance
+
+
+@value_class
+class HarnessModel:
+    """A model that a Harness uses itself. `purpose` is `memory` or `compaction`."""
+
+    purpose: str
+    provider: Provider
+    provenance: Provenance
+
+
+@value_class
+class DedicatedTool:
+    """An agent in a separate boundary, exposed to its parent as the MCP tool `invoke(task)`."""
+
+    path: str
+    name: str
+    description: str
+    provenance: Provenance
+
+
+def tool_protocol(tool: McpTool | DedicatedTool) -> McpProtocol:
+    """Return the transport that the runtime uses to reach a tool's server."""
+    if isinstance(tool, DedicatedTool):
+        return McpProtocol.STREAMABLE_HTTP
+    return tool.server.server.protocol
+
+
+@value_class
+class AgentConfiguration:
+    """The resolved configuration of one agent, with its Shared agents as `children`.
+
+    For the pair's root, `name`, `description` and `provenance` come from the template. For every other
+    agent, they come from the binding. `optional_provider` is None only on a `byo` Harness.
+    """
+
+    path: str
+    name: str
+    description: str
+    instruction: str
+    optional_provider: Provider | None
+    tools: tuple[McpTool | DedicatedTool, ...]
+    skills: tuple[ResolvedSkill, ...]
+    template: AgentTemplate
+    provenance: Provenance
+    children: tuple[AgentConfiguration, ...] = ()
+    output_schema: OutputSchema | None = None
+
+    @property
+    def provider(self) -> Provider:
+        """The agent's model. Code that also handles `byo` Harnesses must use `optional_provider`."""
+        assert self.optional_provider is not None
+        return self.optional_provider
+
+    @property
+    def model_choice(self) -> Provenance:
+        """The field that references the agent's ModelConfig."""
+        return Provenance(self.template.document, ("spec", "modelConfig", "name"))
+
+    def members(self) -> tuple[AgentConfiguration, ...]:
+        """Return this agent followed by its Shared agents, in binding order."""
+        return (self, *(member for child in self.children for member in child.members()))
+
+
+@value_class
+class Bundle:
+    """The resolved configuration of one boundary.
+
+    `path` is the binding path of the boundary's top agent, and is empty for the pair's root.
+    `on_kagent_runtime` is true if the boundary runs on kagent-runtime, which neither calls the kagent
+    controller nor downloads skills. `stock` is true if kagent's controller runs the boundary.
+    """
+
+    namespace: str
+    root_template: str
+    path: str
+    harness: Harness
+    image: str
+    agent: AgentConfiguration
+    egress: tuple[str, ...]
+    requirements: tuple[Requirement, ...]
+    on_kagent_runtime: bool
+    harness_models: tuple[HarnessModel, ...] = ()
+    egress_policies: tuple[EgressPolicy, ...] = ()
+    stock: bool = False
+
+    @property
+    def providers(self) -> tuple[Provider, ...]:
+        """The models of the boundary's agents, followed by those for memory and compaction."""
+        of_agents = filter(None, (member.optional_provider for member in self.agent.members()))
+        return (*of_agents, *(model.provider for model in self.harness_models))
+
+    @property
+    def calls_controller(self) -> bool:
+        """Whether the runtime is one of kagent's, or runs under kagent's controller, and must reach it."""
+        return self.stock or not (self.on_kagent_runtime or self.harness.variant is Variant.BYO)
+
+    def fetched_skills(self, member: AgentConfiguration) -> tuple[ResolvedSkill, ...]:
+        """Return the agent's skills if this runtime downloads skills itself, and otherwise none."""
+        if self.stock:  # Substrate mounts OCI skills as volumes.
+            return tuple(skill for skill in member.skills if not isinstance(skill.source.origin, OciSource))
+        return () if self.on_kagent_runtime else member.skills
+
+    def public_model_origins(self) -> Iterator[tuple[str, Provider]]:
+        """Yield the providers' public origins, which kagent's controller allows even if `baseUrl` is set."""
+        if self.stock and self.harness.variant in (Variant.KAGENT, Variant.BYO):
+            yield from (
+                (provider.public_origin, provider) for provider in self.providers if provider.public_origin
+            )
+
+    @property
+    def dedicated(self) -> tuple[DedicatedTool, ...]:
+        """The Dedicated agents that this boundary can call."""
+        return tuple(
+            tool
+            for member in self.agent.members()
+            for tool in member.tools
+            if isinstance(tool, DedicatedTool)
+        )

@@ -1,0 +1,189 @@
+"""Capability records, which list what a specific version of a runtime supports.
+
+See `docs/reference/runtimes.md` for the file format.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING, Final
+
+from kagent_render.common.values import value_class
+from kagent_render.manifests.providers import PROVIDERS
+
+if TYPE_CHECKING:
+    from kagent_render.compiler.bundle import Requirement
+
+
+FLAG: Final = "flag"
+COUNT: Final = "count"
+MEMBERS: Final = "members"
+
+CAPABILITY_TYPES: Mapping[str, str] = {
+    # Published in the Harness status
+    "nativeAgentTools": FLAG,
+    "maxNativeAgentDepth": COUNT,
+    "dedicatedAgentTools": FLAG,
+    "mcpInjection": FLAG,
+    "streaming": FLAG,
+    "interruption": FLAG,
+    "inputRequired": FLAG,
+    "approvals": FLAG,
+    "inputModalities": MEMBERS,
+    "outputModalities": MEMBERS,
+    "resume": FLAG,
+    "checkpoint": FLAG,
+    # Used only by the renderer
+    "skills": FLAG,
+    "childSkills": FLAG,
+    "childTools": MEMBERS,
+    "privateDedicatedTools": FLAG,
+    "childModels": FLAG,
+    "mcpTransports": MEMBERS,
+    "mcpCredentials": FLAG,
+    "modelProviders": MEMBERS,
+    "modelOptions": MEMBERS,
+    "outputSchema": FLAG,
+    "memory": FLAG,
+    "compaction": FLAG,
+    "tokenPassthrough": FLAG,
+    "actorJwt": FLAG,
+}
+"""The value type of each capability. All types also accept `true`, `false` and `unproven`."""
+
+_ALLOWED_MEMBERS: Mapping[str, tuple[str, ...]] = {
+    "childTools": ("own", "fewer"),
+    "mcpTransports": ("streamable-http", "sse"),
+    "modelProviders": tuple(PROVIDERS),
+}
+_OPTION = re.compile(rf"(?:{'|'.join(PROVIDERS)})\.[A-Za-z][A-Za-z.]{{0,62}}")
+_MODALITY = re.compile("[a-z][a-z0-9./+-]{0,62}")
+
+
+CAPABILITY_DESCRIPTIONS: Mapping[str, str] = {
+    "nativeAgentTools": "Shared agents run in their parent's sandbox",
+    "maxNativeAgentDepth": "maximum nesting depth of Shared agents",
+    "dedicatedAgentTools": "Dedicated agents are called through one MCP tool each",
+    "mcpInjection": "agents get exactly the selected MCP tools",
+    "streaming": "responses are streamed",
+    "interruption": "a turn can be stopped",
+    "inputRequired": "a turn can pause for more input from the caller",
+    "approvals": "a tool can wait for approval",
+    "inputModalities": "supported input types",
+    "outputModalities": "supported output types",
+    "resume": "a conversation continues after the runtime is suspended and resumed",
+    "checkpoint": "a checkpoint captures the full conversation state",
+    "skills": "the root agent can use skills",
+    "childSkills": "Shared agents can use skills",
+    "childTools": "a Shared agent can have tools that its parent lacks (`own`), or omit some of its parent's"
+    " (`fewer`)",
+    "privateDedicatedTools": "a Shared agent cannot call its parent's Dedicated agents",
+    "childModels": "a Shared agent can use a different model from its parent",
+    "mcpTransports": "supported MCP transports",
+    "mcpCredentials": "MCP server headers can come from Secrets",
+    "modelProviders": "supported model providers",
+    "modelOptions": "supported ModelConfig options",
+    "outputSchema": "the final answer is JSON that matches a schema",
+    "memory": "agents remember facts across conversations",
+    "compaction": "long conversations are summarized",
+    "tokenPassthrough": "the caller's token is forwarded to models and MCP servers",
+    "actorJwt": "models and MCP servers receive a token that identifies the actor",
+}
+"""The text of the capability table in the documentation."""
+
+CapabilityValue = bool | int | str | tuple[str, ...]
+"""A boolean, a maximum depth, `unproven` or a list of supported items."""
+
+UNPROVEN = "unproven"
+"""The value of a capability that has not been tested."""
+
+
+def is_member(capability: str, text: str) -> bool:
+    """Return whether a record may list `text` under `capability`, such as `sse` under `mcpTransports`."""
+    if capability in _ALLOWED_MEMBERS:
+        return text in _ALLOWED_MEMBERS[capability]
+    return (_OPTION if capability == "modelOptions" else _MODALITY).fullmatch(text) is not None
+
+
+def describe_members(capability: str) -> str:
+    """Describe, for a hint, the values that may be listed under a capability such as `mcpTransports`."""
+    if capability in _ALLOWED_MEMBERS:
+        return f"one of {', '.join(f'`{member}`' for member in _ALLOWED_MEMBERS[capability])}"
+    return "`PROVIDER.option`, such as `OpenAI.seed`" if capability == "modelOptions" else "`text`"
+
+
+@value_class
+class Capability:
+    """One entry of a capability record: how far a runtime supports a feature, and the evidence for that.
+
+    The value may be a list, such as the supported model providers. Anything not listed counts as unsupported
+    or, if `others_unproven` is true, as untested.
+    """
+
+    value: CapabilityValue
+    evidence: str = ""
+    others_unproven: bool = False
+
+
+def format_capability(capability: Capability) -> str:
+    """Format a capability's value for display."""
+    value = capability.value
+    if isinstance(value, tuple):
+        return ", ".join((*value, *(["others unproven"] if capability.others_unproven else []))) or "none"
+    return str(value).lower() if isinstance(value, bool) else str(value)
+
+
+_DENIED = Capability(False, "not listed in the record")
+
+
+@value_class
+class CapabilityRecord:
+    """The capabilities of one runtime version.
+
+    `images` lists the image digests that the record applies to. `digest` identifies the record's content.
+    """
+
+    name: str
+    version: str
+    adapter: str
+    runtime_name: str
+    runtime_version: str
+    images: frozenset[str]
+    default: bool
+    capabilities: Mapping[str, Capability]
+    digest: str
+
+    @property
+    def runtime(self) -> str:
+        """The runtime's name and version."""
+        return f"{self.runtime_name} {self.runtime_version}"
+
+    def capability(self, name: str) -> Capability:
+        """Look up a capability. A missing entry counts as unsupported."""
+        return self.capabilities.get(name, _DENIED)
+
+    def denies(self, requirement: Requirement) -> bool:
+        """Return whether the record says that the runtime lacks a required feature."""
+        found = self.capability(requirement.capability)
+        value = found.value
+        if isinstance(value, tuple):
+            return requirement.member not in value and not found.others_unproven
+        if isinstance(value, bool) or requirement.minimum is None:
+            return not value
+        return isinstance(value, int) and value < requirement.minimum
+
+    def is_unproven(self, requirement: Requirement) -> bool:
+        """Return whether the record says that a required feature is untested on the runtime."""
+        found = self.capability(requirement.capability)
+        if isinstance(found.value, tuple):
+            return found.others_unproven and requirement.member not in found.value
+        return found.value == UNPROVEN
+
+
+def choose_record(records: Sequence[CapabilityRecord], adapter: str, image: str) -> CapabilityRecord | None:
+    """Return the capability record for a Harness image, falling back to the adapter's default record."""
+    candidates = [record for record in records if record.adapter == adapter]
+    digest = image.rpartition("@")[2]
+    by_image = [record for record in candidates if digest in record.images]
+    return next(iter(by_image or [record for record in candidates if record.default]), None)

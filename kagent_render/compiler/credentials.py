@@ -1,0 +1,611 @@
+"""Work out which Secrets Substrate's egress gateway must add to which request headers.
+
+The container receives placeholders instead of Secret values. The egress gateway chooses the real value by
+header name and host alone, so a boundary cannot send two different values in the same header to one host. See
+`docs/design/decisions/one-credential-per-host-and-header.md`.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import Any, Final
+
+from kagent_render.common.diagnostics.model import Diagnostic, Severity, deduplicate
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.values import value_class
+from kagent_render.compiler.adapters.base import Adapter
+from kagent_render.compiler.adapters.checks import is_header_name
+from kagent_render.compiler.bundle import Bundle, McpTool
+from kagent_render.compiler.egress import EgressUse, describe_object, egress_uses, model_uses, server_uses
+from kagent_render.compiler.env import EnvVar, Provenance
+from kagent_render.compiler.mcp import ResolvedServer, credential_env
+from kagent_render.compiler.origins import (
+    DEFAULT_PORTS,
+    Destination,
+    host_problem,
+    parse_destination,
+    url_origin,
+)
+from kagent_render.compiler.policy import Policy
+from kagent_render.compiler.providers import Provider
+from kagent_render.manifests.hub import ActorJwt, McpServer, ModelConfig, SecretKeyRef
+from kagent_render.manifests.providers import PROVIDERS
+from kagent_render.manifests.syntax import is_dns_label, is_dns_subdomain
+
+Environment = Mapping[str, EnvVar]
+BoundHeaders = Mapping[tuple[str, str], "SecretHeader"]
+Scope = Callable[[Destination], str]
+"""Returns the name under which a server's credentials are grouped. See `credential_scope`."""
+
+MAX_HEADERS: Final = 16
+"""The maximum number of headers that one Substrate egress rule can replace."""
+
+FRAMING_HEADERS: Final = frozenset(
+    {
+        "connection",
+        "content-length",
+        "host",
+        "http2-settings",
+        "keep-alive",
+        "proxy-authenticate",
+        "proxy-authorization",
+        "proxy-connection",
+        "te",
+        "trailer",
+        "transfer-encoding",
+        "upgrade",
+    }
+)
+"""Headers that cannot carry an injected Secret: routing, framing and hop-by-hop ones (RFC 9110 §7.6.1)."""
+
+_SECRET_KEY = re.compile(r"(?!\.$|\.\.)[-._a-zA-Z0-9]{1,253}")
+_SENSITIVE_FIELDS = frozenset({"defaultHeaders", "env", "headersFrom"})
+_BEARER = "AWS_BEARER_TOKEN_BEDROCK"
+_OTHER_PROVIDER = "use a different model provider"
+_TOKEN_IN_SECRET = f"set `apiKeySecret` to a Secret with the key `{_BEARER}`"
+_SIGNING_PROVIDERS = {
+    "Bedrock": ("signs each request with its keys", _TOKEN_IN_SECRET),
+    "SAPAICore": ("exchanges its keys for a token", _OTHER_PROVIDER),
+}
+"""Providers whose clients need the real key, with an explanation and a hint."""
+_METADATA_PROVIDERS = {
+    "GeminiVertexAI": ("Google's", ("spec", "provider"), _OTHER_PROVIDER),
+    "AnthropicVertexAI": ("Google's", ("spec", "provider"), _OTHER_PROVIDER),
+    "Bedrock": ("AWS's", ("spec", "apiKeySecret"), _TOKEN_IN_SECRET),
+}
+"""Providers that get credentials from a metadata server, as (cloud, field, hint)."""
+
+
+@value_class
+class SecretHeader:
+    """A request header whose value comes from a Secret or is a token that identifies the actor.
+
+    The runtime sends a placeholder from the environment variable `variable`, and the egress gateway
+    replaces it with the real value. `variable` is empty for actor tokens and for EgressPolicies.
+    """
+
+    destination: Destination
+    header: str
+    prefix: str
+    variable: str
+    secret: SecretKeyRef | ActorJwt
+    origin: Provenance
+
+
+@value_class
+class LiteralHeader:
+    """A request header whose value does not come from a Secret.
+
+    `header` is None if the ModelConfig sets `apiKeyPassthrough`. The runtime then forwards the caller's API
+    key, and may do so in any header.
+    """
+
+    destination: Destination
+    header: str | None
+    origin: Provenance
+
+
+@value_class
+class CredentialBinding:
+    """An instruction for the egress gateway to set a request header to `prefix` plus a Secret's value.
+
+    `hostname` comes from `credential_scope`, and `header` is lowercase. `variables` lists, in sorted order,
+    the environment variables whose placeholders the runtime sends in this header.
+    """
+
+    hostname: str
+    header: str
+    prefix: str
+    variables: tuple[str, ...]
+    secret: SecretKeyRef | ActorJwt
+
+
+def credential_uri(namespace: str, secret: SecretKeyRef) -> str:
+    """Return the URI by which an egress policy references a Secret key.
+
+    Raises:
+        ValueError: The namespace, name or key is invalid.
+    """
+    if not is_valid_secret_ref(namespace, secret):
+        raise ValueError("invalid Secret namespace, name or key")
+    return f"ate-secret://k8s.io/default/{namespace}/{secret.name}/{secret.key}"
+
+
+def credential_scope(bundle: Bundle) -> Scope:
+    """Return a function that gives the same name to all destinations that receive the same credentials.
+
+    kagent 1.0 keeps the credentials of each port apart, so the name is `host:port`, or `host` for port 443.
+    In earlier API versions, all ports of a host share their credentials, and the name is `host`.
+    """
+    return _host_and_port if bundle.harness.is_v1 else _host_only
+
+
+def _host_and_port(destination: Destination) -> str:
+    return (
+        destination.host
+        if destination.port == DEFAULT_PORTS["https"]
+        else f"{destination.host}:{destination.port}"
+    )
+
+
+def _host_only(destination: Destination) -> str:
+    return destination.host
+
+
+def bind_credentials(
+    bundle: Bundle, adapter: Adapter, env: tuple[EnvVar, ...], policy: Policy
+) -> tuple[tuple[CredentialBinding, ...], list[Diagnostic]]:
+    """Work out which Secrets the egress gateway must add to a boundary's requests.
+
+    Return one entry per host and header, in sorted order, and any diagnostics. `env` is the container's
+    final environment. A Secret is skipped if the Harness overrides its variable with a literal value.
+    """
+    scope = credential_scope(bundle)
+    env_by_name = {variable.name: variable for variable in env}
+    diagnostics = list(_check_sources(bundle, adapter, env_by_name))
+    sent = _keep_valid(secret_headers(bundle, adapter, env_by_name), bundle.namespace, diagnostics)
+    bound, conflicts = _merge_headers(sent, scope)
+    diagnostics += conflicts
+    # An EgressPolicy may overwrite a literal header, because a literal is how a client sends its placeholder.
+    diagnostics += _check_literals(bound, literal_headers(bundle, adapter, env_by_name), scope)
+    granted, conflicts = _merge_headers(
+        _keep_valid(policy_headers(bundle), bundle.namespace, diagnostics), scope
+    )
+    diagnostics += conflicts
+    for key, use in granted.items():
+        if bound.setdefault(key, use) is use:
+            sent.append(use)
+        elif _header_value(use) != _header_value(bound[key]):
+            diagnostics.append(_overridden_warning(use, bound[key]))
+    diagnostics += _check_schemes(bundle, adapter, bound)
+    diagnostics += _check_tools_host(bundle, bound, policy)
+    admitted, excess = _limit_headers(bound)
+    # Warnings go last, so that deduplication prefers an error at the same field.
+    diagnostics += (*excess, *_check_plaintext(sent))
+    variables = _variables_by_header(sent, scope)
+    bindings = [_make_binding(key, admitted[key], variables[key]) for key in sorted(admitted)]
+    return tuple(bindings), deduplicate(diagnostics)
+
+
+def _keep_valid(
+    uses: Iterable[SecretHeader], namespace: str, diagnostics: list[Diagnostic]
+) -> list[SecretHeader]:
+    """Return the headers that the egress gateway can set, and add the others' errors to `diagnostics`."""
+    valid = []
+    for use in uses:
+        errors = list(_check_header(use, namespace))
+        diagnostics += errors
+        if not errors and host_problem(use.destination.host) is None:  # `check_egress` reports bad hosts
+            valid.append(use)
+    return valid
+
+
+def _overridden_warning(use: SecretHeader, winner: SecretHeader) -> Diagnostic:
+    return use.origin.document.diagnostic(
+        Reason.FIELD_IGNORED,
+        use.origin.field,
+        f"this credential is not sent, because {describe_object(winner.origin)} also sets header"
+        f" `{use.header}` on `{use.destination.host}`",
+        hint="remove `authentication`, or use another header or host name",
+        severity=Severity.WARNING,
+    )
+
+
+def policy_headers(bundle: Bundle) -> Iterator[SecretHeader]:
+    """Yield the credentials that a boundary's EgressPolicies add to requests."""
+    for policy in bundle.egress_policies:
+        for index, allowed in enumerate(policy.destinations):
+            if allowed.credential is not None:
+                field = Provenance(policy.document, ("spec", "destinations", index, "authentication"))
+                destination = parse_destination(allowed.origin)
+                yield SecretHeader(destination, allowed.header, allowed.prefix, "", allowed.credential, field)
+
+
+def _jwt_headers(bundle: Bundle, adapter: Adapter) -> Iterator[SecretHeader]:
+    """Yield a bearer token header for each model and MCP server that sets `actorJwt`."""
+    users: list[tuple[ModelConfig | McpServer, Iterator[EgressUse]]] = [
+        *((provider.model, model_uses(provider, adapter)) for provider in bundle.providers),
+        *((resolved.server, server_uses(resolved.server)) for resolved in _bundle_servers(bundle)),
+    ]
+    for user, uses in users:
+        if user.actor_jwt is not None:
+            field = Provenance(user.document, ("spec", "actorJwt"))
+            for use in uses:
+                yield SecretHeader(use.destination, "authorization", "Bearer ", "", user.actor_jwt, field)
+
+
+def check_without_gateway(bundle: Bundle, adapter: Adapter) -> Iterator[Diagnostic]:
+    """Report credentials that cannot be sent on a target that has no egress gateway."""
+    for use in (*policy_headers(bundle), *_jwt_headers(bundle, adapter)):
+        message = "this credential requires an egress gateway, which the target does not have"
+        yield _credential_diagnostic(use.origin, message, "use the target `ateapi/v1`, or remove the field")
+
+
+def egress_rules(
+    namespace: str,
+    origins: tuple[str, ...],
+    bindings: tuple[CredentialBinding, ...],
+    scope: Scope = _host_only,
+) -> list[dict[str, Any]]:
+    """Build the `rules` of a Substrate EgressPolicy as JSON, one per `scheme://host:port`, sorted."""
+    destinations = {str(found): found for found in map(parse_destination, origins)}
+    return [_egress_rule(namespace, destinations[origin], bindings, scope) for origin in sorted(destinations)]
+
+
+def _egress_rule(
+    namespace: str, destination: Destination, bindings: Iterable[CredentialBinding], scope: Scope
+) -> dict[str, Any]:
+    rule: dict[str, Any] = {
+        "hostnames": [destination.host],
+        "ports": {"numbers": [destination.port]},
+    }
+    host_bindings = [binding for binding in bindings if binding.hostname == scope(destination)]
+    if host_bindings:
+        host_bindings.sort(key=lambda binding: binding.header)
+        rule["effects"] = {
+            "replaceHeaders": [_header_replacement(namespace, binding) for binding in host_bindings]
+        }
+    return {destination.scheme: rule}
+
+
+def _header_replacement(namespace: str, binding: CredentialBinding) -> dict[str, Any]:
+    header, secret = {"header": binding.header}, binding.secret
+    if binding.prefix:
+        header["prefix"] = binding.prefix
+    if isinstance(secret, SecretKeyRef):
+        return {**header, "credentialUri": credential_uri(namespace, secret)}
+    jwt = {"audiences": list(secret.audiences), "expirationSeconds": secret.expiration_seconds}
+    return {**header, "actorJwt": jwt}
+
+
+def _make_binding(key: tuple[str, str], use: SecretHeader, variables: set[str]) -> CredentialBinding:
+    return CredentialBinding(*key, use.prefix, tuple(sorted(variables)), use.secret)
+
+
+def _variables_by_header(uses: Iterable[SecretHeader], scope: Scope) -> Mapping[tuple[str, str], set[str]]:
+    found: defaultdict[tuple[str, str], set[str]] = defaultdict(set)
+    for use in uses:
+        found[scope(use.destination), use.header].add(use.variable)
+    return found
+
+
+def _merge_headers(
+    uses: Iterable[SecretHeader], scope: Scope
+) -> tuple[dict[tuple[str, str], SecretHeader], list[Diagnostic]]:
+    """Keep the first Secret for each host and header, and report later ones that differ."""
+    bound: dict[tuple[str, str], SecretHeader] = {}
+    diagnostics = []
+    for use in uses:
+        key = scope(use.destination), use.header
+        other = bound.setdefault(key, use)
+        if _header_value(use) != _header_value(other):
+            diagnostics.append(_conflict_error(use, other))
+    return bound, diagnostics
+
+
+def _header_value(use: SecretHeader) -> tuple[str, SecretKeyRef | ActorJwt]:
+    return use.prefix, use.secret
+
+
+def _conflict_error(use: SecretHeader, other: SecretHeader) -> Diagnostic:
+    return _credential_diagnostic(
+        use.origin,
+        f"conflicting Secrets for header `{use.header}` on `{use.destination.host}`:"
+        f" {describe_object(use.origin)} uses {_describe_secret(use)}, but {describe_object(other.origin)}"
+        f" uses {_describe_secret(other)}",
+        f"use the same Secret, use separate host names, or {use.origin.isolation_hint}",
+    )
+
+
+def _describe_secret(use: SecretHeader) -> str:
+    if isinstance(use.secret, ActorJwt):
+        return f"an actor token for `{', '.join(use.secret.audiences)}`"
+    text = f"key `{use.secret.key}` of Secret `{use.secret.name}`"
+    return f"{text} with prefix `{use.prefix.strip()}`" if use.prefix else text
+
+
+def _check_literals(
+    bound: BoundHeaders, literals: Iterable[LiteralHeader], scope: Scope
+) -> Iterator[Diagnostic]:
+    """Report literal headers and forwarded API keys that the egress gateway would overwrite."""
+    any_of_host = {host: bound[host, header] for host, header in sorted(bound, reverse=True)}
+    for literal in literals:
+        host, header = scope(literal.destination), literal.header
+        use = any_of_host.get(host) if header is None else bound.get((host, header))
+        if use is None:
+            continue
+        forwards = header is None or literal.origin.field == ("spec", "tokenPassthrough")
+        behavior = "forwards the caller's API key" if forwards else f"sets `{header}` to a literal"
+        hint = f"remove `{literal.origin.field[-1]}`" if forwards else "remove the value"
+        yield _credential_diagnostic(
+            literal.origin,
+            f"{describe_object(literal.origin)} {behavior}, but the egress gateway overwrites header"
+            f" `{use.header}` on `{host}` with the Secret from {describe_object(use.origin)}",
+            f"{hint}, use separate host names, or {literal.origin.isolation_hint}",
+        )
+
+
+def _check_schemes(bundle: Bundle, adapter: Adapter, bound: BoundHeaders) -> Iterator[Diagnostic]:
+    """Report hosts that receive an injected Secret and are called over both HTTP and HTTPS."""
+    schemes: defaultdict[str, set[str]] = defaultdict(set)
+    for origin in bundle.egress:
+        destination = parse_destination(origin)
+        schemes[credential_scope(bundle)(destination)].add(destination.scheme)
+    for (host, header), use in bound.items():
+        if len(schemes[host]) < 2:
+            continue
+        called_by = [other for other in egress_uses(bundle, adapter) if other.destination.host == host]
+        plaintext = [other.field for other in called_by if other.destination.scheme == "http" and other.field]
+        for field in plaintext or [use.origin]:
+            yield _mixed_scheme_error(field, host, header, use.origin)
+
+
+def _mixed_scheme_error(field: Provenance, host: str, header: str, bound_by: Provenance) -> Diagnostic:
+    caller = describe_object(field) if field != bound_by else "RenderConfig"
+    return _credential_diagnostic(
+        field,
+        f"{caller} calls `{host}` over `http` while other requests use `https`; the egress gateway would"
+        f" send the Secret from {describe_object(bound_by)} unencrypted in header `{header}`",
+        "use `https` everywhere, or use separate host names",
+    )
+
+
+def _check_tools_host(bundle: Bundle, bound: BoundHeaders, policy: Policy) -> Iterator[Diagnostic]:
+    """Report Secrets that the egress gateway would inject into requests to the host of `tools.url`.
+
+    That host serves calls to Dedicated agents, which must carry the runtime's own token.
+    """
+    origin = url_origin(policy.tools_url) if bundle.dedicated else None
+    tools = credential_scope(bundle)(parse_destination(origin)) if origin is not None else None
+    for (host, header), use in bound.items():
+        if host == tools:
+            yield _credential_diagnostic(
+                use.origin,
+                f"the egress gateway would inject the Secret from {describe_object(use.origin)} into header"
+                f" `{header}` of calls to Dedicated agents, which also use `{host}`",
+                "use another host name here, or in `spec.tools.url` of RenderConfig",
+            )
+
+
+def _limit_headers(bound: BoundHeaders) -> tuple[BoundHeaders, list[Diagnostic]]:
+    """Keep at most MAX_HEADERS Secret headers per host, and report the first one over that limit."""
+    count: defaultdict[str, int] = defaultdict(int)
+    admitted, diagnostics = {}, []
+    for (host, header), use in bound.items():
+        count[host] += 1
+        if count[host] <= MAX_HEADERS:
+            admitted[host, header] = use
+        elif count[host] == MAX_HEADERS + 1:
+            message = (
+                f"header `{header}` of {describe_object(use.origin)} exceeds the limit of {MAX_HEADERS}"
+                f" Secret headers for `{host}`"
+            )
+            diagnostics.append(_credential_diagnostic(use.origin, message, "send fewer Secrets to this host"))
+    return admitted, diagnostics
+
+
+def _check_plaintext(uses: Iterable[SecretHeader]) -> Iterator[Diagnostic]:
+    for use in uses:
+        if use.destination.scheme == "http":
+            yield _credential_diagnostic(
+                use.origin,
+                f"requests to `{use.destination.host}` do not use TLS, so the gateway will send the Secret"
+                " unencrypted or not inject it",
+                "enable TLS on the host and use an `https://` URL",
+                Severity.WARNING,
+            )
+
+
+def secret_headers(bundle: Bundle, adapter: Adapter, env: Environment) -> Iterator[SecretHeader]:
+    """Yield the request headers whose values come from Secrets, for models and then for MCP servers.
+
+    The runtime reads each value from an environment variable. A header is skipped if the Harness or another
+    agent gives that variable a different value in `env`, the container's final environment.
+    """
+    for provider in bundle.providers:
+        # kagent's controller sends each model its own key, whatever the environment contains.
+        variable = _api_key_variable(provider, {it.name: it for it in provider.env} if bundle.stock else env)
+        if variable is None or not _is_original_reference(variable, provider.env):
+            continue
+        for use in model_uses(provider, adapter):
+            origin = Provenance(provider.model.document, ("spec", "apiKeySecret"))
+            for sent in _key_headers(provider, adapter, variable):
+                yield _secret_header(use.destination, sent, variable, origin)
+    for server in _bundle_servers(bundle):
+        for name, variable in _server_secrets(server, adapter):
+            if env.get(variable.name) != variable or variable.origin is None:
+                continue
+            for use in server_uses(server.server):
+                yield _secret_header(use.destination, (name, ""), variable, variable.origin)
+    yield from _jwt_headers(bundle, adapter)
+
+
+def literal_headers(bundle: Bundle, adapter: Adapter, env: Environment) -> Iterator[LiteralHeader]:
+    """Yield the request headers that do not come from Secrets, for models and then MCP servers.
+
+    Each has either a literal value or the caller's API key, forwarded by `apiKeyPassthrough`.
+    """
+    for provider in bundle.providers:
+        origins = [use.destination for use in model_uses(provider, adapter)]
+        for name, origin in _model_literals(provider, adapter, env):
+            yield from (LiteralHeader(destination, name, origin) for destination in origins)
+    for server in _bundle_servers(bundle):
+        for name, origin in _server_literals(server, adapter, env):
+            for use in server_uses(server.server):
+                yield LiteralHeader(use.destination, name, origin)
+
+
+def _bundle_servers(bundle: Bundle) -> Iterator[ResolvedServer]:
+    return (
+        tool.server for member in bundle.agent.members() for tool in member.tools if isinstance(tool, McpTool)
+    )
+
+
+def _api_key_variable(provider: Provider, env: Environment) -> EnvVar | None:
+    return env.get(PROVIDERS[provider.model.provider].key_variable)
+
+
+def _key_headers(provider: Provider, adapter: Adapter, variable: EnvVar) -> Iterable[tuple[str, str]]:
+    """Return the name and value prefix of each header in which the runtime sends a model's API key."""
+    is_anthropic_on_foundry = provider.block.get("apiFormat") == "Anthropic"
+    return adapter.KEY_HEADERS.get("ANTHROPIC_API_KEY" if is_anthropic_on_foundry else variable.name, ())
+
+
+def _is_original_reference(variable: EnvVar, provider_env: tuple[EnvVar, ...]) -> bool:
+    return isinstance(variable.value, SecretKeyRef) and variable in provider_env
+
+
+def _secret_header(
+    destination: Destination, sent: tuple[str, str], variable: EnvVar, origin: Provenance
+) -> SecretHeader:
+    assert isinstance(variable.value, SecretKeyRef)
+    return SecretHeader(destination, *sent, variable.name, variable.value, origin)
+
+
+def _model_literals(
+    provider: Provider, adapter: Adapter, env: Environment
+) -> Iterator[tuple[str | None, Provenance]]:
+    document, spec = provider.model.document, provider.model.spec
+    if field := provider.model.passthrough_field:
+        yield None, Provenance(document, ("spec", field))
+    for name in spec.get("defaultHeaders") or {}:
+        yield name.lower(), Provenance(document, ("spec", "defaultHeaders", name))
+    variable = _api_key_variable(provider, env)
+    if variable is not None:
+        headers = (header for header, _ in _key_headers(provider, adapter, variable))
+        yield from ((header, origin) for header in headers for origin in _harness_override(variable))
+
+
+def _server_secrets(server: ResolvedServer, adapter: Adapter) -> Iterator[tuple[str, EnvVar]]:
+    names = (name.lower() for name, value in server.headers if isinstance(value, SecretKeyRef))
+    return zip(names, credential_env(server, adapter.CREDENTIAL_PREFIX), strict=True)
+
+
+def _server_literals(
+    server: ResolvedServer, adapter: Adapter, env: Environment
+) -> Iterator[tuple[str, Provenance]]:
+    if server.server.token_passthrough:
+        yield "authorization", Provenance(server.server.document, ("spec", "tokenPassthrough"))
+    for index, (name, value) in enumerate(server.headers):
+        if isinstance(value, str):
+            yield name.lower(), Provenance(server.server.document, ("spec", "headersFrom", index))
+    for name, variable in _server_secrets(server, adapter):
+        if variable.name in env:
+            yield from ((name, origin) for origin in _harness_override(env[variable.name]))
+
+
+def _harness_override(variable: EnvVar) -> Iterator[Provenance]:
+    """Yield the Harness `spec.env` field that sets a credential variable to a literal value, if any."""
+    if isinstance(variable.value, str) and variable.origin is not None:
+        yield Provenance(variable.origin.document, (*variable.origin.field[:-1], "value"))
+
+
+def _credential_diagnostic(
+    origin: Provenance, message: str, hint: str, severity: Severity = Severity.ERROR
+) -> Diagnostic:
+    return origin.document.diagnostic(
+        Reason.CREDENTIAL_UNSUPPORTED,
+        origin.field,
+        message,
+        hint=hint,
+        severity=severity,
+        sensitive=not _SENSITIVE_FIELDS.isdisjoint(origin.field),
+    )
+
+
+def is_valid_secret_ref(namespace: str, secret: SecretKeyRef) -> bool:
+    """Return whether a Secret reference is valid, and therefore safe to use in a URI path."""
+    names = is_dns_label(namespace) and is_dns_subdomain(secret.name)
+    return names and _SECRET_KEY.fullmatch(secret.key) is not None
+
+
+def _check_header(use: SecretHeader, namespace: str) -> Iterator[Diagnostic]:
+    if isinstance(use.secret, SecretKeyRef) and not is_valid_secret_ref(namespace, use.secret):
+        message = f"`{use.variable or 'secretKeyRef'}` references an invalid Secret name or key"
+        yield _credential_diagnostic(use.origin, message, "correct the reference")
+    elif not is_header_name(use.header):
+        message = f"`{use.header[:64]}` is not a valid HTTP header name (RFC 9110 §5.1)"
+        yield _credential_diagnostic(_header_field(use), message, "use letters, digits and `-`")
+    elif use.header in FRAMING_HEADERS:
+        message = f"cannot inject a Secret into the connection header `{use.header}`"
+        yield _credential_diagnostic(_header_field(use), message, "send the credential in another header")
+
+
+def _check_sources(bundle: Bundle, adapter: Adapter, env: Environment) -> Iterator[Diagnostic]:
+    """Report credentials that the egress gateway cannot supply as a request header."""
+    for variable in env.values():
+        origin = variable.origin
+        if not isinstance(variable.value, SecretKeyRef) or origin is None:
+            continue
+        if origin.document is bundle.harness.document:
+            yield _credential_diagnostic(
+                Provenance(origin.document, (*origin.field[:-1], "credentialRef")),
+                f"the Harness sets `{variable.name}` from a Secret, but this target can only inject Secrets"
+                " into request headers",
+                "remove the entry, or move the Secret to a ModelConfig's `apiKeySecret` or a"
+                " RemoteMCPServer header",
+            )
+    for provider in bundle.providers:
+        yield from _check_signing_keys(provider, adapter, env)
+        yield from _check_metadata_credentials(provider, env)
+
+
+def _check_signing_keys(provider: Provider, adapter: Adapter, env: Environment) -> Iterator[Diagnostic]:
+    name = provider.model.provider
+    secret = (v for v in provider.env if isinstance(v.value, SecretKeyRef))
+    # The adapter has already reported unsupported providers.
+    if name not in _SIGNING_PROVIDERS or not any(
+        v.name not in adapter.KEY_HEADERS and env.get(v.name) == v for v in secret
+    ):
+        return
+    behavior, hint = _SIGNING_PROVIDERS[name]
+    yield _credential_diagnostic(
+        Provenance(provider.model.document, ("spec", "apiKeySecret")),
+        f"provider `{name}` {behavior}, but this target can only inject Secrets into request headers",
+        hint,
+    )
+
+
+def _check_metadata_credentials(provider: Provider, env: Environment) -> Iterator[Diagnostic]:
+    name = provider.model.provider
+    credential_names = (_BEARER, "AWS_ACCESS_KEY_ID")
+    if name not in _METADATA_PROVIDERS or (
+        name == "Bedrock" and any(variable in env for variable in credential_names)
+    ):
+        return
+    if provider.model.passthrough_field or provider.model.actor_jwt:
+        return
+    cloud, field, hint = _METADATA_PROVIDERS[name]
+    yield _credential_diagnostic(
+        Provenance(provider.model.document, field),
+        f"provider `{name}` has no key and would get one from {cloud} metadata server, which the egress"
+        " policy blocks",
+        hint,
+        Severity.WARNING,
+    )
+
+
+def _header_field(use: SecretHeader) -> Provenance:
+    return Provenance(use.origin.document, (*use.origin.field[:-1], "name"))

@@ -1,0 +1,234 @@
+"""List the hosts that a boundary contacts and check that an egress policy can allow them."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator
+from typing import Final
+
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity, deduplicate
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.values import value_class
+from kagent_render.compiler.adapters.base import Adapter
+from kagent_render.compiler.bundle import AgentConfiguration, Bundle, DedicatedTool, ResolvedSkill
+from kagent_render.compiler.env import Provenance
+from kagent_render.compiler.origins import (
+    SERVICE_SUFFIX,
+    Destination,
+    artifact_origin,
+    host_problem,
+    parse_destination,
+    url_origin,
+)
+from kagent_render.compiler.policy import Policy
+from kagent_render.compiler.providers import Provider, endpoint_field
+from kagent_render.manifests.hub import GitSource, McpServer, OciSource
+
+MAX_RULES: Final = 256
+"""The maximum number of rules in a Substrate egress policy."""
+
+_TOP_LEVEL_DOMAIN: Final = re.compile(r"\.(com|net|org|io|example|test|internal|local|localhost|lan)$")
+
+
+@value_class
+class EgressUse:
+    """A host that a boundary connects to, and the manifest fields that cause the connection.
+
+    `field` is the setting that needs the connection, and `host_field` is the one that contains the host
+    name. Each is None if that setting is in `kagent-render.yaml` instead of a manifest.
+    """
+
+    destination: Destination
+    field: Provenance | None
+    host_field: Provenance | None
+
+    @property
+    def caller(self) -> str:
+        """The kind and name of the object that needs this connection, for use in messages."""
+        return describe_object(self.field) if self.field is not None else "RenderConfig"
+
+
+def describe_object(origin: Provenance) -> str:
+    """Format the kind and name of the object that contains a field."""
+    return f"{origin.document.ref.kind} `{origin.document.ref.name}`"
+
+
+def egress_uses(bundle: Bundle, adapter: Adapter, policy: Policy | None = None) -> Iterator[EgressUse]:
+    """Yield each host that a boundary connects to, once per manifest field that needs it.
+
+    Hosts set in `kagent-render.yaml` are included only if its settings are passed as `policy`.
+    """
+    if policy is not None and bundle.calls_controller:
+        for url in policy.controller_urls:
+            yield from _url_uses(url, None, None)
+    for member in bundle.agent.members():
+        if member.optional_provider is not None:
+            yield from model_uses(member.optional_provider, adapter)
+        yield from _tool_uses(member, policy)
+        for skill in bundle.fetched_skills(member):
+            yield from _skill_uses(skill, policy)
+    for model in bundle.harness_models:
+        yield from model_uses(model.provider, adapter)
+    yield from policy_uses(bundle)
+
+
+def policy_uses(bundle: Bundle) -> Iterator[EgressUse]:
+    """Yield the hosts that a boundary's EgressPolicies allow."""
+    for egress_policy in bundle.egress_policies:
+        for index, destination in enumerate(egress_policy.destinations):
+            field = Provenance(egress_policy.document, ("spec", "destinations", index, "origin"))
+            yield EgressUse(parse_destination(destination.origin), field, field)
+
+
+def model_uses(provider: Provider, adapter: Adapter) -> Iterator[EgressUse]:
+    """Yield the hosts that the runtime connects to when it calls a model."""
+    endpoint, token = (
+        url_origin(provider.endpoint or ""),
+        url_origin(str(provider.block.get("authUrl") or "")),
+    )
+    for origin in adapter.origins(provider):
+        is_token_url = origin == token != endpoint
+        path: FieldPath = ("spec", "sapAICore", "authUrl") if is_token_url else endpoint_field(provider)
+        field = Provenance(provider.model.document, path)
+        yield EgressUse(parse_destination(origin), field, field)
+
+
+def server_uses(server: McpServer) -> Iterator[EgressUse]:
+    """Yield the host that the runtime connects to for an MCP server, or nothing if the URL is invalid."""
+    path: FieldPath = ("spec", "url")
+    host_field = path
+    if server.ref.kind == "MCPServer":  # the URL is derived from the name and port
+        path, host_field = ("spec", "deployment", "port"), ("metadata", "name")
+    document = server.document
+    yield from _url_uses(server.url, Provenance(document, path), Provenance(document, host_field))
+
+
+def _tool_uses(member: AgentConfiguration, policy: Policy | None) -> Iterator[EgressUse]:
+    for tool in member.tools:
+        if not isinstance(tool, DedicatedTool):
+            yield from server_uses(tool.server.server)
+        elif policy is not None:
+            yield from _url_uses(policy.tools_url, tool.provenance, None)
+
+
+def _skill_uses(skill: ResolvedSkill, policy: Policy | None) -> Iterator[EgressUse]:
+    origin = skill.source.origin
+    endpoint, region = (policy.s3_endpoint, policy.s3_region) if policy is not None else (None, None)
+    insecure = policy.insecure_registries if policy is not None else ()
+    source: FieldPath = (*skill.provenance.field[:3], "source")
+    if isinstance(origin, GitSource):
+        source = (*source, "git", "url")
+    elif isinstance(origin, OciSource):
+        source = (*source, "oci")
+    else:
+        source = (*source, "bucket", "s3", *(("endpoint",) if origin.endpoint else ()))
+    field = Provenance(skill.provenance.document, source)
+    yield from _url_uses(artifact_origin(origin, endpoint, region, insecure), field, field)
+
+
+def _url_uses(
+    url: str | None, field: Provenance | None, host_field: Provenance | None
+) -> Iterator[EgressUse]:
+    origin = url_origin(url or "")
+    if origin is not None:
+        yield EgressUse(parse_destination(origin), field, host_field)
+
+
+def check_egress(bundle: Bundle, adapter: Adapter, policy: Policy) -> Iterator[Diagnostic]:
+    """Report connections that a boundary needs but that a Substrate egress policy cannot allow."""
+    uses = list(egress_uses(bundle, adapter, policy))
+    yield from deduplicate([*_check_hosts(uses), *_check_schemes(uses), *_check_rule_count(uses)])
+
+
+def config_egress_problem(url: str) -> str | None:
+    """Explain why an egress policy cannot allow a URL from RenderConfig, or return None."""
+    origin = url_origin(url)
+    if origin is None:
+        return "an egress policy requires an `http` or `https` URL with a valid host and port"
+    return host_problem(parse_destination(origin).host)
+
+
+def config_schemes_problem(policy: Policy) -> str | None:
+    """Return an error if `tools.url` uses HTTPS on a host and port where kagent's controller uses HTTP."""
+    tools = parse_destination(url_origin(policy.tools_url) or policy.controller_url)
+    ports = [parse_destination(url).port for url in policy.controller_urls]
+    if tools.scheme == "http" or tools.host != policy.controller_host or tools.port not in ports:
+        return None
+    return (
+        f"this URL uses `https` on controller port {tools.port}, which is also called over `http`; an egress"
+        " policy allows one scheme per port"
+    )
+
+
+def _check_hosts(uses: Iterable[EgressUse]) -> Iterator[Diagnostic]:
+    for use in uses:
+        problem = host_problem(use.destination.host.removeprefix("*."))
+        if problem is not None and use.host_field is not None:
+            hint = "use a DNS name, such as a Service's full name, or `localhost` for a local test"
+            if use.destination.host in ("127.0.0.1", "::1"):
+                hint = "write `localhost` instead, which `kagent-apply run` and the local backend can reach"
+            yield _egress_error(use.host_field, problem, hint)
+
+
+def check_full_names(bundle: Bundle, adapter: Adapter) -> Iterator[Diagnostic]:
+    """Warn about each host in a boundary's manifests that looks like the short name of a Service."""
+    for use in egress_uses(bundle, adapter):
+        if use.host_field is not None:
+            yield from check_full_name(use.destination, use.host_field)
+
+
+def check_full_name(destination: Destination, origin: Provenance) -> Iterator[Diagnostic]:
+    """Warn about a host that looks like the short name of a Service, which an actor cannot resolve.
+
+    `SERVICE.NAMESPACE` has the same form as a public domain, so it is accepted on port 443 and if it ends in
+    a common top-level domain.
+    """
+    host = destination.host
+    if host.endswith(".svc"):
+        service = host.removesuffix(".svc")
+    elif "." not in host and host != "localhost":
+        service = f"{host}.{origin.document.ref.namespace or 'NAMESPACE'}"
+    elif host.count(".") == 1 and destination.port != 443 and not _TOP_LEVEL_DOMAIN.search(host):
+        service = host
+    else:
+        return
+    yield origin.document.diagnostic(
+        Reason.EGRESS_UNSUPPORTED,
+        origin.field,
+        f"`{host}` looks like the short name of a Service, but Substrate 1.0 resolves only full DNS names",
+        hint=f"write `{service}{SERVICE_SUFFIX}`",
+        severity=Severity.WARNING,
+    )
+
+
+def _check_schemes(uses: Iterable[EgressUse]) -> Iterator[Diagnostic]:
+    first: dict[tuple[str, int], EgressUse] = {}
+    for use in uses:
+        destination = use.destination
+        other = first.setdefault((destination.host, destination.port), use)
+        if use.field is None or other.destination.scheme == destination.scheme:
+            continue
+        yield _egress_error(
+            use.field,
+            f"{use.caller} calls port {destination.port} of `{destination.host}` over"
+            f" `{destination.scheme}`, but {other.caller} uses `{other.destination.scheme}`; an egress"
+            " policy allows one scheme per port",
+            "use the same scheme or separate ports",
+        )
+
+
+def _check_rule_count(uses: Iterable[EgressUse]) -> Iterator[Diagnostic]:
+    known: set[Destination] = set()
+    for use in uses:
+        if use.destination not in known and len(known) == MAX_RULES and use.field is not None:
+            yield _egress_error(
+                use.field,
+                f"the agent needs more than {MAX_RULES} egress rules (one per host and port)",
+                f"bind fewer MCP servers, or {use.field.isolation_hint}",
+            )
+            return
+        known.add(use.destination)
+
+
+def _egress_error(origin: Provenance, message: str, hint: str) -> Diagnostic:
+    return origin.document.diagnostic(Reason.EGRESS_UNSUPPORTED, origin.field, message, hint=hint)

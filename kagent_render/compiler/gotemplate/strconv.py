@@ -1,0 +1,328 @@
+"""Parse and format Go string, character and number literals, following Go's strconv package."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass
+from typing import Final
+
+from kagent_render.compiler.gotemplate import runes
+from kagent_render.compiler.gotemplate.errors import EvaluationError, quote_snippet
+
+_ESCAPES: Final = {
+    "a": 0x07,
+    "b": 0x08,
+    "f": 0x0C,
+    "n": 0x0A,
+    "r": 0x0D,
+    "t": 0x09,
+    "v": 0x0B,
+    "\\": 0x5C,
+}
+_CODE_DIGITS: Final = {"x": 2, "u": 4, "U": 8}
+_HEX: Final = frozenset("0123456789abcdefABCDEF")
+_OCTAL: Final = frozenset("01234567")
+
+Number = int | float | complex
+
+_BASES: Final = {"b": 2, "o": 8, "x": 16}
+_DIGITS: Final = "0123456789abcdef"
+_MAX_INTEGER_DIGITS: Final = 64
+
+_MANTISSA_BITS: Final = 52
+_MIN_EXPONENT: Final = -1074
+_POINT_BIT: Final = 60
+_MIN_PLAIN_EXPONENT: Final = -4
+_MAX_PLAIN_EXPONENT: Final = 5
+_ESCAPE_OF: Final = {rune: "\\" + letter for letter, rune in _ESCAPES.items()}
+
+
+def unquote(literal: str) -> bytes:
+    """Decode a quoted or raw string literal.
+
+    Raises:
+        EvaluationError: The literal contains an invalid escape sequence.
+    """
+    inner = literal[1:-1]
+    if literal[0] == "`":
+        return inner.replace("\r", "").encode()
+    if "\\" not in inner:
+        return inner.encode()
+    parts: list[bytes] = []
+    pos = 0
+    while pos < len(inner):
+        escape = inner.find("\\", pos)
+        if escape < 0:
+            escape = len(inner)
+        parts.append(inner[pos:escape].encode())
+        if escape == len(inner):
+            break
+        value, is_byte, pos = _parse_escape(inner, escape, '"')
+        parts.append(bytes([value]) if is_byte else runes.encode(value))
+    return b"".join(parts)
+
+
+def unquote_character(literal: str) -> int:
+    """Return the code point of a character constant such as `'a'`.
+
+    Raises:
+        EvaluationError: The constant is malformed.
+    """
+    inner = literal[1:-1]
+    if not inner.startswith("\\"):
+        if len(inner) != 1:
+            raise EvaluationError("a character constant must contain exactly one character")
+        return ord(inner)
+    value, _, end = _parse_escape(inner, 0, "'")
+    if end != len(inner):
+        raise EvaluationError("a character constant must contain exactly one character")
+    return value
+
+
+def _parse_escape(text: str, pos: int, quote: str) -> tuple[int, bool, int]:
+    """Parse the escape at `pos` and return (value, whether it is a raw byte, end offset)."""
+    letter = text[pos + 1 : pos + 2]
+    pos += 2
+    if letter in _ESCAPES:
+        return _ESCAPES[letter], False, pos
+    if letter == quote:
+        return ord(quote), False, pos
+    if letter in _CODE_DIGITS:
+        return (
+            _parse_code_point(text[pos : pos + _CODE_DIGITS[letter]], letter),
+            letter == "x",
+            pos + _CODE_DIGITS[letter],
+        )
+    if letter in _OCTAL:
+        digits = text[pos - 1 : pos + 2]
+        if len(digits) == 3 and _OCTAL.issuperset(digits) and int(digits, 8) < 0x100:
+            return int(digits, 8), True, pos + 2
+    raise EvaluationError(f"invalid escape sequence `\\{letter}`")
+
+
+def _parse_code_point(digits: str, letter: str) -> int:
+    if len(digits) == _CODE_DIGITS[letter] and _HEX.issuperset(digits):
+        value = int(digits, 16)
+        if letter == "x" or runes.is_valid(value):
+            return value
+    raise EvaluationError(
+        f"`\\{letter}` needs {_CODE_DIGITS[letter]} hexadecimal digits of a valid code point"
+    )
+
+
+def quote(text: bytes, *, ascii_only: bool = False) -> bytes:
+    """Format `text` as a double-quoted Go literal. `ascii_only` escapes non-ASCII characters."""
+    return '"{}"'.format("".join(_escape_character(c, '"', ascii_only) for c in runes.decode(text))).encode()
+
+
+def quote_rune(rune: int, *, ascii_only: bool = False) -> bytes:
+    """Format `rune` as a single-quoted Go literal, using U+FFFD if it is invalid."""
+    valid = rune if runes.is_valid(rune) else runes.REPLACEMENT
+    return "'{}'".format(_escape_character(chr(valid), "'", ascii_only)).encode()
+
+
+def can_backquote(text: bytes) -> bool:
+    """Return whether `text` can be written as a single-line raw string literal."""
+    return all(
+        (rune >= 0x20 or rune == 0x09) and rune not in {0x60, 0x7F, 0xFEFF} and runes.is_valid(rune)
+        for rune in map(ord, runes.decode(text))
+    )
+
+
+def _escape_character(character: str, quote: str, ascii_only: bool) -> str:
+    rune = ord(character)
+    byte = runes.invalid_byte(character)
+    if byte is not None:
+        shown = f"\\x{byte:02x}"
+    elif character in (quote, "\\"):
+        shown = "\\" + character
+    elif runes.is_printable(rune) and (rune < 0x80 or not ascii_only):
+        shown = character
+    elif rune in _ESCAPE_OF:
+        shown = _ESCAPE_OF[rune]
+    elif rune < 0x20 or rune == 0x7F:
+        shown = f"\\x{rune:02x}"
+    else:
+        shown = f"\\u{rune:04x}" if rune < 0x10000 else f"\\U{rune:08x}"
+    return shown
+
+
+@dataclass(frozen=True, slots=True)
+class Overflow:
+    """An integer literal that is too large for `int`. Go reports it only if it is evaluated."""
+
+    text: str
+
+
+def parse_number(text: str) -> Number | Overflow:
+    """Parse a number or character literal into the type that text/template gives it.
+
+    Raises:
+        EvaluationError: The literal is malformed or overflows every integer type.
+    """
+    if text[0] == "'":
+        return unquote_character(text)
+    if text[-1] == "i":
+        return _parse_complex(text)
+    integer = _parse_integer(text)
+    if integer is not None:
+        return _integer_constant(text, integer)
+    real = _parse_float(text)
+    if real is None:
+        raise EvaluationError(f"invalid number {quote_snippet(text)}")
+    if not _looks_like_float(text):
+        raise EvaluationError(f"{quote_snippet(text)} overflows every integer type")
+    return real
+
+
+def _integer_constant(text: str, integer: int) -> Number | Overflow:
+    # Go looks for `0x` only in the first two characters, so it treats `-0x1E` as a float.
+    if _looks_like_float(text) and text[:2].lower() != "0x":
+        return float(integer)
+    return integer if integer < 1 << 63 else Overflow(text)
+
+
+def _looks_like_float(text: str) -> bool:
+    return any(c in ".eEpP" for c in text)
+
+
+def _parse_complex(text: str) -> complex:
+    split = next((i for i in range(len(text) - 2, 0, -1) if text[i] in "+-" and text[i - 1] not in "eEpP"), 0)
+    real = _parse_float(text[:split]) if split else 0.0
+    imaginary = _parse_float(text[split:-1])
+    if real is None or imaginary is None:
+        raise EvaluationError(f"invalid number {quote_snippet(text)}")
+    return complex(real, imaginary)
+
+
+def _parse_integer(text: str) -> int | None:
+    """Parse an integer literal. Return None if it is malformed or exceeds 64 bits."""
+    sign, digits = _split_sign(text)
+    if not _has_valid_underscores(digits):
+        return None
+    base = 10
+    if len(digits) > 2 and digits[0] == "0" and digits[1].lower() in _BASES:
+        base, digits = _BASES[digits[1].lower()], digits[2:]
+    elif digits[:1] == "0":
+        base = 8
+    digits = digits.replace("_", "").lower()
+    if not digits or any(d not in _DIGITS[:base] for d in digits):
+        return None
+    digits = digits.lstrip("0") or "0"
+    if len(digits) > _MAX_INTEGER_DIGITS:
+        return None
+    value = int(digits, base)
+    if sign:
+        value = -value if sign == "-" else value
+        return value if -(1 << 63) <= value < 1 << 63 else None
+    return value if value < 1 << 64 else None
+
+
+def _parse_float(text: str) -> float | None:
+    """Parse a float literal. Return None if it is malformed or out of range."""
+    sign, digits = _split_sign(text)
+    if not _has_valid_underscores(digits):
+        return None
+    digits = sign + digits.replace("_", "").lower()
+    is_hex = "x" in digits
+    if is_hex and "p" not in digits:
+        return None
+    try:
+        value = float.fromhex(digits) if is_hex else float(digits)
+    except (ValueError, OverflowError):
+        return None
+    return value if math.isfinite(value) else None
+
+
+def _split_sign(text: str) -> tuple[str, str]:
+    return (text[0], text[1:]) if text[:1] in ("+", "-") else ("", text)
+
+
+def _has_valid_underscores(digits: str) -> bool:
+    """Return whether a number literal uses `_` only where Go allows it, as in `1_000` or `0x_FF`."""
+    if "_" not in digits:
+        return True
+    prefixed = digits[:1] == "0" and digits[1:2].lower() in _BASES
+    allowed = "0123456789abcdefABCDEF" if digits[1:2].lower() == "x" and prefixed else "0123456789"
+    rest = "0" + digits[2:] if prefixed else digits
+    return not any(
+        c == "_" and not (i and rest[i - 1] in allowed and rest[i + 1 : i + 2] in tuple(allowed))
+        for i, c in enumerate(rest)
+    )
+
+
+def format_float(value: float, verb: str, precision: int | None) -> str:
+    """Format a finite float like Go's `strconv.FormatFloat`.
+
+    `verb` is one of `eEfgGbxX`. A precision of None uses the fewest digits that represent the value
+    exactly.
+    """
+    if verb == "b":
+        return _format_binary(value)
+    if verb in "xX":
+        return _format_hex(value, verb, precision)
+    if precision is None:
+        return _format_shortest(value, verb)
+    return f"%.{precision}{verb}" % value
+
+
+def _format_shortest(value: float, verb: str) -> str:
+    digits, exponent = _shortest_digits(value)
+    sign = "-" if math.copysign(1, value) < 0 else ""
+    if not _MIN_PLAIN_EXPONENT <= exponent <= _MAX_PLAIN_EXPONENT:
+        tail = "." + digits[1:] if len(digits) > 1 else ""
+        return f"{sign}{digits[0]}{tail}{'E' if verb == 'G' else 'e'}{exponent:+03d}"
+    if exponent < 0:
+        return f"{sign}0.{'0' * (-exponent - 1)}{digits}"
+    whole = digits[: exponent + 1].ljust(exponent + 1, "0")
+    fraction = digits[exponent + 1 :]
+    return f"{sign}{whole}.{fraction}" if fraction else sign + whole
+
+
+def _shortest_digits(value: float) -> tuple[str, int]:
+    """Return the shortest decimal digits of a value and the exponent of the first digit."""
+    mantissa, _, exponent = repr(abs(value)).partition("e")
+    whole, _, fraction = mantissa.partition(".")
+    power = int(exponent or "0") + len(whole) - 1
+    digits = whole + fraction
+    stripped = digits.lstrip("0")
+    power -= len(digits) - len(stripped)
+    return (stripped.rstrip("0"), power) if stripped else ("0", 0)
+
+
+def _format_binary(value: float) -> str:
+    fraction, exponent = _split_mantissa(value)
+    return f"{fraction}p{exponent:+d}"
+
+
+def _split_mantissa(value: float) -> tuple[str, int]:
+    """Split a float into a signed integer mantissa and a binary exponent."""
+    sign = "-" if math.copysign(1, value) < 0 else ""
+    _, exponent = math.frexp(value)
+    power = max(exponent - _MANTISSA_BITS - 1, _MIN_EXPONENT) if value else _MIN_EXPONENT
+    return sign + str(int(math.ldexp(abs(value), -power))), power
+
+
+def _format_hex(value: float, verb: str, precision: int | None) -> str:
+    sign = "-" if math.copysign(1, value) < 0 else ""
+    mantissa, exponent = 0, 0
+    if value:
+        fraction, exponent = math.frexp(abs(value))
+        mantissa, exponent = int(math.ldexp(fraction, _POINT_BIT + 1)), exponent - 1
+    if precision is not None and precision < 15:
+        mantissa, exponent = _round_mantissa(mantissa, exponent, precision)
+    digits = f"{mantissa & ((1 << _POINT_BIT) - 1):015x}"
+    digits = digits.rstrip("0") if precision is None else digits.ljust(precision, "0")[:precision]
+    point = "." + digits if digits else ""
+    text = f"{sign}0x{mantissa >> _POINT_BIT}{point}p{'-' if exponent < 0 else '+'}{abs(exponent):02d}"
+    return text.upper() if verb == "X" else text
+
+
+def _round_mantissa(mantissa: int, exponent: int, precision: int) -> tuple[int, int]:
+    """Round to `precision` fractional hex digits, with ties to even."""
+    drop = _POINT_BIT - 4 * precision
+    kept, rest = mantissa >> drop, mantissa & ((1 << drop) - 1)
+    if rest | (kept & 1) > 1 << (drop - 1):
+        kept += 1
+    mantissa = kept << drop
+    return (mantissa >> 1, exponent + 1) if mantissa >> (_POINT_BIT + 1) else (mantissa, exponent)

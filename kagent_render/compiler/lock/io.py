@@ -1,0 +1,446 @@
+"""Read and write lock files, and compute their revision digests.
+
+Pairs and PlatformAgents have different lock formats. `read_lock_file` runs the checks common to
+both. The pair format is implemented here, and the PlatformAgent format in `agentplugin.lock`.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import re
+from collections.abc import Callable, Mapping
+from enum import StrEnum
+from typing import Annotated, Any, Final, Generic, Protocol, Self, TypeVar
+
+from pydantic import BaseModel, ConfigDict, Field, ValidationError
+from pydantic.alias_generators import to_camel
+
+from kagent_render.common.diagnostics.model import (
+    Diagnostic,
+    FieldPath,
+    ObjectRef,
+    PairRef,
+    SourcePosition,
+    format_field,
+)
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.wording import find_first_differing_line
+from kagent_render.common.errors import RenderError
+from kagent_render.common.formats.json import CanonicalFormError, canonical_json, json_digest
+from kagent_render.common.formats.yaml_reader import YAMLDocument, YAMLInvalidError, read_yaml
+from kagent_render.common.formats.yaml_writer import dump_yaml
+from kagent_render.common.values import value_class
+from kagent_render.compiler.lock.model import (
+    Lock,
+    LockedAgent,
+    LockedArtifact,
+    LockedBinding,
+    LockedBoundary,
+    LockedCapabilities,
+    LockedCredential,
+    LockedEgress,
+    LockedHarness,
+    LockedInput,
+    LockedPrompt,
+    LockedTemplate,
+    LockSchema,
+    sorted_by,
+)
+from kagent_render.compiler.targets.base import manifest_path
+from kagent_render.manifests.config import CONTROLLER_TARGET
+
+API_VERSION: Final = "render.kagent.dev/v1alpha1"
+KIND: Final = "PreparedRevision"
+_REVISION_FIELDS: Final = (
+    *("target", "harness", "templates", "bindings", "prompts", "inputs", "artifacts", "credentials"),
+    *("egress", "boundaries"),
+)
+_INFORMATIONAL_FIELDS: Final = frozenset({"labels", "description"})
+
+_OBJECT_NAME: Final = re.compile(r"[a-z0-9](?:[-a-z0-9.]{0,251}[a-z0-9])?")
+# Multi-line strings are always indented, so a prompt cannot be mistaken for a conflict marker.
+_CONFLICT_MARKER: Final = re.compile(rb"\n(?:<{7}|\|{7}|={7}|>{7})")
+_RENDER_AGAIN: Final = "run `kagent-render render` to regenerate the lock"
+_VALIDATION_MESSAGES: Final = {
+    "missing": "is missing",
+    "string_type": "must be a string",
+    "bool_type": "must be true or false",
+    "int_type": "must be an integer",
+    "greater_than": "must be a positive integer",
+    "tuple_type": "must be a list",
+    **dict.fromkeys(("dict_type", "dataclass_type", "model_type"), "must be a mapping"),
+}
+
+
+class LockSchemaError(RenderError):
+    """The field at `path` does not match the lock schema."""
+
+    def __init__(self, path: FieldPath, problem: str) -> None:
+        super().__init__(f"`{format_field(path)}` {problem}" if path else f"the lock {problem}")
+        self.path = path
+
+
+class LockSection(BaseModel):
+    """Base class that converts part of a lock document to and from dataclasses.
+
+    Unknown fields are ignored, so that a lock can still be read if a newer release has added fields.
+    """
+
+    model_config = ConfigDict(alias_generator=to_camel, defer_build=True)
+
+    @classmethod
+    def decode(cls, value: Any, path: FieldPath) -> Self:
+        """Parse `value`, the part of a lock at field `path`. Raise LockSchemaError if it is invalid."""
+        try:
+            return cls.model_validate(value)
+        except ValidationError as error:
+            first = error.errors()[0]
+            problem = _VALIDATION_MESSAGES.get(first["type"], "is invalid")
+            raise LockSchemaError((*path, *first["loc"]), problem) from None
+
+    @classmethod
+    def encode(cls, lock: object, **overrides: Any) -> dict[str, Any]:
+        """Serialize this section of a lock as a dict, reading each field from `overrides` or `lock`."""
+        values = {name: getattr(lock, name) for name in cls.model_fields} | overrides
+        return cls.model_construct(**values).model_dump(mode="json", by_alias=True, exclude_defaults=True)
+
+
+class _Metadata(LockSection):
+    namespace: str
+    name: str
+
+
+class _Schema(LockSection):
+    version: int = Field(strict=True, gt=0)
+    revision: int = Field(strict=True, gt=0)
+
+
+class _CommonSpec(LockSection):
+    format: _Schema = Field(alias="schema")
+    revision: str
+
+
+class LockHeader(LockSection):
+    """The fields that pair locks and PlatformAgent locks have in common."""
+
+    metadata: _Metadata
+    spec: _CommonSpec
+
+    @property
+    def lock_schema(self) -> LockSchema:
+        """The version of the lock file format."""
+        return LockSchema(self.spec.format.version, self.spec.format.revision)
+
+
+class _TypeMeta(LockSection):
+    api_version: str
+    kind: str
+
+
+class SealedLock(Protocol):
+    """A pair lock or PlatformAgent lock whose revision has been computed."""
+
+    @property
+    def schema(self) -> LockSchema:
+        """The version of the lock file format."""
+        ...
+
+    @property
+    def revision(self) -> str:
+        """The digest of the lock's contents."""
+        ...
+
+
+AnyLock = TypeVar("AnyLock", bound=SealedLock)
+
+
+@value_class
+class LockCodec(Generic[AnyLock]):
+    """The functions that read and write one kind of lock.
+
+    Attributes:
+        kind: The document's `kind`.
+        schema: The newest schema that this release supports.
+        decode: Builds the lock from its header and raw `spec`, or raises LockSchemaError.
+        digest: Computes the revision of a raw document.
+        dump: Returns the lock's canonical text.
+    """
+
+    kind: str
+    schema: LockSchema
+    decode: Callable[[LockHeader, Mapping[str, Any]], AnyLock]
+    digest: Callable[[Mapping[str, Any]], str]
+    dump: Callable[[AnyLock], str]
+
+
+class LockProblemKind(StrEnum):
+    """The reason that a lock file was rejected."""
+
+    CONFLICT = "conflict"
+    LINE_ENDINGS = "line endings"
+    NOT_YAML = "not YAML"
+    MALFORMED = "malformed"
+    NEWER_SCHEMA = "newer schema"
+    EDITED = "edited"
+    NOT_CANONICAL = "not canonical"
+
+
+@value_class
+class LockProblem(Generic[AnyLock]):
+    """Why a lock file was rejected. `lock` is the parsed but unverified content, if parsing succeeded."""
+
+    kind: LockProblemKind
+    diagnostic: Diagnostic
+    lock: AnyLock | None = None
+
+
+def build_document(
+    kind: str, namespace: str, name: str, lock: SealedLock, spec: Mapping[str, Any]
+) -> dict[str, Any]:
+    """Build a complete lock document by adding header fields, such as `kind`, to a serialized spec."""
+    schema = {"version": lock.schema.version, "revision": lock.schema.revision}
+    return {
+        "apiVersion": API_VERSION,
+        "kind": kind,
+        "metadata": {"namespace": namespace, "name": name},
+        "spec": {"schema": schema, "revision": lock.revision, **spec},
+    }
+
+
+def check_object_name(name: str, path: FieldPath) -> None:
+    """Raise LockSchemaError unless `name` is a Kubernetes object name.
+
+    Names from a lock become file paths, so this check prevents path traversal.
+    """
+    if not _OBJECT_NAME.fullmatch(name):
+        raise LockSchemaError(path, "must be a valid object name")
+
+
+def read_lock_file(text: bytes, path: str, codec: LockCodec[AnyLock]) -> AnyLock | LockProblem[AnyLock]:
+    """Parse and verify a lock, returning either the lock or its first problem.
+
+    In a valid lock, the content matches the recorded revision digest and is formatted as `render` writes
+    it. `path` is only used in diagnostics.
+    """
+    if problem := _check_text(text, path):
+        return problem
+    try:
+        documents = read_yaml(text)
+    except YAMLInvalidError as error:
+        message = f"the lock is not valid YAML: {error.message}"
+        return _make_problem(LockProblemKind.NOT_YAML, path, message, line=error.line)
+    if len(documents) != 1:
+        message = f"the lock must contain one YAML document, but has {len(documents)}"
+        return _make_problem(LockProblemKind.MALFORMED, path, message)
+    try:
+        return _read_document(documents[0], text, path, codec)
+    except LockSchemaError as error:
+        line, _ = documents[0].locator.locate(error.path)
+        return _make_problem(LockProblemKind.MALFORMED, path, str(error), line=line, field=error.path)
+
+
+def _check_text(text: bytes, path: str) -> LockProblem[Any] | None:
+    if marker := _CONFLICT_MARKER.search(b"\n" + text):  # much faster than a pattern with `^`
+        return _make_problem(
+            LockProblemKind.CONFLICT,
+            path,
+            "the lock contains merge conflict markers",
+            _RENDER_AGAIN,
+            line=_line_at(text, marker.start()),
+        )
+    if b"\r" in text:
+        return _make_problem(
+            LockProblemKind.LINE_ENDINGS,
+            path,
+            "the lock contains carriage returns, but must use LF line endings",
+            f"commit the output directory's `.gitattributes`, then {_RENDER_AGAIN}",
+            line=_line_at(text, text.index(b"\r")),
+        )
+    return None
+
+
+def _read_document(
+    document: YAMLDocument, text: bytes, path: str, codec: LockCodec[AnyLock]
+) -> AnyLock | LockProblem[AnyLock]:
+    value = document.value
+    # Check the version first, because a newer lock may have a completely different structure.
+    if newer := _newer_version(value, codec.schema.version):
+        field = ("spec", "schema", "version")
+        return _make_problem(
+            LockProblemKind.NEWER_SCHEMA,
+            path,
+            f"the lock has schema version {newer}, which needs a newer kagent-render; this release supports"
+            f" version {codec.schema.version}",
+            "update kagent-render",
+            line=document.locator.locate(field)[0],
+            field=field,
+        )
+    type_meta = _TypeMeta.decode(value, ())
+    if type_meta.api_version != API_VERSION:
+        raise LockSchemaError(("apiVersion",), f"must be `{API_VERSION}`")
+    if type_meta.kind != codec.kind:
+        raise LockSchemaError(("kind",), f"must be `{codec.kind}`")
+    lock = codec.decode(LockHeader.decode(value, ()), value["spec"])
+    problem = _check_content(lock, value, text, path, codec)
+    return lock if problem is None else dataclasses.replace(problem, lock=lock)
+
+
+def _newer_version(value: Any, supported: int) -> int | None:
+    try:
+        version = value["spec"]["schema"]["version"]
+    except (TypeError, KeyError):
+        return None
+    return version if isinstance(version, int) and version > supported else None
+
+
+def _check_content(
+    lock: AnyLock, value: Any, text: bytes, path: str, codec: LockCodec[AnyLock]
+) -> LockProblem[Any] | None:
+    ref = ObjectRef(API_VERSION, codec.kind, value["metadata"]["namespace"], value["metadata"]["name"])
+    try:
+        revision = codec.digest(value)
+        # Decoding drops the fields of a newer schema revision, so use the raw document in that case.
+        canonical = codec.dump(lock) if lock.schema.revision <= codec.schema.revision else dump_yaml(value)
+    except CanonicalFormError as error:
+        raise LockSchemaError(("spec", *error.path), error.problem) from None
+    if revision != lock.revision:
+        return _make_problem(
+            LockProblemKind.EDITED,
+            path,
+            "the lock was edited: its contents do not match the digest in `spec.revision`",
+            f"edit the source manifests instead, then {_RENDER_AGAIN}",
+            line=_line_at(text, text.find(b"\n  revision:") + 1),
+            field=("spec", "revision"),
+            ref=ref,
+        )
+    if text != canonical.encode():
+        line = find_first_differing_line(canonical.encode(), text)
+        message = f"line {line} of the lock is not formatted as kagent-render writes it"
+        hint = f"exclude the output directory from formatters such as prettier, then {_RENDER_AGAIN}"
+        return _make_problem(LockProblemKind.NOT_CANONICAL, path, message, hint, line=line, ref=ref)
+    return None
+
+
+def _line_at(text: bytes, offset: int) -> int:
+    return text.count(b"\n", 0, offset) + 1
+
+
+def _make_problem(
+    kind: LockProblemKind,
+    path: str,
+    message: str,
+    hint: str = _RENDER_AGAIN,
+    *,
+    line: int = 1,
+    field: FieldPath = (),
+    ref: ObjectRef | None = None,
+) -> LockProblem[Any]:
+    reason = Reason.LOCK_CONFLICT if kind is LockProblemKind.CONFLICT else Reason.LOCK_INVALID
+    source = SourcePosition(path, line, 1)
+    diagnostic = Diagnostic(
+        reason, message, hint=hint, object=ref, field=format_field(field) or None, source=source
+    )
+    return LockProblem(kind, diagnostic)
+
+
+# Pair locks
+
+
+class _PairSpec(LockSection):
+    """The `spec` of a pair's lock. Fields are written to the file in the order declared here."""
+
+    target: str
+    agent: LockedAgent | None = None
+    harness: LockedHarness
+    templates: Annotated[tuple[LockedTemplate, ...], sorted_by("path")]
+    bindings: Annotated[tuple[LockedBinding, ...], sorted_by("path")]
+    prompts: Annotated[tuple[LockedPrompt, ...], sorted_by("path")]
+    inputs: Annotated[tuple[LockedInput, ...], sorted_by("kind", "name", "key", "apiVersion")]
+    artifacts: tuple[LockedArtifact, ...]
+    credentials: Annotated[tuple[LockedCredential, ...], sorted_by("boundary", "name", "key", "env")]
+    egress: Annotated[tuple[LockedEgress, ...], sorted_by("boundary")]
+    capabilities: LockedCapabilities
+    boundaries: Annotated[tuple[LockedBoundary, ...], sorted_by("path")]
+
+
+def read_lock(text: bytes, path: str) -> Lock | LockProblem[Lock]:
+    """Parse and verify a pair lock, returning either the lock or its first problem."""
+    return read_lock_file(text, path, _PAIR_CODEC)
+
+
+def dump_lock(lock: Lock) -> str:
+    """Serialize a pair lock as canonical YAML."""
+    return dump_yaml(to_document(lock))
+
+
+def to_document(lock: Lock) -> dict[str, Any]:
+    """Convert a pair lock to plain data with sorted lists."""
+    spec = _PairSpec.encode(lock)
+    spec["artifacts"].sort(key=lambda artifact: canonical_json(artifact["source"]))
+    for boundary in spec["boundaries"]:
+        if "actorTemplate" in boundary:
+            boundary["manifest"] = manifest_path(boundary["actorTemplate"])
+    pair = lock.pair
+    return build_document(KIND, pair.namespace, f"{pair.template}-{pair.harness}", lock, spec)
+
+
+def seal_lock(lock: Lock) -> Lock:
+    """Return a copy of the lock with `revision` set to the digest of its contents."""
+    return seal_with_document(lock)[0]
+
+
+def seal_with_document(lock: Lock) -> tuple[Lock, dict[str, Any]]:
+    """Compute a lock's revision digest, and return the updated lock as both an object and a dict."""
+    document = to_document(lock)
+    spec = document["spec"]
+    spec["revision"] = document_revision(spec)
+    return dataclasses.replace(lock, revision=spec["revision"]), document
+
+
+def document_revision(spec: Mapping[str, Any]) -> str:
+    """Compute the revision digest from a pair lock's raw `spec`.
+
+    It covers only the fields that affect how the pair runs. See docs/reference/lock.md.
+    """
+    content = {name: spec[name] for name in _REVISION_FIELDS}
+    content["templates"] = [_drop_informational(template) for template in spec["templates"]]
+    if spec.get("agent"):
+        content["agent"] = _drop_informational(spec["agent"])
+    content["boundaries"] = [
+        {"path": boundary["path"], "specDigest": boundary.get("specDigest")}
+        for boundary in spec["boundaries"]
+    ]
+    return json_digest(content)
+
+
+def _drop_informational(entry: Mapping[str, Any]) -> dict[str, Any]:
+    return {name: value for name, value in entry.items() if name not in _INFORMATIONAL_FIELDS}
+
+
+def _decode_pair(header: LockHeader, raw_spec: Mapping[str, Any]) -> Lock:
+    spec = _PairSpec.decode(raw_spec, ("spec",))
+    root = next((template.name for template in spec.templates if not template.path), None)
+    if root is None:
+        raise LockSchemaError(("spec", "templates"), "has no root template")
+    if spec.agent is not None:
+        root = spec.agent.name
+    _check_manifest_names(spec, raw_spec)
+    if header.metadata.name != f"{root}-{spec.harness.name}":
+        raise LockSchemaError(("metadata", "name"), "does not match the lock's root template and Harness")
+    pair = PairRef(header.metadata.namespace, spec.harness.name, root)
+    return Lock(pair=pair, schema=header.lock_schema, revision=header.spec.revision, **dict(spec))
+
+
+def _check_manifest_names(spec: _PairSpec, raw_spec: Mapping[str, Any]) -> None:
+    for index, boundary in enumerate(spec.boundaries):
+        path = ("spec", "boundaries", index)
+        if spec.target == CONTROLLER_TARGET and not boundary.actor_template:
+            continue
+        check_object_name(boundary.actor_template, (*path, "actorTemplate"))
+        if raw_spec["boundaries"][index].get("manifest") != boundary.manifest:
+            raise LockSchemaError((*path, "manifest"), f"must be `{boundary.manifest}`")
+
+
+_PAIR_CODEC: Final = LockCodec(
+    KIND, LockSchema(), _decode_pair, lambda document: document_revision(document["spec"]), dump_lock
+)

@@ -1,0 +1,294 @@
+"""The contents of a pair's lock.
+
+These dataclasses also define the file format: pydantic writes their fields in declaration order, in
+camelCase, and omits default values. Renaming or reordering a field changes every rendered lock.
+
+A `path` is a binding path such as `planner/critic`, and is empty for the root agent. Digests have the form
+`sha256:<64 hex digits>`. `external` is true for an object that was read from `.kagent/external/`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import field
+from typing import Annotated, Any, Final
+
+from pydantic import PlainSerializer, SerializerFunctionWrapHandler, StrictBool, WrapSerializer
+
+from kagent_render.common.diagnostics.model import PairRef
+from kagent_render.common.values import value_class
+from kagent_render.compiler.targets.base import manifest_path
+
+SCHEMA_VERSION: Final = 1
+"""Increased for incompatible format changes. Readers reject newer versions."""
+
+SCHEMA_REVISION: Final = 1
+"""Increased when fields are added that older readers can ignore."""
+
+SortedMap = Annotated[Mapping[str, str], PlainSerializer(lambda entries: dict(sorted(entries.items())))]
+# Without the lambda, pydantic would parse the signature of the built-in function, which is slow.
+SortedStrings = Annotated[tuple[str, ...], PlainSerializer(lambda items: sorted(items))]  # noqa: PLW0108
+JsonObject = Annotated[Mapping[str, Any], PlainSerializer(lambda entries: {**entries})]
+
+
+def sorted_by(*keys: str) -> WrapSerializer:
+    """Return a field annotation that sorts a list by the given camelCase keys when it is written."""
+
+    def serialize(items: Any, handler: SerializerFunctionWrapHandler) -> Any:
+        return sorted(handler(items), key=lambda item: [item.get(key, "") for key in keys])
+
+    return WrapSerializer(serialize)
+
+
+@value_class
+class LockSchema:
+    """The version of the lock file format."""
+
+    version: int = SCHEMA_VERSION
+    revision: int = SCHEMA_REVISION
+
+
+@value_class
+class LockedHarness:
+    """The pair's Harness, as recorded in its lock.
+
+    `fields` holds a short digest of each top-level spec field, so that `check` can name an edited field.
+    """
+
+    api_version: str
+    name: str
+    variant: str
+    image: str
+    external: StrictBool = field(default=False, kw_only=True)
+    spec_digest: str
+    fields: SortedMap
+
+
+@value_class
+class LockedAgent:
+    """The kagent 1.0 Agent that a pair is named after. `labels` do not affect the revision digest.
+
+    `fields` holds a short digest of each top-level spec field. They do not cover the content of an inline
+    template, which the lock lists with the other templates.
+    """
+
+    api_version: str
+    name: str
+    external: StrictBool = field(default=False, kw_only=True)
+    fields: SortedMap
+    labels: SortedMap = field(default_factory=dict)
+
+
+@value_class
+class LockedTemplate:
+    """The AgentTemplate at one binding path. `labels` and `description` do not affect the revision digest.
+
+    If `inline` is true, the template is written inside the Agent called `name`.
+    """
+
+    path: str
+    name: str
+    api_version: str
+    external: StrictBool = field(default=False, kw_only=True)
+    spec_digest: str
+    fields: SortedMap
+    labels: SortedMap = field(default_factory=dict)
+    description: str = ""
+    inline: StrictBool = False
+
+    @property
+    def kind(self) -> str:
+        """The kind of the object that contains the template."""
+        return "Agent" if self.inline else "AgentTemplate"
+
+
+@value_class
+class LockedBinding:
+    """A sub-agent binding, as recorded in a lock.
+
+    `boundary` identifies the sandbox that the sub-agent runs in. It is the binding path of that
+    sandbox's top agent, or empty for the root agent's sandbox.
+    """
+
+    path: str
+    isolation: str
+    boundary: str
+    description: str
+
+
+@value_class
+class LockedPrompt:
+    """An agent's final system prompt. `template` is true if it was expanded from a Go template."""
+
+    path: str
+    template: StrictBool
+    digest: str
+    text: str
+
+
+@value_class
+class LockedInput:
+    """An object, or one key of an object such as a ConfigMap, that the pair depends on.
+
+    `used_by` lists the binding paths of the agents that use it.
+    """
+
+    api_version: str
+    kind: str
+    name: str
+    key: str | None = field(default=None, kw_only=True)
+    external: StrictBool = field(default=False, kw_only=True)
+    digest: str
+    used_by: SortedStrings
+
+
+@value_class
+class LockedSkill:
+    """A skill from an artifact, with the binding path of the agent that selected it."""
+
+    name: str
+    path: str
+    digest: str
+
+
+@value_class
+class LockedPluginManifest:
+    """The name and version from the `plugin.json` of an artifact that is a collection of skills."""
+
+    name: str
+    version: str | None = None
+
+
+@value_class
+class LockedArtifact:
+    """An artifact's location and digests. `source` is its OCI, Git or S3 reference."""
+
+    source: JsonObject
+    tree_digest: str
+    manifest: LockedPluginManifest | None = field(default=None, kw_only=True)
+    skills: Annotated[tuple[LockedSkill, ...], sorted_by("path", "name")]
+
+
+@value_class
+class LockedHeader:
+    """An HTTP header that the egress gateway adds to requests to one host.
+
+    Its value is `prefix`, such as `Bearer `, followed by the credential. For a kagent 1.0 Agent, the header
+    is sent to one port only, which `hostname` includes unless it is 443.
+    """
+
+    hostname: str
+    header: str
+    prefix: str = ""
+
+
+@value_class
+class LockedCredential:
+    """An environment variable that comes from a Secret key. The Secret's value is never recorded.
+
+    If the Substrate version has an egress gateway, `bindings` lists the hosts and HTTP headers for which
+    that gateway adds the credential to outgoing requests. The Secret of an EgressPolicy has only `bindings`,
+    and its `env` is empty.
+    """
+
+    boundary: str
+    env: str
+    name: str
+    key: str
+    optional: StrictBool = False
+    bindings: Annotated[tuple[LockedHeader, ...], sorted_by("hostname", "header")] = ()
+
+
+@value_class
+class LockedEgress:
+    """The servers that a boundary may connect to, each as `scheme://host:port`.
+
+    `rules` holds the matching rules for Substrate's egress gateway, as protobuf JSON. It is None for
+    Substrate API versions that have no such rules.
+    """
+
+    boundary: str
+    origins: SortedStrings
+    rules: tuple[JsonObject, ...] | None = None
+
+
+@value_class
+class LockedCapabilities:
+    """The capability record that the pair was checked against."""
+
+    record: str
+    version: str
+    digest: str
+
+
+@value_class
+class LockedAdapter:
+    """The adapter that generated a boundary's runtime configuration, and its format version."""
+
+    name: str
+    format: str
+
+
+@value_class
+class LockedBoundary:
+    """A boundary, with the name and spec digest of its ActorTemplate.
+
+    On `kagent/v1` both are empty, and `builtin_tools` lists the tools that the stock runtime adds.
+    """
+
+    path: str
+    adapter: LockedAdapter
+    requirements: SortedStrings
+    actor_template: str = ""
+    spec_digest: str = ""
+    builtin_tools: tuple[str, ...] = ()
+
+    @property
+    def manifest(self) -> str:
+        """The manifest's path, relative to the lock's directory."""
+        return manifest_path(self.actor_template)
+
+
+@value_class
+class Lock:
+    """A pair's prepared revision.
+
+    `revision` is empty until `seal_lock` computes it. The tuples may be in any order, because they are
+    sorted when the lock is written.
+    """
+
+    pair: PairRef
+    target: str
+    harness: LockedHarness
+    templates: tuple[LockedTemplate, ...]
+    capabilities: LockedCapabilities
+    bindings: tuple[LockedBinding, ...] = ()
+    prompts: tuple[LockedPrompt, ...] = ()
+    inputs: tuple[LockedInput, ...] = ()
+    artifacts: tuple[LockedArtifact, ...] = ()
+    credentials: tuple[LockedCredential, ...] = ()
+    egress: tuple[LockedEgress, ...] = ()
+    boundaries: tuple[LockedBoundary, ...] = ()
+    schema: LockSchema = LockSchema()
+    revision: str = ""
+    agent: LockedAgent | None = None
+
+    @property
+    def labels(self) -> Mapping[str, str]:
+        """The labels of the pair's Agent or, if there is none, of its root AgentTemplate."""
+        return (self.agent or next(template for template in self.templates if not template.path)).labels
+
+    @property
+    def actor_templates(self) -> tuple[str, ...]:
+        """The names of the current revision's ActorTemplates, in boundary order."""
+        return tuple(boundary.actor_template for boundary in self.boundaries if boundary.actor_template)
+
+
+def external_flags(lock: Lock) -> dict[tuple[str, str], bool]:
+    """Return whether each object in a lock was read from `.kagent/external/`, by kind and name."""
+    return {
+        **{(it.kind, it.name): it.external for it in lock.inputs},
+        **{(it.kind, it.name): it.external for it in lock.templates},
+        **({("Agent", lock.agent.name): lock.agent.external} if lock.agent else {}),
+        ("Harness", lock.harness.name): lock.harness.external,
+    }

@@ -1,0 +1,252 @@
+"""Build a pair's lock from its compiled form."""
+
+from __future__ import annotations
+
+import functools
+from collections import defaultdict
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from kagent_render.common.formats.json import json_digest, text_digest
+from kagent_render.compiler.bundle import Bundle
+from kagent_render.compiler.credentials import CredentialBinding, credential_scope, egress_rules
+from kagent_render.compiler.env import EnvVar
+from kagent_render.compiler.lock.inputs import CompiledPair, SpecDigests, field_digests
+from kagent_render.compiler.lock.model import (
+    Lock,
+    LockedAdapter,
+    LockedAgent,
+    LockedArtifact,
+    LockedBinding,
+    LockedBoundary,
+    LockedCapabilities,
+    LockedCredential,
+    LockedEgress,
+    LockedHarness,
+    LockedHeader,
+    LockedInput,
+    LockedPluginManifest,
+    LockedPrompt,
+    LockedSkill,
+    LockedTemplate,
+)
+from kagent_render.compiler.policy import Policy
+from kagent_render.compiler.resolve import ResolvedTemplate
+from kagent_render.compiler.targets.base import Manifest, Setting
+from kagent_render.compiler.targets.boundary import CompiledBoundary
+from kagent_render.compiler.targets.registry import get_target
+from kagent_render.compiler.tree.tree import AgentNode
+from kagent_render.manifests.config import SNAPSHOT_LOCATION_GATE
+from kagent_render.manifests.external import is_external
+from kagent_render.manifests.hub import Agent, OciSource, S3Source, SecretKeyRef
+from kagent_render.manifests.packages.oci_reference import registry_host
+
+CONFIG_API_VERSION = "render.kagent.dev/v1alpha1"
+CONFIG_KIND = "RenderConfig"
+CONFIG_NAME = "kagent-render"
+
+
+def pin_pair(compiled: CompiledPair, digests: SpecDigests, policy: Policy) -> Lock:
+    """Build the lock for a compiled pair. The caller adds the revision digest."""
+    harness, agent = compiled.harness, compiled.nodes[0].agent
+    return Lock(
+        pair=compiled.pair,
+        target=compiled.target,
+        agent=_pin_agent(agent) if agent else None,
+        harness=LockedHarness(
+            harness.ref.api_version,
+            harness.name,
+            harness.variant,
+            compiled.boundaries[0][0].bundle.image,
+            digests.by_ref[harness.ref],
+            digests.field_digests(harness),
+            external=is_external(harness.document),
+        ),
+        templates=tuple(_pin_template(node, digests) for node in compiled.nodes),
+        bindings=tuple(_pin_binding(node) for node in compiled.nodes if node.path),
+        prompts=tuple(_pin_prompt(node, compiled.resolved) for node in compiled.nodes),
+        inputs=_pin_inputs(compiled, policy),
+        artifacts=_pin_artifacts(compiled),
+        credentials=tuple(_pin_credentials(compiled)),
+        egress=tuple(
+            LockedEgress(
+                boundary.bundle.path, boundary.bundle.egress, _pin_egress_rules(boundary, compiled.target)
+            )
+            for boundary, _ in compiled.boundaries
+        ),
+        capabilities=LockedCapabilities(
+            compiled.record.name, compiled.record.version, compiled.record.digest
+        ),
+        boundaries=tuple(_pin_boundary(*boundary) for boundary in compiled.boundaries),
+    )
+
+
+def _pin_agent(agent: Agent) -> LockedAgent:
+    spec = agent.spec if isinstance(agent.template, str) else {**agent.spec, "template": "inline"}
+    return LockedAgent(
+        agent.ref.api_version,
+        agent.name,
+        field_digests(spec),
+        agent.labels,
+        external=is_external(agent.document),
+    )
+
+
+def _pin_template(node: AgentNode, digests: SpecDigests) -> LockedTemplate:
+    template = node.template
+    return LockedTemplate(
+        node.path,
+        template.name,
+        template.ref.api_version,
+        json_digest(template.spec) if template.is_inline else digests.by_ref[template.ref],
+        digests.field_digests(template),
+        template.labels,
+        template.description,
+        template.is_inline,
+        external=is_external(template.document),
+    )
+
+
+def _pin_binding(node: AgentNode) -> LockedBinding:
+    return LockedBinding(node.path, node.isolation, node.boundary, node.description)
+
+
+def _pin_prompt(node: AgentNode, resolved: Mapping[str, ResolvedTemplate]) -> LockedPrompt:
+    prompt = resolved[node.template.key].prompt
+    return LockedPrompt(node.path, prompt.templated, text_digest(prompt.text), prompt.text)
+
+
+def _pin_inputs(compiled: CompiledPair, policy: Policy) -> tuple[LockedInput, ...]:
+    """List the objects and keys that a pair depends on, each with the agents that use it."""
+    used: defaultdict[tuple[str, str, str, str | None, str], list[str]] = defaultdict(list)
+    for node in compiled.nodes:
+        for entry in compiled.resolved[node.template.key].inputs:
+            ref = entry.ref
+            used[ref.api_version, ref.kind, ref.name or "", entry.key, entry.digest].append(node.path)
+    for boundary, _ in compiled.boundaries:
+        for field, value in used_settings(boundary.bundle, policy):
+            used[CONFIG_API_VERSION, CONFIG_KIND, CONFIG_NAME, field, _setting_digest(value)].append(
+                boundary.bundle.path
+            )
+    external = {
+        (entry.ref.kind, entry.ref.name)
+        for resolved in compiled.resolved.values()
+        for entry in resolved.inputs
+        if entry.external
+    }
+    return tuple(
+        LockedInput(
+            api_version, kind, name, content, tuple(paths), key=key, external=(kind, name) in external
+        )
+        for (api_version, kind, name, key, content), paths in used.items()
+    )
+
+
+@functools.lru_cache(maxsize=1024)
+def _setting_digest(value: str | None) -> str:
+    return json_digest(value)
+
+
+def used_settings(bundle: Bundle, policy: Policy) -> Iterator[tuple[str, str | None]]:
+    """Yield (field, value) for each RenderConfig field that affects a boundary.
+
+    The lock records a digest of each one as an input, so that `check` can name an edited setting.
+    """
+    harness = bundle.harness
+    yield "spec.controller.name", policy.controller_name
+    yield "spec.controller.namespace", policy.controller_namespace
+    if Setting.PAUSE_IMAGE in get_target(policy.target).SETTINGS:
+        yield "spec.substrate.pauseImage", policy.pause_image
+    if Setting.RESOURCES in get_target(policy.target).SETTINGS:
+        yield "spec.substrate.resources", f"{policy.cpu_millicores}m {policy.memory_bytes}"
+        yield "spec.substrate.workerPoolNamespace", policy.worker_pool_namespace
+        yield "spec.substrate.previewGates", "" if policy.omit_snapshot_location else SNAPSHOT_LOCATION_GATE
+    if harness.worker_pool is None:
+        yield "spec.substrate.workerPool", policy.worker_pool
+    if harness.snapshot_location is None:
+        yield "spec.substrate.snapshotLocation", policy.snapshot_location
+    if harness.image is None:
+        yield f"spec.images.{harness.variant}", bundle.image
+    if bundle.dedicated:
+        yield "spec.tools.url", policy.tools_url
+    origins = [skill.source.origin for member in bundle.agent.members() for skill in member.skills]
+    objects = [origin for origin in origins if isinstance(origin, S3Source)]
+    if any(origin.endpoint is None for origin in objects):
+        yield "spec.artifacts.s3.endpoint", policy.s3_endpoint
+    if any(origin.region is None for origin in objects):
+        yield "spec.artifacts.s3.region", policy.s3_region
+    registries = {registry_host(origin.reference) for origin in origins if isinstance(origin, OciSource)}
+    if registries:
+        used = sorted(registries.intersection(policy.insecure_registries))
+        yield "spec.artifacts.oci.insecure", " ".join(used)
+
+
+def _pin_artifacts(compiled: CompiledPair) -> tuple[LockedArtifact, ...]:
+    """List a pair's artifacts. Agents that use the same skills from the same source share one entry."""
+    artifacts: dict[tuple[str, str], LockedArtifact] = {}
+    for node in compiled.nodes:
+        for pin in compiled.resolved[node.template.key].artifacts:
+            key = json_digest(pin.identity), pin.tree_digest
+            skills = tuple(LockedSkill(skill.name, node.path, skill.digest) for skill in pin.skills)
+            existing = artifacts.get(key)
+            manifest = LockedPluginManifest(*pin.manifest) if pin.manifest else None
+            before = existing.skills if existing else ()
+            artifacts[key] = LockedArtifact(
+                pin.identity, pin.tree_digest, (*before, *skills), manifest=manifest
+            )
+    return tuple(artifacts.values())
+
+
+def _pin_credentials(compiled: CompiledPair) -> Iterator[LockedCredential]:
+    for boundary, _ in compiled.boundaries:
+        for variable in boundary.env:
+            value = variable.value
+            if isinstance(value, SecretKeyRef):
+                yield LockedCredential(
+                    boundary.bundle.path,
+                    variable.name,
+                    value.name,
+                    value.key,
+                    value.optional,
+                    _pin_headers(boundary, variable),
+                )
+        without_variable: defaultdict[SecretKeyRef, list[LockedHeader]] = defaultdict(list)
+        for binding in boundary.bindings:
+            if isinstance(binding.secret, SecretKeyRef) and not any(
+                _is_sent_as(it, binding) for it in boundary.env
+            ):
+                without_variable[binding.secret].append(
+                    LockedHeader(binding.hostname, binding.header, binding.prefix)
+                )
+        for secret, headers in without_variable.items():
+            yield LockedCredential(boundary.bundle.path, "", secret.name, secret.key, bindings=tuple(headers))
+
+
+def _is_sent_as(variable: EnvVar, binding: CredentialBinding) -> bool:
+    return variable.name in binding.variables and variable.value == binding.secret
+
+
+def _pin_headers(boundary: CompiledBoundary, variable: EnvVar) -> tuple[LockedHeader, ...]:
+    """Return the HTTP headers in which the egress gateway sends an environment variable's credential."""
+    matching = (binding for binding in boundary.bindings if _is_sent_as(variable, binding))
+    return tuple(LockedHeader(binding.hostname, binding.header, binding.prefix) for binding in matching)
+
+
+def _pin_egress_rules(boundary: CompiledBoundary, target: str) -> tuple[dict[str, Any], ...] | None:
+    if not get_target(target).INJECTS_CREDENTIALS:
+        return None
+
+    bundle = boundary.bundle
+    return tuple(egress_rules(bundle.namespace, bundle.egress, boundary.bindings, credential_scope(bundle)))
+
+
+def _pin_boundary(boundary: CompiledBoundary, manifest: Manifest | None) -> LockedBoundary:
+    adapter = LockedAdapter(boundary.adapter.name, str(boundary.adapter.format))
+    requirements = tuple(dict.fromkeys(str(requirement) for requirement in boundary.bundle.requirements))
+    if manifest is None:
+        return LockedBoundary(
+            boundary.bundle.path, adapter, requirements, builtin_tools=boundary.adapter.builtin_tools
+        )
+    return LockedBoundary(
+        boundary.bundle.path, adapter, requirements, manifest.name, manifest.built.spec_digest
+    )

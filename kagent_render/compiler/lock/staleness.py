@@ -1,0 +1,264 @@
+"""Explain why a pair's lock is stale by comparing it with a newly compiled one."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from itertools import islice
+from typing import Final
+
+from kagent_render.common.diagnostics.model import FieldPath, format_field
+from kagent_render.common.formats.json import compact_json
+from kagent_render.common.values import value_class
+from kagent_render.compiler.lock.model import (
+    Lock,
+    LockedAgent,
+    LockedArtifact,
+    LockedHarness,
+    LockedTemplate,
+    external_flags,
+)
+
+_SECRET_KINDS: Final = ("Secret", "SealedSecret", "ExternalSecret")
+
+
+@value_class
+class StaleCause:
+    """One reason that a lock is stale.
+
+    `kind`, `name` and `field` locate the change. They are empty if no object in the repository caused it.
+    """
+
+    message: str
+    kind: str = ""
+    name: str = ""
+    field: FieldPath = ()
+
+
+RENDERER_CHANGED: Final = StaleCause("this version of kagent-render renders the same inputs differently")
+"""The explanation given for a stale lock when none of its inputs has changed."""
+
+
+def find_causes(old: Lock, new: Lock) -> list[StaleCause]:
+    """List the reasons why the `old` lock differs from `new`, starting with edits to manifests."""
+    causes = list(dict.fromkeys((*_source_causes(old, new), *_renderer_causes(old, new))))
+    if not causes and old.schema != new.schema:
+        return [StaleCause("the lock was written in a different version of the lock format")]
+    return causes or [RENDERER_CHANGED]
+
+
+def only_renderer_changed(old: Lock, new: Lock, custom_records: Collection[str] = ()) -> bool:
+    """Return whether two locks differ only because different kagent-render versions wrote them.
+
+    A change to a built-in capability record counts as a version difference. A change to one of the
+    user's own capability records, named in `custom_records`, does not.
+    """
+    same_record = old.capabilities == new.capabilities or new.capabilities.record not in custom_records
+    return same_record and not list(_source_causes(old, new))
+
+
+def _source_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
+    if old.target != new.target:
+        yield StaleCause(
+            f"the target changed from `{old.target}` to `{new.target}`",
+            "RenderConfig",
+            "kagent-render",
+            ("spec", "target"),
+        )
+    if old.agent and new.agent:
+        yield from _agent_causes(old.agent, new.agent)
+    yield from _harness_causes(old.harness, new.harness)
+    yield from _template_causes(old.templates, new.templates)
+    yield from _input_causes(old, new)
+    before = external_flags(old)
+    for (kind, name), external in external_flags(new).items():
+        if before.get((kind, name), external) != external:
+            direction = "into" if external else "out of"
+            yield StaleCause(f"{kind} `{name}` moved {direction} `.kagent/external/`", kind, name)
+
+
+def _agent_causes(old: LockedAgent, new: LockedAgent) -> Iterator[StaleCause]:
+    if dict(old.fields) != dict(new.fields):
+        yield from field_causes("Agent", new.name, old.fields, new.fields)
+    if dict(old.labels) != dict(new.labels):
+        message = f"the labels of Agent `{new.name}` were edited"
+        yield StaleCause(message, "Agent", new.name, ("metadata", "labels"))
+
+
+def _harness_causes(old: LockedHarness, new: LockedHarness) -> Iterator[StaleCause]:
+    version_changed = old.name == new.name and old.api_version != new.api_version
+    if version_changed:
+        yield api_version_cause("Harness", new.name)
+    if old.spec_digest != new.spec_digest:
+        yield from _spec_causes("Harness", new.name, old.fields, new.fields, version_changed=version_changed)
+
+
+def _template_causes(old: Iterable[LockedTemplate], new: Iterable[LockedTemplate]) -> Iterator[StaleCause]:
+    """Yield the AgentTemplate edits between two locks, once even if a template is bound many times."""
+    before = {(template.name, template.inline): template for template in old}
+    after = {(template.name, template.inline): template for template in new}
+    for name, inline in sorted(before.keys() & after.keys()):
+        previous, current = before[name, inline], after[name, inline]
+        version_changed = previous.api_version != current.api_version
+        if version_changed:
+            yield api_version_cause("AgentTemplate", name)
+        if previous.spec_digest != current.spec_digest and inline:
+            yield from field_causes(
+                "Agent", name, previous.fields, current.fields, ("spec", "template", "inline")
+            )
+        elif previous.spec_digest != current.spec_digest:
+            yield from _spec_causes(
+                "AgentTemplate", name, previous.fields, current.fields, version_changed=version_changed
+            )
+        if dict(previous.labels) != dict(current.labels):
+            message = f"the labels of AgentTemplate `{name}` were edited"
+            yield StaleCause(message, "AgentTemplate", name, ("metadata", "labels"))
+
+
+def api_version_cause(kind: str, name: str) -> StaleCause:
+    """Describe a change to an object's `apiVersion`."""
+    return StaleCause(f"the `apiVersion` of {kind} `{name}` changed", kind, name, ("apiVersion",))
+
+
+def _spec_causes(
+    kind: str, name: str, old: Mapping[str, str], new: Mapping[str, str], *, version_changed: bool
+) -> Iterator[StaleCause]:
+    """Describe each edited spec field of an object, given the field digests from two locks.
+
+    If the object's `apiVersion` changed, compare only the fields in both locks, because API versions can
+    have different fields.
+    """
+    if not version_changed:
+        yield from field_causes(kind, name, old, new)
+    elif in_both := {field for field in old.keys() & new.keys() if old[field] != new[field]}:
+        yield from field_causes(
+            kind, name, {field: old[field] for field in in_both}, {field: new[field] for field in in_both}
+        )
+
+
+def field_causes(
+    kind: str, name: str, old: Mapping[str, str], new: Mapping[str, str], parent: FieldPath = ("spec",)
+) -> Iterator[StaleCause]:
+    """Describe each added, removed or edited spec field, given the field digests from two locks.
+
+    Call this for an object whose spec is known to have changed. If no field digest differs, it yields a
+    general "was edited" message.
+    """
+    edited = [field for field in sorted({*old, *new}) if old.get(field) != new.get(field)]
+    for field in edited:
+        verb = (
+            "edited in" if field in old and field in new else "added to" if field in new else "removed from"
+        )
+        path = (*parent, field)
+        yield StaleCause(f"`{format_field(path)}` was {verb} {kind} `{name}`", kind, name, path)
+    if not edited:
+        yield StaleCause(f"{kind} `{name}` was edited", kind, name, ("spec",))
+
+
+def _input_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
+    """Compare a pair's old and new lock, and yield a cause for each edited input, such as a ModelConfig.
+
+    An object that is in only one lock is skipped, because the edit that added or removed the reference
+    is reported instead. Secrets are the exception: a Secret's manifest is optional, so it can be added
+    or deleted while the reference stays the same.
+    """
+    yield from _secret_causes(old, new, "removed")
+    yield from _secret_causes(new, old, "added")
+    before = {(entry.kind, entry.name, entry.key): entry for entry in old.inputs}
+    for entry in new.inputs:
+        previous = before.get((entry.kind, entry.name, entry.key))
+        if previous is None or (previous.digest, previous.api_version) == (entry.digest, entry.api_version):
+            continue
+        if entry.kind == "RenderConfig":
+            yield StaleCause(
+                f"`{entry.key}` was edited in RenderConfig",
+                entry.kind,
+                entry.name,
+                tuple((entry.key or "").split(".")),
+            )
+        elif entry.kind == "ConfigMap":
+            message = f"the key `{entry.key}` of ConfigMap `{entry.name}` was edited"
+            yield StaleCause(message, entry.kind, entry.name, ("data", entry.key or ""))
+        elif entry.kind in _SECRET_KINDS:
+            yield StaleCause(f"the keys of {entry.kind} `{entry.name}` changed", entry.kind, entry.name)
+        else:
+            if previous.api_version != entry.api_version:
+                yield api_version_cause(entry.kind, entry.name)
+            if previous.digest != entry.digest:
+                yield StaleCause(f"{entry.kind} `{entry.name}` was edited", entry.kind, entry.name, ("spec",))
+
+
+def _secret_causes(lock: Lock, other: Lock, change: str) -> Iterator[StaleCause]:
+    """Report Secret manifests that were added to or removed from the repository.
+
+    These are the Secrets that both locks use as credentials, but whose manifest is recorded in `lock`
+    and not in `other`. `change` is the word for the message: "added" or "removed".
+    """
+    in_other = {(entry.kind, entry.name) for entry in other.inputs}
+    referenced = {entry.name for entry in lock.credentials} & {entry.name for entry in other.credentials}
+    for entry in lock.inputs:
+        if (
+            entry.kind in _SECRET_KINDS
+            and entry.name in referenced
+            and (entry.kind, entry.name) not in in_other
+        ):
+            message = f"the manifest of {entry.kind} `{entry.name}` was {change}"
+            yield StaleCause(message, entry.kind, entry.name)
+
+
+@value_class
+class ContentMismatch:
+    """An artifact whose contents changed although its pinned source did not.
+
+    `expected` and `actual` are digests of the skill named `skill`. If `skill` is None, they cover all
+    files that were selected from the artifact.
+    """
+
+    artifact: LockedArtifact
+    expected: str
+    actual: str
+    skill: str | None = None
+
+
+def changed_artifacts(old: Lock, new: Lock) -> Iterator[ContentMismatch]:
+    """Yield one mismatch for each artifact with the same source but different content in two locks."""
+    before = {key: digest for artifact in old.artifacts for key, _, digest in _artifact_digests(artifact)}
+    for artifact in new.artifacts:
+        differing = (
+            ContentMismatch(artifact, before[key], digest, skill)
+            for key, skill, digest in _artifact_digests(artifact)
+            if before.get(key, digest) != digest
+        )
+        yield from islice(differing, 1)
+
+
+def _artifact_digests(
+    artifact: LockedArtifact,
+) -> Iterator[tuple[tuple[str, frozenset[str] | str], str | None, str]]:
+    """Yield an artifact's digests as (key, skill name, digest), for comparison with another lock.
+
+    The first digest covers all the skills used from the artifact, so its skill name is None. One digest
+    per skill follows. Digests with the same key should be equal in both locks.
+    """
+    source = compact_json(dict(artifact.source))
+    yield (source, frozenset(skill.name for skill in artifact.skills)), None, artifact.tree_digest
+    for skill in artifact.skills:
+        yield (source, skill.name), skill.name, skill.digest
+
+
+def _renderer_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
+    """Yield changes to adapters and capability records, which usually come from an upgrade."""
+    adapters = {boundary.path: boundary.adapter for boundary in old.boundaries}
+    for boundary in new.boundaries:
+        previous = adapters.get(boundary.path, boundary.adapter)
+        if previous != boundary.adapter:
+            yield StaleCause(
+                f"the adapter `{boundary.adapter.name}` writes format {boundary.adapter.format},"
+                f" but the lock has `{previous.name}` format {previous.format}"
+            )
+    old_record, record = old.capabilities, new.capabilities
+    if old_record.record != record.record:
+        message = f"the capability record changed from `{old_record.record}` to `{record.record}`"
+        yield StaleCause(message, "CapabilityRecord", record.record)
+    elif old_record != record:
+        message = f"the capability record `{record.record}` changed"
+        yield StaleCause(message, "CapabilityRecord", record.record, ("spec",))

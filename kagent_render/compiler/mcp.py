@@ -1,0 +1,125 @@
+"""Resolve MCP server headers. ConfigMap values are inlined, and Secrets remain references."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Callable
+
+from kagent_render.common.diagnostics.model import Diagnostic, Severity
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.values import value_class
+from kagent_render.compiler.env import EnvVar, Provenance
+from kagent_render.compiler.origins import url_origin
+from kagent_render.manifests.credentials import looks_like_credential
+from kagent_render.manifests.hub import ConfigMapKeyRef, McpServer, SecretKeyRef
+
+
+@value_class
+class ResolvedServer:
+    """An MCP server with resolved headers. `used` lists the ConfigMap keys that were read."""
+
+    server: McpServer
+    headers: tuple[tuple[str, str | SecretKeyRef], ...]
+    origin: str | None
+    used: tuple[ConfigMapKeyRef, ...]
+
+
+def resolve_server(
+    server: McpServer, config_map_value: Callable[[ConfigMapKeyRef, McpServer, int], str | Diagnostic]
+) -> tuple[ResolvedServer | None, list[Diagnostic]]:
+    """Look up the values of an MCP server's headers. Return the result (None on error) and diagnostics."""
+    diagnostics = _check_server(server)
+    headers: list[tuple[str, str | SecretKeyRef]] = []
+    used: list[ConfigMapKeyRef] = []
+    for index, header in enumerate(server.headers):
+        value = header.value
+        if isinstance(value, ConfigMapKeyRef):
+            used.append(value)
+            found = config_map_value(value, server, index)
+            if isinstance(found, str):
+                headers.append((header.name, found))
+                diagnostics += _check_literal_credential(server, index, header.name, found)
+            else:
+                diagnostics.append(found)
+        else:
+            headers.append((header.name, value))
+    if any(diagnostic.is_error for diagnostic in diagnostics):
+        return None, diagnostics
+    return ResolvedServer(server, tuple(headers), url_origin(server.url), tuple(used)), diagnostics
+
+
+def _check_literal_credential(server: McpServer, index: int, name: str, value: str) -> list[Diagnostic]:
+    if not looks_like_credential(name, value):
+        return []
+    return [
+        server.document.diagnostic(
+            Reason.CREDENTIAL_LITERAL,
+            ("spec", "headersFrom", index, "valueFrom"),
+            "the ConfigMap's value looks like a credential",
+            hint="keep the value in a Secret and refer to it with `type: Secret`",
+            severity=Severity.WARNING,
+            sensitive=True,
+        )
+    ]
+
+
+def _check_server(server: McpServer) -> list[Diagnostic]:
+    diagnostics = []
+    if url_origin(server.url) is None:
+        diagnostics.append(
+            server.document.diagnostic(
+                Reason.INVALID_SPEC,
+                ("spec", "url"),
+                "the URL must use `http` or `https` and have a valid host and port",
+                hint="use a full URL, such as `https://mcp.example.com/mcp`",
+            )
+        )
+    if server.tls is not None and server.tls.ca_cert is not None:
+        diagnostics.append(
+            server.document.diagnostic(
+                Reason.VOLUME_REQUIRED,
+                ("spec", "tls", "caCertSecretRef"),
+                "a CA certificate requires a Secret volume, which ActorTemplates do not support",
+                hint="use a publicly trusted certificate on the MCP server",
+            )
+        )
+    return diagnostics
+
+
+CREDENTIAL_PREFIX = "KAGENT_CREDENTIAL"
+
+
+def credential_name(namespace: str, reference: SecretKeyRef, prefix: str = CREDENTIAL_PREFIX) -> str:
+    """Return the environment variable name for a Secret key, using kagent's naming scheme."""
+    text = f"{namespace}\0{reference.name}\0{reference.key}"
+    return f"{prefix}_{hashlib.sha256(text.encode()).hexdigest()[:16].upper()}"
+
+
+def format_headers(
+    resolved: ResolvedServer, variable_syntax: str, prefix: str = CREDENTIAL_PREFIX
+) -> dict[str, str]:
+    """Return a server's headers sorted by name, with Secrets written as variable references.
+
+    `variable_syntax` is a format string that turns a variable name into the runtime's reference syntax.
+    """
+    namespace = resolved.server.namespace
+    return {
+        name: variable_syntax.format(credential_name(namespace, value, prefix))
+        if isinstance(value, SecretKeyRef)
+        else value
+        for name, value in sorted(resolved.headers, key=lambda header: header[0])
+    }
+
+
+def credential_env(resolved: ResolvedServer, prefix: str = CREDENTIAL_PREFIX) -> tuple[EnvVar, ...]:
+    """Return one environment variable for each header that comes from a Secret."""
+    server = resolved.server
+    return tuple(
+        EnvVar(
+            credential_name(server.namespace, value, prefix),
+            value,
+            Provenance(server.document, ("spec", "headersFrom", index, "valueFrom")),
+        )
+        for index, (_, value) in enumerate(resolved.headers)
+        if isinstance(value, SecretKeyRef)
+    )

@@ -1,0 +1,106 @@
+"""Derive egress origins (`scheme://host:port`) from URLs and artifact sources."""
+
+from __future__ import annotations
+
+import functools
+import re
+from urllib.parse import urlsplit
+
+from kagent_render.common.values import value_class
+from kagent_render.manifests.hub import GitSource, OciSource, Origin, S3Source
+from kagent_render.manifests.packages.oci_reference import registry_host
+from kagent_render.manifests.syntax import is_dns_label, is_dns_subdomain
+
+_HOST = re.compile(r"[a-z0-9_](?:[a-z0-9_.-]*[a-z0-9_])?\.?|[0-9a-f:.]*:[0-9a-f:.]*(?:%[a-z0-9.]+)?")
+_CONTROL_CHARACTER = re.compile(r"[\0-\x1f\x7f]")
+DEFAULT_PORTS = {"http": 80, "https": 443}
+SERVICE_SUFFIX = ".svc.cluster.local"
+DEFAULT_S3_REGION = "us-east-1"
+
+_MAX_HOST_LENGTH = 253
+_NUMBER = re.compile(r"0x[0-9a-f]*|[0-9]+")
+
+
+@functools.lru_cache(maxsize=1024)
+def url_origin(url: str) -> str | None:
+    """Reduce an HTTP or HTTPS URL to `scheme://host:port`, or return None if it is invalid.
+
+    For example, `https://example.com/v1` becomes `https://example.com:443`.
+    """
+    if _CONTROL_CHARACTER.search(url):  # `urlsplit` strips some of these, but HTTP clients may not
+        return None
+    try:
+        parts = urlsplit(url)
+        port = parts.port
+    except ValueError:
+        return None
+    name = parts.hostname or ""
+    if parts.scheme not in DEFAULT_PORTS or port == 0 or not _HOST.fullmatch(name):
+        return None
+    host = f"[{name}]" if ":" in name else name
+    return f"{parts.scheme}://{host}:{port or DEFAULT_PORTS[parts.scheme]}"
+
+
+def append_to_host(url: str, suffix: str) -> str:
+    """Append text to the host name of a URL that has an explicit port."""
+    before, _, after = url.rpartition(":")
+    return f"{before}{suffix}:{after}"
+
+
+def s3_endpoint(source: S3Source, endpoint: str | None, region: str | None) -> str:
+    """Return the source's endpoint, falling back to `endpoint` and then to the regional AWS endpoint."""
+    regional = f"https://s3.{source.region or region or DEFAULT_S3_REGION}.amazonaws.com"
+    return source.endpoint or endpoint or regional
+
+
+def artifact_origin(
+    source: Origin, endpoint: str | None, region: str | None, insecure: tuple[str, ...]
+) -> str | None:
+    """Return the `scheme://host:port` from which a runtime downloads an artifact."""
+    if isinstance(source, GitSource):
+        return url_origin(source.url)
+    if isinstance(source, S3Source):
+        return url_origin(s3_endpoint(source, endpoint, region))
+    assert isinstance(source, OciSource)
+    host = registry_host(source.reference)
+    return url_origin(f"{'http' if host in insecure else 'https'}://{host}")
+
+
+@value_class
+class Destination:
+    """A parsed `scheme://host:port`. The host is lowercase and has no trailing dot."""
+
+    scheme: str
+    host: str
+    port: int
+
+    def __str__(self) -> str:
+        host = f"[{self.host}]" if ":" in self.host else self.host
+        return f"{self.scheme}://{host}:{self.port}"
+
+
+def parse_destination(origin: str) -> Destination:
+    """Parse an origin of the form `scheme://host:port`."""
+    scheme, _, rest = origin.partition("://")
+    host, _, port = rest.rpartition(":")
+    return Destination(scheme, host.strip("[]").lower().removesuffix("."), int(port))
+
+
+def host_problem(host: str) -> str | None:
+    """Explain why a host is not valid in an egress rule, or return None."""
+    shown = host[:_MAX_HOST_LENGTH]
+    if is_ip_address(host):
+        return f"`{shown}` is an IP address, but egress rules require a DNS name"
+    if _NUMBER.fullmatch(host.rpartition(".")[2]):
+        return f"`{shown}` ends in a numeric label, which egress rules do not allow"
+    if not is_dns_subdomain(host) or not all(is_dns_label(label) for label in host.split(".")):
+        return f"`{shown}` is not a valid DNS name, so an egress rule cannot allow it"
+    return None
+
+
+def is_ip_address(host: str) -> bool:
+    """Return whether an HTTP client could interpret `host` as an IP address.
+
+    This includes IPv6 and legacy IPv4 notations such as `127.1`, `2130706433` and `0x7f.1`.
+    """
+    return ":" in host or all(_NUMBER.fullmatch(label) for label in host.split("."))

@@ -1,0 +1,170 @@
+"""Map pairs and PlatformAgents to paths in the output directory, and back.
+
+All paths are relative to the output directory and use `/` as the separator.
+"""
+
+from __future__ import annotations
+
+import functools
+import re
+from enum import Enum
+from typing import Final
+
+from kagent_render.common.diagnostics.model import PairRef, PlatformAgentRef
+from kagent_render.common.values import value_class
+from kagent_render.compiler.targets import base as target
+from kagent_render.manifests.paths import (
+    AGENT_PLUGINS,
+    KUSTOMIZATION,
+    LOCK,
+    NAME_PATTERN,
+    NAMESPACE_PATTERN,
+    has_valid_path,
+)
+
+ATTRIBUTES: Final = ".gitattributes"
+
+COMPONENT_FILES: Final = ("configmap.yaml", "gateway.yaml", "status.yaml")
+"""The names of a PlatformAgent's output files, apart from its lock and kustomization."""
+
+MAX_OUTPUT_DEPTH: Final = 5
+"""The number of segments in the deepest output path, which is an ActorTemplate manifest."""
+_HASH: Final = re.compile(r"-[0-9a-f]{12}")
+_TEMPORARY: Final = re.compile(r"((?:.*/)?)\.([^/]+)\.kagent-render~")
+_MAX_PREFIX_LENGTH: Final = 50
+
+
+Owner = PairRef | PlatformAgentRef
+"""The pair or PlatformAgent that an output subdirectory belongs to."""
+
+
+class FileRole(Enum):
+    """The purpose of an output file."""
+
+    MANIFEST = "manifest"
+    LOCK = "lock"
+    KUSTOMIZATION = "kustomization"
+    ATTRIBUTES = "attributes"
+
+
+@value_class
+class PathInfo:
+    """The kind of file at an output path, and the pair or PlatformAgent that it belongs to.
+
+    `owner` is None for a file that belongs to no single agent, such as the top-level kustomization.
+    """
+
+    role: FileRole
+    owner: Owner | None = None
+
+    @property
+    def pair(self) -> PairRef | None:
+        """The pair that the file belongs to, or None if it does not belong to a pair."""
+        return self.owner if isinstance(self.owner, PairRef) else None
+
+
+_SHARED: Final = {ATTRIBUTES: PathInfo(FileRole.ATTRIBUTES), KUSTOMIZATION: PathInfo(FileRole.KUSTOMIZATION)}
+
+
+@functools.lru_cache(maxsize=65_536)
+def pair_directory(pair: PairRef) -> str:
+    """Return a pair's directory, or raise ValueError if its names cannot form a path."""
+    if not has_valid_path(pair):
+        raise ValueError(f"`{pair}` cannot be used as a directory path")
+    return f"{pair.namespace}/{pair.harness}/{pair.template}"
+
+
+def agent_directory(agent: PlatformAgentRef) -> str:
+    """Return a PlatformAgent's directory, or raise ValueError if its names cannot form a path."""
+    if not NAMESPACE_PATTERN.fullmatch(agent.namespace) or not NAME_PATTERN.fullmatch(agent.name):
+        raise ValueError(f"`{agent}` cannot be used as a directory path")
+    return f"{agent.namespace}/{AGENT_PLUGINS}/{agent.name}"
+
+
+def owner_directory(owner: Owner) -> str:
+    """Return the directory of a pair or PlatformAgent."""
+    return pair_directory(owner) if isinstance(owner, PairRef) else agent_directory(owner)
+
+
+def lock_path(owner: Owner) -> str:
+    """Return the lock path of a pair or PlatformAgent."""
+    return f"{owner_directory(owner)}/{LOCK}"
+
+
+def manifest_path(pair: PairRef, actor_template: str) -> str:
+    """Return the path of an ActorTemplate manifest, or raise ValueError if the name is invalid."""
+    if not NAME_PATTERN.fullmatch(actor_template):
+        raise ValueError(f"`{actor_template}` is not a valid object name")
+    return f"{pair_directory(pair)}/{target.manifest_path(actor_template)}"
+
+
+def parent_directories(path: str) -> list[str]:
+    """List a path's ancestors, outermost first."""
+    parts = path.split("/")
+    return ["/".join(parts[:length]) for length in range(1, len(parts))]
+
+
+def temporary_path(path: str) -> str:
+    """Return the temporary file that is written first and then renamed to `path`."""
+    directory, separator, name = path.rpartition("/")
+    return f"{directory}{separator}.{name}.kagent-render~"
+
+
+def temporary_target(path: str) -> str | None:
+    """Return the output path that a temporary file from `temporary_path` was to be renamed to.
+
+    Return None if `path` is not such a temporary file.
+    """
+    match = _TEMPORARY.fullmatch(path)
+    target = match[1] + match[2] if match else ""
+    return target if classify_path(target) is not None else None
+
+
+def classify_path(path: str) -> PathInfo | None:
+    """Work out from an output path what kind of file it is and which pair or PlatformAgent it belongs to.
+
+    Return None if kagent-render never writes such a path.
+    """
+    parts = path.split("/")
+    if len(parts) == 1:
+        return _SHARED.get(path)
+    if len(parts) == 2:
+        return (
+            _SHARED[KUSTOMIZATION]
+            if NAMESPACE_PATTERN.fullmatch(parts[0]) and parts[1] == KUSTOMIZATION
+            else None
+        )
+    if len(parts) < 4:
+        return None
+    if parts[1] == AGENT_PLUGINS:
+        return _classify_agent_file(PlatformAgentRef(parts[0], parts[2]), "/".join(parts[3:]))
+    pair = PairRef(*parts[:3])
+    role = _role_in_pair(pair, "/".join(parts[3:])) if has_valid_path(pair) else None
+    return PathInfo(role, pair) if role else None
+
+
+_AGENT_ROLES: Final = {
+    LOCK: FileRole.LOCK,
+    KUSTOMIZATION: FileRole.KUSTOMIZATION,
+    **dict.fromkeys(COMPONENT_FILES, FileRole.MANIFEST),
+}
+
+
+def _classify_agent_file(agent: PlatformAgentRef, name: str) -> PathInfo | None:
+    valid = NAMESPACE_PATTERN.fullmatch(agent.namespace) and NAME_PATTERN.fullmatch(agent.name)
+    return PathInfo(_AGENT_ROLES[name], agent) if valid and name in _AGENT_ROLES else None
+
+
+def _role_in_pair(pair: PairRef, path: str) -> FileRole | None:
+    if path in (LOCK, KUSTOMIZATION):
+        return FileRole.LOCK if path == LOCK else FileRole.KUSTOMIZATION
+    name = path.rpartition("/")[2].removesuffix(".yaml")
+    return FileRole.MANIFEST if path == target.manifest_path(name) and _is_named_for(pair, name) else None
+
+
+def _is_named_for(pair: PairRef, name: str) -> bool:
+    """Return whether an ActorTemplate name starts with `<template>-<harness>` and ends in a hash."""
+    prefix = f"{pair.template}-{pair.harness}"[:_MAX_PREFIX_LENGTH].rstrip("-.")
+    # Some targets replace dots in names with hyphens.
+    has_prefix = name.startswith((f"{prefix}-", f"{prefix}-".replace(".", "-")))
+    return has_prefix and _HASH.fullmatch(name, len(name) - 13) is not None

@@ -1,0 +1,122 @@
+"""Compute the complete set of files that the output directory should contain."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Mapping
+from typing import Any, Final
+
+from kagent_render.common.diagnostics.model import PairRef
+from kagent_render.common.formats.yaml_writer import dump_yaml
+from kagent_render.common.values import value_class
+from kagent_render.compiler.output.configmap import PairConfigMap
+from kagent_render.compiler.output.layout import (
+    ATTRIBUTES,
+    Owner,
+    manifest_path,
+    owner_directory,
+    pair_directory,
+)
+from kagent_render.manifests.paths import KUSTOMIZATION, LOCK
+
+HEADER: Final = "# Written by kagent-render: edits are replaced.\n"
+"""The first line of generated kustomizations and `.gitattributes`.
+
+It distinguishes them from a user's files of the same name, which must not be deleted.
+"""
+
+# Reviewers read the locks, so only manifests are marked as generated. Union merges keep the namespaces and
+# agents that both branches added.
+ATTRIBUTES_TEXT: Final = f"""{HEADER}.gitattributes text eol=lf
+*.yaml text eol=lf
+**/actortemplates/*.yaml linguist-generated
+/{KUSTOMIZATION} merge=union
+/*/{KUSTOMIZATION} merge=union
+{LOCK} -linguist-generated
+"""
+
+Files = Mapping[str, bytes]
+"""File contents, keyed by relative path."""
+
+
+@value_class
+class OutputPlan:
+    """The desired contents of the output directory.
+
+    Attributes:
+        files: The files to write, sorted by path.
+        owners: The pairs and PlatformAgents that `files` belong to.
+        kept: Pairs and PlatformAgents whose existing files must be left unchanged.
+    """
+
+    files: Files
+    owners: frozenset[Owner] = frozenset()
+    kept: frozenset[Owner] = frozenset()
+
+
+def pair_files(pair: PairRef, lock: bytes, manifests: Files, *, packaged: bool) -> dict[str, bytes]:
+    """Return the files in a pair's directory. Without manifests, that is only the lock.
+
+    `manifests` is keyed by ActorTemplate name. The kustomization lists them or, if `packaged` is set,
+    generates a ConfigMap from them and the lock.
+
+    Raises:
+        ValueError: A name cannot be used in a path.
+    """
+    paths = {manifest_path(pair, name).removeprefix(f"{pair}/"): text for name, text in manifests.items()}
+    files = {LOCK: lock, **paths}
+    if not manifests:
+        return files
+    if packaged:
+        text = _kustomization({"configMapGenerator": [PairConfigMap(pair, files).generator]})
+    else:
+        text = kustomization_text(paths)
+    return {**files, KUSTOMIZATION: text.encode()}
+
+
+def plan_output(
+    rendered: Iterable[tuple[Owner, Files]], kept: Iterable[Owner] = (), *, locks_only: bool = False
+) -> OutputPlan:
+    """Plan the output directory, adding the shared kustomizations and `.gitattributes`.
+
+    The kustomizations list only pairs. Users add a PlatformAgent's Component to their own kustomization.
+
+    Args:
+        rendered: Each pair or PlatformAgent that compiled, with the files in its directory.
+        kept: Pairs and PlatformAgents that failed but have earlier output, which stays in place.
+        locks_only: Whether the target has nothing to deploy. The only kustomization is then an empty one,
+            which stops Flux from applying the locks when it scans a parent directory for manifests.
+
+    Raises:
+        ValueError: A name cannot be used in a path.
+    """
+    by_owner, kept = dict(rendered), frozenset(kept)
+    files: dict[str, bytes] = {}
+    for owner, owned in by_owner.items():
+        directory = owner_directory(owner)
+        files |= {f"{directory}/{path}": content for path, content in owned.items()}
+    if pairs := [owner for owner in {*by_owner, *kept} if isinstance(owner, PairRef)]:
+        resources = {KUSTOMIZATION: []} if locks_only else _list_resources(pairs)
+        files |= {path: kustomization_text(listed).encode() for path, listed in resources.items()}
+    if by_owner or kept:
+        files[ATTRIBUTES] = ATTRIBUTES_TEXT.encode()
+    return OutputPlan(dict(sorted(files.items())), frozenset(by_owner), kept)
+
+
+def kustomization_text(resources: Iterable[str]) -> str:
+    """Return a kustomization that lists `resources` in sorted order."""
+    return _kustomization({"resources": sorted(resources)})
+
+
+def _kustomization(parts: Mapping[str, Any]) -> str:
+    kind = {"apiVersion": "kustomize.config.k8s.io/v1beta1", "kind": "Kustomization"}
+    return HEADER + dump_yaml({**kind, **parts})
+
+
+def _list_resources(pairs: Iterable[PairRef]) -> dict[str, list[str]]:
+    """Return the resources of the top-level kustomization and of each namespace's, keyed by path."""
+    by_namespace: defaultdict[str, list[str]] = defaultdict(list)
+    for pair in pairs:
+        by_namespace[pair.namespace].append(pair_directory(pair).removeprefix(f"{pair.namespace}/"))
+    nested = {f"{namespace}/{KUSTOMIZATION}": listed for namespace, listed in by_namespace.items()}
+    return {KUSTOMIZATION: list(by_namespace), **nested}

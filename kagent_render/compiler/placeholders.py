@@ -1,0 +1,60 @@
+"""Reject authored text that a runtime would replace with the value of an environment variable.
+
+kagent's runtimes expand `__KAGENT_ENV[NAME]__` in any configuration string, and the syntax has no escape.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.compiler.adapters.base import AdapterOutput, agent_strings, all_tools
+from kagent_render.compiler.bundle import AgentConfiguration, McpTool
+from kagent_render.compiler.env import Provenance
+from kagent_render.manifests.hub import SecretKeyRef
+
+_MARKER: Final = "__KAGENT_ENV["
+
+
+def check_placeholders(agent: AgentConfiguration, output: AdapterOutput) -> Iterator[Diagnostic]:
+    """Report user-written `__KAGENT_ENV[...]__` text, which could expose an environment variable.
+
+    The adapter itself writes one such placeholder for each header that uses a Secret. If the
+    generated configuration contains more than that, the rest came from the user. Checking the generated
+    text also catches a placeholder that a prompt template builds from pieces.
+    """
+    found = sum(str(document.value).count(_MARKER) for document in output.documents)
+    if found > _count_secret_headers(agent):
+        source = next(_find_sources(agent), agent.provenance)
+        yield source.document.diagnostic(
+            Reason.CAPABILITY_UNSUPPORTED,
+            source.field,
+            f"the runtime could replace `{_MARKER}...]__` with the value of an environment variable",
+            hint=f"remove `{_MARKER}`; to send a Secret to an MCP server, use `headersFrom` with `valueFrom`",
+        )
+
+
+def _count_secret_headers(agent: AgentConfiguration) -> int:
+    headers = (dict(tool.server.headers) for tool in all_tools(agent) if isinstance(tool, McpTool))
+    return sum(isinstance(value, SecretKeyRef) for by_name in headers for value in by_name.values())
+
+
+def _find_sources(agent: AgentConfiguration) -> Iterator[Provenance]:
+    """Yield the source fields whose resolved or literal text contains a placeholder."""
+    for member in agent.members():
+        yield from (source for text, source in agent_strings(member) if _MARKER in text)
+        servers = (tool.server.server for tool in member.tools if isinstance(tool, McpTool))
+        models = [member.provider.model] if member.optional_provider else []
+        for manifest in (member.template, *models, *servers):
+            for field in _find_fields(manifest.spec, ("spec",)):
+                yield Provenance(manifest.document, field)
+
+
+def _find_fields(value: object, field: FieldPath) -> Iterator[FieldPath]:
+    if isinstance(value, dict | list):
+        for key, item in value.items() if isinstance(value, dict) else enumerate(value):
+            yield from _find_fields(item, (*field, key))
+    elif _MARKER in str(value) or _MARKER in str(field[-1]):
+        yield field

@@ -1,0 +1,56 @@
+"""The RenderConfig settings that affect compilation."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import field
+
+from kagent_render.common.values import value_class
+
+
+@value_class
+class Policy:
+    """Settings that apply to every pair in a project. None means unset."""
+
+    target: str
+    controller_name: str = "kagent-controller"
+    controller_namespace: str = "kagent"
+    tools_url: str = "https://kagent-apply.kagent:8085"
+    worker_pool: str | None = None
+    snapshot_location: str | None = None
+    pause_image: str | None = None
+    images: Mapping[str, str] = field(default_factory=dict)
+    s3_endpoint: str | None = None
+    s3_region: str | None = None
+    insecure_registries: tuple[str, ...] = ()
+    worker_pool_namespace: str | None = None
+    cpu_millicores: int = 1000
+    memory_bytes: int = 1 << 30
+    omit_snapshot_location: bool = False
+    stock_runtimes: bool = False
+    service_suffix: str = ""
+    """The text to append to `SERVICE.NAMESPACE` so that an actor can resolve the name."""
+
+    @property
+    def controller_host(self) -> str:
+        """The DNS name of the kagent controller's Service."""
+        return f"{self.controller_name}.{self.controller_namespace}{self.service_suffix}"
+
+    @property
+    def controller_url(self) -> str:
+        """The URL of the controller's HTTP API."""
+        return f"http://{self.controller_host}:8083"
+
+    @property
+    def controller_grpc(self) -> str:
+        """The controller's gRPC address, as `host:port`."""
+        return f"{self.controller_host}:8084"
+
+    @property
+    def controller_urls(self) -> tuple[str, ...]:
+        """The controller addresses that a runtime may call. kagent 1.0 serves everything on one port."""
+        return (
+            (self.controller_url,)
+            if self.stock_runtimes
+            else (self.controller_url, f"http://{self.controller_grpc}")
+        )

@@ -1,0 +1,459 @@
+"""Compile parsed manifests into pairs and PlatformAgents. The caller supplies all I/O.
+
+`prepare` validates the documents (`api`), matches templates with Harnesses (`graph`), resolves their
+references (`compile`) and builds an ActorTemplate for each boundary (`target`). PlatformAgents and their
+plugins are compiled separately (`agentplugin`).
+"""
+
+from __future__ import annotations
+
+import dataclasses
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from functools import partial
+from typing import TYPE_CHECKING
+
+from kagent_render.common.diagnostics.model import (
+    Diagnostic,
+    ObjectRef,
+    PairRef,
+    Severity,
+    deduplicate,
+    escalate_warnings,
+)
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.formats.document import Document
+from kagent_render.common.values import value_class
+from kagent_render.compiler.adapters import get_adapter
+from kagent_render.compiler.agentplugin.model import PlatformAgents, ResolvedImages, has_platform_agents
+from kagent_render.compiler.assemble import assemble_bundle
+from kagent_render.compiler.capabilities import CapabilityRecord, choose_record
+from kagent_render.compiler.credentials import policy_headers
+from kagent_render.compiler.env import Provenance
+from kagent_render.compiler.lock.inputs import Boundaries, CompiledPair, DigestedInventory, digest_specs
+from kagent_render.compiler.policy import Policy
+from kagent_render.compiler.preview import replace_stock_runtimes, use_localhost
+from kagent_render.compiler.providers import Provider
+from kagent_render.compiler.records import RecordSet, check_records_used
+from kagent_render.compiler.resolve import Resolution, ResolvedTemplate, resolve_root, resolve_template
+from kagent_render.compiler.settings import (
+    build_policy,
+    check_config,
+    check_harness,
+    effective_image,
+    effective_snapshot_location,
+    effective_worker_pool,
+    qualify_service_names,
+)
+from kagent_render.compiler.skills import artifact_fields
+from kagent_render.compiler.targets.base import ActorTemplate, Manifest
+from kagent_render.compiler.targets.boundary import CompiledBoundary, compile_boundary, container_command
+from kagent_render.compiler.targets.registry import get_substrate_target, get_target
+from kagent_render.compiler.tree.attachment import PairGraph, resolve_pairs
+from kagent_render.compiler.tree.tree import AgentNode, AgentTree
+from kagent_render.compiler.usage import (
+    collect_templates,
+    find_invalid_harnesses,
+    find_invalid_templates,
+)
+from kagent_render.manifests.config import EntryPoint, RenderConfig
+from kagent_render.manifests.decoding import DecodedDocument, decode_document, decode_documents
+from kagent_render.manifests.hub import (
+    AgentTemplate,
+    ArtifactSource,
+    Harness,
+    Inventory,
+    SecretKeyRef,
+    Variant,
+)
+from kagent_render.manifests.paths import has_valid_path
+
+if TYPE_CHECKING:
+    from kagent_render.compiler.skills import Packages
+
+
+Fetch = Callable[[Sequence[ArtifactSource]], "Packages"]
+Resolve = Callable[[Sequence[str]], ResolvedImages]
+Diagnose = Callable[[CompiledPair, DigestedInventory], list[Diagnostic]]
+
+
+@value_class
+class PairOutcome:
+    """The result of compiling one pair.
+
+    Attributes:
+        compiled: The compiled pair, or None if it has errors.
+        blocked: True if the pair depends on an invalid document.
+        attempted: The compiler's output even if it has errors, or None if compilation could not start.
+    """
+
+    pair: PairRef
+    graph: PairGraph
+    compiled: CompiledPair | None
+    diagnostics: tuple[Diagnostic, ...]
+    blocked: bool
+    attempted: CompiledPair | None = None
+
+
+@value_class
+class Preparation:
+    """The compiled pairs and PlatformAgents of a root.
+
+    `diagnostics` covers documents and pairs. Diagnostics about PlatformAgents and plugins are in `agents`.
+    """
+
+    documents: tuple[Document, ...]
+    digested: DigestedInventory
+    policy: Policy
+    pairs: tuple[PairOutcome, ...]
+    diagnostics: tuple[Diagnostic, ...]
+    records: RecordSet
+    agents: PlatformAgents
+    entrypoints: tuple[EntryPoint, ...] = ()
+
+    @property
+    def inventory(self) -> Inventory:
+        """The Harnesses, AgentTemplates and other objects that were parsed from the manifests."""
+        return self.digested.inventory
+
+    @property
+    def failed(self) -> bool:
+        """True if an error prevents writing the root without `--keep-going`."""
+        return any(diagnostic.is_error for diagnostic in (*self.diagnostics, *self.agents.errors))
+
+    @property
+    def all_diagnostics(self) -> list[Diagnostic]:
+        """The diagnostics of documents, pairs, PlatformAgents and plugins."""
+        return deduplicate([*self.diagnostics, *self.agents.errors, *self.agents.diagnostics])
+
+
+def prepare(
+    documents: Sequence[Document],
+    config: RenderConfig,
+    records: RecordSet,
+    fetch: Fetch,
+    resolve: Resolve,
+    *,
+    strict: bool = False,
+    incomplete: bool = False,
+    decode_one: Callable[[Document], DecodedDocument] = decode_document,
+    diagnose: Diagnose = lambda compiled, _: compiled.diagnostics,
+) -> Preparation:
+    """Compile every pair and PlatformAgent that the documents define.
+
+    Args:
+        documents: The parsed manifests of one root.
+        config: The configuration of the root.
+        records: The capability records to check the pairs against.
+        fetch: Returns the content of artifacts.
+        resolve: Resolves the image references of plugins.
+        strict: Treat warnings as errors.
+        incomplete: True if some source files were unreadable, so that plugins may be missing.
+        decode_one: Validates one document. Callers can pass a caching version.
+        diagnose: Returns the diagnostics of a pair's boundaries. Callers can pass a caching version.
+    """
+    decoded, diagnostics = decode_documents(documents, decode_one)
+    if config.preview:
+        decoded, renamed = use_localhost(decoded)
+        diagnostics += renamed
+    if config.replaces_runtimes:
+        decoded, omitted = replace_stock_runtimes(decoded)
+        diagnostics += omitted
+    policy = build_policy(config)
+    digested, errors = digest_specs(qualify_service_names(decoded, policy))
+    inventory = digested.inventory
+    graphs = resolve_pairs(
+        inventory, find_invalid_templates(documents, inventory), find_invalid_harnesses(documents, inventory)
+    )
+    diagnostics += [*errors, *records.errors]
+    diagnostics += check_records_used(records, inventory.harnesses.values(), documents, policy)
+    diagnostics += _check_required_settings(graphs, inventory, config, policy)
+    diagnostics = escalate_warnings(diagnostics, strict=strict)
+    agents, diagnostics = _prepare_agents(
+        documents, inventory, config, resolve, diagnostics, strict=strict, incomplete=incomplete
+    )
+    templates = collect_templates(graphs)
+    packages = fetch(list(dict.fromkeys(_artifact_sources(templates.values()))))
+    resolutions = _resolve_templates(templates, digested, packages)
+    context = CompileContext(digested, policy, records.known, config.retention.protect, strict, diagnose)
+    pairs = tuple(
+        compile_pair(graph, resolutions[graph.candidate.pair.namespace], context)
+        for graph in _mark_blocked(graphs, resolutions, config, diagnostics, block_all=bool(records.errors))
+    )
+    combined = deduplicate([*diagnostics, *(diagnostic for pair in pairs for diagnostic in pair.diagnostics)])
+    return Preparation(tuple(documents), digested, policy, pairs, tuple(combined), records, agents)
+
+
+def _prepare_agents(
+    documents: Sequence[Document],
+    inventory: Inventory,
+    config: RenderConfig,
+    resolve: Resolve,
+    diagnostics: Sequence[Diagnostic],
+    *,
+    strict: bool,
+    incomplete: bool,
+) -> tuple[PlatformAgents, list[Diagnostic]]:
+    """Compile the PlatformAgents and their AgentPlugins.
+
+    Return the compiled agents and a filtered copy of `diagnostics`. Diagnostics about an AgentPlugin
+    that passed schema validation are removed from that copy and attached to the compiled agents, so that
+    they are reported without preventing the project's output from being written.
+    """
+    if not has_platform_agents(inventory):
+        return PlatformAgents(), list(diagnostics)
+    # Imported here because most roots have no PlatformAgents.
+    from kagent_render.compiler.agentplugin.compile import compile_agents
+
+    valid = {plugin.ref for plugin in inventory.agent_plugins.values()}
+    plugin_findings = [diagnostic for diagnostic in diagnostics if diagnostic.object in valid]
+    invalid = {diagnostic.object for diagnostic in diagnostics if diagnostic.is_error}
+    agents = compile_agents(
+        documents,
+        inventory,
+        config.kube_version,
+        resolve,
+        invalid,
+        strict=strict,
+        unreadable_sources=incomplete,
+    )
+    agents = dataclasses.replace(agents, diagnostics=(*plugin_findings, *agents.diagnostics))
+    return agents, [diagnostic for diagnostic in diagnostics if diagnostic.object not in valid]
+
+
+def _artifact_sources(templates: Iterable[AgentTemplate]) -> Iterator[ArtifactSource]:
+    return (source for template in templates for _, source in artifact_fields(template))
+
+
+def _resolve_templates(
+    templates: Mapping[tuple[str, str], AgentTemplate],
+    digested: DigestedInventory,
+    packages: Packages,
+) -> defaultdict[str, dict[str, Resolution]]:
+    """Look up the model, prompt, tools and skills of each AgentTemplate, by namespace, then name."""
+    resolutions: defaultdict[str, dict[str, Resolution]] = defaultdict(dict)
+    providers: dict[ObjectRef, Provider] = {}
+    for (namespace, name), template in templates.items():
+        resolutions[namespace][name] = resolve_template(
+            template, digested.inventory, digested.digests.by_ref, packages, providers
+        )
+    return resolutions
+
+
+def _check_required_settings(
+    graphs: Sequence[PairGraph], inventory: Inventory, config: RenderConfig, policy: Policy
+) -> list[Diagnostic]:
+    used = (graph.candidate.harness for graph in graphs)
+    harnesses = {harness.ref: harness for harness in used if harness is not None}
+    errors = list(check_config(config)) if inventory.harnesses else []
+    return [
+        *errors,
+        *(diagnostic for harness in harnesses.values() for diagnostic in check_harness(harness, policy)),
+    ]
+
+
+def _mark_blocked(
+    graphs: Sequence[PairGraph],
+    resolutions: Mapping[str, Mapping[str, Resolution]],
+    config: RenderConfig,
+    diagnostics: Sequence[Diagnostic],
+    *,
+    block_all: bool,
+) -> Iterator[PairGraph]:
+    """Yield each pair's graph, marked `blocked` if the pair depends on an object with an error.
+
+    Blocked pairs are not compiled. `block_all` blocks every pair, and is set when a capability record
+    could not be loaded.
+    """
+    invalid = {diagnostic.object for diagnostic in diagnostics if diagnostic.is_error}
+    for graph in graphs:
+        needed = _dependencies(graph, resolutions[graph.candidate.pair.namespace], config) if invalid else ()
+        blocked = block_all or any(ref in invalid for ref in needed)
+        yield dataclasses.replace(graph, blocked=True) if blocked else graph
+
+
+def _dependencies(
+    graph: PairGraph, resolutions: Mapping[str, Resolution], config: RenderConfig
+) -> Iterator[ObjectRef]:
+    """Yield a pair's RenderConfig, Harness and AgentTemplates, and the objects that the templates use.
+
+    If a template's references could not be resolved, only the template itself is yielded.
+    """
+    yield config.document.ref
+    if graph.candidate.harness is not None:
+        yield graph.candidate.harness.ref
+    for node in graph.tree.nodes if graph.tree is not None else ():
+        yield node.owner.ref
+        yield node.template.ref
+        resolved = resolutions[node.template.key].resolved
+        yield from (used.ref for used in (resolved.inputs if resolved is not None else ()))
+
+
+@value_class
+class CompileContext:
+    """The inputs that all pairs of a root share."""
+
+    digested: DigestedInventory
+    policy: Policy
+    records: Sequence[CapabilityRecord]
+    protect: bool
+    strict: bool
+    diagnose: Diagnose
+
+
+def compile_pair(
+    graph: PairGraph, resolutions: Mapping[str, Resolution], context: CompileContext
+) -> PairOutcome:
+    """Compile a pair into one ActorTemplate per boundary, collecting any diagnostics.
+
+    `resolutions` maps each template's `key` to its resolved model, prompt, tools and skills.
+    """
+    pair, harness = graph.candidate.pair, graph.candidate.harness
+    names = {node.template.key for node in graph.tree.nodes} if graph.tree else set()
+    used = {name: resolutions[name] for name in sorted(names)}
+    if (agent := graph.candidate.agent) and (root := graph.candidate.template):
+        used[root.key] = resolve_root(
+            used[root.key], root, agent, context.digested.inventory, context.digested.digests.by_ref
+        )
+    diagnostics = [
+        *graph.diagnostics,
+        *(diagnostic for resolution in used.values() for diagnostic in resolution.diagnostics),
+    ]
+    blocked = graph.blocked or any(resolution.blocked for resolution in used.values())
+    if harness is not None and graph.candidate.template is not None:
+        diagnostics += _check_directory_name(pair, harness)
+    missing_models = list(_check_models(graph))
+    diagnostics += missing_models
+    compiled = None
+    if harness is not None and graph.is_valid and not blocked and not missing_models:
+        resolved = {name: r for name in names if (r := used[name].resolved) is not None}
+        if len(resolved) == len(names):
+            compiled = _build_pair(graph, harness, resolved, context)
+            diagnostics += context.diagnose(compiled, context.digested)
+    reported = tuple(
+        diagnostic.with_pair(pair) for diagnostic in escalate_warnings(diagnostics, strict=context.strict)
+    )
+    failed = blocked or any(diagnostic.is_error for diagnostic in reported)
+    return PairOutcome(pair, graph, None if failed else compiled, reported, blocked, compiled)
+
+
+def _check_models(graph: PairGraph) -> Iterator[Diagnostic]:
+    """Report templates without a ModelConfig, which only a `byo` Harness can run."""
+    harness = graph.candidate.harness
+    if graph.tree is None or harness is None or harness.variant is Variant.BYO:
+        return
+    for node in graph.tree.nodes:
+        if node.template.model_config is None:
+            yield node.template.document.diagnostic(
+                Reason.MODEL_CONFIG_NOT_FOUND,
+                ("spec", "modelConfig"),
+                f"`modelConfig` is required, because {harness.title} uses the `{harness.variant}` runtime",
+                hint="set `modelConfig.name`; only a `byo` Harness runs without a model",
+            )
+
+
+def _check_directory_name(pair: PairRef, harness: Harness) -> Iterator[Diagnostic]:
+    if not has_valid_path(pair):
+        yield harness.document.diagnostic(
+            Reason.NAME_INVALID,
+            ("metadata", "name"),
+            f"the Harness name `{pair.harness}` collides with a reserved name in the output directory",
+            hint="rename the Harness",
+        )
+
+
+def _build_pair(
+    graph: PairGraph, harness: Harness, resolved: Mapping[str, ResolvedTemplate], context: CompileContext
+) -> CompiledPair:
+    assert graph.tree is not None
+    pair, policy = graph.candidate.pair, context.policy
+    record = choose_record(
+        context.records, get_adapter(harness.variant).NAME, effective_image(harness, policy)
+    )
+    assert record is not None, "every adapter must have a default capability record"
+    run = partial(_compile_boundaries, graph, harness, resolved, record, context)
+    digests = context.digested.digests.by_ref
+    return CompiledPair(pair, policy.target, harness, graph.tree.nodes, resolved, record, digests, run)
+
+
+def _compile_boundaries(
+    graph: PairGraph,
+    harness: Harness,
+    resolved: Mapping[str, ResolvedTemplate],
+    record: CapabilityRecord,
+    context: CompileContext,
+) -> tuple[Boundaries, list[Diagnostic]]:
+    """Run the adapter for each boundary. The key of `CompileCache` must cover everything that this reads."""
+    assert graph.tree is not None
+    pair, policy = graph.candidate.pair, context.policy
+    image = effective_image(harness, policy)
+    target = get_target(policy.target)
+    substrate = None if policy.stock_runtimes else get_substrate_target(policy.target)
+    diagnostics = list(substrate.check_names(graph.tree.root.owner, harness)) if substrate else []
+    boundaries = []
+    for boundary in graph.boundaries:
+        binding = _find_binding(boundary.head, graph.tree)
+        bundle = assemble_bundle(
+            pair, boundary.head, harness, image, resolved, policy, record.runtime_name, binding
+        )
+        compiled, boundary_diagnostics = compile_boundary(bundle, record, policy)
+        diagnostics += boundary_diagnostics
+        diagnostics += target.check_environment(compiled.env, compiled.adapter.documents)
+        diagnostics += _check_secrets(compiled, context.digested.inventory)
+        manifest = None
+        if substrate is not None:
+            actor = _build_actor_template(compiled, policy)
+            manifest = Manifest(partial(substrate.build_manifest, actor, protect=context.protect))
+        boundaries.append((compiled, manifest))
+    return tuple(boundaries), diagnostics
+
+
+def _find_binding(head: AgentNode, tree: AgentTree) -> Provenance | None:
+    """Locate the `spec.tools` entry that binds the sub-agent `head` to its parent, for diagnostics.
+
+    Return None if `head` is the pair's root agent.
+    """
+    if head.parent is None or head.tool is None:
+        return None
+    parent = next(node for node in tree.nodes if node.path == head.parent)
+    return Provenance(parent.template.document, ("spec", "tools", head.tool, "agent"))
+
+
+def _build_actor_template(compiled: CompiledBoundary, policy: Policy) -> ActorTemplate:
+    bundle = compiled.bundle
+    return ActorTemplate(
+        namespace=bundle.namespace,
+        harness=bundle.harness.name,
+        template=bundle.root_template,
+        path=bundle.path,
+        image=bundle.image,
+        env=compiled.env,
+        pause_image=policy.pause_image or "",
+        worker_pool=effective_worker_pool(bundle.harness, policy),
+        snapshot_location=effective_snapshot_location(bundle.harness, policy),
+        command=container_command(bundle),
+        args=bundle.harness.args,
+        worker_pool_namespace=policy.worker_pool_namespace or bundle.namespace,
+        cpu_millicores=policy.cpu_millicores,
+        memory_bytes=policy.memory_bytes,
+    )
+
+
+def _check_secrets(compiled: CompiledBoundary, inventory: Inventory) -> Iterator[Diagnostic]:
+    """Report referenced Secrets that are defined twice in the repository or lack the referenced key."""
+    namespace = compiled.bundle.namespace
+    in_env = ((variable.value, variable.origin) for variable in compiled.env)
+    in_policies = ((header.secret, header.origin) for header in policy_headers(compiled.bundle))
+    for value, origin in (*in_env, *in_policies):
+        if not isinstance(value, SecretKeyRef) or origin is None:
+            continue
+        yield from inventory.deferred_errors.get(("Secret", namespace, value.name), ())
+        secret = inventory.secrets.get((namespace, value.name))
+        if secret is not None and secret.keys and value.key not in secret.keys and not value.optional:
+            yield origin.document.diagnostic(
+                Reason.CREDENTIAL_KEYS_UNKNOWN,
+                origin.field,
+                f"Secret `{value.name}` in the repository has no key `{value.key}`",
+                hint=f"use one of its keys, or add `{value.key}` to its manifest",
+                severity=Severity.WARNING,
+            )

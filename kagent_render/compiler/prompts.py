@@ -1,0 +1,166 @@
+"""Build an AgentTemplate's system prompt from inline text, ConfigMaps and Go templates."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.wording import suggest_sorted_name
+from kagent_render.common.values import value_class
+from kagent_render.compiler.gotemplate.errors import (
+    TemplateError,
+    TemplateExecutionError,
+    TemplateSyntaxError,
+)
+from kagent_render.manifests.external import report_missing
+from kagent_render.manifests.hub import AgentTemplate, ConfigMap, ConfigMapKeyRef, McpBinding, PromptSource
+
+ConfigMapLookup = Callable[[str], ConfigMap | None]
+"""Finds a ConfigMap in the template's namespace by name."""
+
+_SOURCES: Final[FieldPath] = ("spec", "promptTemplate", "dataSources")
+_SYNTAX_HINT: Final = "fix the template, or remove `promptTemplate` if the prompt is plain text"
+_VALUES_HINT: Final = (
+    "use `.AgentTemplateName`, `.AgentTemplateNamespace`, `.Description` and `.ToolNames`, and include keys "
+    "of `spec.promptTemplate.dataSources`"
+)
+
+
+@value_class
+class Prompt:
+    """A finished system prompt. `used` lists the (ConfigMap, key) pairs that were read, in sorted order."""
+
+    text: str
+    templated: bool
+    used: tuple[tuple[str, str], ...]
+
+
+def compose_prompt(template: AgentTemplate, config_maps: ConfigMapLookup) -> Prompt | tuple[Diagnostic, ...]:
+    """Return a template's system prompt, or the errors that prevent building it."""
+    diagnostics: list[Diagnostic] = []
+    text = _prompt_text(template, config_maps, diagnostics)
+    sources = _source_keys(template, config_maps, diagnostics)
+    if diagnostics or text is None:
+        return tuple(diagnostics)
+    prompt = template.system_prompt
+    used = {(prompt.name, prompt.key)} if isinstance(prompt, ConfigMapKeyRef) else set()
+    if template.prompt_sources is None:
+        return Prompt(text, templated=False, used=tuple(used))
+    try:
+        text, included = _render(text, template, {path: source.text for path, source in sources.items()})
+    except TemplateError as error:
+        return (_template_error(template, error),)
+    used |= {(sources[path].config_map, sources[path].key) for path in included}
+    return Prompt(text, templated=True, used=tuple(sorted(used)))
+
+
+def tool_names(template: AgentTemplate) -> tuple[str, ...]:
+    """Return the selected MCP tools in declaration order, for `.ToolNames` in a prompt template."""
+    bindings = (tool for tool in template.tools if isinstance(tool, McpBinding))
+    return tuple(name for binding in bindings for name in binding.tools)
+
+
+@value_class
+class _SourceKey:
+    config_map: str
+    key: str
+    text: str
+
+
+def _prompt_text(
+    template: AgentTemplate, config_maps: ConfigMapLookup, diagnostics: list[Diagnostic]
+) -> str | None:
+    prompt = template.system_prompt
+    if isinstance(prompt, str):
+        return prompt
+    config_map = config_maps(prompt.name)
+    if config_map is None:
+        diagnostics.append(
+            _missing_config_map_error(template, prompt.name, ("spec", "systemPromptFrom", "name"))
+        )
+        return None
+    if prompt.key not in config_map.data:
+        diagnostics.append(_missing_key_error(template, prompt, config_map))
+    return config_map.data.get(prompt.key)
+
+
+def _source_keys(
+    template: AgentTemplate, config_maps: ConfigMapLookup, diagnostics: list[Diagnostic]
+) -> dict[str, _SourceKey]:
+    """Index the ConfigMap entries that a prompt can `include`, by `<alias or ConfigMap name>/<key>`."""
+    found: dict[str, _SourceKey] = {}
+    for index, source in enumerate(template.prompt_sources or ()):
+        config_map = config_maps(source.config_map)
+        if config_map is None:
+            diagnostics.append(
+                _missing_config_map_error(template, source.config_map, (*_SOURCES, index, "name"))
+            )
+            continue
+        keys = {
+            f"{source.identifier}/{key}": _SourceKey(source.config_map, key, text)
+            for key, text in config_map.data.items()
+        }
+        if duplicates := sorted(keys.keys() & found.keys()):
+            diagnostics.append(_duplicate_source_error(template, index, source, duplicates))
+        found = {**keys, **found}
+    return found
+
+
+def _render(text: str, template: AgentTemplate, sources: dict[str, str]) -> tuple[str, tuple[str, ...]]:
+    # Most prompts are plain text, so import the template engine only when needed.
+    from kagent_render.compiler.gotemplate.exec import TemplateContext, parse_template
+
+    context = TemplateContext(template.name, template.namespace, template.description, tool_names(template))
+    rendering = parse_template(text).render(context, sources)
+    return rendering.text, rendering.included
+
+
+def _missing_config_map_error(template: AgentTemplate, name: str, field: FieldPath) -> Diagnostic:
+    return report_missing(template.document, Reason.CONFIG_MAP_NOT_FOUND, field, "ConfigMap", name)
+
+
+def _missing_key_error(template: AgentTemplate, prompt: ConfigMapKeyRef, config_map: ConfigMap) -> Diagnostic:
+    if prompt.key in config_map.binary:
+        message = f"key `{prompt.key}` of ConfigMap `{prompt.name}` contains binary data, not text"
+        hint = f"move `{prompt.key}` from `binaryData` to `data`"
+    else:
+        message = f"ConfigMap `{prompt.name}` has no key `{prompt.key}`"
+        hint = _key_hint(prompt, config_map)
+    field = ("spec", "systemPromptFrom", "key")
+    return template.document.diagnostic(Reason.CONFIG_MAP_KEY_NOT_FOUND, field, message, hint=hint)
+
+
+def _key_hint(prompt: ConfigMapKeyRef, config_map: ConfigMap) -> str:
+    nearest = suggest_sorted_name(prompt.key, sorted(config_map.data))
+    return f"did you mean `{nearest}`?" if nearest else f"add `{prompt.key}` to ConfigMap `{prompt.name}`"
+
+
+def _duplicate_source_error(
+    template: AgentTemplate, index: int, source: PromptSource, duplicates: list[str]
+) -> Diagnostic:
+    paths = ", ".join(f"`{path}`" for path in duplicates[:3]) + (" and more" if len(duplicates) > 3 else "")
+    return template.document.diagnostic(
+        Reason.DUPLICATE_PROMPT_SOURCE,
+        (*_SOURCES, index, "alias" if source.alias else "name"),
+        f"duplicate identifier/key across sources: an earlier source already has {paths}",
+        hint="set a unique `alias` on this source",
+    )
+
+
+def _template_error(template: AgentTemplate, error: TemplateError) -> Diagnostic:
+    prompt = template.system_prompt
+    position = f"line {error.line}, column {error.column}"
+    field: FieldPath
+    if isinstance(prompt, ConfigMapKeyRef):
+        field = ("spec", "systemPromptFrom", "key")
+        where = f"{position} of key `{prompt.key}` of ConfigMap `{prompt.name}`"
+    else:
+        field = ("spec", "systemPrompt")
+        where = f"{position} of the template"
+    reason, hint = {
+        TemplateSyntaxError: (Reason.PROMPT_TEMPLATE_INVALID, _SYNTAX_HINT),
+        TemplateExecutionError: (Reason.PROMPT_RENDER_FAILED, _VALUES_HINT),
+    }[type(error)]
+    return template.document.diagnostic(reason, field, f"{where}: {error.message}", hint=hint)

@@ -1,0 +1,376 @@
+"""Resolve a ModelConfig into an endpoint, environment variables and model options."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any
+
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.values import value_class
+from kagent_render.compiler.env import EnvVar, Provenance
+from kagent_render.compiler.origins import url_origin
+from kagent_render.manifests.hub import ConfigMapKeyRef, ModelConfig, Secret, SecretKeyRef
+from kagent_render.manifests.providers import PROVIDERS
+from kagent_render.manifests.syntax import has_userinfo, is_dns_label
+
+_OLLAMA_CLOUD = "https://api.ollama.com"
+_OLLAMA_CLOUD_HOST = re.compile(r"(https?://)?(api\.)?ollama\.com([:/?#]|$)", re.IGNORECASE)
+_BEARER = PROVIDERS["Bedrock"].key_variable
+_SIGV4 = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY")
+
+
+_UNSET: tuple[object, ...] = (None, "", 0, False, {}, [])
+
+
+@value_class
+class Provider:
+    """A resolved ModelConfig.
+
+    Attributes:
+        secret_keys: The Secret name and key names that determined the type of Bedrock credential, if any.
+        endpoint_key: The ConfigMap key that supplied the endpoint, if any.
+    """
+
+    model: ModelConfig
+    endpoint: str | None
+    env: tuple[EnvVar, ...]
+    origins: tuple[str, ...]
+    secret_keys: tuple[str, tuple[str, ...]] | None = None
+    endpoint_key: ConfigMapKeyRef | None = None
+
+    @property
+    def block(self) -> Mapping[str, Any]:
+        """The provider-specific settings, such as `spec.openAI`. Empty if omitted."""
+        return provider_block(self.model)
+
+    @property
+    def public_origin(self) -> str | None:
+        """The `scheme://host:port` of the provider's public API.
+
+        kagent's controller allows egress to this address in addition to the model's configured endpoint.
+        The value is None for providers that get no such additional address.
+        """
+        if uses_ollama_cloud(self.model):
+            return url_origin(_OLLAMA_CLOUD)
+        if self.model.provider == "Gemini":
+            return None
+        return url_origin(PROVIDERS[self.model.provider].default_endpoint)
+
+    @property
+    def model_name(self) -> tuple[str, FieldPath]:
+        """The model name for API requests, and the field that sets it. On Azure, it names a deployment."""
+        if self.model.provider == "AzureOpenAI" and (deployment := self.block.get("azureDeployment")):
+            return str(deployment), ("spec", "azureOpenAI", "azureDeployment")
+        return self.model.model, ("spec", "model")
+
+
+def provider_block(model: ModelConfig) -> Mapping[str, Any]:
+    """Return the provider-specific settings, such as `spec.openAI`, or an empty mapping."""
+    block = model.spec.get(PROVIDERS[model.provider].block)
+    return block if isinstance(block, dict) else {}
+
+
+def uses_ollama_cloud(model: ModelConfig) -> bool:
+    """Return whether kagent 1.0 may send a model's requests and key to Ollama's cloud service.
+
+    kagent also checks the model's name against a catalog that changes between releases. This function
+    ignores the name, so that a lock never omits the host.
+    """
+    if model.provider != "Ollama" or not model.is_v1:
+        return False
+    has_credential = model.spec.get("apiKeySecret") or model.passthrough_field
+    return bool(
+        has_credential and _OLLAMA_CLOUD_HOST.match(provider_block(model).get("host") or _OLLAMA_CLOUD)
+    )
+
+
+def resolve_provider(
+    model: ModelConfig,
+    config_map_value: Callable[[ConfigMapKeyRef, ModelConfig], str | Diagnostic],
+    secret: Callable[[str], Secret | None],
+) -> tuple[Provider | None, list[Diagnostic]]:
+    """Resolve a model's endpoint, settings and credentials. The returned provider is None on error."""
+    diagnostics = [*_check_provider_block(model), *_check_credentials(model)] or _check_region(model)
+    if diagnostics:
+        return None, diagnostics
+    endpoint, endpoint_key = _endpoint_url(model), None
+    if model.provider == "Foundry" and not endpoint:
+        chosen = model.spec["foundry"]["endpointFrom"]
+        endpoint_key = ConfigMapKeyRef(chosen["name"], chosen["key"])
+        value = config_map_value(endpoint_key, model)
+        if not isinstance(value, str):
+            return None, [value]
+        endpoint = value.strip()
+        if has_userinfo(endpoint):
+            return None, [_userinfo_error(model)]
+    if endpoint is not None and url_origin(endpoint) is None:
+        return None, [_invalid_endpoint_error(model, endpoint_key)]
+    credentials, secret_keys, warnings = _credential_variables(model, secret)
+    env = (*credentials, *_setting_variables(model, endpoint))
+    origins = tuple(
+        filter(None, (url_origin(url) for url in (endpoint, provider_block(model).get("authUrl")) if url))
+    )
+    return Provider(model, endpoint, env, origins, secret_keys, endpoint_key), warnings
+
+
+def endpoint_field(provider: Provider) -> FieldPath:
+    """Return the path of the field that determines a model's endpoint, even if it is unset."""
+    if provider.endpoint_key is not None:
+        return ("spec", "foundry", "endpointFrom")
+    if provider.model.provider == "Gemini" and "baseUrl" not in provider.block:
+        return ("spec", "provider")
+    info = PROVIDERS[provider.model.provider]
+    return ("spec", info.block, info.endpoint_field)
+
+
+def _invalid_endpoint_error(model: ModelConfig, key: ConfigMapKeyRef | None) -> Diagnostic:
+    field = "endpointFrom" if key is not None else PROVIDERS[model.provider].endpoint_field
+    return model.document.diagnostic(
+        Reason.PROVIDER_UNSUPPORTED,
+        ("spec", PROVIDERS[model.provider].block, field),
+        f"`{field}` must be an `http` or `https` URL with a valid host and port",
+        hint="use a full URL, such as `https://models.example.com`",
+    )
+
+
+def _check_region(model: ModelConfig) -> list[Diagnostic]:
+    """Require the region to be a DNS label, because it becomes part of the endpoint's host name."""
+    info = PROVIDERS[model.provider]
+    field = info.endpoint_field
+    if not info.example_region or is_dns_label(provider_block(model)[field].lower()):
+        return []
+    return [
+        model.document.diagnostic(
+            Reason.PROVIDER_UNSUPPORTED,
+            ("spec", PROVIDERS[model.provider].block, field),
+            f"`{field}` is used in a host name and may contain only letters, digits and `-`",
+            hint=f"use a {field} such as `{info.example_region}`",
+        )
+    ]
+
+
+def _userinfo_error(model: ModelConfig) -> Diagnostic:
+    return model.document.diagnostic(
+        Reason.INVALID_SPEC,
+        ("spec", "foundry", "endpointFrom"),
+        "the endpoint in the ConfigMap must not contain a user name or password",
+        hint="remove the part before `@` and use a Secret instead",
+    )
+
+
+def _check_provider_block(model: ModelConfig) -> list[Diagnostic]:
+    name = PROVIDERS[model.provider].block
+    if PROVIDERS[model.provider].default_endpoint or isinstance(model.spec.get(name), dict):
+        return []
+    return [
+        model.document.diagnostic(
+            Reason.PROVIDER_UNSUPPORTED,
+            ("spec", name),
+            f"provider `{model.provider}` requires `spec.{name}`",
+            hint=f"add `spec.{name}` to ModelConfig `{model.name}`",
+        )
+    ]
+
+
+def _check_credentials(model: ModelConfig) -> list[Diagnostic]:
+    """Report ModelConfig credentials that are missing, must be mounted as files or are in plain text."""
+    document, spec = model.document, model.spec
+    diagnostics = []
+    if (spec.get("tls") or {}).get("caCertSecretRef"):
+        diagnostics.append(
+            _volume_required_error(model, ("spec", "tls", "caCertSecretRef"), "a CA certificate")
+        )
+    if provider_block(model).get("tokenExchange"):
+        diagnostics.append(
+            _volume_required_error(model, ("spec", "openAI", "tokenExchange"), "token exchange")
+        )
+    if model.provider in ("GeminiVertexAI", "AnthropicVertexAI") and spec.get("apiKeySecret"):
+        diagnostics.append(
+            _volume_required_error(model, ("spec", "apiKeySecret"), "a Google service account")
+        )
+    if provider_block(model).get("azureAdToken"):
+        diagnostics.append(
+            document.diagnostic(
+                Reason.CREDENTIAL_UNSUPPORTED,
+                ("spec", "azureOpenAI", "azureAdToken"),
+                "`azureAdToken` is a credential in clear text and would be written to the ActorTemplate",
+                hint="use `apiKeySecret` and `apiKeySecretKey` instead",
+                sensitive=True,
+            )
+        )
+    if model.provider == "Gemini" and not (
+        spec.get("apiKeySecret") or model.actor_jwt or "baseUrl" in provider_block(model)
+    ):
+        diagnostics.append(
+            document.diagnostic(
+                Reason.CREDENTIAL_UNSUPPORTED,
+                ("spec", "apiKeySecret"),
+                "provider `Gemini` needs an API key from a Secret",
+                hint="set `spec.apiKeySecret` and `spec.apiKeySecretKey`",
+            )
+        )
+    return diagnostics
+
+
+def _volume_required_error(model: ModelConfig, field: FieldPath, feature: str) -> Diagnostic:
+    return model.document.diagnostic(
+        Reason.VOLUME_REQUIRED,
+        field,
+        f"{feature} requires a Secret volume, which ActorTemplates do not support",
+        hint="use an API key and an endpoint with a publicly trusted certificate",
+    )
+
+
+def _endpoint_url(model: ModelConfig) -> str | None:
+    """Return the endpoint URL, or None if it comes from a ConfigMap."""
+    block = provider_block(model)
+    if default := PROVIDERS[model.provider].default_endpoint:
+        return block.get("baseUrl") or default
+    match model.provider:
+        case "AzureOpenAI":
+            return str(block["azureEndpoint"])
+        case "Ollama" if uses_ollama_cloud(model):
+            host = block.get("host") or _OLLAMA_CLOUD
+            return host if "://" in host else f"https://{host}"
+        case "Ollama":
+            host = block.get("host") or "localhost:11434"
+            return host if "://" in host else f"http://{host}"
+        case "GeminiVertexAI" | "AnthropicVertexAI":
+            location = block["location"]
+            prefix = "" if location == "global" else f"{location}-"
+            return f"https://{prefix}aiplatform.googleapis.com"
+        case "Bedrock":
+            return f"https://bedrock-runtime.{block['region']}.amazonaws.com"
+        case "SAPAICore":
+            return str(block["baseUrl"])
+        case _:
+            return block.get("endpoint") or None
+
+
+def _setting_variables(model: ModelConfig, endpoint: str | None) -> list[EnvVar]:
+    """Return the environment variables for a provider's non-secret settings, in kagent's order."""
+    block, name = provider_block(model), PROVIDERS[model.provider].block
+
+    def variable(env: str, value: object, field: str) -> EnvVar:
+        return EnvVar(env, str(value), Provenance(model.document, ("spec", name, field)))
+
+    match model.provider:
+        case "OpenAI" if block.get("organization"):
+            return [variable("OPENAI_ORGANIZATION", block["organization"], "organization")]
+        case "AzureOpenAI":
+            fields = {"OPENAI_API_VERSION": "apiVersion", "AZURE_OPENAI_ENDPOINT": "azureEndpoint"}
+            return [variable(env, block[field], field) for env, field in fields.items() if field in block]
+        case "Ollama":
+            return [variable("OLLAMA_API_BASE", endpoint, "host")]
+        case "GeminiVertexAI" | "AnthropicVertexAI":
+            variables = [
+                variable("GOOGLE_CLOUD_PROJECT", block["projectID"], "projectID"),
+                variable("GOOGLE_CLOUD_LOCATION", block["location"], "location"),
+            ]
+            if model.provider == "GeminiVertexAI":
+                variables.append(
+                    EnvVar(
+                        "GOOGLE_GENAI_USE_VERTEXAI", "true", Provenance(model.document, ("spec", "provider"))
+                    )
+                )
+            return variables
+        case "Foundry":
+            return [
+                variable(
+                    "FOUNDRY_ENDPOINT", endpoint, "endpoint" if block.get("endpoint") else "endpointFrom"
+                ),
+                variable("FOUNDRY_DEPLOYMENT", block["deployment"], "deployment"),
+                variable("FOUNDRY_API_VERSION", block["apiVersion"], "apiVersion"),
+            ]
+        case _:
+            return []
+
+
+def _credential_variables(
+    model: ModelConfig, secret: Callable[[str], Secret | None]
+) -> tuple[list[EnvVar], tuple[str, tuple[str, ...]] | None, list[Diagnostic]]:
+    """Return a model's credential variables, the Secret keys chosen for Bedrock, and any warnings.
+
+    The second item is `(Secret name, key names)`. It is None for other providers, or if the keys are not
+    known.
+    """
+    name = model.spec.get("apiKeySecret")
+    origin = Provenance(model.document, ("spec", "apiKeySecret"))
+
+    def reference(env: str, key: str) -> EnvVar:
+        return EnvVar(env, SecretKeyRef(str(name), key), origin)
+
+    if model.provider == "Bedrock":
+        region = EnvVar(
+            "AWS_REGION",
+            provider_block(model)["region"],
+            Provenance(model.document, ("spec", "bedrock", "region")),
+        )
+        if not name or model.passthrough_field:
+            return [region], None, []
+        keys, warnings = _bedrock_keys(model, secret(name))
+        known = (name, keys) if not warnings else None
+        return [region, *(reference(key, key) for key in keys)], known, warnings
+    if not name or model.passthrough_field or (model.provider == "Ollama" and not uses_ollama_cloud(model)):
+        return [], None, []
+    if model.provider == "SAPAICore":
+        return (
+            [
+                reference("SAP_AI_CORE_CLIENT_ID", "client_id"),
+                reference("SAP_AI_CORE_CLIENT_SECRET", "client_secret"),
+            ],
+            None,
+            [],
+        )
+    env = PROVIDERS[model.provider].key_variable
+    return ([reference(env, model.spec["apiKeySecretKey"])] if env else []), None, []
+
+
+def _bedrock_keys(model: ModelConfig, secret: Secret | None) -> tuple[tuple[str, ...], list[Diagnostic]]:
+    """Return the keys of a Bedrock Secret to use (a bearer token or AWS access keys), and any warnings."""
+    if secret is not None:
+        if _BEARER in secret.keys:
+            return (_BEARER,), []
+        if secret.keys.issuperset(_SIGV4):
+            token = ("AWS_SESSION_TOKEN",) if "AWS_SESSION_TOKEN" in secret.keys else ()
+            return (*_SIGV4, *token), []
+    problem = (
+        "has neither a Bedrock bearer token nor AWS access keys"
+        if secret is not None
+        else "has no manifest that lists its keys"
+    )
+    warning = model.document.diagnostic(
+        Reason.CREDENTIAL_KEYS_UNKNOWN,
+        ("spec", "apiKeySecret"),
+        f"Secret `{model.spec['apiKeySecret']}` {problem}, so `{_BEARER}` is assumed",
+        hint="commit a Secret, ExternalSecret or SealedSecret manifest that lists its key names",
+        severity=Severity.WARNING,
+    )
+    return (_BEARER,), [warning]
+
+
+def model_options(provider: Provider) -> Iterator[tuple[str, FieldPath]]:
+    """Yield the name (`Provider.option`) and field path of each option that a ModelConfig sets.
+
+    The name includes the provider, because a runtime may support an option for only some providers.
+    """
+    model, info = provider.model, PROVIDERS[provider.model.provider]
+    connection = {option.field for option in info.options if option.category in ("url", "connection")}
+    defaults = {option.field: option.default for option in info.options}
+    for name, value in provider.block.items():
+        if name not in connection and value not in _UNSET and value != defaults.get(name):
+            yield f"{model.provider}.{name}", ("spec", info.block, name)
+    for name, field in _common_options(model.spec):
+        yield f"{model.provider}.{name}", field
+
+
+def _common_options(spec: Mapping[str, Any]) -> Iterator[tuple[str, FieldPath]]:
+    for name in ("apiKeyPassthrough", "defaultHeaders"):
+        if spec.get(name):
+            yield name, ("spec", name)
+    tls = spec.get("tls") or {}
+    for name in ("disableVerify", "disableSystemCAs"):
+        if tls.get(name):
+            yield f"tls.{name}", ("spec", "tls", name)

@@ -1,0 +1,214 @@
+"""Load the capability records of a root: the built-in ones and those listed in `spec.capabilities`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import field
+from typing import Any
+
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity, SourcePosition
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.json import CanonicalFormError, json_digest
+from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
+from kagent_render.common.fs import Listing, Reader, ReadError
+from kagent_render.common.values import value_class
+from kagent_render.compiler.adapters import get_adapter
+from kagent_render.compiler.capabilities import CapabilityRecord
+from kagent_render.compiler.capabilities.loader import (
+    RECORD_API_VERSION,
+    RECORD_KIND,
+    RecordInvalidError,
+    read_custom_record,
+)
+from kagent_render.compiler.policy import Policy
+from kagent_render.compiler.settings import effective_image
+from kagent_render.manifests.config import RenderConfig, compile_filter, is_in_nested_root, literal_prefix
+from kagent_render.manifests.hub import Harness
+
+
+@value_class
+class RecordSet:
+    """The capability records that apply to a root.
+
+    Attributes:
+        known: All valid records, built-in and custom.
+        errors: The errors from loading custom records.
+        custom: The source documents of the custom records, keyed by record name.
+    """
+
+    known: tuple[CapabilityRecord, ...]
+    errors: tuple[Diagnostic, ...] = ()
+    custom: Mapping[str, Document] = field(default_factory=dict)
+
+
+def read_records(reader: Reader, config: RenderConfig, built_in: Sequence[CapabilityRecord]) -> RecordSet:
+    """Load the files that `spec.capabilities` matches and add them to the built-in records."""
+    loader = _RecordLoader(built_in)
+    paths, errors = find_record_files(reader, config)
+    for path in paths:
+        loader.add_file(reader, path)
+    return RecordSet(tuple(loader.known.values()), (*errors, *loader.errors), loader.custom)
+
+
+class _RecordLoader:
+    """Loads capability records, rejecting any that repeat another record's name or runtime image."""
+
+    def __init__(self, built_in: Sequence[CapabilityRecord]) -> None:
+        self.known = {record.name: record for record in built_in}
+        self.custom: dict[str, Document] = {}
+        self.errors: list[Diagnostic] = []
+        self._built_in = dict(self.known)
+        self._images = {(record.adapter, image): record for record in built_in for image in record.images}
+
+    def add_file(self, reader: Reader, path: str) -> None:
+        """Load the single capability record in a YAML file, adding any problems to `errors`."""
+        try:
+            documents = [document for document in read_yaml(reader.read(path)) if document.value is not None]
+        except ReadError as error:
+            self._add_error(path, 1, 1, str(error), "correct the path or the file's permissions")
+            return
+        except YAMLInvalidError as error:
+            self._add_error(path, error.line, error.column, error.message, error.hint or "correct the file")
+            return
+        if len(documents) != 1 or not isinstance(documents[0].value, dict):
+            self._add_error(
+                path,
+                1,
+                1,
+                "expected exactly one CapabilityRecord",
+                "put each capability record in a separate file",
+            )
+            return
+        document = Document(path, documents[0].value, documents[0].locator)
+        try:
+            self._add(document)
+        except RecordInvalidError as error:
+            diagnostic = document.diagnostic(
+                Reason.CONFIG_INVALID, error.field, error.message, hint=error.hint
+            )
+            self.errors.append(diagnostic)
+
+    def _add(self, document: Document) -> None:
+        record = self._decode(document.value)
+        if record.name in self.known:
+            hint = "choose a different name"
+            raise RecordInvalidError(("metadata", "name"), f"the record `{record.name}` already exists", hint)
+        message = "a custom capability record must list `spec.images` and cannot set `spec.default`"
+        if record.default:
+            raise RecordInvalidError(("spec", "default"), message, "remove `default`")
+        if not record.images:
+            raise RecordInvalidError(("spec", "images"), message, "list the digests of your images")
+        for image in sorted(record.images):
+            other = self._images.setdefault((record.adapter, image), record)
+            if other is not record:
+                message = f"the record `{other.name}` already lists the image `{image}`"
+                raise RecordInvalidError(
+                    ("spec", "images"), message, "list each image in only one capability record"
+                )
+        self.known[record.name] = record
+        self.custom[record.name] = document
+
+    def _decode(self, value: Any) -> CapabilityRecord:
+        return read_custom_record(value, _digest(value), self._built_in)
+
+    def _add_error(self, path: str, line: int, column: int, message: str, hint: str) -> None:
+        source = SourcePosition(path, line, column)
+        self.errors.append(Diagnostic(Reason.CONFIG_INVALID, message, hint=hint, source=source))
+
+
+def _digest(value: Any) -> str:
+    try:
+        return json_digest(value)
+    except CanonicalFormError as error:
+        raise RecordInvalidError(error.path, f"the value {error.problem}", "use a different value") from None
+
+
+def find_record_files(reader: Reader, config: RenderConfig) -> tuple[list[str], list[Diagnostic]]:
+    """Return the files that `spec.capabilities` matches, and an error for each pattern without a match."""
+    paths: dict[str, None] = {}
+    errors: list[Diagnostic] = []
+    excluded = [pattern for pattern in config.capabilities if pattern.startswith("!")]
+    for index, pattern in enumerate(config.capabilities):
+        if pattern in excluded:
+            continue
+        listing = _list_candidates(reader, pattern)
+        path_filter = compile_filter([pattern, *excluded])
+        matches = [
+            path
+            for path in listing.paths
+            if path_filter.matches(path) and _is_root_input(reader, path, config)
+        ]
+        paths.update(dict.fromkeys(matches))
+        errors += [_unreadable_directory_error(error) for error in listing.unreadable]
+        if not matches:
+            errors.append(_no_match_error(config, (index,), f"no file matches `{pattern}`"))
+    if excluded and len(excluded) == len(config.capabilities):
+        errors.append(_no_match_error(config, (), "all patterns are exclusions, so no file can match"))
+    return list(paths), errors
+
+
+def _list_candidates(reader: Reader, pattern: str) -> Listing:
+    """List the files under the fixed part of a glob, such as `records` in `records/*.yaml`.
+
+    Hidden subdirectories are searched only if that fixed part starts with a dot.
+    """
+    directory = literal_prefix(pattern)
+    return reader.files(directory, hidden=directory.startswith("."))
+
+
+def _is_root_input(reader: Reader, path: str, config: RenderConfig) -> bool:
+    """Return True unless the file is in the output directory or in a nested root."""
+    return not path.startswith(f"{config.output}/") and not is_in_nested_root(reader, path)
+
+
+def _no_match_error(config: RenderConfig, entry: FieldPath, message: str) -> Diagnostic:
+    return config.document.diagnostic(
+        Reason.CONFIG_INVALID,
+        ("spec", "capabilities", *entry),
+        message,
+        hint="correct the pattern, or remove it",
+    )
+
+
+def _unreadable_directory_error(error: ReadError) -> Diagnostic:
+    """Build the error for an unreadable directory that may contain capability records.
+
+    If the directory were skipped, an image might be checked against a more permissive default record.
+    """
+    return Diagnostic(
+        Reason.CONFIG_INVALID,
+        str(error),
+        hint="correct the directory's permissions or the patterns in `spec.capabilities`",
+        source=SourcePosition(error.path, 1, 1),
+    )
+
+
+def check_records_used(
+    records: RecordSet, harnesses: Iterable[Harness], documents: Iterable[Document], policy: Policy
+) -> Iterator[Diagnostic]:
+    """Warn about custom records that match no Harness or are missing from `spec.capabilities`."""
+    runtimes = {
+        (get_adapter(harness.variant).NAME, effective_image(harness, policy).rpartition("@")[2])
+        for harness in harnesses
+    }
+    for record in records.known:
+        covered = {(record.adapter, image) for image in record.images}
+        if record.name in records.custom and not covered & runtimes:
+            message = f"no `{record.adapter}` Harness uses an image listed in the record `{record.name}`"
+            hint = "correct `spec.images` or `spec.sameAs`, or remove the record"
+            yield _unused_warning(records.custom[record.name], ("spec", "images"), message, hint)
+    read = {document.path for document in records.custom.values()}
+    for document in documents:
+        is_record = (document.ref.api_version, document.ref.kind) == (RECORD_API_VERSION, RECORD_KIND)
+        if is_record and document.path not in read:
+            message = "this capability record is ignored because RenderConfig does not list its file"
+            yield _unused_warning(
+                document, ("kind",), message, f"add `{document.path}` to `spec.capabilities`"
+            )
+
+
+def _unused_warning(document: Document, field: tuple[str, ...], message: str, hint: str) -> Diagnostic:
+    return document.diagnostic(
+        Reason.CAPABILITY_RECORD_UNUSED, field, message, hint=hint, severity=Severity.WARNING
+    )

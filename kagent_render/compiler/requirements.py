@@ -1,0 +1,254 @@
+"""Derive the capabilities that a boundary requires and check them against a capability record."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Container, Iterable, Iterator, Mapping
+
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.compiler.adapters.base import Adapter
+from kagent_render.compiler.bundle import (
+    AgentConfiguration,
+    DedicatedTool,
+    McpTool,
+    Requirement,
+    tool_protocol,
+)
+from kagent_render.compiler.capabilities import CapabilityRecord
+from kagent_render.compiler.env import Provenance
+from kagent_render.compiler.providers import model_options
+from kagent_render.manifests.hub import Harness, McpProtocol, McpServer, ModelConfig
+
+_TRANSPORTS = {McpProtocol.STREAMABLE_HTTP: "streamable-http", McpProtocol.SSE: "sse"}
+
+_ALL_TOOLS = "*"
+
+_USE_CONTROLLER = "run the agent with kagent's controller and the target `kagent/v1`"
+_USE_OTHER_HARNESS = "attach the template to another Harness"
+_ISOLATE = "{isolation_hint}"
+_HINTS: Mapping[str, str] = {
+    "nativeAgentTools": f"{_ISOLATE}, or {_USE_OTHER_HARNESS}",
+    "maxNativeAgentDepth": f"{_ISOLATE}, or {_USE_OTHER_HARNESS}",
+    "dedicatedAgentTools": f"set `isolation: Shared` on the binding, or {_USE_OTHER_HARNESS}",
+    "mcpInjection": _USE_OTHER_HARNESS,
+    "inputModalities": f"if supported, add the modality to the capability record, or {_USE_OTHER_HARNESS}",
+    "outputModalities": f"if supported, add the modality to the capability record, or {_USE_OTHER_HARNESS}",
+    "skills": f"remove the skill, or {_USE_OTHER_HARNESS}",
+    "childSkills": f"remove the skill, {_ISOLATE}, or {_USE_OTHER_HARNESS}",
+    "childTools": f"select the same tools in parent and child, or {_ISOLATE}",
+    "privateDedicatedTools": f"{_ISOLATE}, or {_USE_OTHER_HARNESS}",
+    "childModels": f"choose the parent's ModelConfig, or {_ISOLATE}",
+    "mcpTransports": f"bind a server with a supported transport, or {_USE_OTHER_HARNESS}",
+    "mcpCredentials": f"bind a server that needs no Secret, or {_USE_OTHER_HARNESS}",
+    "modelProviders": f"use a different model provider, or {_USE_OTHER_HARNESS}",
+    "outputSchema": "use a `kagent` Harness, or remove the schema",
+    "memory": f"remove `memory`, or {_USE_CONTROLLER}",
+    "compaction": f"remove `compaction`, or {_USE_CONTROLLER}",
+    "tokenPassthrough": f"use a credential from a Secret, or {_USE_CONTROLLER}",
+    "actorJwt": f"use a credential from a Secret, or {_USE_CONTROLLER}",
+    "modelOptions": f"remove the option, or {_USE_OTHER_HARNESS}",
+}
+
+
+def derive_requirements(agent: AgentConfiguration, harness: Harness) -> tuple[Requirement, ...]:
+    """List the runtime features that a boundary needs, sorted by name.
+
+    A feature appears once for each manifest field that needs it.
+    """
+    distinct = {(str(need), need.provenance): need for need in _boundary_requirements(agent, harness)}
+    return tuple(sorted(distinct.values(), key=str))
+
+
+def _boundary_requirements(agent: AgentConfiguration, harness: Harness) -> Iterator[Requirement]:
+    for name, settings in (("memory", harness.memory), ("compaction", harness.compaction)):
+        if settings is not None:
+            yield Requirement(name, Provenance(harness.document, ("spec", "kagent", name)))
+    if agent.output_schema is not None:
+        yield Requirement("outputSchema", agent.output_schema.provenance)
+    yield Requirement("inputModalities", agent.provenance, member="text")
+    yield Requirement("outputModalities", agent.provenance, member="text")
+    for child in agent.children:
+        yield Requirement("nativeAgentTools", child.provenance)
+        yield Requirement("maxNativeAgentDepth", child.provenance, minimum=1)
+        yield from _child_requirements(child, agent)
+    for member in agent.members():
+        yield from _agent_requirements(member)
+        for skill in member.skills:
+            yield Requirement("skills" if member is agent else "childSkills", skill.provenance)
+
+
+def _agent_requirements(member: AgentConfiguration) -> Iterator[Requirement]:
+    for tool in member.tools:
+        yield Requirement("mcpInjection", tool.provenance)
+        if isinstance(tool, DedicatedTool):
+            yield Requirement("dedicatedAgentTools", tool.provenance)
+        protocol = tool_protocol(tool)
+        detail = "" if isinstance(tool, DedicatedTool) else f"{_describe_server(tool)} uses {protocol}"
+        yield Requirement("mcpTransports", tool.provenance, member=_TRANSPORTS[protocol], detail=detail)
+        if isinstance(tool, McpTool) and any(not isinstance(value, str) for _, value in tool.server.headers):
+            yield Requirement(
+                "mcpCredentials",
+                tool.provenance,
+                detail=f"{_describe_server(tool)} has a header from a Secret",
+            )
+        if isinstance(tool, McpTool):
+            yield from _identity_requirements(tool.server.server)
+            if tool.require_approval:
+                binding = tool.provenance
+                yield Requirement(
+                    "approvals", Provenance(binding.document, (*binding.field, "requireApproval"))
+                )
+    if member.optional_provider is None:
+        return
+    yield from _identity_requirements(member.provider.model)
+    yield Requirement("modelProviders", member.model_choice, member=member.provider.model.provider)
+    for option, field in model_options(member.provider):
+        provenance = Provenance(member.provider.model.document, field)
+        yield Requirement("modelOptions", provenance, member=option)
+
+
+def _identity_requirements(remote: ModelConfig | McpServer) -> Iterator[Requirement]:
+    """Yield the features needed to call a model or MCP server as the user or as the actor."""
+    for name in ("tokenPassthrough", "actorJwt"):
+        if remote.spec.get(name):
+            yield Requirement(name, Provenance(remote.document, ("spec", name)))
+
+
+def _child_requirements(child: AgentConfiguration, parent: AgentConfiguration) -> Iterator[Requirement]:
+    """Yield the runtime features needed to give a Shared agent different settings from its parent."""
+    child_tools, parent_tools = _selected_tools(child), _selected_tools(parent)
+    for tool, names in _missing_tools(child_tools, parent_tools):
+        detail = f"the parent does not select {_describe_tools(tool, names)}"
+        yield Requirement("childTools", tool.provenance, member="own", detail=detail)
+    lacking = _missing_tools(parent_tools, child_tools)
+    fewer = [_describe_tools(tool, names) for tool, names in lacking if isinstance(tool, McpTool)]
+    if fewer:
+        detail = f"only the parent selects {' and '.join(fewer)}"
+        yield Requirement("childTools", child.provenance, member="fewer", detail=detail)
+    if dedicated := [
+        _describe_tools(tool, names) for tool, names in lacking if isinstance(tool, DedicatedTool)
+    ]:
+        detail = f"only the parent may call {' and '.join(dedicated)}"
+        yield Requirement("privateDedicatedTools", child.provenance, detail=detail)
+    if parent.optional_provider and child.template.model_config not in (None, parent.template.model_config):
+        detail = f"the parent uses ModelConfig `{parent.provider.model.name}`"
+        yield Requirement("childModels", child.model_choice, detail=detail)
+
+
+def _selected_tools(agent: AgentConfiguration) -> dict[tuple[object, str], McpTool | DedicatedTool]:
+    """Map each (server, tool name) that an agent selects to its binding."""
+    return {
+        selected: tool
+        for tool in agent.tools
+        for selected in (
+            [(tool.path, "")]
+            if isinstance(tool, DedicatedTool)
+            else [(tool.server.server.ref, name) for name in tool.tools or (_ALL_TOOLS,)]
+        )
+    }
+
+
+def _missing_tools(
+    selected: dict[tuple[object, str], McpTool | DedicatedTool], other: Container[tuple[object, str]]
+) -> list[tuple[McpTool | DedicatedTool, list[str]]]:
+    """Return the tool names in `selected` but not in `other`, grouped by binding."""
+    missing = {key for key in selected if key not in other and (key[0], _ALL_TOOLS) not in other}
+    found: defaultdict[Provenance, list[str]] = defaultdict(list)
+    for server_and_name, tool in selected.items():
+        if server_and_name in missing:
+            found[tool.provenance].append(server_and_name[1])
+    bindings = {tool.provenance: tool for tool in selected.values()}
+    return [(bindings[provenance], names) for provenance, names in found.items()]
+
+
+def _describe_tools(tool: McpTool | DedicatedTool, names: list[str]) -> str:
+    if isinstance(tool, DedicatedTool):
+        return f"the Dedicated agent `{tool.name}`"
+    return f"{', '.join(f'`{name}`' for name in names)} of {_describe_server(tool)}"
+
+
+def _describe_server(tool: McpTool) -> str:
+    ref = tool.server.server.ref
+    return f"{ref.kind} `{ref.name}`"
+
+
+def check_requirements(
+    requirements: tuple[Requirement, ...], record: CapabilityRecord, adapter: Adapter
+) -> list[Diagnostic]:
+    """Report features that a boundary needs but that its runtime lacks or has not been tested with.
+
+    If the capability record or the adapter does not support a feature, every field that needs it gets an
+    error. If the record marks it `unproven`, only the first such field gets a warning.
+    """
+    denied = [need for need in requirements if record.denies(need)]
+    inexpressible = [need for need in requirements if not (adapter.can_express(need) or record.denies(need))]
+    first: dict[str, Requirement] = {}
+    for requirement in requirements:
+        if record.is_unproven(requirement) and adapter.can_express(requirement):
+            first.setdefault(str(requirement), requirement)
+    return [
+        *(_unsupported_error(needs, _describe_denial(needs, record)) for needs in _group_by_field(denied)),
+        *(
+            _unsupported_error(needs, _describe_adapter_limit(record, adapter))
+            for needs in _group_by_field(inexpressible)
+        ),
+        *(_unproven_warning(needs, record) for needs in _group_by_field(first.values())),
+    ]
+
+
+def _group_by_field(requirements: Iterable[Requirement]) -> list[list[Requirement]]:
+    groups: defaultdict[tuple[int, FieldPath], list[Requirement]] = defaultdict(list)
+    for requirement in requirements:
+        origin = requirement.provenance
+        groups[id(origin.document), origin.field].append(requirement)
+    return list(groups.values())
+
+
+def _describe_denial(needs: list[Requirement], record: CapabilityRecord) -> str:
+    if any(need.capability in record.capabilities for need in needs):
+        return f"which {record.runtime} does not support (capability record `{record.name}`)"
+    return f"which is not listed for {record.runtime} (capability record `{record.name}`)"
+
+
+def _describe_adapter_limit(record: CapabilityRecord, adapter: Adapter) -> str:
+    return (
+        f"which the `{adapter.NAME}` adapter cannot configure, regardless of capability record"
+        f" `{record.name}`"
+    )
+
+
+def _unsupported_error(needs: list[Requirement], why: str) -> Diagnostic:
+    origin = needs[0].provenance
+    details = "; ".join(dict.fromkeys(need.detail for need in needs if need.detail))
+    return origin.document.diagnostic(
+        Reason.CAPABILITY_UNSUPPORTED,
+        origin.field,
+        f"this field requires {_format_requirements(needs)}, {why}{f': {details}' if details else ''}",
+        hint=capability_hint(needs[0].capability, origin),
+        sensitive="defaultHeaders" in origin.field,
+    )
+
+
+def _unproven_warning(needs: list[Requirement], record: CapabilityRecord) -> Diagnostic:
+    origin = needs[0].provenance
+    return origin.document.diagnostic(
+        Reason.CAPABILITY_UNPROVEN,
+        origin.field,
+        f"this field requires {_format_requirements(needs)}, which is untested on {record.runtime}"
+        f" (capability record `{record.name}`)",
+        hint="test it with your image and add the result to a capability record",
+        severity=Severity.WARNING,
+        sensitive="defaultHeaders" in origin.field,
+    )
+
+
+def _format_requirements(needs: list[Requirement]) -> str:
+    names = [f"`{requirement}`" for requirement in needs]
+    return " and ".join(filter(None, (", ".join(names[:-1]), names[-1])))
+
+
+def capability_hint(capability: str, origin: Provenance) -> str:
+    """Suggest how to avoid a capability that the runtime lacks."""
+    hint = _HINTS.get(capability, f"{_USE_OTHER_HARNESS}, or remove the field")
+    return hint.format(isolation_hint=origin.isolation_hint)

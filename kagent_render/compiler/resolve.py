@@ -1,0 +1,325 @@
+"""Resolve the references of an AgentTemplate. Each template is resolved once, even if many pairs use it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
+from typing import Any
+
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, ObjectRef
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.wording import suggest_sorted_name
+from kagent_render.common.formats.json import json_digest, text_digest
+from kagent_render.common.values import value_class
+from kagent_render.compiler.bundle import HarnessModel, OutputSchema, ResolvedSkill
+from kagent_render.compiler.env import Provenance
+from kagent_render.compiler.mcp import ResolvedServer, resolve_server
+from kagent_render.compiler.output_schema import read_output_schema
+from kagent_render.compiler.prompts import Prompt, compose_prompt
+from kagent_render.compiler.providers import Provider, resolve_provider
+from kagent_render.compiler.skills import Packages, PinnedArtifact, pin_artifacts
+from kagent_render.manifests.external import is_external, report_missing
+from kagent_render.manifests.hub import (
+    Agent,
+    AgentTemplate,
+    ConfigMap,
+    ConfigMapKeyRef,
+    EgressPolicy,
+    Harness,
+    Inventory,
+    ManifestObject,
+    McpBinding,
+    McpServer,
+    ModelConfig,
+    Secret,
+)
+
+
+@value_class
+class UsedInput:
+    """An object, or one key of it, that was read while resolving a template."""
+
+    ref: ObjectRef
+    key: str | None
+    digest: str
+    external: bool = False
+
+
+@value_class
+class ResolvedTemplate:
+    """A template with all references resolved. `servers` is keyed by index in `spec.tools`.
+
+    `harness_models` and `egress_policies` are set only for the root of a pair, by `resolve_root`.
+    """
+
+    template: AgentTemplate
+    prompt: Prompt
+    provider: Provider | None
+    servers: Mapping[int, ResolvedServer]
+    skills: tuple[ResolvedSkill, ...]
+    artifacts: tuple[PinnedArtifact, ...]
+    inputs: tuple[UsedInput, ...]
+    output_schema: OutputSchema | None = None
+    harness_models: tuple[HarnessModel, ...] = ()
+    egress_policies: tuple[EgressPolicy, ...] = ()
+
+
+@value_class
+class Resolution:
+    """The result of looking up the objects that an AgentTemplate references.
+
+    `resolved` is None on failure. `blocked` is true if a referenced object exists but is invalid.
+    """
+
+    resolved: ResolvedTemplate | None
+    diagnostics: tuple[Diagnostic, ...]
+    blocked: bool
+
+
+def resolve_template(
+    template: AgentTemplate,
+    inventory: Inventory,
+    digests: Mapping[ObjectRef, str],
+    packages: Packages,
+    providers: dict[ObjectRef, Provider] | None = None,
+) -> Resolution:
+    """Resolve a template's model, prompt, MCP servers, skills and plugins, collecting all errors.
+
+    `digests` contains the spec digest of each model and server. `packages` contains the fetched artifacts.
+    Pass the same `providers` dictionary for all templates of an inventory to resolve each model only once.
+    """
+    resolver = _Resolver(template, inventory, digests, {} if providers is None else providers)
+    model_field = Provenance(template.document, ("spec", "modelConfig", "name"))
+    provider = resolver.provider(template.model_config, model_field) if template.model_config else None
+    output_schema = resolver.output_schema()
+    prompt = resolver.prompt()
+    servers = resolver.servers()
+    content, diagnostics = pin_artifacts(template, packages)
+    found = (*resolver.diagnostics, *diagnostics)
+    failed = resolver.blocked or any(diagnostic.is_error for diagnostic in found)
+    if failed or (template.model_config and provider is None) or prompt is None:
+        return Resolution(None, found, resolver.blocked)
+    resolved = ResolvedTemplate(
+        template,
+        prompt,
+        provider,
+        servers,
+        content.skills,
+        content.artifacts,
+        tuple(resolver.inputs.values()),
+        output_schema,
+    )
+    return Resolution(resolved, found, blocked=False)
+
+
+def resolve_root(
+    resolution: Resolution,
+    template: AgentTemplate,
+    agent: Agent,
+    inventory: Inventory,
+    digests: Mapping[ObjectRef, str],
+) -> Resolution:
+    """Add an Agent's EgressPolicies and its Harness's models to the resolution of its root template."""
+    resolver = _Resolver(template, inventory, digests, {})
+    harness = inventory.harnesses.get((agent.namespace, agent.harness))
+    models = tuple(resolver.harness_models(harness)) if harness else ()
+    policies = tuple(resolver.egress_policies(agent))
+    resolved, diagnostics = resolution.resolved, (*resolution.diagnostics, *resolver.diagnostics)
+    if resolved is None or resolver.blocked or any(diagnostic.is_error for diagnostic in diagnostics):
+        return Resolution(None, diagnostics, resolution.blocked or resolver.blocked)
+    if not resolver.inputs:
+        return resolution
+    inputs = tuple(dict.fromkeys((*resolved.inputs, *resolver.inputs.values())))
+    resolved = replace(resolved, inputs=inputs, harness_models=models, egress_policies=policies)
+    return Resolution(resolved, diagnostics, blocked=False)
+
+
+class _Resolver:
+    """Follows the references of one template and records the inputs that it reads."""
+
+    def __init__(
+        self,
+        template: AgentTemplate,
+        inventory: Inventory,
+        digests: Mapping[ObjectRef, str],
+        providers: dict[ObjectRef, Provider],
+    ) -> None:
+        self.diagnostics: list[Diagnostic] = []
+        self.inputs: dict[tuple[str, str, str | None], UsedInput] = {}
+        self.blocked = False
+        self._template = template
+        self._inventory = inventory
+        self._digests = digests
+        self._providers = providers
+
+    def harness_models(self, harness: Harness) -> Iterator[HarnessModel]:
+        for settings, path in (
+            (harness.memory, ("memory",)),
+            (harness.compaction, ("compaction", "summarizer")),
+        ):
+            if settings is not None and settings.model_config is not None:
+                field = Provenance(harness.document, ("spec", "kagent", *path, "modelConfigRef", "name"))
+                if provider := self.provider(settings.model_config, field):
+                    yield HarnessModel(path[0], provider, field)
+
+    def egress_policies(self, agent: Agent) -> Iterator[EgressPolicy]:
+        policies = self._inventory.egress_policies
+        for index, name in enumerate(agent.egress_policies):
+            if policy := policies.get((agent.namespace, name)):
+                self._record_object(policy)
+                yield policy
+            else:
+                field = Provenance(agent.document, ("spec", "egressPolicyRefs", index, "name"))
+                self._report_missing(Reason.EGRESS_POLICY_NOT_FOUND, "EgressPolicy", name, field, policies)
+
+    def output_schema(self) -> OutputSchema | None:
+        template, declared = self._template, self._template.output_schema
+        if declared is None:
+            return None
+        source: Mapping[str, Any] | str | Diagnostic
+        if isinstance(declared, ConfigMapKeyRef):
+            field = Provenance(template.document, ("spec", "outputSchemaFrom"))
+            source = self._config_map_value(declared, template, field.field)
+        else:
+            field, source = Provenance(template.document, ("spec", "outputSchema")), declared
+        if self.blocked:
+            return None
+        strict = template.output_schema_strict
+        result = (
+            source if isinstance(source, Diagnostic) else read_output_schema(source, field, strict=strict)
+        )
+        if isinstance(result, Diagnostic):
+            self.diagnostics.append(result)
+            return None
+        return result
+
+    def provider(self, name: str, field: Provenance) -> Provider | None:
+        models = self._inventory.model_configs
+        model = models.get((self._template.namespace, name))
+        if model is None:
+            self._report_missing(Reason.MODEL_CONFIG_NOT_FOUND, "ModelConfig", name, field, models)
+            return None
+        self._record_object(model)
+        provider = self._providers.get(model.ref) or self._resolve_provider(model)
+        if provider is not None and provider.secret_keys is not None:
+            secret, keys = provider.secret_keys
+            self._record(
+                self._inventory.secrets[self._template.namespace, secret], None, json_digest(list(keys))
+            )
+        return provider
+
+    def _resolve_provider(self, model: ModelConfig) -> Provider | None:
+        provider, diagnostics = resolve_provider(model, self._endpoint, self._inventory_secret)
+        self.diagnostics.extend(
+            diagnostic for diagnostic in diagnostics if not self._caused_by_invalid_secret(diagnostic, model)
+        )
+        # Do not cache a model that has diagnostics or reads its endpoint from a ConfigMap. Each template
+        # must record those diagnostics and that ConfigMap itself.
+        if provider is not None and not diagnostics and provider.endpoint_key is None:
+            self._providers[model.ref] = provider
+        return provider
+
+    def prompt(self) -> Prompt | None:
+        composed = compose_prompt(self._template, self._config_map)
+        if not isinstance(composed, Prompt):
+            self.diagnostics.extend(
+                diagnostic for diagnostic in composed if not self._caused_by_invalid_config_map(diagnostic)
+            )
+            return None
+        for name, key in composed.used:
+            config_map = self._inventory.config_maps[self._template.namespace, name]
+            self._record(config_map, key, text_digest(config_map.data[key]))
+        return composed
+
+    def servers(self) -> dict[int, ResolvedServer]:
+        bindings = [
+            (index, tool) for index, tool in enumerate(self._template.tools) if isinstance(tool, McpBinding)
+        ]
+        resolved = {index: self._server(index, binding) for index, binding in bindings}
+        return {index: server for index, server in resolved.items() if server is not None}
+
+    def _server(self, index: int, binding: McpBinding) -> ResolvedServer | None:
+        namespace, kind, name = self._template.namespace, binding.server_kind, binding.server_name
+        server = self._inventory.mcp_servers.get((kind, namespace, name))
+        if server is None:
+            field = Provenance(self._template.document, ("spec", "tools", index, "mcp", "server", "name"))
+            known = ((n, other) for k, n, other in self._inventory.mcp_servers if k == kind)
+            self._report_missing(Reason.MCP_SERVER_NOT_FOUND, kind, name, field, known)
+            return None
+        self._record_object(server)
+        found, diagnostics = resolve_server(server, self._header)
+        self.diagnostics.extend(diagnostics)
+        return found
+
+    def _config_map(self, name: str) -> ConfigMap | None:
+        """Look up a ConfigMap. If it is invalid, report its errors, which are ignored while it is unused."""
+        identity = ("ConfigMap", self._template.namespace, name)
+        if identity in self._inventory.broken:
+            self.blocked = True
+            self.diagnostics.extend(self._inventory.deferred_errors.get(identity, ()))
+        return self._inventory.config_maps.get((self._template.namespace, name))
+
+    def _caused_by_invalid_config_map(self, diagnostic: Diagnostic) -> bool:
+        return self.blocked and diagnostic.reason is Reason.CONFIG_MAP_NOT_FOUND
+
+    def _caused_by_invalid_secret(self, diagnostic: Diagnostic, model: ModelConfig) -> bool:
+        secret = ("Secret", model.namespace, str(model.spec.get("apiKeySecret")))
+        return diagnostic.reason is Reason.CREDENTIAL_KEYS_UNKNOWN and secret in self._inventory.broken
+
+    def _inventory_secret(self, name: str) -> Secret | None:
+        return self._inventory.secrets.get((self._template.namespace, name))
+
+    def _endpoint(self, reference: ConfigMapKeyRef, model: ModelConfig) -> str | Diagnostic:
+        return self._config_map_value(reference, model, ("spec", "foundry", "endpointFrom"))
+
+    def _header(self, reference: ConfigMapKeyRef, server: McpServer, index: int) -> str | Diagnostic:
+        return self._config_map_value(reference, server, ("spec", "headersFrom", index, "valueFrom"))
+
+    def _config_map_value(
+        self, reference: ConfigMapKeyRef, referrer: ManifestObject, field: FieldPath
+    ) -> str | Diagnostic:
+        config_map = self._config_map(reference.name)
+        if config_map is None and self.blocked:
+            return ""
+        if config_map is None:
+            return referrer.document.diagnostic(
+                Reason.CONFIG_MAP_NOT_FOUND,
+                (*field, "name"),
+                f"no ConfigMap `{reference.name}` in namespace `{referrer.namespace}`",
+                hint="commit the ConfigMap manifest, or set the value inline",
+            )
+        if reference.key not in config_map.data:
+            return referrer.document.diagnostic(
+                Reason.CONFIG_MAP_KEY_NOT_FOUND,
+                (*field, "key"),
+                f"ConfigMap `{reference.name}` has no key `{reference.key}` in `data`",
+                hint=f"add `data.{reference.key}` to the ConfigMap",
+            )
+        value = config_map.data[reference.key]
+        self._record(config_map, reference.key, text_digest(value))
+        return value
+
+    def _record_object(self, used: ManifestObject) -> None:
+        if used.ref in self._digests:
+            self._record(used, None, self._digests[used.ref])
+        else:
+            self.blocked = True
+
+    def _record(self, used: ManifestObject, key: str | None, content: str) -> None:
+        ref = used.ref
+        self.inputs[ref.kind, ref.name or "", key] = UsedInput(ref, key, content, is_external(used.document))
+
+    def _report_missing(
+        self,
+        reason: Reason,
+        kind: str,
+        name: str,
+        field: Provenance,
+        known: Iterable[tuple[str, str]],
+    ) -> None:
+        namespace = self._template.namespace
+        if (kind, namespace, name) in self._inventory.broken:
+            self.blocked = True
+            return
+        near = suggest_sorted_name(name, sorted(other for scope, other in known if scope == namespace))
+        self.diagnostics.append(report_missing(field.document, reason, field.field, kind, name, similar=near))

@@ -1,0 +1,182 @@
+"""Combine Harness settings with the defaults in RenderConfig, and check that the target accepts them."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Iterator
+
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.wording import format_choices
+from kagent_render.compiler.env import Provenance
+from kagent_render.compiler.origins import SERVICE_SUFFIX, append_to_host, parse_destination, url_origin
+from kagent_render.compiler.policy import Policy
+from kagent_render.compiler.targets import ateapi_v1, kagent_v1
+from kagent_render.compiler.targets.base import Setting
+from kagent_render.compiler.targets.registry import get_target
+from kagent_render.manifests.config import DEFAULT_TOOLS_URL, SNAPSHOT_LOCATION_GATE, TARGETS, RenderConfig
+from kagent_render.manifests.hub import Harness, Inventory
+
+
+def build_policy(config: RenderConfig) -> Policy:
+    """Extract the settings that the compiler needs from a RenderConfig."""
+    # Behind the egress gateway, DNS answers only for full names.
+    suffix = SERVICE_SUFFIX if get_target(config.target or "").INJECTS_CREDENTIALS else ""
+    tools_url, gates = config.tools_url, config.substrate.preview_gates
+    return Policy(
+        target=config.target or "",
+        controller_name=config.controller.name,
+        controller_namespace=config.controller.namespace,
+        tools_url=append_to_host(tools_url, suffix) if tools_url == DEFAULT_TOOLS_URL else tools_url,
+        worker_pool=config.substrate.worker_pool,
+        snapshot_location=config.substrate.snapshot_location,
+        pause_image=config.substrate.pause_image,
+        images=config.images,
+        s3_endpoint=config.s3.endpoint,
+        s3_region=config.s3.region,
+        insecure_registries=config.oci.insecure,
+        worker_pool_namespace=config.substrate.worker_pool_namespace,
+        cpu_millicores=config.substrate.cpu_millicores,
+        memory_bytes=config.substrate.memory_bytes,
+        omit_snapshot_location=config.target == ateapi_v1.TARGET and SNAPSHOT_LOCATION_GATE not in gates,
+        stock_runtimes=config.locks_only,
+        service_suffix=suffix,
+    )
+
+
+def qualify_service_names(inventory: Inventory, policy: Policy) -> Inventory:
+    """Complete the host names of MCPServers, whose URLs are derived from their names and namespaces."""
+    servers = {
+        key: dataclasses.replace(server, url=append_to_host(server.url, policy.service_suffix))
+        for key, server in inventory.mcp_servers.items()
+        if server.ref.kind == "MCPServer"
+    }
+    return dataclasses.replace(inventory, mcp_servers={**inventory.mcp_servers, **servers})
+
+
+def check_config(config: RenderConfig) -> Iterator[Diagnostic]:
+    """Report RenderConfig settings that are required to compile a pair but are missing or invalid."""
+    if config.target is None:
+        yield _config_error(
+            config,
+            "target",
+            "rendering a Harness requires a target, which selects what runs the agents",
+            f"set `spec.target` to {format_choices(TARGETS)}",
+        )
+        return
+    target_api, substrate = get_target(config.target), config.substrate
+    if needs_pause_image(config.target) and substrate.pause_image is None:
+        yield _config_error(
+            config,
+            "substrate.pauseImage",
+            f"the target `{config.target}` needs a pause image",
+            "set `spec.substrate.pauseImage` to an image pinned by digest",
+        )
+    for setting, field, text in (
+        (Setting.SNAPSHOT_LOCATION, "substrate.snapshotLocation", substrate.snapshot_location),
+        (Setting.WORKER_POOL, "substrate.workerPool", substrate.worker_pool),
+        *((Setting.IMAGE, f"images.{variant}", image) for variant, image in config.images.items()),
+    ):
+        if text and (problem := target_api.setting_problem(setting, text)):
+            yield _config_error(config, field, *problem)
+    if target_api.INJECTS_CREDENTIALS:
+        yield from _check_addresses(config)
+    written = config.document.value["spec"].get("substrate") or {}
+    for field in ("workerPoolNamespace", "resources", "previewGates"):
+        if written.get(field) is not None and config.target != ateapi_v1.TARGET:
+            message = f"`{field}` has no effect on the target `{config.target}`"
+            hint = f"remove it, or set `target: {ateapi_v1.TARGET}`"
+            yield _config_error(config, f"substrate.{field}", message, hint)
+
+
+def _check_addresses(config: RenderConfig) -> Iterator[Diagnostic]:
+    """Report a tools URL in RenderConfig that Substrate's egress gateway cannot allow."""
+    from kagent_render.compiler.egress import check_full_name, config_egress_problem, config_schemes_problem
+
+    policy = build_policy(config)
+    if problem := config_egress_problem(policy.tools_url):
+        yield _config_error(config, "tools.url", problem, "use the DNS name of a Service in the URL")
+    elif origin := url_origin(policy.tools_url):
+        yield from check_full_name(
+            parse_destination(origin), Provenance(config.document, ("spec", "tools", "url"))
+        )
+    if problem := config_schemes_problem(policy):
+        yield _config_error(config, "tools.url", problem, "use `http` or a different port")
+
+
+def needs_pause_image(target: str | None) -> bool:
+    """Return True if this Substrate API version requires `spec.substrate.pauseImage` to be set."""
+    return Setting.PAUSE_IMAGE in get_target(target or "").SETTINGS
+
+
+def check_harness(harness: Harness, policy: Policy) -> Iterator[Diagnostic]:
+    """Report Harness settings that are invalid, or that are missing and have no default in RenderConfig."""
+    if policy.stock_runtimes and not harness.is_v1:
+        yield from kagent_v1.check_api_version(harness)
+        return
+    if not effective_image(harness, policy) and not policy.stock_runtimes:
+        yield _missing_setting_error(
+            harness, ("workload", "image"), "the Harness has no image", f"images.{harness.variant}"
+        )
+    if not effective_worker_pool(harness, policy):
+        yield _missing_setting_error(
+            harness,
+            ("substrate", "workerPoolRef", "name"),
+            "the Harness has no worker pool",
+            "substrate.workerPool",
+        )
+    if not effective_snapshot_location(harness, policy) and not policy.omit_snapshot_location:
+        yield _missing_setting_error(
+            harness,
+            ("substrate", "snapshotPolicy", "location"),
+            "the Harness has no snapshot location",
+            "substrate.snapshotLocation",
+        )
+    yield from _check_settings(harness, policy)
+
+
+def _check_settings(harness: Harness, policy: Policy) -> Iterator[Diagnostic]:
+    """Report Harness settings that the target does not accept."""
+    target_api = get_target(policy.target)
+    for setting, text, field in (
+        (Setting.IMAGE, harness.image, ("workload", "image")),
+        (Setting.WORKER_POOL, harness.worker_pool, ("substrate", "workerPoolRef", "name")),
+        (Setting.SNAPSHOT_LOCATION, harness.snapshot_location, ("substrate", "snapshotPolicy", "location")),
+        *((Setting.COMMAND, word, ("workload", "command", i)) for i, word in enumerate(harness.command)),
+        *((Setting.ARGS, word, ("workload", "args", i)) for i, word in enumerate(harness.args)),
+    ):
+        if text and (problem := target_api.setting_problem(setting, text)):
+            yield harness.document.diagnostic(
+                Reason.INVALID_SPEC, ("spec", *field), problem.message, hint=problem.hint
+            )
+
+
+def effective_image(harness: Harness, policy: Policy) -> str:
+    """Return the runtime image of a Harness, the configured default for its variant, or an empty string."""
+    return harness.image or policy.images.get(harness.variant, "")
+
+
+def effective_worker_pool(harness: Harness, policy: Policy) -> str:
+    """Return the worker pool of a Harness, the configured default, or an empty string."""
+    return harness.worker_pool or policy.worker_pool or ""
+
+
+def effective_snapshot_location(harness: Harness, policy: Policy) -> str:
+    """Return the snapshot location of a Harness, the configured default, or an empty string."""
+    if policy.omit_snapshot_location:
+        return ""
+    return harness.snapshot_location or policy.snapshot_location or ""
+
+
+def _config_error(config: RenderConfig, name: str, message: str, hint: str) -> Diagnostic:
+    field: FieldPath = ("spec", *name.split("."))
+    return config.document.diagnostic(Reason.CONFIG_INVALID, field, message, hint=hint)
+
+
+def _missing_setting_error(harness: Harness, field: FieldPath, message: str, setting: str) -> Diagnostic:
+    return harness.document.diagnostic(
+        Reason.INVALID_SPEC,
+        ("spec", *field),
+        f"{message}, and RenderConfig has no `spec.{setting}`",
+        hint=f"set it here, or set `spec.{setting}` in `kagent-render.yaml`",
+    )

@@ -1,0 +1,270 @@
+"""Build ActorTemplates for the target `ateapi/v1`, as protojson for the gRPC API of Substrate 1.0."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from kagent_render.common.diagnostics.model import Diagnostic
+from kagent_render.common.formats.json import canonical_json
+from kagent_render.common.formats.yaml_writer import dump_yaml
+from kagent_render.compiler.env import EnvVar
+from kagent_render.compiler.targets.ateapi_rules import RULES
+from kagent_render.compiler.targets.base import (
+    ActorTemplate,
+    BuiltManifest,
+    EnvLimits,
+    Setting,
+    SettingProblem,
+    actor_template_name,
+    argument_problem,
+    check_env_limits,
+    identity_hash,
+)
+from kagent_render.manifests.hub import Harness, ManifestObject
+from kagent_render.manifests.syntax import is_label_value
+
+TARGET = "ateapi/v1"
+
+TRUST_MOUNT = "/run/kagent/egress"
+"""The directory that contains the runtime's CA bundle."""
+
+TRUST_FILE = "trust-bundle.pem"
+_TRUST_VARIABLES = (
+    "SSL_CERT_FILE",
+    "REQUESTS_CA_BUNDLE",
+    "AWS_CA_BUNDLE",
+    "NODE_EXTRA_CA_CERTS",
+    "CURL_CA_BUNDLE",
+    "GIT_SSL_CAINFO",
+)
+_TRUSTED = "is reserved because the runtime must trust the egress gateway's certificate"
+
+IS_RESOURCE = False
+INJECTS_CREDENTIALS = True
+
+PLACEHOLDER = "kagent-credential-injected"
+"""The value that a container receives instead of a credential."""
+
+MAX_VALUE = 32_768
+MAX_NAME = 256
+"""The maximum length of a variable's name, in characters. `MAX_VALUE` is the limit for its value."""
+
+CONTAINER = "containers[0]"
+SETTINGS: Mapping[Setting, str] = {
+    Setting.IMAGE: f"{CONTAINER}.image",
+    Setting.COMMAND: f"{CONTAINER}.command",
+    Setting.ARGS: f"{CONTAINER}.args",
+    Setting.RESOURCES: "resources.limits",
+    Setting.WORKER_POOL: "workerSelector.matchLabels",
+    Setting.SNAPSHOT_LOCATION: "snapshotConfig.storageLocation",
+}
+
+_SETTING_RULES = {
+    Setting.IMAGE: RULES["Container.image"],
+    Setting.COMMAND: RULES["Container.command"],
+    Setting.ARGS: RULES["Container.args"],
+    Setting.SNAPSHOT_LOCATION: RULES["SnapshotConfig.storageLocation"],
+}
+_HEADING = "# binding path: "
+
+STOCK_IMAGE = re.compile(
+    r"(^|/)kagent-dev/kagent/(golang-adk|kagent-adk|claude-harness|codex-harness)(-full)?[:@]"
+    # The digests of kagent 1.0.0's images also identify copies under other names.
+    "|@sha256:f62e9f2820d3325ca147a5d39802dc3e9c914bee97b3e021bd38f6f5df10e3bf"
+    "|@sha256:54629b4e47ad08ab931ae815492d2533f4a3dd6ce007eda06863675afb4f99d2"
+    "|@sha256:7da600c1bc342b31bccb281dd9a48c6bdbf33d80a20f89e69128f052858fe9f3"
+)
+
+# SSL_CERT_DIR stays unset, because it would hide the image's certificates (Substrate #2044).
+RESERVED: Mapping[str, str] = dict.fromkeys((*_TRUST_VARIABLES, "SSL_CERT_DIR"), _TRUSTED)
+
+FIXED: Mapping[str, Any] = {
+    "volumes": [
+        {"name": "data", "durableDir": {}},
+        {
+            "name": "actor-identity",
+            "systemInfo": {
+                "dataSources": [
+                    {"actorMetadata": {"items": [{"field": "ACTOR_METADATA_FIELD_NAME", "path": "name"}]}}
+                ]
+            },
+        },
+        {
+            "name": "egress-trust",
+            "systemInfo": {
+                "dataSources": [{"trustBundle": {"names": ["egress-mitm.ate.dev"], "path": TRUST_FILE}}]
+            },
+        },
+    ],
+    f"{CONTAINER}.name": "kagent",
+    f"{CONTAINER}.wakeupProbe": {"httpGet": {"path": "/readyz", "port": 8081}, "timeoutSeconds": 30},
+    f"{CONTAINER}.volumeMounts": [
+        {"name": "data", "mountPath": "/data"},
+        {"name": "egress-trust", "mountPath": TRUST_MOUNT},
+        {"name": "actor-identity", "mountPath": "/run/kagent/identity"},
+    ],
+    "snapshotConfig.preferredFidelity": "SNAPSHOT_FIDELITY_VOLUMES",
+    "snapshotConfig.goldenSnapshotConfig": {"mode": "GOLDEN_SNAPSHOT_MODE_ENABLED"},
+}
+
+
+VARIABLES: tuple[EnvVar, ...] = tuple(
+    EnvVar(name, f"{TRUST_MOUNT}/{TRUST_FILE}") for name in _TRUST_VARIABLES
+)
+"""The environment variables that make TLS clients trust the egress gateway."""
+
+
+def build_manifest(actor: ActorTemplate, *, protect: bool) -> BuiltManifest:  # noqa: ARG001 - Target protocol
+    """Build a boundary's ActorTemplate manifest.
+
+    This API has no annotations, so a comment at the top of the file records the binding path.
+    """
+    spec = _spec(actor)
+    encoded = canonical_json(spec)
+    name = actor_template_name(actor, encoded).replace(".", "-")  # must be a DNS label
+    value = _resource(name, actor.namespace, spec)
+    _assert_valid(value)
+    digest = f"sha256:{hashlib.sha256(encoded).hexdigest()}"
+    return BuiltManifest(name, digest, value, _heading(actor.path))
+
+
+def check_environment(env: tuple[EnvVar, ...], documents: tuple[EnvVar, ...]) -> Iterator[Diagnostic]:
+    """Report environment variables that exceed the target's limits.
+
+    `documents` are the variables that hold the runtime's JSON configuration. They must be last in `env`.
+    """
+    return check_env_limits(
+        EnvLimits(TARGET, count_characters, MAX_VALUE, "characters", MAX_NAME), env, documents
+    )
+
+
+def setting_problem(setting: Setting, text: str) -> SettingProblem | None:
+    """Explain why this target rejects `text` as an image, worker pool or similar setting, or return None."""
+    if setting is Setting.IMAGE and STOCK_IMAGE.search(text):
+        return SettingProblem(
+            "this is one of kagent's stock images, which cannot start without kagent's controller",
+            "set `target: kagent/v1` in `kagent-render.yaml`, or use a kagent-runtime image",
+        )
+    return substrate_problem(setting, text)
+
+
+def substrate_problem(setting: Setting, text: str) -> SettingProblem | None:
+    """Explain why Substrate 1.0 rejects `text` as the value of a setting, or return None."""
+    if setting is Setting.WORKER_POOL:
+        message = "Substrate selects the worker pool by label, but this name is not a valid label value"
+        return (
+            None
+            if is_label_value(text)
+            else SettingProblem(message, "use at most 63 letters, digits, `-` and `.`")
+        )
+    rule = _SETTING_RULES[setting]
+    if rule.max_length is not None and len(text) > rule.max_length:
+        message = f"the {setting} has {len(text)} characters, but Substrate 1.0 allows {rule.max_length}"
+        return SettingProblem(message, "shorten it")
+    if rule.form and not rule.form.matches(text):
+        return SettingProblem(f"Substrate 1.0 does not accept this {setting}", f"use {rule.form.description}")
+    return argument_problem(setting, text)
+
+
+def count_characters(variable: EnvVar) -> int:
+    """Return the length of a variable's value, or 0 if the value comes from a Secret."""
+    return len(variable.value) if isinstance(variable.value, str) else 0
+
+
+def _assert_valid(value: dict[str, Any]) -> None:
+    """Assert that the manifest is a valid ActorTemplate. A failure is a bug in the renderer.
+
+    Environment values are left out, because `check_environment` reports their problems to the user.
+    """
+    from kagent_render.compiler.targets.ateapi_validation import (
+        validate_template,  # protobuf is slow to import
+    )
+
+    containers = [{**container, "env": _names(container["env"])} for container in value["containers"]]
+    if violations := validate_template({**value, "containers": containers}):
+        raise AssertionError("; ".join(f"`{it.path}`: {it.message}" for it in violations))
+
+
+def _names(env: list[dict[str, str]]) -> list[dict[str, str]]:
+    return [{"name": variable["name"]} for variable in env]
+
+
+def _resource(name: str, namespace: str, spec: dict[str, Any]) -> dict[str, Any]:
+    return {"metadata": {"atespace": namespace, "name": name}, **spec}
+
+
+def _heading(path: str) -> str:
+    return f"{_HEADING}{path}\n" if path else ""
+
+
+def worker_labels(pool: str, namespace: str) -> dict[str, str]:
+    """Return the labels by which an ActorTemplate selects a WorkerPool."""
+    return {"kagent.dev/worker-pool-name": pool, "kagent.dev/worker-pool-namespace": namespace}
+
+
+def _spec(actor: ActorTemplate) -> dict[str, Any]:
+    return {
+        "workerSelector": {"matchLabels": worker_labels(actor.worker_pool, actor.worker_pool_namespace)},
+        "containers": [
+            {
+                "name": FIXED[f"{CONTAINER}.name"],
+                "image": actor.image,
+                **({"command": list(actor.command)} if actor.command else {}),
+                **({"args": list(actor.args)} if actor.args else {}),
+                "env": [_env_entry(variable) for variable in actor.env],
+                "wakeupProbe": FIXED[f"{CONTAINER}.wakeupProbe"],
+                "volumeMounts": FIXED[f"{CONTAINER}.volumeMounts"],
+            }
+        ],
+        "volumes": FIXED["volumes"],
+        "snapshotConfig": {
+            **({"storageLocation": actor.snapshot_location} if actor.snapshot_location else {}),
+            "preferredFidelity": FIXED["snapshotConfig.preferredFidelity"],
+            "goldenSnapshotConfig": FIXED["snapshotConfig.goldenSnapshotConfig"],
+        },
+        # protojson writes 64-bit integers as strings.
+        "resources": {
+            "limits": {"cpuMillicores": str(actor.cpu_millicores), "memoryBytes": str(actor.memory_bytes)}
+        },
+    }
+
+
+def _env_entry(variable: EnvVar) -> dict[str, str]:
+    """Build an `env` entry, omitting an empty value as protojson does."""
+    value = variable.value if isinstance(variable.value, str) else PLACEHOLDER
+    return {"name": variable.name, **({"value": value} if value else {})}
+
+
+def identity_fields(value: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+    """Yield (field path, value) for an ActorTemplate's name and atespace."""
+    for name in ("name", "atespace"):
+        yield f"metadata.{name}", value["metadata"][name]
+
+
+def is_intact(content: bytes, value: Any, name: str, namespace: str, harness: str, template: str) -> bool:
+    """Return whether a manifest matches the hash in its name and belongs to this pair."""
+    try:
+        path = _parse_binding_path(content.decode())
+        spec = {field: part for field, part in value.items() if field != "metadata"}
+        if not name.endswith(f"-{identity_hash(namespace, harness, template, path, canonical_json(spec))}"):
+            return False
+        return (_heading(path) + dump_yaml(_resource(name, namespace, spec))).encode() == content
+    except (KeyError, TypeError, AttributeError, ValueError):
+        return False
+
+
+def _parse_binding_path(text: str) -> str:
+    line = text.partition("\n")[0]
+    return line.removeprefix(_HEADING) if line.startswith(_HEADING) else ""
+
+
+def toggle_protection(value: dict[str, Any]) -> None:
+    """Return None, because this target has no annotations that prevent pruning by GitOps tools."""
+
+
+def check_names(template: ManifestObject, harness: Harness) -> Iterator[Diagnostic]:  # noqa: ARG001 - Target protocol
+    """Accept any AgentTemplate and Harness name, because this target does not put them in labels."""
+    return iter(())

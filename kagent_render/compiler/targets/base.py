@@ -1,0 +1,339 @@
+"""The interface, naming rules and limits shared by all targets."""
+
+from __future__ import annotations
+
+import dataclasses
+import hashlib
+import re
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from enum import StrEnum
+from functools import cached_property
+from typing import Any, Final, NamedTuple, Protocol
+
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, format_field
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.formats.json import canonical_json
+from kagent_render.common.formats.yaml_writer import dump_yaml
+from kagent_render.common.values import value_class
+from kagent_render.compiler.env import EnvVar, Provenance
+from kagent_render.manifests.credentials import looks_like_credential
+from kagent_render.manifests.hub import Harness, ManifestObject
+from kagent_render.manifests.syntax import is_dns_subdomain
+
+_NAME_LENGTH = 50
+_HASH_LENGTH = 12
+
+MAX_ENV = 32
+
+_ENV_NAME = re.compile("[ -<>-~]+")
+_FORBIDDEN_CHARACTER = re.compile("[\0\x7f-\x84\x86-\x9f\ufffe\uffff]")
+_SECRET_KEY = re.compile("[-._a-zA-Z0-9]+")
+_SENSITIVE_FIELDS = frozenset({"defaultHeaders", "env", "headersFrom"})
+"""Fields that may contain credentials and must not appear in source excerpts."""
+
+NO_SUBSTITUTION: Final = "kustomize.toolkit.fluxcd.io/substitute"
+"""The annotation that stops Flux from expanding `${...}` in an object."""
+
+_FIELD_NAME: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_-]{0,63}")
+
+
+class Setting(StrEnum):
+    """An ActorTemplate value that comes from a Harness or RenderConfig."""
+
+    PAUSE_IMAGE = "pause image"
+    IMAGE = "image"
+    WORKER_POOL = "worker pool"
+    SNAPSHOT_LOCATION = "snapshot location"
+    COMMAND = "command"
+    ARGS = "argument"
+    RESOURCES = "resource limits"
+
+
+class SettingProblem(NamedTuple):
+    """Why a target rejects a value, and how to correct it."""
+
+    message: str
+    hint: str
+
+
+class Target(Protocol):
+    """The interface of a module that holds the limits of one target."""
+
+    TARGET: str
+    """The value of `spec.target` in RenderConfig."""
+
+    IS_RESOURCE: bool
+    """Whether the manifests are Kubernetes objects that a GitOps tool can apply."""
+
+    INJECTS_CREDENTIALS: bool
+    """Whether containers get placeholders, which the egress gateway replaces with credentials."""
+
+    SETTINGS: Mapping[Setting, str]
+    """The field path of each configurable value."""
+
+    RESERVED: Mapping[str, str]
+    """Additional variables that a Harness cannot set, each with an explanation."""
+
+    VARIABLES: tuple[EnvVar, ...]
+    """The environment variables that this target adds to every container."""
+
+    def check_environment(
+        self, env: tuple[EnvVar, ...], documents: tuple[EnvVar, ...]
+    ) -> Iterator[Diagnostic]:
+        """Report environment variables that exceed the target's limits.
+
+        `documents` are the variables that hold the runtime's JSON configuration. They must be last in
+        `env`.
+        """
+        ...
+
+    def setting_problem(self, setting: Setting, text: str) -> SettingProblem | None:
+        """Explain why this target rejects a value for a setting such as the image, or return None."""
+        ...
+
+
+class SubstrateTarget(Target, Protocol):
+    """The interface of a module that builds ActorTemplates for one Substrate API version."""
+
+    def build_manifest(self, actor: ActorTemplate, *, protect: bool) -> BuiltManifest:
+        """Build a boundary's manifest. `protect` prevents GitOps tools from pruning it."""
+        ...
+
+    def identity_fields(self, value: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+        """Yield (field path, value) for each metadata field of an ActorTemplate, such as its name."""
+        ...
+
+    def is_intact(
+        self, content: bytes, value: Any, name: str, namespace: str, harness: str, template: str
+    ) -> bool:
+        """Return whether a manifest file is unmodified and belongs to this pair.
+
+        `value` is the parsed form of `content`.
+        """
+        ...
+
+    def toggle_protection(self, value: dict[str, Any]) -> dict[str, Any] | None:
+        """Return the manifest with the annotations that prevent GitOps pruning added or removed.
+
+        They are removed if present, and added otherwise. Return None if the target has no such annotations.
+        """
+        ...
+
+    def check_names(self, template: ManifestObject, harness: Harness) -> Iterator[Diagnostic]:
+        """Report template and Harness names that the target does not allow."""
+        ...
+
+
+def manifest_path(actor_template: str) -> str:
+    """Return the path of an ActorTemplate manifest, relative to the pair's directory."""
+    return f"actortemplates/{actor_template}.yaml"
+
+
+@value_class
+class ActorTemplate:
+    """The target-independent content of a boundary's ActorTemplate."""
+
+    namespace: str
+    harness: str
+    template: str
+    path: str
+    image: str
+    env: tuple[EnvVar, ...]
+    pause_image: str
+    worker_pool: str
+    snapshot_location: str
+    command: tuple[str, ...]
+    args: tuple[str, ...]
+    worker_pool_namespace: str
+    cpu_millicores: int
+    memory_bytes: int
+
+
+@value_class
+class BuiltManifest:
+    """A target-specific manifest. `heading` is an optional comment at the top of the file."""
+
+    name: str
+    spec_digest: str
+    value: dict[str, Any]
+    heading: str = ""
+
+    @property
+    def content(self) -> bytes:
+        """The serialized manifest file."""
+        return (self.heading + dump_yaml(self.value)).encode()
+
+
+class Manifest:
+    """An ActorTemplate manifest that is built on first access, to save time if the pair is unchanged."""
+
+    def __init__(self, build: Callable[[], BuiltManifest]) -> None:
+        self._build = build
+
+    @cached_property
+    def built(self) -> BuiltManifest:
+        """The built manifest."""
+        return self._build()
+
+    @property
+    def name(self) -> str:
+        """The ActorTemplate's name."""
+        return self.built.name
+
+
+def base_name(template: str, harness: str, path: str) -> str:
+    """Return `<template>-<harness>[-<binding path>]`, from which an ActorTemplate's name is derived."""
+    return "-".join(filter(None, (template, harness, path.replace("/", "-"))))
+
+
+def actor_template_name(actor: ActorTemplate, spec: bytes) -> str:
+    """Return an ActorTemplate's name: `<template>-<harness>[-<binding path>]-<content hash>`.
+
+    The part before the hash is cut to 50 characters. `spec` is the manifest's spec as canonical JSON (RFC
+    8785).
+    """
+    readable = base_name(actor.template, actor.harness, actor.path).lower().replace("_", "-")
+    suffix = identity_hash(actor.namespace, actor.harness, actor.template, actor.path, spec)
+    return f"{readable[:_NAME_LENGTH].rstrip('-.')}-{suffix}"
+
+
+def identity_hash(namespace: str, harness: str, template: str, path: str, spec: bytes) -> str:
+    """Return the hash that ends an ActorTemplate's name.
+
+    It is the first 12 hex digits of the SHA-256 of a canonical JSON object (RFC 8785) that contains all
+    five arguments. `spec` must already be canonical JSON, because it is inserted unchanged.
+    """
+    before = {"bindingPath": path, "harness": harness, "namespace": namespace}
+    identity = (
+        canonical_json(before)[:-1] + b',"spec":' + spec + b"," + canonical_json({"template": template})[1:]
+    )
+    return hashlib.sha256(identity).hexdigest()[:_HASH_LENGTH]
+
+
+@value_class
+class EnvLimits:
+    """A target's limits on environment variables.
+
+    `measure` returns a variable's size in `unit`, which must not exceed `max_size`.
+    """
+
+    target: str
+    measure: Callable[[EnvVar], int]
+    max_size: int
+    unit: str
+    max_name_length: int | None = None
+
+
+def check_env_limits(
+    limits: EnvLimits, env: tuple[EnvVar, ...], documents: tuple[EnvVar, ...]
+) -> Iterator[Diagnostic]:
+    """Report environment variables that are invalid or exceed `limits`.
+
+    `documents` are the variables that hold the runtime's JSON configuration. They must be last in `env`.
+    """
+    user_env = [variable for variable in env[: len(env) - len(documents)] if variable.origin is not None]
+    available = MAX_ENV - (len(env) - len(user_env))
+    if len(env) > MAX_ENV:
+        yield _env_error(
+            user_env[available],
+            Reason.ENV_LIMIT_EXCEEDED,
+            f"the agent needs {len(env)} environment variables, but `{limits.target}` allows {MAX_ENV}",
+            "remove variables from the Harness",
+        )
+    for variable in (*user_env, *documents):
+        size = limits.measure(variable)
+        if size > limits.max_size:
+            allowed = f"`{limits.target}` allows {limits.max_size}"
+            yield _env_error(
+                _point_at_value(variable),
+                Reason.ENV_VALUE_TOO_LONG,
+                f"`{variable.name}` has {size} {limits.unit}, but {allowed}",
+                "shorten this value",
+            )
+    for variable in user_env:
+        yield from _check_entry(variable, limits)
+
+
+def _check_entry(variable: EnvVar, limits: EnvLimits) -> Iterator[Diagnostic]:
+    if not _ENV_NAME.fullmatch(variable.name):
+        yield _env_error(
+            variable,
+            Reason.NAME_INVALID,
+            "the name of an environment variable must be printable ASCII without `=`",
+            "rename the variable",
+        )
+    elif limits.max_name_length is not None and len(variable.name) > limits.max_name_length:
+        yield _env_error(
+            variable,
+            Reason.NAME_INVALID,
+            f"the variable name has {len(variable.name)} characters, but `{limits.target}` allows"
+            f" {limits.max_name_length}",
+            "shorten the name",
+        )
+    value = variable.value
+    if isinstance(value, str):
+        if _FORBIDDEN_CHARACTER.search(value):
+            message = f"the value of `{variable.name}` contains a character that is not allowed in a manifest"
+            yield _env_error(
+                _point_at_value(variable), Reason.INVALID_SPEC, message, "remove its control characters"
+            )
+    elif not is_dns_subdomain(value.name) or not _SECRET_KEY.fullmatch(value.key):
+        message = f"`{variable.name}` references an invalid Secret name or key"
+        yield _env_error(
+            _point_at_value(variable), Reason.CREDENTIAL_UNSUPPORTED, message, "correct the reference"
+        )
+
+
+def _point_at_value(variable: EnvVar) -> EnvVar:
+    """Return a copy of a Harness variable whose diagnostics point at its value instead of its name."""
+    origin = variable.origin
+    if origin is None or origin.field[:2] != ("spec", "env"):
+        return variable
+    field = (*origin.field[:-1], "value" if isinstance(variable.value, str) else "credentialRef")
+    return dataclasses.replace(variable, origin=Provenance(origin.document, field))
+
+
+def _env_error(variable: EnvVar, reason: Reason, message: str, hint: str) -> Diagnostic:
+    assert variable.origin is not None
+    document, field = variable.origin.document, variable.origin.field
+    if reason in (Reason.ENV_LIMIT_EXCEEDED, Reason.ENV_VALUE_TOO_LONG):
+        hint += f", or {variable.origin.isolation_hint}"
+    return document.diagnostic(
+        reason, field, message, hint=hint, sensitive=not _SENSITIVE_FIELDS.isdisjoint(field)
+    )
+
+
+def argument_problem(setting: Setting, text: str) -> SettingProblem | None:
+    """Reject an item of a command line that cannot be written to a manifest or passed to a process."""
+    if setting in (Setting.COMMAND, Setting.ARGS) and _FORBIDDEN_CHARACTER.search(text):
+        return SettingProblem(f"the {setting} contains a control character", "remove the character")
+    return None
+
+
+def flux_annotations(texts: Iterable[str]) -> dict[str, str]:
+    """Return the annotation that stops Flux from expanding `${...}`, or {} if no text contains `${`."""
+    return {NO_SUBSTITUTION: "disabled"} if any("${" in text for text in texts) else {}
+
+
+@value_class
+class SchemaViolation:
+    """A validation error in a rendered resource.
+
+    `message` and `hint` never quote field values, which could be credentials.
+    """
+
+    field: FieldPath
+    message: str
+    hint: str
+
+    @property
+    def path(self) -> str:
+        """The field path, such as `containers[0].image`. Empty for the whole document."""
+        return format_field(self.field)
+
+
+def is_safe_field_name(key: object) -> bool:
+    """Return whether a key is safe to print: a plain identifier that does not look like a credential."""
+    return (
+        isinstance(key, str) and _FIELD_NAME.fullmatch(key) is not None and not looks_like_credential("", key)
+    )

@@ -1,0 +1,80 @@
+"""The target `kagent/v1`, for agents that kagent 1.0's controller runs.
+
+The controller reads the source manifests and builds its own ActorTemplates, so the output consists of locks.
+The limits below follow kagent's documentation and source code. See `docs/reference/targets.md`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+from kagent_render.common.diagnostics.model import Diagnostic
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.compiler.env import EnvVar
+from kagent_render.compiler.targets import ateapi_v1
+from kagent_render.compiler.targets.base import EnvLimits, Setting, check_env_limits
+from kagent_render.manifests.config import CONTROLLER_TARGET
+from kagent_render.manifests.hub import KAGENT_V1, ManifestObject
+
+TARGET = CONTROLLER_TARGET
+IS_RESOURCE = False
+INJECTS_CREDENTIALS = True
+
+# There is no manifest, so only the keys of `SETTINGS` matter.
+SETTINGS: Mapping[Setting, str] = {
+    Setting.IMAGE: "image",
+    Setting.COMMAND: "command",
+    Setting.ARGS: "args",
+    Setting.WORKER_POOL: "workerPool",
+    Setting.SNAPSHOT_LOCATION: "snapshotLocation",
+}
+VARIABLES: tuple[EnvVar, ...] = ()
+RESERVED: Mapping[str, str] = {
+    **ateapi_v1.RESERVED,
+    **dict.fromkeys(
+        ("KAGENT_BOOTSTRAP_JSON", "KAGENT_CONFIG_JSON", "KAGENT_AGENT_CARD_JSON"),
+        "is reserved by kagent's controller",
+    ),
+}
+
+_CONTROLLER_VARIABLES: Final = (*ateapi_v1.RESERVED, "KAGENT_BOOTSTRAP_JSON", "OTEL_RESOURCE_ATTRIBUTES")
+"""The variables that the controller adds to every actor. They count toward Substrate's limit."""
+
+_MAX_CONFIG_BYTES: Final = 256 * 1024
+_LIMITS: Final = EnvLimits(
+    TARGET, ateapi_v1.count_characters, ateapi_v1.MAX_VALUE, "characters", ateapi_v1.MAX_NAME
+)
+
+setting_problem = ateapi_v1.substrate_problem
+
+
+def check_environment(env: tuple[EnvVar, ...], documents: tuple[EnvVar, ...]) -> Iterator[Diagnostic]:
+    """Report an environment or a runtime configuration that is too large for the controller.
+
+    The controller serves the configuration over gRPC, so `documents` are not part of `env`. Their size is an
+    estimate, because the controller uses a slightly different JSON format.
+    """
+    names = {variable.name for variable in env}
+    added = (EnvVar(name, "") for name in _CONTROLLER_VARIABLES if name not in names)
+    yield from check_env_limits(_LIMITS, (*env, *added), ())
+    size = sum(document.size for document in documents)
+    if size > _MAX_CONFIG_BYTES and (origin := documents[0].origin):
+        yield origin.document.diagnostic(
+            Reason.REVISION_TOO_LARGE,
+            origin.field,
+            f"the agent's configuration takes about {size:,} bytes, but kagent allows {_MAX_CONFIG_BYTES:,}",
+            hint="shorten this value, or move part of the prompt into a skill",
+            sensitive=True,
+        )
+
+
+def check_api_version(resource: ManifestObject) -> Iterator[Diagnostic]:
+    """Report an object of an earlier kagent API, which the 1.0 controller does not read."""
+    if not resource.is_v1:
+        yield resource.document.diagnostic(
+            Reason.CAPABILITY_UNSUPPORTED,
+            ("apiVersion",),
+            f"kagent 1.0's controller does not read `{resource.ref.api_version}` objects",
+            hint=f"convert the object to `{KAGENT_V1}`, or use the target `{ateapi_v1.TARGET}`",
+        )

@@ -1,0 +1,24 @@
+"""Look up a target by name, or detect it from a rendered manifest."""
+
+from __future__ import annotations
+
+from kagent_render.compiler.targets import ate_v1alpha1, ateapi_v1, kagent_v1
+from kagent_render.compiler.targets.base import SubstrateTarget, Target
+
+
+def get_target(target: str) -> Target:
+    """Return the module that implements a target."""
+    if target == kagent_v1.TARGET:
+        return kagent_v1
+    return get_substrate_target(target)
+
+
+def get_substrate_target(target: str) -> SubstrateTarget:
+    """Return the module that builds a target's ActorTemplates. `kagent/v1` has none.
+
+    An unknown name falls back to `ate.dev/v1alpha1`, so that other checks can run after RenderConfig
+    validation has reported it.
+    """
+    if target == ateapi_v1.TARGET:
+        return ateapi_v1
+    return ate_v1alpha1

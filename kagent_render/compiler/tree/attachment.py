@@ -1,0 +1,397 @@
+"""Find the pairs of Harness and root AgentTemplate, and validate the agent tree of each pair.
+
+A v1alpha2 pair needs both sides to agree: the template includes the Harness, and the Harness selector matches
+the template. In v1alpha3 the selector alone decides. In kagent 1.0, each Agent object is one pair.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping
+from itertools import chain, islice
+from typing import Final
+
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, PairRef, deduplicate
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.wording import suggest_sorted_name
+from kagent_render.common.values import value_class
+from kagent_render.compiler.tree.boundaries import (
+    Boundary,
+    check_binding_names,
+    check_shared_depth,
+    split_boundaries,
+)
+from kagent_render.compiler.tree.tree import AgentNode, AgentTree, Namespace, build_tree, split_namespaces
+from kagent_render.manifests.external import report_missing
+from kagent_render.manifests.hub import (
+    KAGENT_V1,
+    Agent,
+    AgentTemplate,
+    Harness,
+    Inventory,
+    LabelRequirement,
+    LabelSelector,
+)
+
+MAX_PAIR_DIAGNOSTICS: Final = 1_000
+"""Limit on diagnostics per pair. A few templates that all bind each other can produce thousands."""
+
+_MAX_LISTED_VALUES = 3
+"""Maximum number of allowed label values to list in a message."""
+
+
+@value_class
+class Candidate:
+    """A pair that the manifests declare, before it is validated.
+
+    Attributes:
+        template: None if the template is missing or invalid.
+        harness: None if the Harness is missing or invalid.
+        include: The pair's index in `spec.harnesses.include`, or None in v1alpha3.
+        blocked: Whether one of these manifests is invalid.
+        agent: The kagent 1.0 Agent that declares the pair, if there is one and it is valid.
+    """
+
+    pair: PairRef
+    template: AgentTemplate | None
+    harness: Harness | None
+    include: int | None = None
+    blocked: bool = False
+    agent: Agent | None = None
+
+
+@value_class
+class BrokenTemplate:
+    """The fields of an invalid AgentTemplate or Agent that are needed to find its pairs.
+
+    `includes` lists the Harnesses that the object names. It is None in v1alpha3, where Harnesses select
+    templates by `labels` alone.
+    """
+
+    namespace: str
+    name: str
+    includes: tuple[str, ...] | None
+    labels: Mapping[str, str]
+
+
+@value_class
+class BrokenHarness:
+    """The name and label selector of an invalid Harness, kept to find the pairs that it affects.
+
+    `admission` is the selector. If it is None, the Harness selects no AgentTemplates.
+    """
+
+    namespace: str
+    name: str
+    admission: LabelSelector | None
+
+
+@value_class
+class PairGraph:
+    """A candidate pair with its agent tree, runtime boundaries and diagnostics.
+
+    Attributes:
+        tree: The tree, which may be partial so that later stages can report their errors too. None if the
+            root template is invalid.
+        blocked: Whether the pair depends on an invalid manifest.
+    """
+
+    candidate: Candidate
+    tree: AgentTree | None
+    boundaries: tuple[Boundary, ...]
+    diagnostics: tuple[Diagnostic, ...]
+    blocked: bool
+
+    @property
+    def is_valid(self) -> bool:
+        """Whether the tree is complete and has no errors."""
+        return not self.blocked and not any(item.is_error for item in self.diagnostics)
+
+
+def resolve_pairs(
+    inventory: Inventory,
+    broken: Iterable[BrokenTemplate] = (),
+    broken_harnesses: Iterable[BrokenHarness] = (),
+) -> list[PairGraph]:
+    """Build and check the agent tree of every pair, sorted by namespace, Harness and template."""
+    namespaces = split_namespaces(inventory)
+    return [
+        resolve_pair(candidate, namespaces.get(candidate.pair.namespace, Namespace()))
+        for candidate in find_candidates(inventory, broken, broken_harnesses)
+    ]
+
+
+def resolve_pair(candidate: Candidate, namespace: Namespace) -> PairGraph:
+    """Build a pair's agent tree and collect its structural errors, such as cycles."""
+    agent = candidate.agent
+    agent_errors = (
+        tuple(error.with_pair(candidate.pair) for error in _check_agent(agent, namespace)) if agent else ()
+    )
+    if candidate.template is None:
+        return PairGraph(candidate, None, (), agent_errors, candidate.blocked)
+    expansion = build_tree(candidate.template, namespace, agent)
+    boundaries = split_boundaries(expansion.tree)
+    diagnostics = chain(
+        agent_errors if agent else check_acceptance(candidate, expansion.tree, namespace),
+        expansion.diagnostics,
+        check_shared_depth(expansion.tree),
+        (error for boundary in boundaries for error in check_binding_names(boundary)),
+    )
+    return PairGraph(
+        candidate,
+        expansion.tree,
+        boundaries,
+        tuple(
+            error.with_pair(candidate.pair)
+            for error in deduplicate(islice(diagnostics, MAX_PAIR_DIAGNOSTICS))
+        ),
+        candidate.blocked or expansion.blocked,
+    )
+
+
+def find_candidates(
+    inventory: Inventory,
+    broken: Iterable[BrokenTemplate] = (),
+    broken_harnesses: Iterable[BrokenHarness] = (),
+) -> list[Candidate]:
+    """List the declared pairs in sorted order, even if their Harness or template is invalid.
+
+    A template that sets `spec.harnesses.include` forms a pair with each Harness in that list. Any other
+    template forms a pair with each Harness in its namespace whose selector matches. kagent 1.0 templates form
+    pairs only through Agents.
+    """
+    invalid_templates: defaultdict[str, list[BrokenTemplate]] = defaultdict(list)
+    for template in broken:
+        invalid_templates[template.namespace].append(template)
+    invalid_harnesses: defaultdict[str, list[BrokenHarness]] = defaultdict(list)
+    for harness in broken_harnesses:
+        invalid_harnesses[harness.namespace].append(harness)
+    namespaces = split_namespaces(inventory)
+    candidates: dict[PairRef, Candidate] = {}
+    for name in {*namespaces, *invalid_templates}:
+        namespace = namespaces.get(name, Namespace())
+        for candidate in _find_in_namespace(
+            name, namespace, invalid_templates[name], invalid_harnesses[name]
+        ):
+            candidates.setdefault(candidate.pair, candidate)
+    for agent in inventory.agents.values():
+        candidate = _find_agent_candidate(agent, namespaces.get(agent.namespace, Namespace()))
+        # If a `kagent.dev` template declares a pair of the same name, either it or the Agent uses a Harness
+        # of the wrong API version. Keep that candidate, so that its error is reported.
+        if candidate.pair not in candidates or not (candidate.harness and candidate.harness.is_v1):
+            candidates[candidate.pair] = candidate
+    return [candidates[pair] for pair in sorted(candidates)]
+
+
+def _find_agent_candidate(agent: Agent, namespace: Namespace) -> Candidate:
+    source = agent.template
+    blocked = agent.harness in namespace.broken_harnesses
+    if isinstance(source, str):
+        template, blocked = namespace.templates.get(source), blocked or source in namespace.broken_templates
+    else:
+        template = source
+    pair = PairRef(agent.namespace, agent.harness, agent.name)
+    return Candidate(pair, template, namespace.harnesses.get(agent.harness), blocked=blocked, agent=agent)
+
+
+def _check_agent(agent: Agent, namespace: Namespace) -> Iterator[Diagnostic]:
+    """Check that an Agent's Harness and AgentTemplate exist, and that the Harness accepts Agents."""
+    harness, template = namespace.harnesses.get(agent.harness), agent.template
+    field: FieldPath = ("spec", "harnessRef", "name")
+    if harness is None and agent.harness not in namespace.broken_harnesses:
+        yield _reference_not_found(agent, field, "Harness", agent.harness, namespace.harness_names)
+    elif harness is not None and not harness.is_v1:
+        yield agent.document.diagnostic(
+            Reason.NOT_ADMITTED,
+            field,
+            f"{harness.title} uses `{harness.ref.api_version}`, so an Agent cannot run on it",
+            hint=f"use a Harness with `apiVersion: {KAGENT_V1}`",
+        )
+    if isinstance(template, str) and not (
+        template in namespace.templates or template in namespace.broken_templates
+    ):
+        field = ("spec", "template", "ref", "name")
+        yield _reference_not_found(agent, field, "AgentTemplate", template, namespace.template_names)
+
+
+def _reference_not_found(
+    agent: Agent, field: FieldPath, kind: str, name: str, known: tuple[str, ...]
+) -> Diagnostic:
+    reason = Reason.HARNESS_NOT_FOUND if kind == "Harness" else Reason.TEMPLATE_NOT_FOUND
+    return report_missing(agent.document, reason, field, kind, name, similar=suggest_sorted_name(name, known))
+
+
+def _find_in_namespace(
+    name: str, namespace: Namespace, broken: list[BrokenTemplate], broken_harnesses: list[BrokenHarness]
+) -> Iterator[Candidate]:
+    admission = _SelectorIndex((*namespace.harnesses.values(), *broken_harnesses))
+    for template in namespace.templates.values():
+        if template.is_v1:
+            continue
+        invalid = template.name in namespace.broken_templates
+        for include, harness in _select_harnesses(template.harnesses, template.labels, admission):
+            yield Candidate(
+                PairRef(name, harness, template.name),
+                template,
+                namespace.harnesses.get(harness),
+                include,
+                blocked=invalid or harness in namespace.broken_harnesses,
+            )
+    for invalid_template in broken:
+        for include, harness in _select_harnesses(
+            invalid_template.includes, invalid_template.labels, admission
+        ):
+            pair = PairRef(name, harness, invalid_template.name)
+            yield Candidate(pair, None, namespace.harnesses.get(harness), include, blocked=True)
+
+
+def _select_harnesses(
+    includes: tuple[str, ...] | None, labels: Mapping[str, str], admission: _SelectorIndex
+) -> Iterable[tuple[int | None, str]]:
+    if includes is not None:
+        return enumerate(includes)
+    return ((None, harness.name) for harness in admission.find_matching(labels))
+
+
+class _SelectorIndex:
+    """An index of Harnesses by one label that their selector requires.
+
+    This avoids evaluating every selector against every template.
+    """
+
+    def __init__(self, harnesses: Iterable[Harness | BrokenHarness]) -> None:
+        self._by_label: defaultdict[tuple[str, str] | None, list[Harness | BrokenHarness]] = defaultdict(list)
+        for harness in harnesses:
+            for label in _index_keys(harness):
+                self._by_label[label].append(harness)
+
+    def find_matching(self, labels: Mapping[str, str]) -> Iterator[Harness | BrokenHarness]:
+        """Yield each Harness whose selector matches `labels`."""
+        for label in (None, *labels.items()):
+            for harness in self._by_label.get(label, ()):
+                if harness.admission is not None and harness.admission.matches(labels):
+                    yield harness
+
+
+def _index_keys(harness: Harness | BrokenHarness) -> set[tuple[str, str] | None]:
+    if harness.admission is None:
+        return set()
+    for requirement in harness.admission.requirements:
+        if requirement.operator == "In":
+            return {(requirement.key, value) for value in requirement.values}
+    return {None}
+
+
+def check_acceptance(candidate: Candidate, tree: AgentTree, namespace: Namespace) -> Iterator[Diagnostic]:
+    """Check that the Harness exists and that its selector matches every template in the tree.
+
+    In v1alpha2, each template must also list the Harness in `spec.harnesses.include`.
+    """
+    name = candidate.pair.harness
+    if candidate.harness is None and name not in namespace.broken_harnesses:
+        yield _harness_not_found(candidate, tree.root.template, namespace)
+        return
+    for node in _first_node_per_template(tree):
+        if node.template.harnesses is not None and name not in node.template.harnesses:
+            yield _not_included(node, name)
+        if candidate.harness is not None:
+            yield from _check_admission(node, candidate.harness)
+
+
+def _first_node_per_template(tree: AgentTree) -> list[AgentNode]:
+    return list({node.template.key: node for node in reversed(tree.nodes)}.values())[::-1]
+
+
+def _harness_not_found(candidate: Candidate, template: AgentTemplate, namespace: Namespace) -> Diagnostic:
+    pair = candidate.pair
+    others = [name for name in namespace.harness_names if name not in (template.harnesses or ())]
+    suggestion = suggest_sorted_name(pair.harness, others)
+    create = f"create Harness `{pair.harness}` in namespace `{pair.namespace}`, or remove the entry"
+    return template.document.diagnostic(
+        Reason.HARNESS_NOT_FOUND,
+        ("spec", "harnesses", "include", candidate.include or 0, "name"),
+        f"{template.title} includes Harness `{pair.harness}`, which does not exist in "
+        f"namespace `{pair.namespace}`",
+        hint=f"did you mean `{suggestion}`?" if suggestion else create,
+    )
+
+
+def _not_included(node: AgentNode, harness: str) -> Diagnostic:
+    return node.template.document.diagnostic(
+        Reason.NOT_INCLUDED,
+        ("spec", "harnesses", "include"),
+        f"{_describe_node(node)} does not include Harness `{harness}`, which the top agent uses",
+        hint=f"add `{harness}` to `spec.harnesses.include` of {node.template.title}",
+    )
+
+
+def _check_admission(node: AgentNode, harness: Harness) -> Iterator[Diagnostic]:
+    labels = node.template.labels
+    if harness.is_v1:
+        yield _not_admitted(
+            node,
+            f"{harness.title} uses `{KAGENT_V1}`, so it runs {_describe_node(node)} only through an Agent",
+            "replace the entry in `spec.harnesses.include` with an Agent that refers to both",
+        )
+        return
+    if harness.admission is None:
+        yield _not_admitted(
+            node,
+            f"Harness `{harness.name}` has no `spec.allowedAgentTemplates`, so it does not admit "
+            f"{_describe_node(node)}",
+            f"add `spec.allowedAgentTemplates.selector` to Harness `{harness.name}`",
+        )
+        return
+    unmet = [rule for rule in harness.admission.requirements if not rule.matches(labels)]
+    if unmet:
+        mismatches = " and ".join(_describe_mismatch(rule, labels) for rule in unmet)
+        fixes = ", and ".join(_suggest_label_fix(rule, labels) for rule in unmet)
+        yield _not_admitted(
+            node,
+            f"Harness `{harness.name}` does not admit {_describe_node(node)}: {mismatches}",
+            f"{fixes} in `metadata.labels` of {node.template.title}",
+        )
+
+
+def _not_admitted(node: AgentNode, message: str, hint: str) -> Diagnostic:
+    return node.template.document.diagnostic(Reason.NOT_ADMITTED, ("metadata", "labels"), message, hint=hint)
+
+
+def _describe_node(node: AgentNode) -> str:
+    bound = f" (bound as `{node.path}`)" if node.path else ""
+    return f"{node.template.title}{bound}"
+
+
+def _describe_mismatch(rule: LabelRequirement, labels: Mapping[str, str]) -> str:
+    actual = f"is `{labels[rule.key]}`" if rule.key in labels else "is missing"
+    match rule.operator:
+        case "Exists":
+            return f"label `{rule.key}` is missing"
+        case "DoesNotExist":
+            return f"label `{rule.key}` must be absent"
+        case "NotIn":
+            return f"label `{rule.key}` must not be `{labels[rule.key]}`"
+        case _:
+            return f"label `{rule.key}` must be {_format_values(rule.values)} but {actual}"
+
+
+def _format_values(values: tuple[str, ...]) -> str:
+    shown = [f"`{value}`" for value in values[:_MAX_LISTED_VALUES]]
+    if len(values) > _MAX_LISTED_VALUES:
+        shown.append(f"one of {len(values) - _MAX_LISTED_VALUES} more")
+    return " or ".join(shown) or "a value that the Harness lists"
+
+
+def _suggest_label_fix(rule: LabelRequirement, labels: Mapping[str, str]) -> str:
+    match rule.operator:
+        case "Exists":
+            return f"add label `{rule.key}`"
+        case "DoesNotExist":
+            return f"remove label `{rule.key}`"
+        case "NotIn":
+            return f"change label `{rule.key}`"
+        case _:
+            value = rule.values[0] if rule.values else ""
+            if rule.key in labels:
+                return f"change label `{rule.key}` to `{value}`"
+            return f"add label `{rule.key}: {value}`"

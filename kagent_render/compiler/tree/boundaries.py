@@ -1,0 +1,166 @@
+"""Split an agent tree into runtime boundaries and validate the bindings in each one.
+
+A boundary is a group of agents that run in the same runtime: the root or a Dedicated agent, together with its
+Shared sub-agents.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import Final
+
+from kagent_render.common.diagnostics.model import Diagnostic
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.values import value_class
+from kagent_render.compiler.tree.tree import AgentNode, AgentTree, agent_bindings
+from kagent_render.manifests.hub import AgentBinding, AgentTemplate, Isolation
+
+_MAX_NAME_LENGTH: Final = 64
+_RESERVED_NAME: Final = "user"
+"""A name that bindings cannot have, because runtimes use it for the caller in a conversation."""
+
+
+@value_class
+class Boundary:
+    """The agents that share one runtime.
+
+    Attributes:
+        head: The root agent or a Dedicated agent.
+        shared: The sub-agents that run in this runtime, in tree order.
+        dedicated: The sub-agents called from here that have separate runtimes, in tree order.
+    """
+
+    head: AgentNode
+    shared: tuple[AgentNode, ...]
+    dedicated: tuple[AgentNode, ...]
+
+    @property
+    def path(self) -> str:
+        """The binding path of the boundary's top agent. Empty if that agent is the pair's root."""
+        return self.head.path
+
+    @property
+    def nodes(self) -> tuple[AgentNode, ...]:
+        """The boundary's top agent, followed by its Shared sub-agents."""
+        return (self.head, *self.shared)
+
+
+def split_boundaries(tree: AgentTree) -> tuple[Boundary, ...]:
+    """Partition a tree into boundaries, starting with the root's."""
+    return tuple(_build_boundary(node) for node in tree.nodes if node.isolation is Isolation.DEDICATED)
+
+
+def check_shared_depth(tree: AgentTree) -> Iterator[Diagnostic]:
+    """Report Shared agents that have Shared sub-agents. Only one level is supported."""
+    shared: dict[str, AgentNode] = {}
+    for node in tree.nodes:
+        if node.isolation is Isolation.SHARED:
+            shared.setdefault(node.template.key, node)
+    for node in shared.values():
+        for tool, binding in agent_bindings(node.template):
+            if binding.isolation is Isolation.SHARED:
+                yield _shared_depth_error(node, tool, binding.name)
+
+
+def _build_boundary(head: AgentNode) -> Boundary:
+    inside = list(_walk_boundary(head))
+    return Boundary(
+        head,
+        tuple(node for node in inside if node.isolation is Isolation.SHARED),
+        tuple(node for node in inside if node.isolation is Isolation.DEDICATED),
+    )
+
+
+def _walk_boundary(node: AgentNode) -> Iterator[AgentNode]:
+    """Yield the descendants of `node`, without descending into Dedicated ones."""
+    for child in node.children:
+        yield child
+        if child.isolation is Isolation.SHARED:
+            yield from _walk_boundary(child)
+
+
+def _shared_depth_error(node: AgentNode, tool: int, name: str) -> Diagnostic:
+    hint = f"set `isolation: Dedicated` on binding `{name}` or on binding `{node.path}`"
+    if node.template.is_v1:
+        hint = f"move the sub-agent `{name}` to the top agent's template"
+    return node.template.document.diagnostic(
+        Reason.SHARED_DEPTH_EXCEEDED,
+        ("spec", "tools", tool, "agent"),
+        f"Shared binding `{name}` of {node.template.title} "
+        f"cannot be nested inside Shared binding `{node.path}`",
+        hint=hint,
+    )
+
+
+_NAME_PATTERN: Final = re.compile(rf"[A-Za-z][A-Za-z0-9_-]{{0,{_MAX_NAME_LENGTH - 1}}}")
+
+
+def fold_name(name: str) -> str:
+    """Normalize a binding name for comparison: lowercase it and replace `-` with `_`."""
+    return name.lower().replace("-", "_")
+
+
+def check_binding_names(boundary: Boundary) -> Iterator[Diagnostic]:
+    """Report invalid and duplicate binding names in a boundary.
+
+    Runtimes use binding names as tool names, so Shared and Dedicated bindings must not collide.
+    """
+    for template in {node.template.key: node.template for node in boundary.nodes}.values():
+        for tool, binding in agent_bindings(template):
+            if problem := _find_name_problem(binding.name):
+                yield _invalid_name_error(template, tool, *problem)
+    yield from _check_unique(boundary)
+
+
+def _check_unique(boundary: Boundary) -> Iterator[Diagnostic]:
+    first: dict[str, tuple[AgentNode, int, AgentBinding]] = {}
+    reported: set[tuple[str, int]] = set()
+    for node in boundary.nodes:
+        for tool, binding in agent_bindings(node.template):
+            name, key = fold_name(binding.name), (node.template.key, tool)
+            if name not in first:
+                first[name] = node, tool, binding
+            elif key not in reported:
+                reported.add(key)
+                yield _duplicate_name_error((node, tool, binding), first[name])
+
+
+def _find_name_problem(name: str) -> tuple[str, str] | None:
+    """Return an error message and a hint if a sub-agent's binding name is invalid."""
+    if len(name) > _MAX_NAME_LENGTH:
+        return (
+            f"the binding name is too long ({len(name)} characters)",
+            f"use at most {_MAX_NAME_LENGTH} characters",
+        )
+    if not _NAME_PATTERN.fullmatch(name):
+        return (
+            f"binding name `{name}` does not match `{_NAME_PATTERN.pattern}`",
+            "use ASCII letters, digits, `_` and `-`, beginning with a letter",
+        )
+    if fold_name(name) == _RESERVED_NAME:
+        return f"binding name `{name}` is reserved", "rename the binding"
+    return None
+
+
+def _invalid_name_error(template: AgentTemplate, tool: int, message: str, hint: str) -> Diagnostic:
+    field = ("spec", "tools", tool, "agent", "name")
+    return template.document.diagnostic(Reason.NAME_INVALID, field, message, hint=hint)
+
+
+def _duplicate_name_error(
+    second: tuple[AgentNode, int, AgentBinding], first: tuple[AgentNode, int, AgentBinding]
+) -> Diagnostic:
+    node, tool, binding = second
+    template, other = node.template, first[0].child_path(first[2])
+    hint = f"rename binding `{binding.name}` of {template.title}"
+    if (first[0].template.key, first[1]) == (template.key, tool):
+        # The same template is bound twice, so renaming its binding would not help.
+        hint = f"set `isolation: Dedicated` on binding `{node.path}`"
+    return template.document.diagnostic(
+        Reason.DUPLICATE_BINDING_NAME,
+        ("spec", "tools", tool, "agent", "name"),
+        f"binding `{node.child_path(binding)}` conflicts with `{other}` in the same runtime "
+        "(names ignore case and treat `-` as `_`)",
+        hint=hint,
+    )

@@ -1,0 +1,261 @@
+"""Expand a root AgentTemplate into a tree with one node per agent binding."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping
+from dataclasses import field, replace
+from typing import Final, TypeVar
+
+from kagent_render.common.diagnostics.model import Diagnostic
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.wording import suggest_sorted_name
+from kagent_render.common.values import value_class
+from kagent_render.manifests.hub import Agent, AgentBinding, AgentTemplate, Harness, Inventory, Isolation
+
+_T = TypeVar("_T")
+
+MAX_NODES: Final = 64
+"""Maximum number of agents in a tree, including the root."""
+
+
+@value_class
+class Namespace:
+    """The Harnesses and AgentTemplates of one namespace, by name.
+
+    The `*_names` fields are sorted. The `broken_*` fields name objects that exist but are invalid.
+    """
+
+    harnesses: Mapping[str, Harness] = field(default_factory=dict)
+    templates: Mapping[str, AgentTemplate] = field(default_factory=dict)
+    harness_names: tuple[str, ...] = ()
+    template_names: tuple[str, ...] = ()
+    broken_harnesses: frozenset[str] = frozenset()
+    broken_templates: frozenset[str] = frozenset()
+
+
+def split_namespaces(inventory: Inventory) -> dict[str, Namespace]:
+    """Group an inventory's Harnesses and AgentTemplates by namespace, sorted by name."""
+    harnesses = _by_namespace(inventory.harnesses)
+    templates = _by_namespace(inventory.templates)
+    broken_harnesses = _broken_by_namespace(inventory, "Harness")
+    broken_templates = _broken_by_namespace(inventory, "AgentTemplate")
+    return {
+        name: Namespace(
+            harnesses.get(name, {}),
+            templates.get(name, {}),
+            tuple(harnesses.get(name, ())),
+            tuple(templates.get(name, ())),
+            frozenset(broken_harnesses.get(name, ())),
+            frozenset(broken_templates.get(name, ())),
+        )
+        for name in sorted({*harnesses, *templates, *broken_harnesses, *broken_templates})
+    }
+
+
+def _by_namespace(objects: Mapping[tuple[str, str], _T]) -> dict[str, dict[str, _T]]:
+    split: defaultdict[str, dict[str, _T]] = defaultdict(dict)
+    for namespace, name in sorted(objects):
+        split[namespace][name] = objects[namespace, name]
+    return split
+
+
+def _broken_by_namespace(inventory: Inventory, kind: str) -> dict[str, set[str]]:
+    split: defaultdict[str, set[str]] = defaultdict(set)
+    for broken_kind, namespace, name in inventory.broken:
+        if broken_kind == kind:
+            split[namespace].add(name)
+    return split
+
+
+@value_class
+class AgentNode:
+    """An agent in the tree. A template that is bound twice has two nodes.
+
+    Attributes:
+        path: The binding names from the root to this node, joined by `/`. Empty for the root.
+        binding: The binding that created this node. None for the root.
+        tool: The binding's index in the parent's `spec.tools`.
+        parent: The path of the parent node.
+        boundary: The path of the node whose runtime runs this agent.
+        agent: The kagent 1.0 Agent that the tree belongs to. Set only on the root.
+    """
+
+    template: AgentTemplate
+    path: str = ""
+    binding: AgentBinding | None = None
+    tool: int | None = None
+    parent: str | None = None
+    boundary: str = ""
+    children: tuple[AgentNode, ...] = ()
+    agent: Agent | None = None
+
+    @property
+    def owner(self) -> Agent | AgentTemplate:
+        """The object that declares this agent: its Agent if it has one, and otherwise its template."""
+        return self.agent or self.template
+
+    @property
+    def isolation(self) -> Isolation:
+        """Whether the agent is Shared or Dedicated. The root agent counts as Dedicated."""
+        return self.binding.isolation if self.binding else Isolation.DEDICATED
+
+    @property
+    def name(self) -> str:
+        """The binding name, or for the root the name of its Agent or template."""
+        return self.binding.name if self.binding else self.owner.name
+
+    def child_path(self, binding: AgentBinding) -> str:
+        """Return the binding path of the sub-agent that `binding` adds to this agent."""
+        return f"{self.path}/{binding.name}" if self.binding else binding.name
+
+    @property
+    def description(self) -> str:
+        """The binding's description, or the template's description for the root."""
+        return self.binding.description if self.binding else self.template.description
+
+
+@value_class
+class AgentTree:
+    """The root agent, and a list of all nodes in depth-first order."""
+
+    root: AgentNode
+    nodes: tuple[AgentNode, ...]
+
+
+@value_class
+class TreeExpansion:
+    """An agent tree, which may be incomplete, and the errors found while building it.
+
+    `blocked` is true if a binding refers to an AgentTemplate that exists but is invalid.
+    """
+
+    tree: AgentTree
+    diagnostics: tuple[Diagnostic, ...]
+    blocked: bool
+
+
+def agent_bindings(template: AgentTemplate) -> Iterator[tuple[int, AgentBinding]]:
+    """Yield each agent binding of a template with its index in `spec.tools`."""
+    return ((i, tool) for i, tool in enumerate(template.tools) if isinstance(tool, AgentBinding))
+
+
+def build_tree(root: AgentTemplate, namespace: Namespace, agent: Agent | None = None) -> TreeExpansion:
+    """Expand the bindings of `root` recursively, stopping at `MAX_NODES` nodes.
+
+    Bindings that form a cycle or reference a missing or invalid template get no node. Each error is reported
+    once, even if its template appears several times.
+    """
+    builder = _TreeBuilder(root, namespace)
+    root_node = builder.expand(AgentNode(root, agent=agent), ())
+    tree = AgentTree(root_node, tuple(_walk(root_node)))
+    referenced = list(_list_bindings(tree))
+    missing = (
+        _not_found_error(*found, namespace) for found in referenced if _is_missing(found[2], namespace)
+    )
+    return TreeExpansion(
+        tree,
+        (*builder.errors.values(), *missing),
+        any(binding.template in namespace.broken_templates for _, _, binding in referenced),
+    )
+
+
+class _TreeBuilder:
+    """Builds a pair's agent tree depth first. `errors` is keyed by (template name, `spec.tools` index)."""
+
+    def __init__(self, root: AgentTemplate, namespace: Namespace) -> None:
+        self.errors: dict[tuple[str, int], Diagnostic] = {}
+        self._root = root
+        self._namespace = namespace
+        self._count = 1
+        self._full = False
+
+    def expand(self, node: AgentNode, ancestors: tuple[str, ...]) -> AgentNode:
+        """Return `node` with its descendants added recursively, up to `MAX_NODES` in the tree."""
+        lineage = (*ancestors, node.template.key)
+        children = []
+        for tool, binding in agent_bindings(node.template):
+            if self._full:
+                break
+            template = self._resolve_binding(node.template, tool, binding, lineage)
+            if template is not None:
+                children.append(self.expand(_build_child(node, tool, binding, template), lineage))
+        return replace(node, children=tuple(children)) if children else node
+
+    def _resolve_binding(
+        self, parent: AgentTemplate, tool: int, binding: AgentBinding, lineage: tuple[str, ...]
+    ) -> AgentTemplate | None:
+        template = self._namespace.templates.get(binding.template)
+        if template is None:
+            return None
+        if template.name in lineage:
+            if (parent.key, tool) not in self.errors:
+                self.errors[parent.key, tool] = _cycle_error(parent, tool, template, lineage)
+            return None
+        if self._count == MAX_NODES:
+            self._full = True
+            self.errors[parent.key, tool] = _too_large_error(parent, tool, self._root)
+            return None
+        self._count += 1
+        return template
+
+
+def _build_child(parent: AgentNode, tool: int, binding: AgentBinding, template: AgentTemplate) -> AgentNode:
+    path = parent.child_path(binding)
+    boundary = path if binding.isolation is Isolation.DEDICATED else parent.boundary
+    return AgentNode(template, path, binding, tool, parent.path, boundary)
+
+
+def _walk(node: AgentNode) -> Iterator[AgentNode]:
+    yield node
+    for child in node.children:
+        yield from _walk(child)
+
+
+def _list_bindings(tree: AgentTree) -> Iterator[tuple[AgentTemplate, int, AgentBinding]]:
+    """Yield the agent bindings of each distinct template in the tree."""
+    for template in {node.template.key: node.template for node in tree.nodes}.values():
+        for tool, binding in agent_bindings(template):
+            yield template, tool, binding
+
+
+def _is_missing(binding: AgentBinding, namespace: Namespace) -> bool:
+    return binding.template not in namespace.templates and binding.template not in namespace.broken_templates
+
+
+def _not_found_error(
+    parent: AgentTemplate, tool: int, binding: AgentBinding, namespace: Namespace
+) -> Diagnostic:
+    suggestion = suggest_sorted_name(binding.template, namespace.template_names)
+    create = (
+        f"create AgentTemplate `{binding.template}` in namespace `{parent.namespace}`, or remove the binding"
+    )
+    return parent.document.diagnostic(
+        Reason.TEMPLATE_NOT_FOUND,
+        ("spec", "tools", tool, "agent", "templateRef", "name"),
+        f"binding `{binding.name}` references AgentTemplate `{binding.template}`, which does not exist in "
+        f"namespace `{parent.namespace}`",
+        hint=f"did you mean `{suggestion}`?" if suggestion else create,
+    )
+
+
+def _cycle_error(
+    parent: AgentTemplate, tool: int, closing: AgentTemplate, lineage: tuple[str, ...]
+) -> Diagnostic:
+    cycle = " -> ".join((*lineage[lineage.index(closing.name) :], closing.name))
+    return parent.document.diagnostic(
+        Reason.CYCLE_DETECTED,
+        ("spec", "tools", tool, "agent", "templateRef", "name"),
+        f"agent bindings form the cycle `{cycle}`",
+        hint=f"remove this binding of {parent.title}, or bind another AgentTemplate",
+    )
+
+
+def _too_large_error(parent: AgentTemplate, tool: int, root: AgentTemplate) -> Diagnostic:
+    return parent.document.diagnostic(
+        Reason.TREE_TOO_LARGE,
+        ("spec", "tools", tool, "agent"),
+        f"the tree of {root.title} has more than {MAX_NODES} agents"
+        " (an agent that is bound twice counts twice)",
+        hint=f"remove agent bindings from the tree of {root.title}",
+    )

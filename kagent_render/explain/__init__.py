@@ -1,1 +1,0 @@
-"""The dependency graph of a compiled project, for the `graph` command."""

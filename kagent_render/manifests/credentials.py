@@ -1,0 +1,263 @@
+"""Detect and redact credentials that are written directly in manifests."""
+
+from __future__ import annotations
+
+import itertools
+import math
+import re
+import shlex
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Any, Final
+from urllib.parse import parse_qsl
+
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.formats.document import Document
+from kagent_render.common.fs import ReadError
+from kagent_render.manifests.hub import KAGENT_V1
+from kagent_render.manifests.providers import fields_in_category
+
+# Matches files that may define a Secret, but not files that only refer to one.
+_SECRET = re.compile(rb"""kind["']?\s*:\s*["']?(Secret|List)\b|stringData|secretGenerator""")
+# Matches user information or a query string in a URL. Either may contain a credential.
+_URL_CREDENTIALS = re.compile(r"@(?!sha256:)|://\S*\?")
+
+_KNOWN_FORMATS: Final = re.compile(
+    r"""
+      (?<![A-Za-z0-9])(?:
+        sk-[A-Za-z0-9_-]{20,}                               # OpenAI, Anthropic
+      | (?:AKIA|ASIA)[0-9A-Z]{16}                           # AWS access key id
+      | ABSK[A-Za-z0-9+/=]{40,}                             # Bedrock API key
+      | gh[oprsu]_[A-Za-z0-9]{36,} | github_pat_[A-Za-z0-9_]{22,}
+      | glpat-[A-Za-z0-9_-]{20,}
+      | xox[abeoprs]-[A-Za-z0-9-]{10,} | xapp-[A-Za-z0-9-]{10,}
+      | AIza[0-9A-Za-z_-]{35} | ya29\.[0-9A-Za-z_-]{20,}    # Google
+      | hf_[A-Za-z0-9]{30,} | npm_[A-Za-z0-9]{36} | gsk_[A-Za-z0-9]{40,}
+      | eyJ[A-Za-z0-9_-]{10,1000}\.eyJ[A-Za-z0-9_-]{10,1000}\.[A-Za-z0-9_-]{10}
+      )
+    | -----BEGIN\ (?:[A-Z]+\ )*PRIVATE\ KEY
+    | (?<![A-Za-z0-9+.-])[A-Za-z][A-Za-z0-9+.-]{0,20}://[^\s/?\#:@]{0,200}:[^\s/?\#@$]{1,200}@  # URL password
+    """,
+    re.VERBOSE,
+)
+_FULL_TOKEN: Final = re.compile(rf"(?:{_KNOWN_FORMATS.pattern})[A-Za-z0-9_=-]*", re.VERBOSE)
+_PRIVATE_KEY_BLOCK: Final = re.compile(
+    "-----BEGIN (?:[A-Z]+ )*PRIVATE KEY.*?(?:-----END (?:[A-Z]+ )*PRIVATE KEY-----|\\Z)", re.DOTALL
+)
+_SECRET_NAME: Final = re.compile(
+    r"(?:^|[_-])(?:KEY|TOKEN|APIKEY)$|PASSWORD|PASSWD|SECRET|^AUTHORIZATION$|^COOKIE$", re.IGNORECASE
+)
+_SENSITIVE_NAME: Final = re.compile(
+    r"KEY|TOKEN|PASS|PWD|SECRET|CRED|AUTH|COOKIE|SESSION|PRIVATE|SIGNATURE|SALT|DSN|CONN|WEBHOOK|BEARER",
+    re.IGNORECASE,
+)
+_SUSPICIOUS_NAME: Final = "KEY"
+_SCHEME: Final = re.compile(r"(?:Bearer|Basic|Token|ApiKey)\s+", re.IGNORECASE)
+_REFERENCE_PREFIX: Final = re.compile(r"[./~$<{%]|\$|[a-z][a-z0-9+.-]*://|arn:|ssh-|\*", re.IGNORECASE)
+_WORD: Final = re.compile(r"[A-Za-z]+|[0-9]{1,8}|[A-Za-z0-9]{1,3}")
+_SEPARATORS: Final = re.compile(r"[-_.:/@,]+")
+_MIN_RANDOM_LENGTH: Final = 16
+_MIN_ENTROPY_BITS: Final = 3.0
+_MAX_SCAN_LENGTH: Final = 16384
+_URL_FIELDS: Final = fields_in_category("url")
+
+
+def looks_like_credential(name: str, value: str) -> bool:
+    """Return whether the value of an environment variable or HTTP header is probably a credential.
+
+    A recognizable token, such as GitHub's `ghp_...`, always counts. Any other random-looking value counts
+    only if `name` suggests a secret, as `API_KEY` does.
+    """
+    value = value[:_MAX_SCAN_LENGTH]
+    if _KNOWN_FORMATS.search(value):
+        return True
+    return _SECRET_NAME.search(name) is not None and _is_random(_SCHEME.sub("", value.strip(), count=1))
+
+
+def redact_credentials(text: str, replacement: str) -> str:
+    """Replace private keys and recognizable tokens, such as GitHub's `ghp_...`, with `replacement`."""
+    return _FULL_TOKEN.sub(replacement, _PRIVATE_KEY_BLOCK.sub(replacement, text))
+
+
+def may_be_credential(name: str, value: str) -> bool:
+    """Return whether a value might be a credential, and should therefore not be displayed.
+
+    Either a name such as `API_KEY` or a random-looking value is enough. This flags more values than
+    `looks_like_credential`, which requires both unless it recognizes the token's format.
+    """
+    value = value[:_MAX_SCAN_LENGTH]
+    query = parse_qsl(value.partition("?")[2].partition("#")[0])
+    return (
+        _SENSITIVE_NAME.search(name) is not None
+        or looks_like_credential(_SUSPICIOUS_NAME, value)
+        or any(_SENSITIVE_NAME.search(parameter) for parameter, _ in query)
+    )
+
+
+def check_credential_literals(document: Document, spec: Mapping[str, Any]) -> Iterator[Diagnostic]:
+    """Warn about each value in `spec` that looks like a credential. `spec` does not have to be valid."""
+    for field, name, value in _find_literals(document.ref.kind, spec):
+        if isinstance(name, str) and isinstance(value, str) and looks_like_credential(name, value):
+            yield _build_warning(document, field, document.ref.kind)
+    token = _as_mapping(spec.get("azureOpenAI")).get("azureAdToken")
+    if isinstance(token, str) and token and document.ref.kind == "ModelConfig":
+        yield _build_warning(document, ("spec", "azureOpenAI", "azureAdToken"), "ModelConfig")
+
+
+def contains_credential(name: str, value: object, depth: int = 8) -> bool:
+    """Return whether a value, or any string nested in it, looks like a credential.
+
+    To be safe, also return True for data that is nested more than `depth` levels deep.
+    """
+    if isinstance(value, str):
+        return looks_like_credential(name, value)
+    if depth == 0:
+        return True
+    if isinstance(value, dict):
+        return any(contains_credential(str(key), item, depth - 1) for key, item in value.items())
+    return isinstance(value, list) and any(contains_credential(name, item, depth - 1) for item in value)
+
+
+def _find_literals(kind: str, spec: Mapping[str, Any]) -> Iterator[tuple[FieldPath, object, object]]:
+    if kind == "Harness":
+        yield from _find_named_values(spec, "env")
+        for key in ("command", "args"):
+            yield from _find_arguments(("spec", "workload", key), _as_mapping(spec.get("workload")).get(key))
+    elif kind == "EgressPolicy":
+        for index, destination in enumerate(_as_list(spec.get("destinations"))):
+            prefix = _as_mapping(_as_mapping(destination).get("authentication")).get("prefix")
+            yield ("spec", "destinations", index, "authentication", "prefix"), _SUSPICIOUS_NAME, prefix
+    elif kind == "RemoteMCPServer":
+        yield from _find_named_values(spec, "headersFrom")
+        yield from _find_query_parameters(("spec", "url"), spec.get("url"))
+    elif kind == "ModelConfig":
+        for name, value in _as_mapping(spec.get("defaultHeaders")).items():
+            yield ("spec", "defaultHeaders", name), name, value
+        for block in spec:
+            for field in _URL_FIELDS:
+                yield from _find_query_parameters(("spec", block, field), _as_mapping(spec[block]).get(field))
+    elif kind == "AgentPlugin":
+        yield from _find_named_values(spec, "env")
+        yield from _find_credential_line(("spec", "config"), spec.get("config"))
+    elif kind == "PlatformAgent":
+        yield from _find_named_values(_as_mapping(spec.get("deployment")), "env", ("spec", "deployment"))
+
+
+def _find_arguments(field: FieldPath, arguments: object) -> Iterator[tuple[FieldPath, object, object]]:
+    """Yield each value on a command line with its option, from `--option=value` or `--option value`."""
+    for index, (previous, argument) in enumerate(itertools.pairwise(["", *map(str, _as_list(arguments))])):
+        option, equals, value = argument.partition("=")
+        is_option = equals and option.startswith("-")
+        yield ((*field, index), option, value) if is_option else ((*field, index), previous, argument)
+
+
+def _find_query_parameters(field: FieldPath, address: object) -> Iterator[tuple[FieldPath, object, object]]:
+    query = address.partition("?")[2].partition("#")[0] if isinstance(address, str) else ""
+    for name, value in parse_qsl(query[:_MAX_SCAN_LENGTH]):
+        yield field, name, value
+
+
+def _find_credential_line(field: FieldPath, text: object) -> Iterator[tuple[FieldPath, object, object]]:
+    """Yield the first line of `text` that contains a recognizable token, such as GitHub's `ghp_...`."""
+    lines = text.splitlines() if isinstance(text, str) else ()
+    for line in itertools.islice((line for line in lines if looks_like_credential("", line)), 1):
+        yield field, "", line
+
+
+def _find_named_values(
+    block: Mapping[str, Any], key: str, path: FieldPath = ("spec",)
+) -> Iterator[tuple[FieldPath, object, object]]:
+    for index, entry in enumerate(_as_list(block.get(key))):
+        yield (*path, key, index, "value"), _as_mapping(entry).get("name"), _as_mapping(entry).get("value")
+
+
+def _as_mapping(value: object) -> Mapping[str, Any]:
+    return value if isinstance(value, dict) else {}
+
+
+def _as_list(value: object) -> list[Any]:
+    return value if isinstance(value, list) else []
+
+
+_HINTS: Final = {
+    "EgressPolicy": "move the value to a Secret and reference it with `secretKeyRef` in an EgressPolicy",
+    "Harness": "move the value to a Secret and reference it with `credentialRef`",
+    "RemoteMCPServer": "move the value to a Secret and reference it with `valueFrom`",
+    "ModelConfig": "move the value to a Secret and reference it with `apiKeySecret` and `apiKeySecretKey`",
+    "AgentPlugin": "move the value to a Secret and reference it with `valueFrom.secretKeyRef` in `env`",
+    "PlatformAgent": "move the value to a Secret and reference it with `valueFrom.secretKeyRef`",
+}
+
+
+def _build_warning(document: Document, field: FieldPath, kind: str) -> Diagnostic:
+    if kind == "Harness" and document.ref.api_version == KAGENT_V1:
+        kind = "EgressPolicy"  # a kagent 1.0 Harness cannot refer to Secrets
+    return document.diagnostic(
+        Reason.CREDENTIAL_LITERAL,
+        field,
+        "the value looks like a credential",
+        hint=_HINTS[kind],
+        severity=Severity.WARNING,
+        sensitive=True,
+    )
+
+
+def _is_random(value: str) -> bool:
+    """Return whether a value has high entropy and is not a path, URL, placeholder or list of words."""
+    if (
+        len(value) < _MIN_RANDOM_LENGTH
+        or any(character.isspace() for character in value)
+        or _REFERENCE_PREFIX.match(value)
+    ):
+        return False
+    if all(_WORD.fullmatch(part) for part in _SEPARATORS.split(value) if part):
+        return False
+    return _entropy(value) >= _MIN_ENTROPY_BITS
+
+
+def _entropy(value: str) -> float:
+    """Return the Shannon entropy in bits per character."""
+    counts = Counter(value)
+    return -sum(count / len(value) * math.log2(count / len(value)) for count in counts.values())
+
+
+class SourceExcerpts:
+    """Provides the source lines shown in diagnostics, except for lines that may contain credentials."""
+
+    def __init__(self, read: Callable[[str], bytes]) -> None:
+        self._read_file = read
+        self._lines: dict[str, list[str]] = {}
+
+    def line(self, path: str, number: int) -> str | None:
+        """Return a line by its 1-based number, or None if it is unreadable or unsafe to show."""
+        if path not in self._lines:
+            self._lines[path] = self._read(path)
+        lines = self._lines[path]
+        line = lines[number - 1] if 0 < number <= len(lines) else None
+        return line if line is not None and _is_safe_to_show(line) else None
+
+    def _read(self, path: str) -> list[str]:
+        try:
+            data = self._read_file(path)
+        except ReadError:
+            return []
+        return [] if _SECRET.search(data) else data.decode(errors="replace").splitlines()
+
+
+def _is_safe_to_show(line: str) -> bool:
+    name, _, value = line.partition(":")
+    private = _URL_CREDENTIALS.search(line) is not None
+    return not private and not looks_like_credential(name.strip(" \t-{\"'"), value.strip(" \"',}"))
+
+
+def format_command(words: Sequence[str]) -> str:
+    """Format a command line for display, hiding each argument that could be a credential."""
+    shown = []
+    for previous, word in zip(("", *words), words, strict=False):
+        option, _, value = word.partition("=")
+        hidden = may_be_credential(
+            previous if previous.startswith("-") and "=" not in previous else "", word
+        ) or (bool(value) and may_be_credential(option, value))
+        shown.append("(not shown)" if hidden else shlex.quote(word))
+    return " ".join(shown)

@@ -1,0 +1,568 @@
+"""Validate parsed manifests and collect them into an `Inventory`.
+
+The pydantic model of each kind is imported on first use, to keep fully cached runs fast. ConfigMaps and
+Secrets may belong to unrelated applications, so their errors are deferred until something references them.
+"""
+
+from __future__ import annotations
+
+import importlib
+import re
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, ObjectRef, Severity
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.wording import unknown_field_hint
+from kagent_render.common.formats.document import BuildOrigin, Document
+from kagent_render.common.values import value_class
+from kagent_render.manifests.base import StrictModel
+from kagent_render.manifests.hub import (
+    KAGENT_V1,
+    Agent,
+    AgentPlugin,
+    AgentTemplate,
+    ConfigMap,
+    EgressPolicy,
+    Harness,
+    Inventory,
+    McpServer,
+    ModelConfig,
+    PlatformAgent,
+    Resource,
+    Secret,
+)
+from kagent_render.manifests.objects import is_foreign_agent, suggest_kind, walk_strings
+from kagent_render.manifests.paths import MANIFEST_SUFFIXES
+from kagent_render.manifests.syntax import is_dns_label, is_dns_subdomain, is_label_key, is_label_value
+from kagent_render.manifests.unused import downgrade_unused
+from kagent_render.manifests.validation import validate_document
+
+ObjectKey = tuple[str, str, str]
+
+_SOPS_VALUE: Final = re.compile(r"ENC\[AES256_GCM,data:\S*\]\s*")
+_TOP_LEVEL_FIELDS: Final = ("apiVersion", "kind", "metadata", "spec", "status")
+
+
+_METADATA_FIELDS: Final = (
+    *("name", "namespace", "labels", "annotations", "generateName", "finalizers", "ownerReferences"),
+    *("uid", "generation", "resourceVersion", "creationTimestamp", "deletionTimestamp"),
+    *("deletionGracePeriodSeconds", "managedFields", "selfLink"),
+)
+"""The fields of an object's metadata (meta.k8s.io/v1 ObjectMeta)."""
+
+
+@value_class
+class KindVersion:
+    """How to decode one version of a kind.
+
+    Attributes:
+        module: The module that defines the model of `spec` and the conversion function.
+        validates_name: False if a later stage validates `metadata.name`.
+        reads_annotations: Whether annotations affect the output and must be validated.
+    """
+
+    module: str
+    model_name: str
+    convert_name: str
+    validates_name: bool = True
+    reads_annotations: bool = False
+
+    @property
+    def model(self) -> type[StrictModel]:
+        """The pydantic model that validates `spec` for this kind and API version."""
+        model: type[StrictModel] = getattr(
+            importlib.import_module(f"{__package__}.{self.module}"), self.model_name
+        )
+        return model
+
+    def convert(self, document: Document, spec: Mapping[str, Any], validated: StrictModel) -> Resource:
+        """Convert a validated object to its version-independent type."""
+        convert: Callable[[Document, Mapping[str, Any], StrictModel], Resource]
+        convert = getattr(importlib.import_module(f"{__package__}.{self.module}"), self.convert_name)
+        return convert(document, spec, validated)
+
+
+KIND_VERSIONS: Final[Mapping[tuple[str, str], KindVersion]] = {
+    (KAGENT_V1, "Agent"): KindVersion("v1", "AgentSpec", "convert_agent"),
+    (KAGENT_V1, "Harness"): KindVersion("v1", "HarnessSpec", "convert_harness"),
+    (KAGENT_V1, "AgentTemplate"): KindVersion("v1", "AgentTemplateSpec", "convert_template"),
+    (KAGENT_V1, "ModelConfig"): KindVersion("v1_connections", "ModelConfigSpec", "convert_model"),
+    (KAGENT_V1, "RemoteMCPServer"): KindVersion(
+        "v1_connections", "RemoteMCPServerSpec", "convert_remote_server"
+    ),
+    (KAGENT_V1, "EgressPolicy"): KindVersion("v1_connections", "EgressPolicySpec", "convert_policy"),
+    ("kagent.dev/v1alpha2", "Harness"): KindVersion("v1alpha2", "HarnessSpec", "convert_harness"),
+    ("kagent.dev/v1alpha3", "Harness"): KindVersion("v1alpha3", "HarnessSpec", "convert_harness"),
+    ("kagent.dev/v1alpha2", "AgentTemplate"): KindVersion(
+        "v1alpha2", "AgentTemplateSpec", "convert_template"
+    ),
+    ("kagent.dev/v1alpha3", "AgentTemplate"): KindVersion(
+        "v1alpha3", "AgentTemplateSpec", "convert_template"
+    ),
+    ("kagent.dev/v1alpha2", "ModelConfig"): KindVersion(
+        "modelconfig", "ModelConfigSpecV1alpha2", "convert_model"
+    ),
+    ("kagent.dev/v1alpha3", "ModelConfig"): KindVersion("modelconfig", "ModelConfigSpec", "convert_model"),
+    ("kagent.dev/v1alpha2", "RemoteMCPServer"): KindVersion(
+        "mcpserver", "RemoteMCPServerSpec", "convert_remote_server"
+    ),
+    ("kagent.dev/v1alpha3", "RemoteMCPServer"): KindVersion(
+        "mcpserver", "RemoteMCPServerSpec", "convert_remote_server"
+    ),
+    ("kagent.dev/v1alpha1", "MCPServer"): KindVersion("mcpserver", "McpServerSpec", "convert_server"),
+    ("kubeagents.x-k8s.io/v1alpha1", "AgentPlugin"): KindVersion(
+        "agentplugin", "AgentPluginSpec", "convert_plugin", validates_name=False
+    ),
+    ("kubeagents.x-k8s.io/v1alpha1", "PlatformAgent"): KindVersion(
+        "platformagent", "PlatformAgentSpec", "convert_agent", reads_annotations=True
+    ),
+}
+"""Supported kinds, keyed by `(apiVersion, kind)`."""
+
+
+def list_api_versions(group: str, kind: str) -> list[str]:
+    """List the supported API versions of a kind. The list is empty for an unknown kind."""
+    return [version for version, name in KIND_VERSIONS if name == kind and version.startswith(f"{group}/")]
+
+
+@value_class
+class DecodedDocument:
+    """The result of decoding one manifest.
+
+    Attributes:
+        resource: None if the manifest is invalid or its kind is not decoded here.
+        deferred: Whether to report the diagnostics only if another object references this one.
+    """
+
+    document: Document
+    resource: Resource | None
+    diagnostics: list[Diagnostic] = field(default_factory=list)
+    deferred: bool = False
+
+
+def decode_document(document: Document) -> DecodedDocument:
+    """Validate a manifest and convert it to its version-independent type."""
+    ref = document.ref
+    read = _SUPPORTING_DECODERS.get((ref.group, ref.kind))
+    if read is not None:
+        return _decode_supporting(document, read)
+    kind_version = KIND_VERSIONS.get((ref.api_version, ref.kind))
+    if kind_version is not None:
+        return _decode_primary(document, kind_version)
+    if is_foreign_agent(ref.group, ref.kind):
+        return DecodedDocument(document, None, [_foreign_agent_warning(document)])
+    supported = list_api_versions(ref.group, ref.kind)
+    diagnostics = (
+        [_unsupported_version_error(document, supported)] if supported else _check_misspelled_kind(document)
+    )
+    return DecodedDocument(document, None, diagnostics)
+
+
+def restore_decoded(document: Document, resource: Resource | None) -> DecodedDocument:
+    """Build the result of `decode_document` from a cached object, without validating it again."""
+    return DecodedDocument(document, resource, deferred=isinstance(resource, ConfigMap | Secret))
+
+
+def decode_documents(
+    documents: Sequence[Document], decode_one: Callable[[Document], DecodedDocument] = decode_document
+) -> tuple[Inventory, list[Diagnostic]]:
+    """Validate manifests, and return an `Inventory` of their objects together with the diagnostics.
+
+    Invalid and duplicate objects are left out, and their names are recorded in `Inventory.broken`.
+    ConfigMaps and Secrets may belong to other applications, so their errors go in
+    `Inventory.deferred_errors`, to be reported only if another object references them. Errors in
+    a ModelConfig or MCP server that no agent uses become warnings.
+
+    `decode_one` validates a single manifest. A caller can pass a version that uses a cache.
+    """
+    builder = _InventoryBuilder()
+    for document in documents:
+        builder.add(decode_one(document))
+    return builder.build(), downgrade_unused(builder.diagnostics, documents)
+
+
+def _decode_supporting(
+    document: Document, read: Callable[[Document], ConfigMap | Secret | list[Diagnostic]]
+) -> DecodedDocument:
+    if not document.ref.namespace or not document.ref.name:
+        return DecodedDocument(document, None)  # it cannot be referenced
+    result = read(document)
+    if isinstance(result, list):
+        return DecodedDocument(document, None, result, deferred=True)
+    return DecodedDocument(document, result, deferred=True)
+
+
+def _decode_primary(document: Document, kind_version: KindVersion) -> DecodedDocument:
+    if errors := _check_not_encrypted(document) + _check_variables(document) + _check_secret_names(document):
+        return DecodedDocument(document, None, errors)
+    errors = list(
+        _check_envelope(
+            document, any_name=not kind_version.validates_name, annotations=kind_version.reads_annotations
+        )
+    )
+    spec, validated, diagnostics = validate_document(document, kind_version.model)
+    if validated is None or errors:
+        return DecodedDocument(document, None, errors + diagnostics)
+    return DecodedDocument(document, kind_version.convert(document, spec, validated), diagnostics)
+
+
+def _check_variables(document: Document) -> list[Diagnostic]:
+    """Report the Flux variables in an object whose values are unknown."""
+    unresolved = document.locator.unresolved if isinstance(document.locator, BuildOrigin) else ()
+    hint = "set it in `postBuild.substitute` or in a ConfigMap in Git, or write `$${` for a literal `${`"
+    return [document.diagnostic(Reason.VARIABLE_UNRESOLVED, at, text, hint=hint) for at, text in unresolved]
+
+
+def _check_secret_names(document: Document) -> list[Diagnostic]:
+    """Report references to generated Secrets whose names cannot be locked."""
+    fields = document.locator.hashed_secrets if isinstance(document.locator, BuildOrigin) else ()
+    message = "the name of this generated Secret ends in a hash of its files, which may differ at deployment"
+    hint = "set `options: {disableNameSuffixHash: true}` in its `secretGenerator` entry"
+    return [document.diagnostic(Reason.BUILD_UNSUPPORTED, at, message, hint=hint) for at in fields]
+
+
+def _check_not_encrypted(document: Document) -> list[Diagnostic]:
+    """Reject SOPS-encrypted content, because the agent would receive the ciphertext as its text."""
+    for key, value in document.value.items():
+        if key != "sops" and any(map(_SOPS_VALUE.fullmatch, walk_strings(value))):
+            message = f"{document.ref.kind} `{document.ref.name}` is encrypted with SOPS"
+            hint = "commit it decrypted, because it is copied to the output; keep credentials in Secrets"
+            return [document.diagnostic(Reason.SOURCE_ENCRYPTED, (key,), message, hint=hint, sensitive=True)]
+    return []
+
+
+def _foreign_agent_warning(document: Document) -> Diagnostic:
+    ref = document.ref
+    fix = {
+        ("kagent.dev/v1alpha2", "Agent"): "convert it with `kagent-render migrate`",
+        ("kagent.dev/v1alpha1", "Agent"): "rewrite it as `kagent.dev/v1alpha2`, which `migrate` converts",
+        (KAGENT_V1, "SandboxTemplate"): "review its image and EgressPolicies yourself",
+    }.get((ref.api_version, ref.kind), "rewrite it as an `api.kagent.dev/v1alpha3` Agent")
+    return document.diagnostic(
+        Reason.AGENT_NOT_COMPILED,
+        ("kind",),
+        f"{ref.kind} `{ref.name}` of `{ref.api_version}` is not compiled, locked or reviewed",
+        hint=f"{fix}, or exclude the file in `spec.sources`",
+        severity=Severity.WARNING,
+    )
+
+
+def _check_misspelled_kind(document: Document) -> list[Diagnostic]:
+    """Report a `kind` that looks like a typo of a supported one, such as `Harnes` for `Harness`."""
+    suggestion = suggest_kind(document.ref.group, document.ref.kind)
+    if suggestion is None:
+        return []
+    message = f"unknown kind `{document.ref.kind}` in the group `{document.ref.group}`"
+    return [
+        document.diagnostic(Reason.UNKNOWN_FIELD, ("kind",), message, hint=f"did you mean `{suggestion}`?")
+    ]
+
+
+def _unsupported_version_error(document: Document, supported: list[str]) -> Diagnostic:
+    choices = " or ".join(f"`{version}`" for version in supported)
+    return document.diagnostic(
+        Reason.UNSUPPORTED_VERSION,
+        ("apiVersion",),
+        f"this version of `{document.ref.kind}` is not supported",
+        hint=f"set `apiVersion` to {choices}",
+    )
+
+
+@dataclass(slots=True)
+class _InventoryBuilder:
+    """Collects decoded manifests and detects duplicates."""
+
+    values: dict[ObjectKey, DecodedDocument] = field(default_factory=dict)
+    diagnostics: list[Diagnostic] = field(default_factory=list)
+    unreported: dict[ObjectKey, list[Diagnostic]] = field(default_factory=dict)
+    broken: set[ObjectKey] = field(default_factory=set)
+
+    def add(self, decoded: DecodedDocument) -> None:
+        if decoded.resource is None and not any(it.is_error for it in decoded.diagnostics):
+            self.diagnostics += decoded.diagnostics
+            return
+        identity = _object_key(decoded)
+        first = self.values.setdefault(identity, decoded)
+        if decoded.resource is None:
+            self.broken.add(identity)
+        self._record(identity, decoded.diagnostics, deferred=decoded.deferred)
+        if first is not decoded and all(identity):
+            self.broken.add(identity)
+            self._record(
+                identity, [_duplicate_error(decoded.document, first.document)], deferred=decoded.deferred
+            )
+
+    def _record(self, identity: ObjectKey, diagnostics: list[Diagnostic], *, deferred: bool) -> None:
+        if deferred and diagnostics:
+            self.unreported.setdefault(identity, []).extend(diagnostics)
+        else:
+            self.diagnostics.extend(diagnostics)
+
+    def build(self) -> Inventory:
+        resources = [
+            item.resource for key, item in self.values.items() if key not in self.broken and item.resource
+        ]
+        return Inventory(
+            harnesses={(x.namespace, x.name): x for x in resources if isinstance(x, Harness)},
+            templates={(x.namespace, x.name): x for x in resources if isinstance(x, AgentTemplate)},
+            model_configs={(x.namespace, x.name): x for x in resources if isinstance(x, ModelConfig)},
+            mcp_servers={(x.ref.kind, x.namespace, x.name): x for x in resources if isinstance(x, McpServer)},
+            config_maps={(x.namespace, x.name): x for x in resources if isinstance(x, ConfigMap)},
+            secrets=_merge_secrets([x for x in resources if isinstance(x, Secret)]),
+            agents={(x.namespace, x.name): x for x in resources if isinstance(x, Agent)},
+            egress_policies={(x.namespace, x.name): x for x in resources if isinstance(x, EgressPolicy)},
+            agent_plugins={(x.namespace, x.name): x for x in resources if isinstance(x, AgentPlugin)},
+            platform_agents={(x.namespace, x.name): x for x in resources if isinstance(x, PlatformAgent)},
+            broken=frozenset(key for key in self.broken if all(key)),
+            deferred_errors={key: tuple(errors) for key, errors in self.unreported.items()},
+        )
+
+
+def _object_key(decoded: DecodedDocument) -> ObjectKey:
+    ref = decoded.document.ref
+    return ref.kind, ref.namespace or "", ref.name or ""
+
+
+def _merge_secrets(secrets: list[Secret]) -> dict[tuple[str, str], Secret]:
+    """Index Secrets by namespace and name, merging the keys if several manifests create the same one."""
+    merged: dict[tuple[str, str], Secret] = {}
+    for item in secrets:
+        key = (item.namespace, item.name)
+        first = merged.get(key)
+        merged[key] = item if first is None else _with_keys(first, first.keys | item.keys)
+    return merged
+
+
+def _with_keys(secret: Secret, keys: frozenset[str]) -> Secret:
+    spec: dict[str, Any] = {"keys": sorted(keys)}
+    return Secret(secret.ref, spec, secret.document, keys=keys)
+
+
+def _duplicate_error(document: Document, first: Document) -> Diagnostic:
+    name: FieldPath = ("metadata", "name")
+    ref, here, there = document.ref, document.position(name), first.position(name)
+    if first.entrypoint and document.entrypoint and first.entrypoint != document.entrypoint:
+        hint = "use one project per environment, each with its own `spec.entrypoints`"
+        # A deployer's label is `FILE (NAME)`, and `spec.entrypoints` can select only whole files.
+        file, other = (it.rpartition(" (")[0] for it in (first.entrypoint, document.entrypoint))
+        if file == other and file.endswith(MANIFEST_SUFFIXES):
+            hint = f"split `{file}` into one file per environment, and list each in a separate project"
+        return document.diagnostic(
+            Reason.DUPLICATE_OBJECT,
+            name,
+            f"{ref.kind} `{ref.namespace}/{ref.name}` is defined differently by the entry points"
+            f" `{first.entrypoint}` and `{document.entrypoint}`",
+            hint=hint,
+        )
+    return document.diagnostic(
+        Reason.DUPLICATE_OBJECT,
+        name,
+        f"{ref.kind} `{ref.namespace}/{ref.name}` is defined twice: at {there} and at {here}",
+        hint="remove or rename one of them",
+    )
+
+
+def _check_envelope(
+    document: Document, *, any_name: bool = False, annotations: bool = False
+) -> Iterator[Diagnostic]:
+    """Validate a manifest's `metadata` and reject unknown top-level fields.
+
+    If `any_name` is set, `metadata.name` only has to be non-empty, instead of a valid Kubernetes name.
+    `metadata.annotations` is checked only if `annotations` is set.
+    """
+    yield from _check_metadata(document, any_name=any_name, annotations=annotations)
+    for key in document.value:
+        if key not in _TOP_LEVEL_FIELDS:
+            hint = unknown_field_hint(key, _TOP_LEVEL_FIELDS)
+            yield document.diagnostic(Reason.UNKNOWN_FIELD, (key,), f"unknown field `{key}`", hint=hint)
+
+
+def _check_metadata(document: Document, *, any_name: bool, annotations: bool) -> Iterator[Diagnostic]:
+    metadata = document.value.get("metadata")
+    if not isinstance(metadata, dict) and metadata is not None:
+        message, hint = "`metadata` must be an object", "set `metadata.name` and `metadata.namespace`"
+        yield document.diagnostic(Reason.INVALID_SPEC, ("metadata",), message, hint=hint)
+        return
+    metadata = metadata or {}
+    for key in metadata:
+        if key not in _METADATA_FIELDS:
+            message = f"unknown field `{key}`"
+            hint = unknown_field_hint(key, _METADATA_FIELDS)
+            yield document.diagnostic(Reason.UNKNOWN_FIELD, ("metadata", key), message, hint=hint)
+    yield from _check_name(document, "name", metadata.get("name"), bool if any_name else is_dns_subdomain)
+    yield from _check_name(document, "namespace", metadata.get("namespace"), is_dns_label)
+    yield from _check_labels(document, metadata.get("labels"))
+    if annotations:
+        yield from _check_annotations(document, metadata.get("annotations"))
+
+
+def _check_name(
+    document: Document, key: str, value: object, valid: Callable[[str], bool]
+) -> Iterator[Diagnostic]:
+    if value is None or value == "":
+        message, hint = f"`metadata.{key}` is required", f"set `metadata.{key}`"
+        if key == "namespace":
+            hint += ", or set a default with `spec.namespace` in `kagent-render.yaml`"
+    elif not isinstance(value, str):
+        message, hint = f"`metadata.{key}` must be a string", "put the value in quotes"
+    elif not valid(value):
+        message = f"`metadata.{key}` is not a valid Kubernetes name"
+        hint = "use lower-case letters, digits and `-`, and begin and end with a letter or digit"
+    else:
+        return
+    yield document.diagnostic(Reason.INVALID_SPEC, ("metadata", key), message, hint=hint)
+
+
+def _check_labels(document: Document, labels: object) -> Iterator[Diagnostic]:
+    field = ("metadata", "labels")
+    if labels is None:
+        return
+    if not isinstance(labels, dict):
+        message, hint = "`metadata.labels` must be an object", "use `key: value` entries"
+        yield document.diagnostic(Reason.INVALID_SPEC, field, message, hint=hint)
+        return
+    for key, value in labels.items():
+        if not isinstance(value, str):
+            message, hint = "a label's value must be a string", "put the value in quotes"
+        elif not is_label_key(key):
+            message, hint = (
+                "invalid label key",
+                "use at most 63 letters, digits, `-`, `_` and `.` after an optional DNS prefix",
+            )
+        elif not is_label_value(value):
+            message = "invalid label value"
+            hint = "use at most 63 letters, digits, `-`, `_` and `.`"
+        else:
+            continue
+        yield document.diagnostic(Reason.INVALID_SPEC, (*field, key), message, hint=hint)
+
+
+def _check_annotations(document: Document, annotations: object) -> Iterator[Diagnostic]:
+    field = ("metadata", "annotations")
+    if annotations is None:
+        return
+    if not isinstance(annotations, dict):
+        message, hint = "`metadata.annotations` must be an object", "use `key: value` entries"
+        yield document.diagnostic(Reason.INVALID_SPEC, field, message, hint=hint)
+        return
+    for key, value in annotations.items():
+        if not isinstance(value, str):
+            message, hint = "an annotation's value must be a string", "put the value in quotes"
+            yield document.diagnostic(Reason.INVALID_SPEC, (*field, key), message, hint=hint)
+
+
+def _decode_config_map(document: Document) -> ConfigMap | list[Diagnostic]:
+    if errors := _check_not_encrypted(document) + _check_variables(document):
+        return errors
+    data, binary = _read_data_field(document, "data"), _read_data_field(document, "binaryData")
+    errors = _check_string_values(document, ("data",), data) + _check_string_values(
+        document, ("binaryData",), binary
+    )
+    if errors or data is None or binary is None:
+        return errors
+    return ConfigMap(document.ref, {"data": data}, document, data=data, binary=frozenset(binary))
+
+
+def _decode_secret(document: Document) -> Secret | list[Diagnostic]:
+    """Read the key names of a Secret, without using its values."""
+    data, text = _read_data_field(document, "data"), _read_data_field(document, "stringData")
+    errors = _check_mapping(document, ("data",), data) + _check_mapping(document, ("stringData",), text)
+    if data is None or text is None:
+        return errors
+    return _build_secret(document, document.ref, {*data, *text})
+
+
+def _decode_external_secret(document: Document) -> Secret | list[Diagnostic]:
+    """Derive the name and keys of the Secret that an ExternalSecret creates.
+
+    Return an empty list if the ExternalSecret uses `dataFrom` or `templateFrom`, because its manifest then
+    does not list the keys.
+
+    The keys normally come from `spec.data`. Keys in `spec.target.template.data` replace those, or are added
+    to them if the template's `mergePolicy` is `Merge`.
+    """
+    spec = _get_mapping(document.value, "spec")
+    target = _get_mapping(spec, "target")
+    template = _get_mapping(target, "template")
+    if spec.get("dataFrom") or template.get("templateFrom"):
+        return []
+    fetched = {
+        item["secretKey"]
+        for item in spec.get("data") or ()
+        if isinstance(item, dict) and isinstance(item.get("secretKey"), str)
+    }
+    templated = set(_get_mapping(template, "data"))
+    keys = templated if templated and template.get("mergePolicy") != "Merge" else fetched | templated
+    return _build_secret(document, _override_ref(document.ref, target.get("name"), None), keys)
+
+
+def _decode_sealed_secret(document: Document) -> Secret:
+    """Derive the Secret that a SealedSecret creates."""
+    spec = _get_mapping(document.value, "spec")
+    template = _get_mapping(spec, "template")
+    metadata = _get_mapping(template, "metadata")
+    keys = {*_get_mapping(spec, "encryptedData"), *_get_mapping(template, "data")}
+    ref = _override_ref(document.ref, metadata.get("name"), metadata.get("namespace"))
+    return _build_secret(document, ref, keys)
+
+
+def _read_data_field(document: Document, key: str) -> dict[str, Any] | None:
+    """Return the mapping at `key`, `{}` if it is missing, or None if it has the wrong type."""
+    value = document.value.get(key)
+    if value is None:
+        return {}
+    return value if isinstance(value, dict) else None
+
+
+def _check_string_values(
+    document: Document, field: FieldPath, value: Mapping[str, Any] | None
+) -> list[Diagnostic]:
+    if value is None:
+        return _check_mapping(document, field, value)
+    message = "a ConfigMap's values must be strings"
+    return [
+        document.diagnostic(Reason.INVALID_SPEC, (*field, key), message, hint="put the value in quotes")
+        for key, item in value.items()
+        if not isinstance(item, str)
+    ]
+
+
+def _check_mapping(document: Document, field: FieldPath, value: object) -> list[Diagnostic]:
+    if value is not None:
+        return []
+    message = f"`{field[-1]}` must be an object"
+    return [
+        document.diagnostic(
+            Reason.INVALID_SPEC, field, message, hint="use `key: value` entries", sensitive=True
+        )
+    ]
+
+
+def _build_secret(document: Document, ref: ObjectRef, keys: set[str]) -> Secret:
+    return Secret(ref, {"keys": sorted(keys)}, document, keys=frozenset(keys))
+
+
+def _get_mapping(value: Mapping[str, Any], key: str) -> Mapping[str, Any]:
+    child = value.get(key)
+    return child if isinstance(child, dict) else {}
+
+
+def _override_ref(ref: ObjectRef, name: Any, namespace: Any) -> ObjectRef:
+    return ObjectRef(
+        ref.api_version,
+        ref.kind,
+        namespace if isinstance(namespace, str) and namespace else ref.namespace,
+        name if isinstance(name, str) and name else ref.name,
+    )
+
+
+_SUPPORTING_DECODERS: Final[
+    dict[tuple[str, str], Callable[[Document], ConfigMap | Secret | list[Diagnostic]]]
+] = {
+    ("", "ConfigMap"): _decode_config_map,
+    ("", "Secret"): _decode_secret,
+    ("external-secrets.io", "ExternalSecret"): _decode_external_secret,
+    ("bitnami.com", "SealedSecret"): _decode_sealed_secret,
+}

@@ -1,0 +1,94 @@
+"""External objects: objects that agents use, but that something other than the repository installs.
+
+Users record them in `.kagent/external/`, usually with `kubectl get -o yaml`. They are compiled and pinned
+like any other input, and the lock marks them as external.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterable, Iterator
+from typing import Final
+
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.formats.document import Document
+from kagent_render.manifests.config import EntryPoint
+
+EXTERNAL_DIRECTORY: Final = ".kagent/external"
+
+_CHART_OBJECTS: Final = {
+    "ModelConfig": ("default-model-config",),
+    "RemoteMCPServer": ("kagent-tool-server", "kagent-api", "kagent-grafana-mcp"),
+    "ConfigMap": ("kagent-builtin-prompts",),
+    "Harness": ("kagent-default", "claude-default", "codex-default"),
+    "Service": ("kagent-querydoc", "kagent-tools"),
+    "Agent": (
+        *("argo-rollouts-conversion-agent", "cilium-debug-agent", "cilium-manager-agent"),
+        *("cilium-policy-agent", "helm-agent", "istio-agent", "k8s-agent", "kgateway-agent"),
+        *("observability-agent", "promql-agent"),
+    ),
+}
+"""The names of the objects that kagent's Helm chart installs when its release is named `kagent`, by kind."""
+
+
+def is_external(document: Document) -> bool:
+    """Return whether an object was read from `.kagent/external/`."""
+    return document.path.startswith(f"{EXTERNAL_DIRECTORY}/")
+
+
+def report_missing(
+    referrer: Document,
+    reason: Reason,
+    field: FieldPath,
+    kind: str,
+    name: str,
+    *,
+    namespace: str | None = None,
+    similar: str | None = None,
+) -> Diagnostic:
+    """Build the error for a reference to an object that is not in the project.
+
+    If kagent's Helm chart installs an object with this name, the error says so and gives the command that
+    records the object. Committing it as an ordinary manifest would give it a second owner in the cluster.
+
+    Args:
+        referrer: The object that contains the reference.
+        reason: The reason code of the error.
+        field: The position of the reference in `referrer`.
+        kind: The kind of the missing object.
+        name: The name of the missing object.
+        namespace: The namespace of the missing object. Defaults to that of `referrer`.
+        similar: The name of an existing object that the user may have meant.
+    """
+    namespace = namespace or referrer.ref.namespace or ""
+    message = f"no {kind} `{name}` in namespace `{namespace}`"
+    if name in _CHART_OBJECTS.get(kind, ()):
+        message += "; kagent's Helm chart installs an object with this name"
+        # A cluster can serve the same kind in both `kagent.dev` and `api.kagent.dev`.
+        resource = kind.lower() + ("" if kind in ("ConfigMap", "Service") else f".{referrer.ref.group}")
+        get = shlex.join(["kubectl", "get", resource, name, "-n", namespace, "-o", "yaml"])
+        file = shlex.quote(f"{EXTERNAL_DIRECTORY}/{namespace}.{name}.yaml")
+        hint = f"to record it, run in the project directory: mkdir -p {EXTERNAL_DIRECTORY} && {get} > {file}"
+    elif referrer.entrypoint and not similar:
+        hint = (
+            f"add it to `{referrer.entrypoint}` or record it in `{EXTERNAL_DIRECTORY}/`;"
+            " kustomize does not update this reference if it adds a prefix, suffix or hash to the name"
+        )
+    elif similar:
+        hint = f"did you mean `{similar}`?"
+    else:
+        hint = f"commit its manifest or, if something else installs it, record it in `{EXTERNAL_DIRECTORY}/`"
+    return referrer.diagnostic(reason, field, message, hint=hint)
+
+
+def check_not_deployed(entrypoints: Iterable[EntryPoint]) -> Iterator[Diagnostic]:
+    """Report the external objects that an entry point would deploy."""
+    for entry in entrypoints:
+        for document in filter(is_external, entry.documents):
+            yield document.diagnostic(
+                Reason.BUILD_UNSUPPORTED,
+                ("kind",),
+                f"`{entry.label}` would deploy the external {document.ref.kind} `{document.ref.name}`",
+                hint=f"keep `{EXTERNAL_DIRECTORY}/` out of the build, or make it an ordinary manifest",
+            )

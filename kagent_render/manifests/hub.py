@@ -1,0 +1,575 @@
+"""Immutable, version-independent types for validated manifests.
+
+Every API version is converted to these types, following the hub-and-spoke model of Kubernetes API conversion.
+The rest of the renderer therefore does not depend on manifest versions.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from enum import StrEnum
+from typing import Any, Final
+
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, ObjectRef
+from kagent_render.common.formats.document import Document, mark_sensitive, translate_fields
+from kagent_render.common.values import value_class
+
+KAGENT_V1: Final = "api.kagent.dev/v1alpha3"
+"""The API version of kagent 1.0."""
+
+NAMESPACED_REFERENCES: Final = ("modelConfig", "modelConfigRef", "server")
+"""The reference fields that may have a `namespace` in kagent 1.0."""
+
+KUBEAGENTS_GROUP: Final = "kubeagents.x-k8s.io"
+"""The API group of AgentPlugin and PlatformAgent."""
+
+IMAGE_VOLUMES_ANNOTATION: Final = f"{KUBEAGENTS_GROUP}/enable-image-volumes"
+"""PlatformAgent annotation that turns image volumes on or off, regardless of the cluster version."""
+
+DEFAULT_HOME: Final = "/opt/data"
+"""Default home directory of a PlatformAgent."""
+
+
+@value_class
+class ManifestObject:
+    """Base class for decoded objects.
+
+    Attributes:
+        spec: The raw spec with defaults applied and nulls removed. Locks record its digest.
+        document: The source manifest, for positioning diagnostics.
+    """
+
+    ref: ObjectRef
+    spec: Mapping[str, Any]
+    document: Document
+
+    @property
+    def namespace(self) -> str:
+        """The object's namespace."""
+        return self.ref.namespace or ""
+
+    @property
+    def name(self) -> str:
+        """The object's name."""
+        return self.ref.name or ""
+
+    @property
+    def is_v1(self) -> bool:
+        """Whether the object uses the API of kagent 1.0."""
+        return self.ref.api_version == KAGENT_V1
+
+    @property
+    def title(self) -> str:
+        """The object's kind and name, formatted for messages."""
+        return f"{self.ref.kind} `{self.name}`"
+
+
+class Variant(StrEnum):
+    """The runtime that a Harness selects."""
+
+    PYTHON = "python"
+    KAGENT = "kagent"
+    CLAUDE = "claude"
+    CODEX = "codex"
+    BYO = "byo"
+
+
+class Isolation(StrEnum):
+    """Whether a sub-agent runs in its parent's runtime or in a separate one."""
+
+    SHARED = "Shared"
+    DEDICATED = "Dedicated"
+
+
+@value_class
+class LabelRequirement:
+    """One `matchExpressions` entry; `operator` is In, NotIn, Exists or DoesNotExist."""
+
+    key: str
+    operator: str
+    values: tuple[str, ...] = ()
+
+    def matches(self, labels: Mapping[str, str]) -> bool:
+        """Return whether `labels` satisfy the requirement."""
+        if self.operator == "Exists":
+            return self.key in labels
+        if self.operator == "DoesNotExist":
+            return self.key not in labels
+        chosen = self.key in labels and labels[self.key] in self.values
+        return chosen if self.operator == "In" else not chosen
+
+
+@value_class
+class LabelSelector:
+    """A Kubernetes label selector. An empty selector matches everything."""
+
+    requirements: tuple[LabelRequirement, ...] = ()
+
+    def matches(self, labels: Mapping[str, str]) -> bool:
+        """Return whether `labels` satisfy all requirements."""
+        return all(requirement.matches(labels) for requirement in self.requirements)
+
+
+@value_class
+class SecretKeyRef:
+    """A reference to a Secret key in the same namespace. The renderer never reads the value."""
+
+    name: str
+    key: str
+    optional: bool = False
+
+
+@value_class
+class EnvEntry:
+    """A Harness environment variable, with either a literal value or a Secret reference."""
+
+    name: str
+    value: str | None = None
+    credential: SecretKeyRef | None = None
+
+
+@value_class
+class ActorJwt:
+    """A token that identifies the actor. Substrate's egress gateway issues it and adds it to requests."""
+
+    audiences: tuple[str, ...]
+    expiration_seconds: int
+
+
+@value_class
+class Memory:
+    """Long-term memory settings. `model_config` names the embedding model."""
+
+    model_config: str
+    ttl_days: int | None = None
+
+
+@value_class
+class Compaction:
+    """Settings for summarizing long conversations. Without `model_config`, the agent's model does it."""
+
+    interval: int | None = None
+    overlap_size: int | None = None
+    token_threshold: int | None = None
+    event_retention_size: int | None = None
+    model_config: str | None = None
+    prompt_template: str | None = None
+
+
+@value_class
+class Harness(ManifestObject):
+    """A runtime for agents, with its infrastructure settings.
+
+    `image`, `worker_pool` and `snapshot_location` can be None to use the project defaults.
+    `admission` selects the AgentTemplates that may run on the Harness. If it is None, none may.
+    A kagent 1.0 Harness has no `admission`, because any Agent in its namespace may use it.
+    """
+
+    variant: Variant
+    image: str | None
+    env: tuple[EnvEntry, ...]
+    worker_pool: str | None
+    snapshot_location: str | None
+    admission: LabelSelector | None
+    command: tuple[str, ...] = ()
+    args: tuple[str, ...] = ()
+    memory: Memory | None = None
+    compaction: Compaction | None = None
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class OciSource:
+    """An OCI image pinned by digest: `<reference>@sha256:<64 hex>`."""
+
+    reference: str
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class GitSource:
+    """A commit in an HTTP(S) Git repository. `commit` is the full lowercase hash."""
+
+    url: str
+    commit: str
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class S3Source:
+    """A specific version of an S3 object."""
+
+    bucket: str
+    key: str
+    version_id: str
+    endpoint: str | None = None
+    region: str | None = None
+
+
+Origin = OciSource | GitSource | S3Source
+
+
+@value_class
+class ArtifactSource:
+    """A directory within an immutable artifact. An empty `path` means the artifact's root."""
+
+    origin: Origin
+    path: str = ""
+
+
+@value_class
+class McpBinding:
+    """The tools that an agent may use from one MCP server. Empty `tools` means all of them."""
+
+    server_kind: str
+    server_name: str
+    tools: tuple[str, ...]
+    require_approval: bool = False
+
+
+@value_class
+class AgentBinding:
+    """A sub-agent that its parent can call as a tool."""
+
+    name: str
+    description: str
+    template: str
+    isolation: Isolation
+
+
+ToolBinding = McpBinding | AgentBinding
+
+
+@value_class
+class ConfigMapKeyRef:
+    """A reference to a ConfigMap key in the same namespace."""
+
+    name: str
+    key: str
+
+
+@value_class
+class PromptSource:
+    """A ConfigMap whose keys a prompt template can include."""
+
+    config_map: str
+    alias: str | None = None
+
+    @property
+    def identifier(self) -> str:
+        """The name by which a prompt's `include` calls refer to this ConfigMap: its alias or its name."""
+        return self.alias or self.config_map
+
+
+@value_class
+class Skill:
+    """A standalone Agent Skill."""
+
+    name: str
+    source: ArtifactSource
+
+
+@value_class
+class PluginBundle:
+    """Agent Skills selected from one Agent Plugins package."""
+
+    source: ArtifactSource
+    skills: tuple[str, ...]
+
+
+@value_class
+class AgentTemplate(ManifestObject):
+    """An agent's model, prompt, tools and skills.
+
+    A template that is written inline in an Agent has that Agent's `ref`.
+
+    Attributes:
+        model_config: None if omitted, which only a `byo` Harness accepts.
+        prompt_sources: None if the prompt is plain text rather than a Go template.
+        harnesses: The names in `spec.harnesses.include`. None in v1alpha3, which has no such field.
+    """
+
+    labels: Mapping[str, str]
+    description: str
+    model_config: str | None
+    system_prompt: str | ConfigMapKeyRef
+    prompt_sources: tuple[PromptSource, ...] | None
+    tools: tuple[ToolBinding, ...]
+    skills: tuple[Skill, ...]
+    plugins: tuple[PluginBundle, ...]
+    harnesses: tuple[str, ...] | None
+    output_schema: Mapping[str, Any] | ConfigMapKeyRef | None = None
+    output_schema_strict: bool = False
+
+    def __post_init__(self) -> None:
+        """Let the compiler use the field paths of `kagent.dev` AgentTemplates for kagent 1.0 too."""
+        if self.is_v1:
+            translate = _inline_template_field if self.is_inline else _v1_template_field
+            object.__setattr__(self, "document", translate_fields(self.document, translate))
+
+    @property
+    def is_inline(self) -> bool:
+        """Whether the template is written inside an Agent."""
+        return self.ref.kind == "Agent"
+
+    @property
+    def key(self) -> str:
+        """A unique name within the namespace, even if an Agent and an AgentTemplate have the same name."""
+        return f"Agent/{self.name}" if self.is_inline else self.name
+
+
+def _v1_template_field(path: FieldPath) -> FieldPath:
+    match path:
+        case ("spec", "tools", index, "agent", *rest):
+            return ("spec", "tools", index, "subAgent", *rest)
+        case _:
+            return path
+
+
+def _inline_template_field(path: FieldPath) -> FieldPath:
+    return ("spec", "template", "inline", *_v1_template_field(path)[1:]) if path[:1] == ("spec",) else path
+
+
+@value_class
+class Agent(ManifestObject):
+    """A kagent 1.0 Agent, which runs one template on one Harness.
+
+    `template` is the name of an AgentTemplate, or the inline template itself.
+    """
+
+    labels: Mapping[str, str]
+    harness: str
+    template: str | AgentTemplate
+    egress_policies: tuple[str, ...] = ()
+
+
+@value_class
+class EgressDestination:
+    """A server that an EgressPolicy allows.
+
+    `origin` has the form `scheme://host:port`, and the host may start with `*.`. If there is a `credential`,
+    the egress gateway sets the request header `header` to `prefix` followed by that credential.
+    """
+
+    origin: str
+    credential: SecretKeyRef | ActorJwt | None = None
+    header: str = ""
+    prefix: str = ""
+
+
+@value_class
+class EgressPolicy(ManifestObject):
+    """Servers that an Agent may reach in addition to its models, MCP servers and skills."""
+
+    destinations: tuple[EgressDestination, ...]
+
+
+@value_class
+class ModelConfig(ManifestObject):
+    """A model and its provider. Provider-specific settings are in `spec`."""
+
+    provider: str
+    model: str
+    actor_jwt: ActorJwt | None = None
+
+    @property
+    def passthrough_field(self) -> str | None:
+        """The name of the field that forwards the caller's credentials to the provider, if it is enabled."""
+        return next((name for name in ("apiKeyPassthrough", "tokenPassthrough") if self.spec.get(name)), None)
+
+
+class McpProtocol(StrEnum):
+    """The transport of an MCP server."""
+
+    SSE = "SSE"
+    STREAMABLE_HTTP = "STREAMABLE_HTTP"
+
+
+@value_class
+class Header:
+    """One request header: a literal, a ConfigMap key or a Secret key."""
+
+    name: str
+    value: str | ConfigMapKeyRef | SecretKeyRef
+
+
+@value_class
+class Tls:
+    """The TLS settings of a model endpoint or an MCP server."""
+
+    disable_verify: bool = False
+    disable_system_cas: bool = False
+    ca_cert: SecretKeyRef | None = None
+
+
+@value_class
+class McpServer(ManifestObject):
+    """Connection settings from a RemoteMCPServer or MCPServer.
+
+    Timeouts are in seconds. `terminate_on_close` is None for SSE.
+    """
+
+    url: str
+    protocol: McpProtocol
+    headers: tuple[Header, ...]
+    timeout: float | None
+    sse_read_timeout: float | None
+    terminate_on_close: bool | None
+    tls: Tls | None
+    actor_jwt: ActorJwt | None = None
+    token_passthrough: bool = False
+
+
+@value_class
+class ConfigMap(ManifestObject):
+    """A ConfigMap. `binary` lists the keys of `binaryData`."""
+
+    data: Mapping[str, str]
+    binary: frozenset[str]
+
+
+@value_class
+class Secret(ManifestObject):
+    """The key names of a Secret, SealedSecret or ExternalSecret. Values are never stored."""
+
+    keys: frozenset[str]
+
+
+@value_class
+class PluginEnvVar:
+    """An environment variable of an AgentPlugin. `source` is its raw `valueFrom`."""
+
+    name: str
+    value: str | None = None
+    source: Mapping[str, Any] | None = None
+
+
+@value_class
+class AgentPlugin(ManifestObject):
+    """A plugin for a PlatformAgent, packaged as an OCI image.
+
+    Attributes:
+        agent: `spec.agentRef`.
+        profile: `spec.targetProfile`, or empty for the default profile.
+        config: Unparsed YAML from `spec.config`.
+        generation: `metadata.generation`, if the manifest was exported from a cluster.
+        target_agents: `status.targetAgents`, if the manifest was exported from a cluster.
+    """
+
+    agent: str
+    image: str
+    pull_policy: str | None = None
+    profile: str = ""
+    config: str = ""
+    env: tuple[PluginEnvVar, ...] = ()
+    generation: int | None = None
+    target_agents: tuple[str, ...] = ()
+
+    def __post_init__(self) -> None:
+        """Stop diagnostics from quoting environment values and `spec.config`, which may hold credentials."""
+        env = [
+            ("spec", "env", index, "value") for index, entry in enumerate(self.env) if entry.value is not None
+        ]
+        config = [("spec", "config")] if self.config else []
+        object.__setattr__(self, "document", mark_sensitive(self.document, [*env, *config]))
+
+
+@value_class
+class ProfileLimits:
+    """Retry and turn limits for one profile (named configuration) of a PlatformAgent."""
+
+    api_max_retries: int | None = None
+    max_turns: int | None = None
+
+
+@value_class
+class GoogleChat:
+    """The Google Chat settings of a PlatformAgent."""
+
+    enabled: bool = False
+    project: str = ""
+    subscription: str = ""
+    allowed_users: tuple[str, ...] = ()
+    mode: str = ""
+
+
+@value_class
+class Slack:
+    """The Slack settings of a PlatformAgent."""
+
+    enabled: bool = False
+    allowed_users: tuple[str, ...] = ()
+
+
+@value_class
+class PlatformAgent(ManifestObject):
+    """The fields of a kube-agents PlatformAgent that affect its plugins.
+
+    Attributes:
+        tuning: Limits keyed by `default`, `platform` or `cluster`.
+        variables: Names of the variables in `deployment.env` that have literal values.
+        volumes: Names of the volumes that `deployment` adds to the pod.
+        mounts: Paths at which `deployment` mounts volumes.
+        pod_annotations: Annotations that override those set by the operator.
+    """
+
+    annotations: Mapping[str, str] = field(default_factory=dict)
+    home: str = DEFAULT_HOME
+    tuning: Mapping[str, ProfileLimits] = field(default_factory=dict)
+    max_in_progress: int | None = None
+    memory_provider: str = ""
+    front_door: bool = False
+    google_chat: GoogleChat | None = None
+    slack: Slack | None = None
+    replicas: int = 1
+    variables: tuple[str, ...] = ()
+    volumes: tuple[str, ...] = ()
+    mounts: tuple[str, ...] = ()
+    pod_annotations: Mapping[str, str] = field(default_factory=dict)
+
+    def __post_init__(self) -> None:
+        """Stop diagnostics from quoting environment variable values, which may hold credentials."""
+        env = (self.spec.get("deployment") or {}).get("env") or ()
+        env_path = ("spec", "deployment", "env")
+        literals = [(*env_path, index, "value") for index, entry in enumerate(env) if "value" in entry]
+        object.__setattr__(self, "document", mark_sensitive(self.document, literals))
+
+
+Resource = (
+    Agent
+    | EgressPolicy
+    | Harness
+    | AgentTemplate
+    | ModelConfig
+    | McpServer
+    | ConfigMap
+    | Secret
+    | AgentPlugin
+    | PlatformAgent
+)
+
+
+@value_class
+class Inventory:
+    """All validated objects of a project, for resolving references between them.
+
+    Most attributes are keyed by `(namespace, name)`. The three below hold several kinds, so they are keyed
+    by `(kind, namespace, name)`.
+
+    Attributes:
+        mcp_servers: RemoteMCPServers and MCPServers.
+        broken: Objects that exist but are invalid. A pair that refers to one fails, but does not
+            misleadingly report the object as missing.
+        deferred_errors: Errors in ConfigMaps and Secrets, to report if the object is referenced.
+    """
+
+    harnesses: Mapping[tuple[str, str], Harness]
+    templates: Mapping[tuple[str, str], AgentTemplate]
+    model_configs: Mapping[tuple[str, str], ModelConfig]
+    mcp_servers: Mapping[tuple[str, str, str], McpServer]
+    config_maps: Mapping[tuple[str, str], ConfigMap]
+    secrets: Mapping[tuple[str, str], Secret]
+    broken: frozenset[tuple[str, str, str]] = frozenset()
+    deferred_errors: Mapping[tuple[str, str, str], tuple[Diagnostic, ...]] = field(default_factory=dict)
+    agent_plugins: Mapping[tuple[str, str], AgentPlugin] = field(default_factory=dict)
+    platform_agents: Mapping[tuple[str, str], PlatformAgent] = field(default_factory=dict)
+    agents: Mapping[tuple[str, str], Agent] = field(default_factory=dict)
+    egress_policies: Mapping[tuple[str, str], EgressPolicy] = field(default_factory=dict)

@@ -1,0 +1,159 @@
+"""Build JSON Schemas of manifests for editors and linters, from the pydantic models.
+
+The schemas accept every manifest that `kagent-render check` accepts, unless it sets a field to null. They
+miss some errors that the command finds, such as conflicting fields and references to missing objects.
+"""
+
+from __future__ import annotations
+
+import ast
+import functools
+import importlib
+import inspect
+import itertools
+from collections.abc import Mapping
+from typing import Any, Final
+
+from pydantic.json_schema import GenerateJsonSchema
+from pydantic_core import core_schema
+
+from kagent_render.manifests.base import StrictModel
+from kagent_render.manifests.decoding import KIND_VERSIONS
+from kagent_render.manifests.hub import KAGENT_V1, NAMESPACED_REFERENCES
+from kagent_render.manifests.paths import CONFIG_API_VERSION, CONFIG_KIND
+from kagent_render.manifests.renderconfig import RenderConfigSpec
+
+Schema = dict[str, Any]
+
+DRAFT: Final = "http://json-schema.org/draft-07/schema#"
+"""Draft 7 is the newest version that YAML editors widely support."""
+
+SPEC_MODELS: Final[Mapping[tuple[str, str], type[StrictModel]]] = {
+    **{key: version.model for key, version in KIND_VERSIONS.items()},
+    (CONFIG_API_VERSION, CONFIG_KIND): RenderConfigSpec,
+}
+"""The model of each kind's `spec`, keyed by `(apiVersion, kind)`."""
+
+
+def schema_path(api_version: str, kind: str) -> str:
+    """Return a schema's file path as kubeconform expects it, such as `kagent.dev/harness_v1alpha3.json`."""
+    group, _, version = api_version.partition("/")
+    return f"{group}/{kind.lower()}_{version}.json"
+
+
+def build_schema_files() -> dict[str, Schema]:
+    """Build one schema for each version of each kind, and `all.json`. The keys are relative paths."""
+    files = {
+        schema_path(*key): {"$schema": DRAFT, **_build_manifest_schema(*key, pointer="#")}
+        for key in SPEC_MODELS
+    }
+    return {**files, "all.json": build_schema()}
+
+
+def build_schema(kind: str | None = None) -> Schema:
+    """Build a schema for every version of one kind, or of all kinds.
+
+    It selects a definition by the manifest's `apiVersion` and `kind`, and accepts any other manifest.
+    """
+    definitions: Schema = {}
+    branches = [_if_then({"kind": "List"}, {"properties": {"items": {"items": {"$ref": "#"}}}})]
+    for api_version, name in SPEC_MODELS:
+        if kind in (None, name):
+            key = f"{name}.{api_version.replace('/', '.')}"
+            pointer = f"#/definitions/{key}"
+            definitions[key] = _build_manifest_schema(api_version, name, pointer)
+            branches.append(_if_then({"apiVersion": api_version, "kind": name}, {"$ref": pointer}))
+    title = kind or "Manifests that kagent-render reads"
+    return {"$schema": DRAFT, "title": title, "allOf": branches, "definitions": definitions}
+
+
+def _if_then(values: Mapping[str, str], then: Schema) -> Schema:
+    properties = {name: {"const": value} for name, value in values.items()}
+    return {"if": {"type": "object", "properties": properties, "required": [*values]}, "then": then}
+
+
+def _build_manifest_schema(api_version: str, kind: str, pointer: str) -> Schema:
+    """Build the schema of a whole manifest. `pointer` is the JSON Pointer at which it will be placed."""
+    spec = SPEC_MODELS[api_version, kind].model_json_schema(
+        ref_template=f"{pointer}/definitions/{{model}}",
+        schema_generator=_KagentV1Generator if api_version == KAGENT_V1 else _ManifestGenerator,
+    )
+    definitions = spec.pop("$defs", {})
+    return {
+        "title": kind,
+        "type": "object",
+        "properties": {
+            "apiVersion": {"const": api_version},
+            "kind": {"const": kind},
+            "metadata": {"description": "Standard Kubernetes object metadata.", "type": "object"},
+            "spec": spec,
+            "status": {"description": "Not validated."},
+        },
+        "required": ["apiVersion", "kind", "spec"],
+        "additionalProperties": False,
+        "definitions": definitions,
+    }
+
+
+class _ManifestGenerator(GenerateJsonSchema):
+    """Describes optional fields as Kubernetes does, without null, and adds field docstrings."""
+
+    def field_title_should_be_set(self, schema: object) -> bool:  # noqa: ARG002
+        return False
+
+    def nullable_schema(self, schema: core_schema.NullableSchema) -> Schema:
+        return self.generate_inner(schema["schema"])
+
+    def default_schema(self, schema: core_schema.WithDefaultSchema) -> Schema:
+        if schema.get("default") is None:
+            return self.generate_inner(schema["schema"])
+        return super().default_schema(schema)
+
+    def str_schema(self, schema: core_schema.StringSchema) -> Schema:
+        result = super().str_schema(schema)
+        if "pattern" in result:  # JavaScript has no POSIX character classes.
+            result["pattern"] = result["pattern"].replace("[:space:]", r"\s")
+        return result
+
+    def model_schema(self, schema: core_schema.ModelSchema) -> Schema:
+        result, model = super().model_schema(schema), schema["cls"]
+        for base in reversed(model.__mro__[: model.__mro__.index(StrictModel)]):
+            for name, text in _read_field_docstrings(base.__module__).get(base.__name__, {}).items():
+                if field := model.model_fields.get(name):
+                    result["properties"][field.alias]["description"] = text
+        return result
+
+
+class _KagentV1Generator(_ManifestGenerator):
+    """Adds `namespace` to kagent 1.0's references. The models omit it, because validation removes it."""
+
+    def model_schema(self, schema: core_schema.ModelSchema) -> Schema:
+        result = super().model_schema(schema)
+        namespace = {"description": "If set, it must be this object's own namespace.", "type": "string"}
+        for name in result["properties"].keys() & NAMESPACED_REFERENCES:
+            field = result["properties"][name]
+            reference = self.resolve_ref_schema(field)
+            properties = {**reference["properties"], "namespace": namespace}
+            result["properties"][name] = {**reference, "properties": properties}
+            result["properties"][name]["description"] = field["description"]
+        return result
+
+
+@functools.cache
+def _read_field_docstrings(module: str) -> Mapping[str, Mapping[str, str]]:
+    """Return the field docstrings in a module, by class and field name.
+
+    pydantic's `use_attribute_docstrings` reads them at import time, which would slow down every command.
+    """
+    tree = ast.parse(inspect.getsource(importlib.import_module(module)))
+    return {
+        node.name: {
+            ast.unparse(field.target): " ".join(str(text.value.value).split())
+            for field, text in itertools.pairwise(node.body)
+            if isinstance(field, ast.AnnAssign)
+            and isinstance(text, ast.Expr)
+            and isinstance(text.value, ast.Constant)
+        }
+        for node in tree.body
+        if isinstance(node, ast.ClassDef)
+    }

@@ -1,0 +1,221 @@
+"""Extract the objects that the renderer uses from YAML and JSON files."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import re
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Any, Final
+
+from kagent_render.common.diagnostics.model import FieldPath
+from kagent_render.common.diagnostics.wording import suggest
+from kagent_render.common.formats.document import Document, Locator
+from kagent_render.common.formats.yaml_reader import YAMLDocument, read_yaml
+from kagent_render.common.fs import Reader, ReadError
+
+PRIMARY_KINDS: Final = frozenset(
+    (
+        *(
+            ("kagent.dev", kind)
+            for kind in ("Harness", "AgentTemplate", "ModelConfig", "RemoteMCPServer", "MCPServer")
+        ),
+        *(
+            ("api.kagent.dev", kind)
+            for kind in (
+                "Agent",
+                "Harness",
+                "AgentTemplate",
+                "ModelConfig",
+                "RemoteMCPServer",
+                "EgressPolicy",
+            )
+        ),
+        *(("kubeagents.x-k8s.io", kind) for kind in ("AgentPlugin", "PlatformAgent")),
+        ("render.kagent.dev", "CapabilityRecord"),
+    )
+)
+"""The group and kind of objects that are always validated."""
+
+SUPPORTING_KINDS: Final = frozenset(
+    (
+        ("", "ConfigMap"),
+        ("", "Secret"),
+        ("external-secrets.io", "ExternalSecret"),
+        ("bitnami.com", "SealedSecret"),
+    )
+)
+"""The group and kind of objects whose errors are reported only if a primary object references them."""
+_MAX_KIND_LENGTH: Final = 63
+_KIND_SIMILARITY: Final = 0.8  # low enough for one wrong or transposed letter in `Agent`
+
+_PRIMARY_GROUPS: Final = frozenset(group for group, _ in PRIMARY_KINDS)
+_JSON_ESCAPE: Final = re.compile(rb"\\\\|\\/|\\u(?i:d[89ab][0-9a-f]{2})\\u(?i:d[c-f][0-9a-f]{2})")
+
+
+def as_yaml(path: str, data: bytes) -> bytes:
+    """Prepare a `.json` file for the YAML parser by decoding escaped slashes and surrogate pairs."""
+    if not path.endswith(".json"):
+        return data
+    return _JSON_ESCAPE.sub(
+        lambda it: it[0] if it[0] == rb"\\" else json.loads(b'"%b"' % it[0]).encode(), data
+    )
+
+
+def read_objects(path: str, data: bytes) -> list[Document]:
+    """Parse a YAML or JSON file and return the Kubernetes objects that the renderer uses, in order.
+
+    Raises:
+        YAMLInvalidError: The file is not valid YAML.
+    """
+    return [
+        manifest
+        for document in read_yaml(as_yaml(path, data))
+        for manifest in extract_objects(path, document)
+    ]
+
+
+def extract_objects(path: str, document: YAMLDocument) -> Iterator[Document]:
+    """Yield the objects in a YAML document that the renderer uses, including those inside a List."""
+    return filter(is_input, unwrap_lists(path, document.value, document.locator))
+
+
+def unwrap_lists(path: str, value: object, locator: Locator, prefix: FieldPath = ()) -> Iterator[Document]:
+    """Yield a YAML document if it is a mapping or, if it is a Kubernetes List, the mappings in it.
+
+    kubectl applies the `items` of an object of any kind, while kustomize does so only for a List. For other
+    kinds, both the object and its items are yielded. As in kubectl, an untyped item has the type of its list.
+    """
+    if not isinstance(value, dict):
+        return
+    document = Document(path, value, locator, prefix)
+    ref, items = document.ref, value.get("items")
+    if not (ref.kind.endswith("List") and isinstance(items, list)):
+        yield document
+    for index, item in enumerate(as_list(items) if ref.kind else ()):
+        typed, kind = item, ref.kind.removesuffix("List")
+        # The YAML reader has not removed the values of an untyped Secret, so it must stay unused.
+        if isinstance(item, dict) and not (item.get("kind") or item.get("apiVersion")) and kind != "Secret":
+            typed = {**item, "apiVersion": ref.api_version, "kind": kind}
+        yield from unwrap_lists(path, typed, locator, (*prefix, "items", index))
+
+
+def is_input(document: Document) -> bool:
+    """Return whether the renderer compiles or reports objects of this kind."""
+    ref = document.ref
+    return _is_input(ref.group, ref.kind) and bool(ref.group or ref.api_version == "v1")
+
+
+def is_primary(document: Document) -> bool:
+    """Return whether an input object belongs to kagent or kube-agents, unlike a ConfigMap or Secret."""
+    return (document.ref.group, document.ref.kind) not in SUPPORTING_KINDS and is_input(document)
+
+
+def find_config_map_names(documents: Iterable[Document]) -> set[str]:
+    """Return the names of the ConfigMaps that these objects may refer to, without validating the objects."""
+    return {
+        text
+        for document in filter(is_primary, documents)
+        for field, text in walk_fields(document.value.get("spec"))
+        if field[-1:] == ("name",) and any(str(key).endswith(("From", "dataSources")) for key in field)
+    }
+
+
+def get_field(value: Any, *field: str | int) -> Any:
+    """Return the value at a path of keys and list indexes in unvalidated data, or None if it is missing."""
+    for key in field:
+        if isinstance(value, list):
+            value = value[key] if isinstance(key, int) and key < len(value) else None
+        else:
+            value = value.get(key) if isinstance(value, dict) else None
+    return value
+
+
+def as_list(value: object) -> list[Any]:
+    """Return `value` if it is a list, or else an empty list."""
+    return value if isinstance(value, list) else []
+
+
+def as_mapping(value: object) -> Mapping[str, Any]:
+    """Return `value` if it is a mapping, or else an empty mapping."""
+    return value if isinstance(value, dict) else {}
+
+
+def walk_fields(value: object, field: FieldPath = ()) -> Iterator[tuple[FieldPath, str]]:
+    """Yield the path and the text of every string in JSON-compatible data."""
+    if isinstance(value, str):
+        yield field, value
+    elif isinstance(value, dict | list):
+        for key, item in value.items() if isinstance(value, dict) else enumerate(value):
+            yield from walk_fields(item, (*field, key))
+
+
+def suggest_kind(group: str, kind: str) -> str | None:
+    """Return the supported kind that `kind` is likely a typo of, such as `Harness` for `Harnes`, or None."""
+    kinds = (*PRIMARY_KINDS, ("kagent.dev", "Agent"))  # `migrate` converts kagent 0.x Agents
+    if len(kind) > _MAX_KIND_LENGTH or (group, kind) in kinds:
+        return None
+    known = sorted(name for known_group, name in kinds if known_group == group)
+    return suggest(kind, known, cutoff=_KIND_SIMILARITY, ignore_case=True)
+
+
+def is_foreign_agent(group: str, kind: str) -> bool:
+    """Return whether this is a kagent agent kind that the renderer does not compile, such as a 0.x Agent.
+
+    SandboxTemplates count too, because agents can run code in sandboxes that have their own egress.
+    """
+    defines_agent = kind.endswith(("Agent", "AgentTemplate", "AgentHarness", "SandboxTemplate"))
+    return defines_agent and f".{group}".endswith(".kagent.dev") and (group, kind) not in PRIMARY_KINDS
+
+
+def walk_strings(value: object) -> Iterator[str]:
+    """Yield every string value in JSON-compatible data."""
+    if isinstance(value, str):
+        yield value
+    elif isinstance(value, dict | list):
+        for item in value.values() if isinstance(value, dict) else value:
+            yield from walk_strings(item)
+
+
+def _is_input(group: str, kind: str) -> bool:
+    if (group, kind) in PRIMARY_KINDS or (group, kind) in SUPPORTING_KINDS or is_foreign_agent(group, kind):
+        return True
+    return group in _PRIMARY_GROUPS and suggest_kind(group, kind) is not None
+
+
+class CachedFile:
+    """A file whose objects came from the cache. It is parsed only if a source position is needed."""
+
+    def __init__(self, reader: Reader, path: str, digest: str) -> None:
+        self._reader = reader
+        self._path = path
+        self._digest = digest
+
+    @cached_property
+    def documents(self) -> list[Document]:
+        """The file's objects, parsed on first use. Empty if the file is now unreadable or has changed."""
+        try:
+            data = self._reader.read(self._path)
+        except ReadError:
+            return []
+        return read_objects(self._path, data) if hashlib.sha256(data).hexdigest() == self._digest else []
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class CachedLocator:
+    """Finds the line and column of fields in a cached manifest, the one at index `number` in its file."""
+
+    file: CachedFile
+    number: int
+
+    def locate(self, field: FieldPath) -> tuple[int, int]:
+        """Return the line and column of a field, or (1, 1) if the file has changed."""
+        documents = self.file.documents
+        return documents[self.number].locator.locate(field) if documents else (1, 1)
+
+    def locate_literal(self, field: FieldPath) -> tuple[int, int] | None:
+        """Return the first line number and indentation of a field's text, if it is a YAML `|` block."""
+        documents = self.file.documents
+        return documents[self.number].locator.locate_literal(field) if documents else None

@@ -1,0 +1,191 @@
+"""Parse image references, `[registry/]repository[:tag][@digest]`, and choose the endpoints to contact."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Mapping
+from typing import Final
+from urllib.parse import urlsplit
+
+from kagent_render.common.diagnostics.redaction import sanitize_text
+from kagent_render.common.values import value_class
+from kagent_render.manifests.packages.oci_errors import OciError, fetch_error
+
+DOCKER_HUB: Final = "registry-1.docker.io"
+"""The API host of Docker Hub, the default registry."""
+
+_HOST: Final = re.compile(r"(?:[a-z0-9](?:[a-z0-9._-]*[a-z0-9])?|\[[0-9a-f:.]+\])(?::([0-9]{1,5}))?")
+_SEGMENT: Final = re.compile(r"[a-z0-9]+(?:(?:\.|__?|-+)[a-z0-9]+)*")
+_TAG: Final = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}")
+_DIGEST: Final = re.compile(r"sha256:[0-9a-f]{64}")
+_DEFAULT_TAG: Final = "latest"
+_MAX_NAME_LENGTH: Final = 255
+_HINT: Final = "write it as `registry/repository@sha256:` and 64 hex digits"
+
+HUB_NAMES: Final = frozenset({"docker.io", "index.docker.io", DOCKER_HUB})
+"""Aliases for Docker Hub in references and configuration files."""
+
+
+@value_class
+class DigestReference:
+    """An immutable reference to an image, by digest."""
+
+    host: str
+    repository: str
+    digest: str
+
+
+@value_class
+class TaggedReference:
+    """A mutable reference to an image, by tag."""
+
+    host: str
+    repository: str
+    tag: str
+
+
+def registry_host(reference: str) -> str:
+    """Return the registry host of a reference, defaulting to Docker Hub."""
+    return canonical_host(_split_registry(reference)[0])
+
+
+def canonical_host(registry: str) -> str:
+    """Map Docker Hub's aliases to its API host, and return other hosts unchanged."""
+    return DOCKER_HUB if registry.lower() in HUB_NAMES else registry
+
+
+def parse_reference(text: str) -> DigestReference:
+    """Parse a reference that must have a digest, ignoring any tag. Raises OciError if it is invalid."""
+    if "://" in text:
+        raise fetch_error(
+            "the reference begins with a scheme", "remove everything up to `://`", rejected=True
+        )
+    name, _, digest = text.rpartition("@")
+    registry, rest = _split_registry(name)
+    host = _parse_host(registry)
+    if not _DIGEST.fullmatch(digest):
+        raise _malformed_error("it has no sha256 digest")
+    return DigestReference(host, _parse_repository(rest, host)[0], digest)
+
+
+def parse_image(text: str) -> DigestReference | TaggedReference:
+    """Parse a container image reference, defaulting to the tag `latest`. Raises OciError if it is invalid."""
+    if not text:
+        raise _malformed_error("it is empty")
+    name, at, digest = text.rpartition("@")
+    if "@" in name or (at and "://" not in text and not _DIGEST.fullmatch(digest)):
+        raise _malformed_error("there is no sha256 digest after the first `@`")
+    if at or "://" in text:
+        return parse_reference(text)
+    registry, rest = _split_registry(text)
+    host = _parse_host(registry)
+    repository, tag = _parse_repository(rest, host)
+    return TaggedReference(host, repository, tag or _DEFAULT_TAG)
+
+
+def pin_reference(image: DigestReference | TaggedReference, digest: str) -> str:
+    """Return a fully qualified reference to `digest` in the repository of `image`."""
+    registry = "docker.io" if image.host == DOCKER_HUB else image.host
+    return f"{registry}/{image.repository}@{digest}"
+
+
+def _split_registry(name: str) -> tuple[str, str]:
+    first, slash, rest = name.partition("/")
+    if slash and ("." in first or ":" in first or first == "localhost"):
+        return first, rest
+    return DOCKER_HUB, name
+
+
+def _parse_host(registry: str) -> str:
+    host = canonical_host(registry.lower())
+    port = _HOST.fullmatch(host)
+    if not port or len(host) > _MAX_NAME_LENGTH or not 0 < int(port[1] or 1) < 1 << 16:
+        raise _malformed_error(f"`{sanitize_text(registry)}` is not a registry")
+    return host
+
+
+def _parse_repository(text: str, host: str) -> tuple[str, str]:
+    """Return the full repository name and the tag, which may be empty."""
+    name, colon, tag = text.partition(":")
+    if colon and not _TAG.fullmatch(tag):
+        raise _malformed_error(f"`{sanitize_text(tag)}` is not a tag")
+    if name != name.lower():
+        raise fetch_error(
+            f"the repository `{sanitize_text(name)}` has upper-case letters",
+            "write the repository in lower case",
+            rejected=True,
+        )
+    if len(name) > _MAX_NAME_LENGTH or not all(_SEGMENT.fullmatch(part) for part in name.split("/")):
+        raise _malformed_error(f"`{sanitize_text(name)}` is not a repository")
+    return (f"library/{name}" if host == DOCKER_HUB and "/" not in name else name), tag
+
+
+def _malformed_error(problem: str) -> OciError:
+    return fetch_error(f"the reference is malformed: {problem}", _HINT, rejected=True)
+
+
+@value_class
+class Endpoint:
+    """A repository on a registry or mirror.
+
+    `insecure_hosts` lists the hosts that may be contacted over plain HTTP. It is empty if the endpoint uses
+    HTTPS, so a redirect can never downgrade the connection.
+    """
+
+    host: str
+    repository: str
+    insecure_hosts: frozenset[str] = frozenset()
+
+    @property
+    def is_insecure(self) -> bool:
+        """Whether the endpoint uses plain HTTP."""
+        return self.host in self.insecure_hosts
+
+    @property
+    def url(self) -> str:
+        """The base URL of the host."""
+        return f"{'http' if self.is_insecure else 'https'}://{self.host}"
+
+    def url_for(self, kind: str, name: str) -> str:
+        """Return the API URL for a digest or tag. `kind` is `manifests` or `blobs`."""
+        return f"{self.url}/v2/{self.repository}/{kind}/{name}"
+
+    def is_same_origin(self, url: str) -> bool:
+        """Return whether `url` has this endpoint's scheme, host and port."""
+        parts = urlsplit(url)
+        return f"{parts.scheme}://{parts.netloc}" == self.url
+
+    def allows_url(self, url: str) -> bool:
+        """Return whether the client may follow a redirect to `url` or request a token from it.
+
+        The URL must have no embedded credentials, and must use HTTPS unless its host is in `insecure_hosts`.
+        """
+        try:
+            parts = urlsplit(url)
+            host, _ = parts.hostname, parts.port
+        except ValueError:
+            return False
+        if not host or "@" in parts.netloc or not url.isprintable():
+            return False
+        return parts.scheme == "https" or (
+            parts.scheme == "http" and parts.netloc.lower() in self.insecure_hosts
+        )
+
+
+def list_endpoints(
+    reference: DigestReference | TaggedReference, mirrors: Mapping[str, str], insecure: Collection[str]
+) -> tuple[Endpoint, ...]:
+    """Return the endpoints to try, mirrors first. `mirrors` maps a registry to its mirror's `host/path`."""
+    found = []
+    for registry, mirror in mirrors.items():
+        if canonical_host(registry.lower()) == reference.host:
+            host, _, path = mirror.partition("/")
+            repository = f"{path.strip('/')}/{reference.repository}".lstrip("/")
+            found.append(_make_endpoint(canonical_host(host.lower()), repository, insecure))
+    found.append(_make_endpoint(reference.host, reference.repository, insecure))
+    return tuple(dict.fromkeys(found))
+
+
+def _make_endpoint(host: str, repository: str, insecure: Collection[str]) -> Endpoint:
+    plain = frozenset(name.lower() for name in insecure)
+    return Endpoint(host, repository, plain if host in plain else frozenset())

@@ -1,0 +1,179 @@
+"""The in-memory files of an artifact, and the digests that pin them."""
+
+from __future__ import annotations
+
+import hashlib
+import unicodedata
+from bisect import bisect_left
+from collections.abc import Iterable, Mapping
+from dataclasses import field
+from types import MappingProxyType
+
+from kagent_render.common.values import value_class
+from kagent_render.manifests.packages.errors import ArtifactError
+
+
+@value_class
+class PackageFile:
+    """A regular file's content and executable bit."""
+
+    data: bytes
+    executable: bool = False
+
+    @property
+    def mode(self) -> int:
+        """The normalized file mode: 0o644 or 0o755."""
+        return 0o755 if self.executable else 0o644
+
+
+@value_class
+class Package:
+    """An immutable tree of files, with links replaced by copies of their targets.
+
+    Attributes:
+        files: Files by POSIX path in NFC form, sorted by path.
+        links: The resolved path of each file or directory that was reached through a link.
+        outside: Paths omitted from `files` because they link to something outside this subtree.
+        location: Where the package was read from, for messages.
+    """
+
+    files: Mapping[str, PackageFile]
+    links: Mapping[str, str] = field(default_factory=dict)
+    outside: tuple[str, ...] = ()
+    location: str = field(default="", compare=False, repr=False)
+    _paths: tuple[str, ...] = field(init=False, repr=False, compare=False)
+
+    def __post_init__(self) -> None:
+        ordered = {path: self.files[path] for path in sorted(self.files)}
+        object.__setattr__(self, "files", MappingProxyType(ordered))
+        object.__setattr__(self, "_paths", tuple(ordered))
+
+    def subtree(self, path: str) -> Package:
+        """Return the package rooted at the directory `path`, or an empty one if it does not exist.
+
+        Files that link to something outside that directory are omitted, as Agent Plugins 1.0.0 §4.1 requires.
+        Their paths are listed in the result's `outside` attribute.
+        """
+        path = unicodedata.normalize("NFC", path).strip("/")
+        if not path:
+            return self
+        root = self._real_path(path)
+        inside = self._paths_under(path)
+        outside = {name for name in inside if not self._real_path(name).startswith(f"{root}/")}
+        outside.update(name for name in self.outside if name.startswith(f"{path}/"))
+        return Package(
+            {name[len(path) + 1 :]: self.files[name] for name in inside if name not in outside},
+            {
+                name[len(path) + 1 :]: real[len(root) + 1 :]
+                for name, real in self.links.items()
+                if name.startswith(f"{path}/")
+                and real.startswith(f"{root}/")
+                and name[len(path) :] != real[len(root) :]
+            },
+            tuple(sorted(name[len(path) + 1 :] for name in outside)),
+            self.location,
+        )
+
+    def select(self, *paths: str) -> Package:
+        """Return only the files at or under `paths`, keeping their full paths."""
+        chosen = [path for path in paths if path in self.files]
+        for path in paths:
+            chosen += self._paths_under(path)
+        return Package({path: self.files[path] for path in chosen})
+
+    def directory(self, path: str) -> Package:
+        """Return the files in the directory `path`, with names relative to that directory.
+
+        Unlike `subtree`, this keeps links whose target is outside the directory.
+        """
+        return Package(
+            {name[len(path) + 1 :]: self.files[name] for name in self._paths_under(path)},
+            outside=tuple(name[len(path) + 1 :] for name in self.outside if name.startswith(f"{path}/")),
+        )
+
+    def has_directory(self, path: str) -> bool:
+        """Return whether any file exists under `path`."""
+        return bool(self._paths_under(path))
+
+    def children(self, path: str) -> tuple[str, ...]:
+        """Return the sorted names of the immediate subdirectories of `path`."""
+        below = [name[len(path) + 1 :] for name in self._paths_under(path)] if path else self._paths
+        return tuple(sorted({name.partition("/")[0] for name in below if "/" in name}))
+
+    def _paths_under(self, path: str) -> tuple[str, ...]:
+        # The paths are sorted, and "0" is the character after "/".
+        start = bisect_left(self._paths, f"{path}/")
+        return self._paths[start : bisect_left(self._paths, f"{path}0")]
+
+    def _real_path(self, path: str) -> str:
+        """Resolve the symlinks in `path`. If `a` links to `b`, then `a/file` becomes `b/file`."""
+        prefix = path
+        while prefix:
+            if prefix in self.links:
+                return self.links[prefix] + path[len(prefix) :]
+            prefix = prefix.rpartition("/")[0]
+        return path
+
+
+def tree_digest(package: Package) -> str:
+    """Return the `sha256:<hex>` digest of a package's paths, modes and contents.
+
+    It hashes one line per file, sorted by path: `mode SP path NUL size NUL sha256(content) LF`.
+    """
+    digest = hashlib.sha256()
+    for path, file in package.files.items():
+        content = hashlib.sha256(file.data).hexdigest()
+        digest.update(f"{file.mode:o} {path}\0{len(file.data)}\0{content}\n".encode())
+    return f"sha256:{digest.hexdigest()}"
+
+
+@value_class
+class PinnedSelection:
+    """The digests of the skills that a template selects from one artifact.
+
+    Attributes:
+        tree_digest: Digest of all selected files.
+        skills: Digest of each skill, by name.
+        manifest: The plugin's name and version, or None for a standalone skill.
+        location: Where the content was read from, for messages.
+    """
+
+    tree_digest: str
+    skills: Mapping[str, str]
+    manifest: tuple[str, str | None] | None = None
+    location: str = ""
+
+
+@value_class
+class LockedContent:
+    """A stand-in for an artifact that is unavailable offline: its digests, taken from committed locks."""
+
+    error: ArtifactError
+    selections: tuple[PinnedSelection, ...]
+
+    def find_selection(self, names: Iterable[str], *, plugin: bool) -> PinnedSelection | None:
+        """Return the digests that locks record for exactly the skills in `names`.
+
+        Return None if no lock selects that set of skills, or if the locks disagree about their digests.
+        """
+        wanted = set(names)
+        found = [
+            selection
+            for selection in self.selections
+            if selection.skills.keys() == wanted and (selection.manifest is not None) is plugin
+        ]
+        return found[0] if len(found) == 1 and self.find_conflict(wanted, plugin=plugin) is None else None
+
+    def find_conflict(self, names: Iterable[str], *, plugin: bool) -> tuple[str, str] | None:
+        """Return two conflicting digests that locks record for these skills, or None if the locks agree."""
+        wanted = set(names)
+        pinned: dict[str, str] = {}
+        for selection in self.selections:
+            if (selection.manifest is not None) is not plugin:
+                continue
+            whole = {"": selection.tree_digest} if selection.skills.keys() == wanted else {}
+            shared = {name: digest for name, digest in selection.skills.items() if name in wanted}
+            for name, digest in (whole | shared).items():
+                if pinned.setdefault(name, digest) != digest:
+                    return pinned[name], digest
+        return None

@@ -1,0 +1,318 @@
+"""Load `plugin.json` and the selected skills from an Agent Plugins 1.0.0 package.
+
+Everything else in the package is ignored. In particular, loading `mcp.json` would let a plugin give an agent
+new tools and network access without review.
+"""
+
+from __future__ import annotations
+
+import re
+import unicodedata
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from itertools import islice
+from typing import Any, Final, Literal
+
+from pydantic import BaseModel, ConfigDict, Field, ValidationError
+
+from kagent_render.common.diagnostics.model import Severity
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.redaction import sanitize_text
+from kagent_render.common.formats.json import InvalidJsonError, read_json
+from kagent_render.manifests.packages.package import Package, tree_digest
+from kagent_render.manifests.packages.skill import (
+    LFS_POINTER_HINT,
+    SKILL_FILE,
+    ContentFinding,
+    SkillContent,
+    is_lfs_pointer,
+    skill_content,
+    validate_skill,
+    validate_skill_file,
+)
+
+_SKILLS: Final = "skills"
+_MCP_FILE: Final = "mcp.json"
+_MAX_UNSELECTED_CHECKED: Final = 100  # problems in unselected skills are only informational
+_EXTENSION_NAMESPACE: Final = re.compile(r"[A-Za-z0-9-]+(\.[A-Za-z0-9-]+)+")
+
+MANIFEST_FILE: Final = "plugin.json"
+SCHEMA: Final = "https://agent-plugins.org/schemas/1.0.0/plugin.schema.json"
+_SCHEMA_VERSION: Final = re.compile(
+    r"https://agent-plugins\.org/schemas/([0-9A-Za-z][0-9A-Za-z.+-]{0,31})/plugin\.schema\.json"
+)
+_NAME: Final = re.compile(r"\A(?!.*(--|\.\.))[a-z0-9](?:[a-z0-9.-]{0,62}[a-z0-9])?\Z")
+_MAX_MANIFEST_BYTES: Final = 1 << 20
+_EXPECTED_VALUES: Final = {
+    "name": "1 to 64 lowercase letters, digits, `-` or `.`, starting and ending with a letter or digit, "
+    "without `--` or `..`",
+    "keywords": "a list of strings",
+    "author": "an object with only the string fields `name`, `email` and `url`",
+}
+
+
+class _ManifestSchema(BaseModel):
+    """The validated fields of `plugin.json`. `$schema` and `extensions` are checked separately."""
+
+    model_config = ConfigDict(strict=True, defer_build=True)
+
+    name: str = Field(pattern=_NAME)
+    version: str = ""
+    description: str = ""
+    homepage: str = ""
+    repository: str = ""
+    license: str = ""
+    keywords: list[str] = Field(default=[], fail_fast=True)
+    author: dict[Literal["name", "email", "url"], str] = {}
+
+
+@dataclass(frozen=True, slots=True)
+class PluginManifest:
+    """The fields of `plugin.json` that a lock records."""
+
+    name: str
+    version: str | None
+
+
+@dataclass(frozen=True, slots=True)
+class PluginContent:
+    """A plugin's manifest and selected skills. `package` and `tree_digest` cover only those files."""
+
+    manifest: PluginManifest
+    skills: tuple[SkillContent, ...]
+    package: Package
+    tree_digest: str
+
+
+@dataclass(frozen=True, slots=True)
+class PluginResult:
+    """A loaded plugin and the problems found in it. `content` is None if any problem is an error."""
+
+    content: PluginContent | None
+    findings: tuple[ContentFinding, ...]
+
+
+def read_plugin(package: Package, selected: Sequence[str]) -> PluginResult:
+    """Validate the plugin at the root of `package` and load the `selected` skills in order."""
+    manifest, findings = _load_manifest(package)
+    if manifest is None:
+        return PluginResult(None, findings)
+    findings += (
+        *_report_ignored_components(package),
+        *_check_skills_directory(package),
+        *_check_selected_skills(package, selected),
+        *_check_unselected_skills(package, selected),
+    )
+    if any(finding.is_error for finding in findings):
+        return PluginResult(None, findings)
+    return PluginResult(_build_content(package, manifest, selected), findings)
+
+
+def select_plugin_files(package: Package, selected: Iterable[str]) -> Package:
+    """Return the plugin files that a lock's digest covers: `plugin.json` and the selected skills."""
+    return package.select(MANIFEST_FILE, *(skill_directory(name) for name in selected))
+
+
+def _load_manifest(package: Package) -> tuple[PluginManifest | None, tuple[ContentFinding, ...]]:
+    file = package.files.get(MANIFEST_FILE)
+    if file is not None:
+        return read_manifest(file.data)
+    outside = MANIFEST_FILE in package.outside
+    problem = "links to a file outside the plugin" if outside else "is missing from the plugin's root"
+    return None, (
+        _invalid_finding(problem, "set `source.path` to the directory that contains `plugin.json`"),
+    )
+
+
+def _build_content(package: Package, manifest: PluginManifest, selected: Sequence[str]) -> PluginContent:
+    chosen = select_plugin_files(package, selected)
+    skills = tuple(skill_content(package.directory(skill_directory(name)), name) for name in selected)
+    return PluginContent(manifest, skills, chosen, tree_digest(chosen))
+
+
+def skill_directory(name: str) -> str:
+    """Return a skill's directory, relative to the plugin root."""
+    return f"{_SKILLS}/{unicodedata.normalize('NFC', name)}"
+
+
+def _report_ignored_components(package: Package) -> Iterator[ContentFinding]:
+    if _MCP_FILE in (*package.files, *package.outside) or package.has_directory(_MCP_FILE):
+        yield ContentFinding(
+            Reason.PLUGIN_MANIFEST_IGNORED,
+            f"`{_MCP_FILE}` is ignored, so the plugin's MCP servers are not available",
+            hint="bind an MCP server under `spec.tools` to use its tools",
+            severity=Severity.INFO,
+        )
+    directories = [name for name in package.children("") if name != _MCP_FILE]
+    extensions = [name for name in directories if _EXTENSION_NAMESPACE.fullmatch(name)]
+    if extensions:
+        listed = ", ".join(f"`{sanitize_text(name)}`" for name in extensions[:5])
+        yield ContentFinding(
+            Reason.PLUGIN_MANIFEST_IGNORED,
+            f"client extension directories are ignored: {listed}",
+            severity=Severity.INFO,
+        )
+
+
+def _check_skills_directory(package: Package) -> Iterator[ContentFinding]:
+    if _SKILLS in package.files:
+        yield ContentFinding(
+            Reason.SKILL_INVALID,
+            "`skills` is not a directory, so no skill is loaded",
+            severity=Severity.WARNING,
+        )
+    elif not package.has_directory(_SKILLS) and any(_in_skills(path) for path in package.outside):
+        yield ContentFinding(
+            Reason.SKILL_INVALID,
+            "`skills` links to a path outside the plugin, so no skill is loaded",
+            severity=Severity.WARNING,
+        )
+
+
+def _check_selected_skills(package: Package, selected: Sequence[str]) -> Iterator[ContentFinding]:
+    if not selected:
+        yield ContentFinding(
+            Reason.PLUGIN_UNUSED,
+            "the plugin is unused because no skills are selected",
+            hint="select skills under `skills`, or remove the plugin",
+            severity=Severity.INFO,
+        )
+    for index, name in enumerate(selected):
+        if not _is_skill(package, name):
+            yield _report_missing_skill(package, name, index)
+            continue
+        for problem, hint in validate_skill(package.directory(skill_directory(name)), name):
+            yield ContentFinding(
+                Reason.SKILL_INVALID,
+                f"skill `{sanitize_text(name)}`: {problem}",
+                hint=hint,
+                skill_index=index,
+            )
+
+
+def _report_missing_skill(package: Package, name: str, index: int) -> ContentFinding:
+    if f"{skill_directory(name)}/{SKILL_FILE}" in package.outside:
+        message = f"skill `{sanitize_text(name)}`: `{SKILL_FILE}` links to a path outside the plugin"
+        return ContentFinding(
+            Reason.SKILL_INVALID, message, hint="replace it with a regular file", skill_index=index
+        )
+    present = [child for child in package.children(_SKILLS) if _is_skill(package, child)]
+    listed = ", ".join(f"`{sanitize_text(child)}`" for child in present[:10])
+    return ContentFinding(
+        Reason.SKILL_NOT_FOUND,
+        f"the plugin has no skill `{sanitize_text(name)}`",
+        hint=f"select one of the plugin's skills: {listed}" if present else "add a skill to the plugin",
+        skill_index=index,
+    )
+
+
+def _check_unselected_skills(package: Package, selected: Sequence[str]) -> Iterator[ContentFinding]:
+    """Report invalid skills that the plugin contains but the AgentTemplate does not select.
+
+    The agent never loads those skills, so these are notes that do not fail the render.
+    """
+    chosen = {unicodedata.normalize("NFC", name) for name in selected}
+    problems = islice(_first_problem_per_skill(package, chosen), _MAX_UNSELECTED_CHECKED)
+    for name, problem in problems:
+        if problem:
+            yield ContentFinding(
+                Reason.SKILL_INVALID,
+                f"unselected skill `{sanitize_text(name)}` is invalid: {problem}",
+                severity=Severity.INFO,
+            )
+
+
+def _first_problem_per_skill(package: Package, chosen: set[str]) -> Iterator[tuple[str, str | None]]:
+    """Yield (name, first problem or None) for each plugin skill that the AgentTemplate does not select."""
+    for name in package.children(_SKILLS):
+        if name not in chosen and _is_skill(package, name):
+            data = package.files[f"{skill_directory(name)}/{SKILL_FILE}"].data
+            yield name, next((problem for problem, _ in validate_skill_file(data, name)), None)
+    for path in package.outside:
+        parent, _, name = path.removesuffix(f"/{SKILL_FILE}").rpartition("/")
+        if path.endswith(f"/{SKILL_FILE}") and parent == _SKILLS and name not in chosen:
+            yield name, f"`{SKILL_FILE}` links to a path outside the plugin"
+
+
+def _in_skills(path: str) -> bool:
+    return path == _SKILLS or path.startswith(f"{_SKILLS}/")
+
+
+def _is_skill(package: Package, name: str) -> bool:
+    return bool(name) and "/" not in name and f"{skill_directory(name)}/{SKILL_FILE}" in package.files
+
+
+def read_manifest(data: bytes) -> tuple[PluginManifest | None, tuple[ContentFinding, ...]]:
+    """Parse `plugin.json`. Return its name and version (None if the file is invalid) and any problems."""
+    fields = _parse_json(data)
+    if isinstance(fields, ContentFinding):
+        return None, (fields,)
+    schema = _check_schema(fields)
+    if schema is not None:
+        return None, (schema,)
+    problems = _validate_fields(fields)
+    ignored = tuple(_report_ignored_fields(fields))
+    if problems:
+        return None, problems + ignored
+    return PluginManifest(fields["name"], fields.get("version")), ignored
+
+
+def _parse_json(data: bytes) -> dict[str, Any] | ContentFinding:
+    if is_lfs_pointer(data):
+        return _invalid_finding("is a Git LFS pointer", LFS_POINTER_HINT)
+    if len(data) > _MAX_MANIFEST_BYTES:
+        return _invalid_finding("is larger than 1 MiB")
+    try:
+        fields = read_json(data)
+    except InvalidJsonError as error:
+        return _invalid_finding(str(error))
+    return fields if isinstance(fields, dict) else _invalid_finding("is not a JSON object")
+
+
+def _check_schema(fields: dict[str, Any]) -> ContentFinding | None:
+    schema = fields.get("$schema")
+    if schema == SCHEMA:
+        return None
+    if not isinstance(schema, str) or not schema:
+        return _invalid_finding("has no `$schema`")
+    version = _SCHEMA_VERSION.fullmatch(schema)
+    found = f"version `{version[1]}`" if version else f"the schema `{sanitize_text(schema)}`"
+    return ContentFinding(
+        Reason.PLUGIN_SCHEMA_UNSUPPORTED,
+        f"`{MANIFEST_FILE}` uses {found}, but only Agent Plugins `1.0.0` is supported",
+        hint=f"publish the plugin with `$schema` set to `{SCHEMA}`",
+    )
+
+
+def _validate_fields(fields: dict[str, Any]) -> tuple[ContentFinding, ...]:
+    try:
+        _ManifestSchema.model_validate(fields)
+    except ValidationError as error:
+        names = dict.fromkeys(str(detail["loc"][0]) for detail in error.errors())
+        return tuple(
+            _invalid_finding(f"field `{name}` must be {_EXPECTED_VALUES.get(name, 'a string')}")
+            for name in names
+        )
+    return ()
+
+
+def _report_ignored_fields(fields: dict[str, Any]) -> Iterator[ContentFinding]:
+    for name in sorted(fields.keys() - {"$schema", "extensions", *_ManifestSchema.model_fields}):
+        yield _ignored_finding(f"has an unknown field `{sanitize_text(name)}`, which is ignored")
+    extensions = fields.get("extensions", {})
+    if not isinstance(extensions, dict):
+        yield _ignored_finding("field `extensions` is not an object and is ignored")
+    elif extensions:
+        yield _ignored_finding(
+            "has client-specific settings in `extensions`, which are ignored", Severity.INFO
+        )
+
+
+def _invalid_finding(
+    problem: str, hint: str = "publish the plugin with a valid Agent Plugins 1.0.0 manifest"
+) -> ContentFinding:
+    return ContentFinding(Reason.PLUGIN_MANIFEST_INVALID, f"`{MANIFEST_FILE}` {problem}", hint=hint)
+
+
+def _ignored_finding(problem: str, severity: Severity = Severity.WARNING) -> ContentFinding:
+    return ContentFinding(Reason.PLUGIN_MANIFEST_IGNORED, f"`{MANIFEST_FILE}` {problem}", severity=severity)

@@ -1,0 +1,296 @@
+"""Validate a skill directory against the Agent Skills specification (https://agentskills.io).
+
+Front matter must use the same YAML subset that the reference validator accepts. Every scalar is a string, and
+flow style, anchors, tags and duplicate keys are not allowed.
+"""
+
+from __future__ import annotations
+
+import unicodedata
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Any, Final
+
+from kagent_render.common.diagnostics.model import Severity
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.redaction import sanitize_text
+from kagent_render.common.errors import RenderError
+from kagent_render.manifests.packages.package import Package, tree_digest
+
+SKILL_FILE: Final = "SKILL.md"
+_KNOWN_FIELDS: Final = frozenset(
+    {"name", "description", "license", "compatibility", "metadata", "allowed-tools"}
+)
+_MAX_NAME_LENGTH: Final = 64
+_MAX_DESCRIPTION_LENGTH: Final = 1_024
+_MAX_COMPATIBILITY_LENGTH: Final = 500
+
+LFS_POINTER_HINT: Final = "move the file out of Git LFS with `git lfs migrate export`"
+_LFS_FIRST_LINE: Final = b"version https://git-lfs.github.com/spec/v1\n"
+_MAX_LFS_POINTER_BYTES: Final = 1_024
+
+FrontMatter = dict[str, Any]
+_DELIMITER: Final = "---"
+_MAX_FRONT_MATTER_LENGTH: Final = 1 << 16
+
+_MAX_YAML_DEPTH: Final = 20
+_RESERVED_SCALARS: Final = ("<<", "=")
+"""The YAML 1.1 merge and value keys, which must be quoted to be used as strings."""
+
+_YAML_1_2_SUBSTITUTES: Final = {0x85: "\u2003", 0x2028: "\u2003", 0x2029: "\u2003", 0xFEFF: "\ufffd"}
+"""Replacements for characters that are special to PyYAML (YAML 1.1) but ordinary in YAML 1.2."""
+
+
+@dataclass(frozen=True, slots=True)
+class ContentFinding:
+    """A problem in an artifact's content. The caller turns it into a diagnostic for a manifest field.
+
+    `skill_index` is the affected skill's position in the list that the AgentTemplate selects from the
+    artifact. It is None if the problem concerns the whole artifact.
+    """
+
+    reason: Reason
+    message: str
+    hint: str | None = None
+    severity: Severity = Severity.ERROR
+    skill_index: int | None = None
+
+    @property
+    def is_error(self) -> bool:
+        """Whether the finding makes the content unusable."""
+        return self.severity is Severity.ERROR
+
+
+@dataclass(frozen=True, slots=True)
+class SkillContent:
+    """A valid skill's files, relative to its directory, and one digest that covers them all."""
+
+    name: str
+    package: Package
+    digest: str
+
+
+@dataclass(frozen=True, slots=True)
+class SkillResult:
+    """A loaded skill and the problems found in it. `content` is None if any problem is an error."""
+
+    content: SkillContent | None
+    findings: tuple[ContentFinding, ...]
+
+
+def read_skill(package: Package, name: str) -> SkillResult:
+    """Validate and load the skill at the root of `package`. Its SKILL.md must declare the name `name`."""
+    if SKILL_FILE not in package.files:
+        return SkillResult(
+            None,
+            (
+                ContentFinding(
+                    Reason.SKILL_NOT_FOUND,
+                    f"the artifact has no `{SKILL_FILE}` for skill `{sanitize_text(name)}`",
+                    hint="set `source.path` to the directory that contains `SKILL.md`",
+                ),
+            ),
+        )
+    findings = tuple(
+        ContentFinding(Reason.SKILL_INVALID, f"skill `{sanitize_text(name)}`: {problem}", hint=hint)
+        for problem, hint in validate_skill(package, name)
+    )
+    return SkillResult(None if findings else skill_content(package, name), findings)
+
+
+def skill_content(package: Package, name: str) -> SkillContent:
+    """Return a validated skill's files together with their digest."""
+    return SkillContent(name, package, tree_digest(package))
+
+
+def validate_skill(package: Package, name: str) -> Iterator[tuple[str, str | None]]:
+    """Yield (problem, hint) for each problem in the skill at the root of `package`."""
+    for path in package.outside:
+        yield (
+            f"`{sanitize_text(path)}` links to a path outside the plugin or skill",
+            "replace it with a regular file",
+        )
+    pointers = [path for path, file in package.files.items() if is_lfs_pointer(file.data)]
+    for path in pointers:
+        yield f"`{sanitize_text(path)}` is a Git LFS pointer", LFS_POINTER_HINT
+    if SKILL_FILE not in pointers:
+        yield from validate_skill_file(package.files[SKILL_FILE].data, name)
+
+
+def validate_skill_file(data: bytes, name: str) -> Iterator[tuple[str, str | None]]:
+    """Yield (problem, hint) for each problem in the SKILL.md file of the skill `name`."""
+    try:
+        fields = parse_front_matter(data)
+    except FrontMatterError as error:
+        yield f"`{SKILL_FILE}` {error}", f"start `{SKILL_FILE}` with valid YAML between two `---` lines"
+        return
+    yield from _check_unknown_fields(fields)
+    yield from _check_name(fields, name)
+    yield from _check_description(fields)
+    yield from _check_optional_fields(fields)
+
+
+def _check_unknown_fields(fields: FrontMatter) -> Iterator[tuple[str, str | None]]:
+    unknown = sorted(fields.keys() - _KNOWN_FIELDS)
+    if unknown:
+        listed = ", ".join(f"`{sanitize_text(key)}`" for key in unknown[:5])
+        yield (
+            f"front matter has unknown fields: {listed}",
+            "move them under `metadata`",
+        )
+
+
+def _check_name(fields: FrontMatter, expected: str) -> Iterator[tuple[str, str | None]]:
+    name = fields.get("name")
+    if not isinstance(name, str) or not name.strip():
+        yield "front matter has no `name`", f"add `name: {sanitize_text(expected)}`"
+        return
+    name = unicodedata.normalize("NFKC", name.strip())
+    hint = "use lowercase letters and digits, with single hyphens between them"
+    if len(name) > _MAX_NAME_LENGTH:
+        yield "`name` is longer than 64 characters", "give the skill a shorter name"
+    if name != name.lower() or not all(char.isalnum() or char == "-" for char in name):
+        yield "`name` must contain only lowercase letters, digits and hyphens", hint
+    if name.startswith("-") or name.endswith("-") or "--" in name:
+        yield "`name` starts or ends with a hyphen or contains `--`", hint
+    if name != unicodedata.normalize("NFKC", expected):
+        yield (
+            f"`name` is `{sanitize_text(name)}`, which does not match the skill's directory or declared name",
+            f"set `name: {sanitize_text(expected)}` in `{SKILL_FILE}`, or rename the skill",
+        )
+
+
+def _check_description(fields: FrontMatter) -> Iterator[tuple[str, str | None]]:
+    description = fields.get("description")
+    if not isinstance(description, str) or not description.strip():
+        yield "front matter has no `description`", "describe what the skill does and when to use it"
+    elif len(description) > _MAX_DESCRIPTION_LENGTH:
+        yield "`description` is longer than 1,024 characters", "move the details below the front matter"
+
+
+def _check_optional_fields(fields: FrontMatter) -> Iterator[tuple[str, str | None]]:
+    compatibility = fields.get("compatibility", "")
+    if not isinstance(compatibility, str) or len(compatibility) > _MAX_COMPATIBILITY_LENGTH:
+        yield (
+            "`compatibility` must be a string of at most 500 characters",
+            "summarize the skill's requirements",
+        )
+    if not isinstance(fields.get("metadata", {}), dict):
+        yield "`metadata` is not a mapping", "write it as `key: value` lines, or remove it"
+
+
+def is_lfs_pointer(data: bytes) -> bool:
+    """Return whether `data` is a Git LFS pointer file."""
+    return len(data) < _MAX_LFS_POINTER_BYTES and data.startswith(_LFS_FIRST_LINE)
+
+
+class FrontMatterError(RenderError):
+    """The front matter is missing or invalid. The caller prefixes the message with the file name."""
+
+
+def parse_front_matter(data: bytes) -> FrontMatter:
+    """Return the front matter as a mapping. Raises FrontMatterError if it is missing or invalid."""
+    try:
+        text = data.decode()
+    except UnicodeDecodeError:
+        raise FrontMatterError("is not UTF-8") from None
+    value = _parse_yaml(_extract_front_matter(text))
+    if not isinstance(value, dict):
+        raise FrontMatterError("has front matter that is not a YAML mapping")
+    return value
+
+
+def _extract_front_matter(text: str) -> str:
+    lines = text.replace("\r\n", "\n").replace("\r", "\n").split("\n")
+    if lines[0].rstrip() != _DELIMITER:
+        raise FrontMatterError("does not start with a `---` line")
+    length = 0
+    for number, line in enumerate(lines[1:], 1):
+        if line.rstrip() == _DELIMITER:
+            return "\n".join(lines[1:number])
+        length += len(line) + 1
+        if length > _MAX_FRONT_MATTER_LENGTH:
+            raise FrontMatterError("has front matter of more than 65,536 characters")
+    raise FrontMatterError("has front matter without a closing `---` line")
+
+
+def _yaml_error(problem: str, line: int | None = None) -> FrontMatterError:
+    """Create an error for invalid YAML in the front matter of SKILL.md.
+
+    The YAML parser does not see the opening `---` line, so its line number is adjusted to match the file.
+    """
+    location = f" on line {line + 1}" if line else ""
+    return FrontMatterError(f"has front matter that {problem}{location}")
+
+
+def _parse_yaml(text: str) -> object:
+    import yaml
+
+    # The reference validator handles tabs like PyYAML's Python scanner, which differs from libyaml.
+    loader = yaml.SafeLoader if "\t" in text else yaml.CLoader
+    events = yaml.parse(text.translate(_YAML_1_2_SUBSTITUTES), Loader=loader)
+    try:
+        documents = list(_read_documents(events))
+    except yaml.YAMLError as error:
+        raise _syntax_error(error) from None
+    if len(documents) != 1:
+        raise _yaml_error("is not a single YAML document")
+    return documents[0]
+
+
+def _syntax_error(error: Any) -> FrontMatterError:
+    mark = getattr(error, "problem_mark", None)
+    line = None if mark is None else mark.line + 1
+    if "'\\t'" in (getattr(error, "problem", None) or ""):
+        return _yaml_error("uses a tab instead of spaces", line)
+    return _yaml_error("is not valid YAML", line)
+
+
+def _read_documents(events: Iterator[Any]) -> Iterator[object]:
+    import yaml
+
+    for event in events:
+        if isinstance(event, yaml.DocumentStartEvent):
+            yield _read_node(next(events), events, 0)
+        if isinstance(event, yaml.DocumentEndEvent) and event.explicit:
+            raise _yaml_error("has an end-of-document marker")
+
+
+def _read_node(event: Any, events: Iterator[Any], depth: int) -> object:
+    import yaml
+
+    line = event.start_mark.line + 1
+    if isinstance(event, yaml.AliasEvent) or event.anchor is not None or event.tag is not None:
+        raise _yaml_error("uses a YAML anchor, alias or tag", line)
+    if isinstance(event, yaml.ScalarEvent):
+        if event.implicit[0] and event.value in _RESERVED_SCALARS:
+            raise _yaml_error(f"has an unquoted `{event.value}`", line)
+        return str(event.value)
+    if event.flow_style:
+        raise _yaml_error("uses YAML flow style", line)
+    if depth == _MAX_YAML_DEPTH:
+        raise _yaml_error("is nested too deeply", line)
+    if isinstance(event, yaml.SequenceStartEvent):
+        return [_read_node(item, events, depth + 1) for item in _events_until(events, yaml.SequenceEndEvent)]
+    return _read_mapping(events, depth)
+
+
+def _read_mapping(events: Iterator[Any], depth: int) -> dict[str, object]:
+    import yaml
+
+    mapping: dict[str, object] = {}
+    for event in _events_until(events, yaml.MappingEndEvent):
+        key = _read_node(event, events, depth + 1)
+        if not isinstance(key, str):
+            raise _yaml_error("has a key that is not a string", event.start_mark.line + 1)
+        if key in mapping:
+            raise _yaml_error("has a duplicate key", event.start_mark.line + 1)
+        mapping[key] = _read_node(next(events), events, depth + 1)
+    return mapping
+
+
+def _events_until(events: Iterator[Any], end: type) -> Iterator[Any]:
+    for event in events:
+        if isinstance(event, end):
+            return
+        yield event

@@ -1,0 +1,43 @@
+"""The file names and path rules of a project, which both kagent-render and kagent-apply rely on."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from kagent_render.common.diagnostics.model import PairRef
+
+KUSTOMIZATION: Final = "kustomization.yaml"
+LOCK: Final = "revision.lock.yaml"
+AGENT_PLUGINS: Final = "_agentplugins"
+"""The per-namespace directory for PlatformAgents. The underscore avoids a clash with any Harness name."""
+
+NAMESPACE_PATTERN: Final = re.compile(r"[a-z0-9](?:[-a-z0-9]{0,61}[a-z0-9])?")
+NAME_PATTERN: Final = re.compile(r"[a-z0-9](?:[-a-z0-9.]{0,251}[a-z0-9])?")
+
+BRANCH_CONFIG: Final = ".kagent/rendered-from/config.yaml"
+"""The path of the copy of `kagent-render.yaml` on an output branch.
+
+The copy has a different name so that the branch, which has no source manifests, is not mistaken for a
+project.
+"""
+
+CONFIG_API_VERSION: Final = "render.kagent.dev/v1alpha1"
+CONFIG_KIND: Final = "RenderConfig"
+
+
+def has_valid_path(pair: PairRef) -> bool:
+    """Return whether `namespace/harness/template` is usable as a pair's output directory.
+
+    Each part must look like a Kubernetes name. The Harness must not be named `kustomization.yaml`, because
+    the namespace's directory has a file with that name.
+    """
+    return (
+        NAMESPACE_PATTERN.fullmatch(pair.namespace) is not None
+        and NAME_PATTERN.fullmatch(pair.harness) is not None
+        and NAME_PATTERN.fullmatch(pair.template) is not None
+        and pair.harness != KUSTOMIZATION
+    )
+
+
+MANIFEST_SUFFIXES: Final = (".yaml", ".yml", ".json")

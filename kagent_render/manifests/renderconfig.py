@@ -1,0 +1,421 @@
+"""Validate `kagent-render.yaml` and convert it to a `RenderConfig`."""
+
+from __future__ import annotations
+
+import re
+from decimal import Decimal
+from typing import Annotated, Any, Final, Literal
+from urllib.parse import urlsplit
+
+from pydantic import AfterValidator, Field
+
+from kagent_render.common.diagnostics.model import Diagnostic, SourcePosition
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.wording import format_choices
+from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
+from kagent_render.common.fs import CONFIG_FILE, Reader, ReadError
+from kagent_render.manifests.base import (
+    CustomMessage,
+    NoUserinfo,
+    StrictModel,
+    StringCheck,
+    exactly_one,
+)
+from kagent_render.manifests.config import (
+    DEFAULT_OUTPUT,
+    DEFAULT_SOURCES,
+    DEFAULT_TOOLS_URL,
+    TARGETS,
+    ControllerConfig,
+    EntryPointConfig,
+    OciConfig,
+    RenderConfig,
+    RetentionConfig,
+    S3Config,
+    SubstrateConfig,
+)
+from kagent_render.manifests.shape import apply_defaults
+from kagent_render.manifests.syntax import DNS_LABEL
+from kagent_render.manifests.validation import SPEC, FieldProblem, validate_spec
+
+_MAX_ENTRIES: Final = 1000
+_MAX_GLOB_LENGTH: Final = 1000
+_HOST: Final = r"[A-Za-z0-9.-]+(:[0-9]{1,5})?"
+_CPU: Final = r"^([0-9]{1,6}m|[0-9]{1,3}(\.[0-9]{1,3})?)$"
+_MEMORY: Final = r"^([0-9]{1,6}(?:\.[0-9]{1,3})?)([MGT]i?)$"
+_MEMORY_UNITS: Final = {"M": 10**6, "G": 10**9, "T": 10**12, "Mi": 1 << 20, "Gi": 1 << 30, "Ti": 1 << 40}
+
+
+def is_valid_output(path: str) -> bool:
+    """Return whether `spec.output` is a subdirectory of the root, outside `.git` and `.kagent`."""
+    parts = path.removeprefix("./").rstrip("/").split("/")
+    return (
+        path.isprintable()
+        and "\\" not in path
+        and parts[0] not in (".git", ".kagent")
+        and not any(part in ("", ".", "..") for part in parts)
+    )
+
+
+def _is_valid_glob(pattern: str) -> bool:
+    body = pattern.removeprefix("!")
+    escapes_root = body.startswith("/") or ".." in body.split("/")
+    return 0 < len(body) <= _MAX_GLOB_LENGTH and "\0" not in body and not escapes_root
+
+
+def _is_plain_url(text: str) -> bool:
+    try:
+        url = urlsplit(text)
+        host, _ = url.hostname, url.port  # reading the port validates it
+    except ValueError:
+        return False
+    if "@" in url.netloc or url.query or url.fragment:
+        return False
+    return url.scheme in ("http", "https") and bool(host) and text.isprintable() and " " not in text
+
+
+def _parse_millicores(value: object) -> int:
+    text = str(value)
+    if not re.fullmatch(_CPU, text) or not (number := Decimal(text.removesuffix("m"))):
+        raise ValueError("not a positive CPU quantity")
+    return int(number if text.endswith("m") else number * 1000)
+
+
+def _parse_bytes(text: str) -> int:
+    """Convert a quantity such as `512Mi` to bytes. Return 0 if it is invalid."""
+    match = re.fullmatch(_MEMORY, text)
+    return int(Decimal(match[1]) * _MEMORY_UNITS[match[2]]) if match else 0
+
+
+def _require_pattern(pattern: str, message: str, hint: str) -> StringCheck:
+    return StringCheck(
+        message, lambda text: re.fullmatch(pattern, text) is not None, hint, schema={"pattern": pattern}
+    )
+
+
+_REGISTRY: Final = _require_pattern(f"^{_HOST}$", "invalid registry name", "use `HOST` or `HOST:PORT`")
+
+Registry = Annotated[str, _REGISTRY]
+Mirror = Annotated[
+    str, _require_pattern(rf"^{_HOST}(/[a-z0-9._/-]+)?$", "invalid mirror", "use `HOST[:PORT][/PATH]`")
+]
+Region = Annotated[str, _require_pattern("^[a-z0-9-]+$", "invalid region", "use a name such as `eu-west-1`")]
+Platform = Annotated[
+    str,
+    _require_pattern(
+        "^[a-z0-9]+/[a-z0-9_]+(/[a-z0-9._]+)?$", "invalid platform", "use `OS/ARCH`, such as `linux/amd64`"
+    ),
+]
+DnsLabel = Annotated[
+    str,
+    _require_pattern(DNS_LABEL, "invalid Kubernetes name", "use up to 63 lowercase letters, digits and `-`"),
+]
+PinnedImage = Annotated[
+    str,
+    _require_pattern(
+        r"^[^\s@]+@sha256:[0-9a-f]{64}$",
+        "the image must be pinned by digest",
+        "run `kagent-render upgrade` to add the digest of the tag",
+    ),
+]
+Cpu = Annotated[
+    Any,
+    AfterValidator(_parse_millicores),
+    CustomMessage("the CPU limit must be from `1m` to `999999m`", "use a quantity such as `500m` or `2`"),
+]
+Memory = Annotated[
+    str,
+    StringCheck(
+        "the memory limit must be a positive number with the unit `Mi`, `Gi`, `Ti`, `M`, `G` or `T`",
+        lambda text: _parse_bytes(text) > 0,
+        "use a quantity such as `512Mi` or `2Gi`",
+        schema={"pattern": _MEMORY},
+    ),
+]
+Target = Annotated[
+    str,
+    StringCheck(
+        "the targets for pre-releases of Substrate were replaced by `ateapi/v1`",
+        lambda text: not text.startswith("ateapi/v0."),
+        "upgrade to Substrate 1.0, set `target: ateapi/v1` and run `kagent-render render`",
+    ),
+    StringCheck(
+        "unknown target",
+        lambda text: text in TARGETS or text.startswith("ateapi/v0."),
+        f"use {format_choices(TARGETS)}",
+        schema={"enum": [*TARGETS]},
+    ),
+]
+PrintableText = Annotated[
+    str,
+    Field(min_length=1),
+    StringCheck("the value contains non-printable characters", str.isprintable, "remove those characters"),
+]
+Location = Annotated[
+    PrintableText,
+    StringCheck(
+        NoUserinfo.message,
+        lambda text: "@" not in text.partition("://")[2].partition("/")[0],
+        "remove the part before `@`",
+        sensitive=True,
+    ),
+]
+Url = Annotated[
+    str,
+    StringCheck(
+        "the value must be an HTTP or HTTPS URL without credentials, query or fragment",
+        _is_plain_url,
+        "use `https://HOST:PORT`",
+        sensitive=True,
+        schema={"pattern": r"^[Hh][Tt][Tt][Pp][Ss]?://[^\s?#@/]+(/[^\s?#]*)?$"},
+    ),
+]
+Glob = Annotated[
+    str,
+    StringCheck(
+        f"a pattern must be a relative path of 1 to {_MAX_GLOB_LENGTH} characters inside the project",
+        _is_valid_glob,
+        "use a pattern such as `agents/**/*.yaml`, without `..`",
+        schema={"minLength": 1, "maxLength": _MAX_GLOB_LENGTH + 1},
+    ),
+]
+OutputPath = Annotated[
+    str,
+    StringCheck(
+        "`output` must be a subdirectory of the project, outside `.git` and `.kagent`",
+        is_valid_output,
+        "use a relative path such as `rendered`",
+        schema={"minLength": 1},
+    ),
+]
+
+
+class ControllerSpec(StrictModel):
+    """The Service of the kagent controller that runtimes connect to."""
+
+    name: DnsLabel = ControllerConfig().name
+    """Name of the Service."""
+    namespace: DnsLabel = ControllerConfig().namespace
+    """Namespace of the Service."""
+
+
+class ToolsSpec(StrictModel):
+    """Settings for calls between runtimes."""
+
+    url: Url = DEFAULT_TOOLS_URL
+    """URL through which an agent calls its Dedicated sub-agents."""
+
+
+class ResourcesSpec(StrictModel):
+    """Resource limits of each actor on `ateapi/v1`."""
+
+    cpu: Cpu | None = None
+    """CPU limit, such as `500m` or `2`. Defaults to 1."""
+    memory: Memory | None = None
+    """Memory limit, such as `512Mi`. Defaults to `1Gi`."""
+
+
+class SubstrateSpec(StrictModel):
+    """Project-wide Substrate settings."""
+
+    worker_pool: PrintableText | None = None
+    """WorkerPool for Harnesses that do not specify one."""
+    snapshot_location: Location | None = None
+    """Snapshot location for Harnesses that do not specify one."""
+    pause_image: PinnedImage | None = None
+    """Pause container image for `ate.dev/v1alpha1`, pinned by digest."""
+    worker_pool_namespace: DnsLabel | None = None
+    """Namespace of the WorkerPools on `ateapi/v1`. Defaults to each agent's namespace."""
+    resources: ResourcesSpec | None = None
+    preview_gates: list[Literal["PerTemplateSnapshotLocation"]] | None = None
+    """Preview gates that `ateapi/v1` may use. With `[]`, Substrate chooses the snapshot location."""
+
+
+class ImagesSpec(StrictModel):
+    """Runtime images for Harnesses that do not specify one."""
+
+    python: PinnedImage | None = None
+    """Image of the Python runtime, pinned by digest."""
+    kagent: PinnedImage | None = None
+    """Image of the kagent runtime, pinned by digest."""
+    claude: PinnedImage | None = None
+    """Image of the Claude Code runtime, pinned by digest."""
+    codex: PinnedImage | None = None
+    """Image of the Codex runtime, pinned by digest."""
+
+
+class S3Spec(StrictModel):
+    """Defaults for S3 sources."""
+
+    endpoint: Url | None = None
+    """URL of the S3 service."""
+    region: Region | None = None
+    """Region of the bucket."""
+
+
+class OciSpec(StrictModel):
+    """Settings for OCI registries."""
+
+    platform: Platform = OciConfig().platform
+    """Platform to select from a multi-platform image."""
+    mirrors: dict[Registry, Mirror] | None = None
+    """Map from a registry to a mirror that is tried first."""
+    insecure: Annotated[list[Registry], Field(max_length=_MAX_ENTRIES)] | None = None
+    """Registries to access without TLS."""
+
+
+class ArtifactsSpec(StrictModel):
+    """Settings for downloading skills and plugins."""
+
+    s3: S3Spec | None = None
+    oci: OciSpec | None = None
+
+
+class RetentionSpec(StrictModel):
+    """Protection of ActorTemplates that have left Git but that instances may still use."""
+
+    protect: bool = RetentionConfig().protect
+    """Whether to add annotations that stop Argo CD and Flux from pruning ActorTemplates."""
+
+
+class HelmSpec(StrictModel):
+    """A Helm chart in this repository."""
+
+    chart: PrintableText
+    """Directory of the chart, relative to the project."""
+    values: Annotated[list[PrintableText], Field(max_length=_MAX_ENTRIES)] | None = None
+    """Values files, relative to the project or else to the chart. Later files take precedence."""
+    namespace: DnsLabel | None = None
+    """Namespace of the release. Defaults to `spec.namespace`."""
+    release: DnsLabel | None = None
+    """Name of the release. Defaults to the name of the chart."""
+
+
+class EntryPointSpec(StrictModel):
+    """Something that the deployer builds. Paths may leave the project, but not the repository."""
+
+    rules = (exactly_one("kustomize", "flux", "argocd", "helm"),)
+
+    kustomize: PrintableText | None = None
+    """Directory of a kustomization."""
+    flux: PrintableText | None = None
+    """File with one or more Flux Kustomizations."""
+    argocd: PrintableText | None = None
+    """File with one or more Argo CD Applications."""
+    helm: HelmSpec | None = None
+
+
+class RenderConfigSpec(StrictModel):
+    """Settings of a kagent-render project."""
+
+    target: Target | None = None
+    """What runs the agents, which determines the output. Required if the project has a Harness."""
+    sources: Annotated[list[Glob], Field(max_length=_MAX_ENTRIES)] | None = None
+    """Glob patterns that select manifests. Prefix with `!` to exclude. Defaults to YAML and JSON files."""
+    namespace: DnsLabel | None = None
+    """Namespace for objects that have none after they are built."""
+    entrypoints: Annotated[list[EntryPointSpec], Field(max_length=_MAX_ENTRIES)] | None = None
+    """Kustomizations, deployers and charts to build. By default, all but charts are discovered."""
+    output: OutputPath = DEFAULT_OUTPUT
+    """Output directory, relative to the project."""
+    controller: ControllerSpec | None = None
+    tools: ToolsSpec | None = None
+    substrate: SubstrateSpec | None = None
+    images: ImagesSpec | None = None
+    artifacts: ArtifactsSpec | None = None
+    retention: RetentionSpec | None = None
+    kube_version: Annotated[PrintableText, Field(max_length=100)] | None = None
+    """Kubernetes version of the cluster, in quotes. Determines whether plugins can use image volumes."""
+    capabilities: Annotated[list[Glob], Field(max_length=_MAX_ENTRIES)] | None = None
+    """Glob patterns that select capability records."""
+
+
+class _ConfigFile(StrictModel):
+    api_version: Literal["render.kagent.dev/v1alpha1"]
+    kind: Literal["RenderConfig"]
+    metadata: dict[str, Any] | None = None
+    spec: RenderConfigSpec | None = None
+
+
+def read_config(reader: Reader, path: str = CONFIG_FILE) -> tuple[RenderConfig | None, list[Diagnostic]]:
+    """Read a project's configuration. If it is invalid, return None with `ConfigInvalid` diagnostics."""
+    line, column = 1, 1
+    try:
+        documents = [document for document in read_yaml(reader.read(path)) if document.value is not None]
+    except ReadError as error:
+        message, hint = str(error), "restore the file, or run `kagent-render init`"
+    except YAMLInvalidError as error:
+        message, hint = error.message, error.hint or "correct the file"
+        line, column = error.line, error.column
+    else:
+        if len(documents) == 1 and isinstance(documents[0].value, dict):
+            return decode_config(Document(path, documents[0].value, documents[0].locator))
+        message = "the file must contain exactly one RenderConfig"
+        hint = "use a single YAML document with `kind: RenderConfig`"
+        if documents:
+            line, column = documents[0].locator.locate(())
+    position = SourcePosition(path, line, column)
+    return None, [Diagnostic(Reason.CONFIG_INVALID, message, hint=hint, source=position)]
+
+
+def decode_config(document: Document) -> tuple[RenderConfig | None, list[Diagnostic]]:
+    """Validate a parsed RenderConfig. If it is invalid, return None with its errors in source order."""
+    model, problems = validate_spec(_ConfigFile, apply_defaults(_ConfigFile, document.value))
+    if isinstance(model, _ConfigFile):
+        return _convert_spec(document, model.spec or RenderConfigSpec()), []
+    diagnostics = [_to_diagnostic(document, problem) for problem in problems]
+    return None, sorted(diagnostics, key=lambda item: item.source.line if item.source else 0)
+
+
+def _to_diagnostic(document: Document, problem: FieldProblem) -> Diagnostic:
+    field = problem.field[len(SPEC) :]  # the model covers the whole file, not just `spec`
+    if field[-2:-1] == ("mirrors",) and "@" in str(field[-1]):
+        # The key may contain a password, so it must not appear in the field path or message.
+        return document.diagnostic(
+            Reason.CONFIG_INVALID, field[:-1], _REGISTRY.message, hint=_REGISTRY.hint, sensitive=True
+        )
+    return document.diagnostic(
+        Reason.CONFIG_INVALID, field, problem.message, hint=problem.hint, sensitive=problem.sensitive
+    )
+
+
+def _convert_entrypoint(spec: EntryPointSpec) -> EntryPointConfig:
+    if helm := spec.helm:
+        return EntryPointConfig("helm", helm.chart, tuple(helm.values or ()), helm.namespace, helm.release)
+    return next(EntryPointConfig(kind, path) for kind, path in spec if path is not None)
+
+
+def _convert_spec(document: Document, spec: RenderConfigSpec) -> RenderConfig:
+    artifacts = spec.artifacts or ArtifactsSpec.model_construct()
+    oci = artifacts.oci or OciSpec.model_construct()
+    return RenderConfig(
+        document,
+        target=spec.target,
+        sources=DEFAULT_SOURCES if spec.sources is None else tuple(spec.sources),
+        output=spec.output.removeprefix("./").rstrip("/"),
+        controller=ControllerConfig(**dict(spec.controller or ())),
+        tools_url=spec.tools.url.rstrip("/") if spec.tools else DEFAULT_TOOLS_URL,
+        substrate=_convert_substrate(spec.substrate or SubstrateSpec.model_construct()),
+        images={variant: image for variant, image in spec.images or () if image is not None},
+        s3=S3Config(**dict(artifacts.s3 or ())),
+        oci=OciConfig(oci.platform, oci.mirrors or {}, tuple(oci.insecure or ())),
+        retention=RetentionConfig(**dict(spec.retention or ())),
+        kube_version=spec.kube_version,
+        namespace=spec.namespace,
+        entrypoints=None if spec.entrypoints is None else tuple(map(_convert_entrypoint, spec.entrypoints)),
+        capabilities=tuple(spec.capabilities or ()),
+    )
+
+
+def _convert_substrate(spec: SubstrateSpec) -> SubstrateConfig:
+    defaults, resources = SubstrateConfig(), spec.resources or ResourcesSpec.model_construct()
+    return SubstrateConfig(
+        worker_pool=spec.worker_pool,
+        snapshot_location=spec.snapshot_location,
+        pause_image=spec.pause_image,
+        worker_pool_namespace=spec.worker_pool_namespace,
+        cpu_millicores=resources.cpu or defaults.cpu_millicores,
+        memory_bytes=_parse_bytes(resources.memory) if resources.memory else defaults.memory_bytes,
+        preview_gates=defaults.preview_gates if spec.preview_gates is None else tuple(spec.preview_gates),
+    )

@@ -1,0 +1,130 @@
+"""Serialize artifact sources for locks and indexes, and format them for messages."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping
+from typing import Any, Final
+
+from kagent_render.common.diagnostics.redaction import redact_url, sanitize_text
+from kagent_render.manifests.hub import ArtifactSource, GitSource, OciSource, Origin, S3Source
+from kagent_render.manifests.syntax import has_userinfo
+
+SourceIdentity = dict[str, Any]
+
+_LONG_HEX: Final = re.compile(r"\b([0-9a-f]{12})[0-9a-f]{20,}\b")
+_PINNED: Final = re.compile(r"@sha256:[0-9a-f]{64}\Z")
+
+
+def source_identity(source: ArtifactSource) -> SourceIdentity:
+    """Serialize a source as a mapping with one of `oci`, `git` or `s3`, and an optional `path`."""
+    identity = _origin_identity(source.origin)
+    if source.path:
+        identity["path"] = source.path
+    return identity
+
+
+def parse_identity(identity: object) -> ArtifactSource:
+    """Parse an artifact's location from the mapping that `source_identity` writes to locks.
+
+    Raises:
+        ValueError: The identity is malformed or not in canonical form.
+    """
+    match identity:
+        case {"oci": str(reference), **rest}:
+            origin: Origin = OciSource(reference)
+        case {"git": {"url": str(url), "commit": str(commit)}, **rest}:
+            origin = GitSource(url, commit)
+        case {"s3": {"bucket": str(bucket), "key": str(key), "versionId": str(version), **more}, **rest}:
+            origin = S3Source(
+                bucket,
+                key,
+                version,
+                _get_optional_string(more, "endpoint"),
+                _get_optional_string(more, "region"),
+            )
+        case _:
+            raise ValueError("the source must have a valid `oci`, `git` or `s3` field")
+    source = ArtifactSource(origin, _get_optional_string(rest, "path") or "")
+    if source_identity(source) != identity:
+        raise ValueError("the source is not in canonical form")
+    return source
+
+
+def parse_safe_identity(identity: SourceIdentity) -> ArtifactSource | None:
+    """Parse an artifact source, as recorded in a lock, so that it can be displayed.
+
+    Return None if the source is invalid or its URL contains credentials.
+    """
+    try:
+        source = parse_identity(identity)
+    except ValueError:
+        return None
+    return None if has_userinfo(_address(source.origin)) else source
+
+
+def source_key(source: ArtifactSource) -> str:
+    """Return a string that identifies an artifact's location, for use as a dictionary or sort key."""
+    return identity_key(source_identity(source))
+
+
+def identity_key(identity: SourceIdentity) -> str:
+    """Return a string for comparing and sorting serialized artifact sources, ignoring key order."""
+    return json.dumps(identity, sort_keys=True, ensure_ascii=False, separators=(",", ":"))
+
+
+def format_source(source: ArtifactSource) -> str:
+    """Format a source for a message, omitting credentials and query strings from URLs."""
+    suffix = f", path `{sanitize_text(source.path)}`" if source.path else ""
+    return format_origin(source.origin) + suffix
+
+
+def format_origin(origin: Origin) -> str:
+    """Format an OCI image, Git commit or S3 object for a message.
+
+    Credentials and query strings are omitted from URLs.
+    """
+    if isinstance(origin, OciSource):
+        return f"`{sanitize_text(origin.reference.rpartition('://')[2])}`"
+    if isinstance(origin, GitSource):
+        return f"`{redact_url(origin.url)}` at `{sanitize_text(origin.commit)}`"
+    where = f" at `{redact_url(origin.endpoint)}`" if origin.endpoint else ""
+    location = sanitize_text(f"s3://{origin.bucket}/{origin.key}")
+    version = f" version `{sanitize_text(origin.version_id)}`" if origin.version_id else ""
+    return f"`{location}`{version}{where}"
+
+
+def abbreviate_hashes(text: str) -> str:
+    """Shorten every digest and commit hash in the text to 12 digits."""
+    return _LONG_HEX.sub(r"\1", text)
+
+
+def _address(origin: Origin) -> str:
+    if isinstance(origin, OciSource):
+        return _PINNED.sub("", origin.reference)
+    return origin.url if isinstance(origin, GitSource) else origin.endpoint or ""
+
+
+def _origin_identity(origin: Origin) -> SourceIdentity:
+    if isinstance(origin, OciSource):
+        return {"oci": origin.reference}
+    if isinstance(origin, GitSource):
+        return {"git": {"url": origin.url, "commit": origin.commit}}
+    return {"s3": _s3_identity(origin)}
+
+
+def _s3_identity(origin: S3Source) -> dict[str, str]:
+    identity = {"bucket": origin.bucket, "key": origin.key, "versionId": origin.version_id}
+    if origin.endpoint:
+        identity["endpoint"] = origin.endpoint
+    if origin.region:
+        identity["region"] = origin.region
+    return identity
+
+
+def _get_optional_string(fields: Mapping[object, object], name: str) -> str | None:
+    value = fields.get(name)
+    if value is None or isinstance(value, str):
+        return value
+    raise ValueError(f"`{name}` must be a string")

@@ -1,0 +1,493 @@
+"""Validate a manifest's `spec` against its pydantic model and turn the problems into diagnostics.
+
+Pydantic checks types and simple constraints. Other rules, such as mutually exclusive fields, are checked on
+the raw data even if pydantic rejects it, so the user sees all problems at once. Messages never include the
+invalid value, because it may be a credential.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import itertools
+from collections.abc import Collection, Iterator, Mapping, Set
+from typing import Any, Final
+
+from pydantic import ValidationError
+from pydantic_core import ErrorDetails
+
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.wording import format_choices, suggest_field, unknown_field_hint
+from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.json import MAX_SAFE_INTEGER
+from kagent_render.common.values import value_class
+from kagent_render.manifests.base import CrossFieldRule, CustomMessage, ListMap, Reference, StrictModel
+from kagent_render.manifests.credentials import check_credential_literals, contains_credential
+from kagent_render.manifests.hub import KAGENT_V1, NAMESPACED_REFERENCES
+from kagent_render.manifests.shape import FieldShape, apply_defaults, find_field_shape, get_shape
+
+SPEC: Final = ("spec",)
+
+MAX_PROBLEMS: Final = 100
+"""Maximum number of problems that each validation pass reports for one object."""
+
+
+_EXPECTED_TYPES: Final = {
+    "string_type": ("a string", "use a single string"),
+    "int_type": ("an integer", "use a whole number without quotes"),
+    "bool_type": ("a boolean", "use `true` or `false` without quotes"),
+    "list_type": ("a list", "begin each entry with `-`"),
+    "dict_type": ("an object", "use `key: value` entries"),
+    "model_type": ("an object", "use `key: value` entries"),
+}
+_TYPE_NAMES: Final = {
+    type(None): "null",
+    bool: "a boolean",
+    int: "a number",
+    float: "a number",
+    str: "a string",
+    list: "a list",
+    dict: "an object",
+}
+_CUSTOMIZABLE_ERRORS: Final = frozenset(
+    {
+        *("string_pattern_mismatch", "string_too_short", "greater_than_equal", "less_than_equal"),
+        "value_error",
+    }
+)
+
+
+@value_class
+class FieldProblem:
+    """A validation error that does not have a source position yet.
+
+    `moved` is true if the field is valid in another API version, and the hint names its replacement.
+    """
+
+    field: FieldPath
+    reason: Reason
+    message: str
+    hint: str
+    sensitive: bool = False
+    moved: bool = False
+
+
+def validate_document(
+    document: Document, model: type[StrictModel]
+) -> tuple[Mapping[str, Any], StrictModel | None, list[Diagnostic]]:
+    """Validate a manifest's `spec`.
+
+    Return the raw spec with defaults applied, the parsed pydantic object (None if invalid) and diagnostics.
+    """
+    raw_spec = document.value.get("spec")
+    if not isinstance(raw_spec, dict):
+        return {}, None, [_missing_spec_error(document, raw_spec)]
+    spec, tolerated = _drop_empty_strings(model, apply_defaults(model, raw_spec))
+    validated, problems = validate_spec(model, spec)
+    if redundant := [it.field for it in problems if _names_own_namespace(document, it)]:
+        for field in redundant:
+            del _value_at(spec, field[len(SPEC) : -1])["namespace"]
+        validated, problems = validate_spec(model, spec)
+    diagnostics = [_to_diagnostic(document, model, spec, problem) for problem in [*tolerated, *problems]]
+    diagnostics.extend(itertools.islice(check_credential_literals(document, spec), MAX_PROBLEMS))
+    return (
+        spec,
+        validated,
+        _mark_sensitive_lines(document, model, spec, diagnostics) if diagnostics else diagnostics,
+    )
+
+
+def _names_own_namespace(document: Document, problem: FieldProblem) -> bool:
+    """Return whether `problem` is about a `namespace` that is empty or is the document's own namespace.
+
+    kagent 1.0 allows that field in references to models and MCP servers, so it is not an error there.
+    """
+    return (
+        problem.reason is Reason.CROSS_NAMESPACE_REFERENCE
+        and document.ref.api_version == KAGENT_V1
+        and problem.field[-2] in NAMESPACED_REFERENCES
+        and _value_at(document.value, problem.field) in (document.ref.namespace, "", None)
+    )
+
+
+def _missing_spec_error(document: Document, raw_spec: object) -> Diagnostic:
+    message = "`spec` is required" if raw_spec is None else "`spec` must be an object"
+    return document.diagnostic(
+        Reason.INVALID_SPEC, SPEC, message, hint="put the object's settings under `spec`"
+    )
+
+
+def _to_diagnostic(
+    document: Document, model: type[StrictModel], spec: Any, problem: FieldProblem
+) -> Diagnostic:
+    relative = problem.field[len(SPEC) :]
+    sensitive = problem.sensitive or any(
+        node is not None and node.sensitive
+        for node in (find_field_shape(model, relative[:length]) for length in range(1, len(relative) + 1))
+    )
+    if problem.reason is Reason.UNKNOWN_FIELD:
+        sensitive = sensitive or contains_credential(str(relative[-1]), _value_at(spec, relative))
+    return document.diagnostic(
+        problem.reason, problem.field, problem.message, hint=problem.hint, sensitive=sensitive
+    )
+
+
+def _mark_sensitive_lines(
+    document: Document, model: type[StrictModel], spec: Any, diagnostics: list[Diagnostic]
+) -> list[Diagnostic]:
+    """Stop diagnostics from quoting a source line on which any field may contain credentials."""
+    sensitive_lines = {
+        document.position(SPEC + field).line
+        for field in _find_sensitive_strings(FieldShape(model=model), spec, ())
+    }
+    sensitive_lines |= {item.source.line for item in diagnostics if item.sensitive and item.source}
+    return [
+        dataclasses.replace(item, sensitive=True)
+        if item.source and item.source.line in sensitive_lines
+        else item
+        for item in diagnostics
+    ]
+
+
+def _find_sensitive_strings(
+    node: FieldShape, value: Any, path: FieldPath, *, sensitive: bool = False
+) -> Iterator[FieldPath]:
+    """Yield the path of every string inside a field marked `Sensitive`."""
+    sensitive = sensitive or node.sensitive
+    if isinstance(value, str):
+        if sensitive:
+            yield path
+    elif node.model is not None and isinstance(value, dict):
+        shape = get_shape(node.model)
+        for key, item in value.items():
+            child = shape.fields.get(key, shape.extra or FieldShape())
+            yield from _find_sensitive_strings(child, item, (*path, key), sensitive=sensitive)
+    elif isinstance(value, dict):
+        for key, item in value.items():
+            yield from _find_sensitive_strings(
+                node.values or FieldShape(), item, (*path, key), sensitive=sensitive
+            )
+    elif isinstance(value, list):
+        for index, item in enumerate(value):
+            yield from _find_sensitive_strings(
+                node.items or FieldShape(), item, (*path, index), sensitive=sensitive
+            )
+
+
+def _value_at(value: Any, path: FieldPath) -> Any:
+    for step in path:
+        value = value[step]
+    return value
+
+
+def _drop_empty_strings(
+    model: type[StrictModel], spec: Mapping[str, Any]
+) -> tuple[Mapping[str, Any], list[FieldProblem]]:
+    """Return `spec` without the `EmptyAsAbsent` fields that are set to `""`, and an error for each."""
+    problems = [
+        FieldProblem((*SPEC, key), Reason.INVALID_SPEC, node.empty.message, node.empty.hint)
+        for key, node in get_shape(model).fields.items()
+        if node.empty is not None and spec.get(key) == ""
+    ]
+    dropped = {problem.field[-1] for problem in problems}
+    return ({key: value for key, value in spec.items() if key not in dropped} if dropped else spec), problems
+
+
+@value_class
+class _RuleViolation:
+    """A cross-field rule that the object at `path` violates.
+
+    `empty` is true if the rule requires one of several fields and the object sets none of them.
+    """
+
+    path: FieldPath
+    rule: CrossFieldRule
+    empty: bool
+
+
+def validate_spec(model: type[StrictModel], spec: Any) -> tuple[StrictModel | None, list[FieldProblem]]:
+    """Validate a spec whose defaults are filled in. Return the parsed object (None if invalid) and errors.
+
+    A rule that involves several fields is skipped if one of those fields already has an error.
+    """
+    try:
+        validated, details = model.model_validate(spec), []
+    except ValidationError as invalid:
+        validated, details = None, invalid.errors(include_url=False)
+    errors = translate_errors(model, details, SPEC)
+    invalid_paths = {
+        SPEC + error["loc"][:end] for error in details for end in range(1, len(error["loc"]) + 1)
+    }
+    checked = list(itertools.islice(_walk(FieldShape(model=model), spec, SPEC, invalid_paths), MAX_PROBLEMS))
+    return (None, _merge_problems(errors, checked)) if checked else (validated, errors)
+
+
+def _merge_problems(
+    errors: list[FieldProblem], checked: list[FieldProblem | _RuleViolation]
+) -> list[FieldProblem]:
+    """Combine pydantic's errors with those from our own checks, so that each mistake is reported once.
+
+    For example, writing `gti` for `git` causes both an unknown field and a missing choice of artifact
+    source. Only the missing choice is reported, with a hint that mentions the unknown field.
+    """
+    explained = {error.field[:-1] for error in errors if error.moved}
+    checked = [
+        item
+        for item in checked
+        if isinstance(item, FieldProblem) or not (item.empty and item.path in explained)
+    ]
+    reported = {item.field for item in checked if isinstance(item, FieldProblem)}
+    empty = {item.path for item in checked if isinstance(item, _RuleViolation) and item.empty}
+    unknown = [error.field for error in errors if error.reason is Reason.UNKNOWN_FIELD]
+    misspelt = {field[:-1]: str(field[-1]) for field in unknown if field[:-1] in empty}
+    reported.update(field for field in unknown if field[:-1] in misspelt)
+    return [error for error in errors if error.field not in reported] + [
+        item if isinstance(item, FieldProblem) else _describe_violation(item, misspelt.get(item.path))
+        for item in checked
+    ]
+
+
+def _describe_violation(violation: _RuleViolation, misspelt: str | None) -> FieldProblem:
+    rule, hint = violation.rule, violation.rule.hint
+    if violation.empty:
+        instead = f" instead of `{misspelt}`" if misspelt else ""
+        hint = f"set {format_choices(rule.alternatives)}{instead}"
+    return FieldProblem(violation.path + rule.field, Reason.INVALID_SPEC, rule.message, hint)
+
+
+def _walk(
+    node: FieldShape, value: Any, path: FieldPath, invalid_paths: Set[FieldPath]
+) -> Iterator[FieldProblem | _RuleViolation]:
+    if node.model is not None and isinstance(value, dict):
+        yield from _walk_block(node.model, value, path, invalid_paths)
+    elif node.items is not None and isinstance(value, list):
+        yield from _walk_list(node, node.items, value, path, invalid_paths)
+    elif node.values is not None and isinstance(value, dict):
+        yield from _walk_map(node, node.values, value, path, invalid_paths)
+    elif node.checks and isinstance(value, str):
+        yield from _run_checks(node, value, path)
+    elif node.free_form:
+        yield from _find_unsafe_integers(value, path)
+
+
+def _walk_block(
+    model: type[StrictModel], value: dict[str, Any], path: FieldPath, invalid_paths: Set[FieldPath]
+) -> Iterator[FieldProblem | _RuleViolation]:
+    shape = get_shape(model)
+    for key, node in shape.checked_fields.items():
+        if key in value:
+            yield from _walk(node, value[key], (*path, key), invalid_paths)
+    if shape.extra is not None:
+        for key in (key for key in value if key not in shape.fields):
+            yield from _walk(shape.extra, value[key], (*path, key), invalid_paths)
+    for rule in model.rules:
+        if invalid_paths and any((*path, name) in invalid_paths for name in rule.reads):
+            continue
+        if not rule.is_valid(value):
+            chosen = [name for name in rule.alternatives if value.get(name) not in (None, "")]
+            yield _RuleViolation(path, rule, empty=bool(rule.alternatives) and not chosen)
+
+
+def _walk_list(
+    node: FieldShape, items: FieldShape, value: list[Any], path: FieldPath, invalid_paths: Set[FieldPath]
+) -> Iterator[FieldProblem | _RuleViolation]:
+    if not items.pydantic_only:
+        for index, item in enumerate(value):
+            yield from _walk(items, item, (*path, index), invalid_paths)
+    if node.unique is not None:
+        yield from _find_duplicates(
+            node.unique.key if isinstance(node.unique, ListMap) else None, value, path
+        )
+
+
+def _walk_map(
+    node: FieldShape,
+    values: FieldShape,
+    value: dict[str, Any],
+    path: FieldPath,
+    invalid_paths: Set[FieldPath],
+) -> Iterator[FieldProblem | _RuleViolation]:
+    for key, item in value.items():
+        if node.keys is not None:
+            yield from _run_checks(node.keys, key, (*path, key))
+        yield from _walk(values, item, (*path, key), invalid_paths)
+
+
+def _run_checks(node: FieldShape, value: str, path: FieldPath) -> Iterator[FieldProblem]:
+    for check in node.checks:
+        if not check.is_valid(value):
+            yield FieldProblem(path, check.reason, check.message, check.hint, check.sensitive)
+            return
+
+
+def _find_duplicates(key: str | None, items: list[Any], path: FieldPath) -> Iterator[FieldProblem]:
+    seen = set()
+    for index, item in enumerate(items):
+        name = item.get(key) if key is not None and isinstance(item, dict) else item
+        if not isinstance(name, str):
+            continue
+        if name in seen:
+            field = (*path, index) if key is None else (*path, index, key)
+            hint = "remove the repeated entry" if key is None else f"give each entry a unique `{key}`"
+            yield FieldProblem(field, Reason.INVALID_SPEC, f"`{path[-1]}` has a duplicate entry", hint)
+        seen.add(name)
+
+
+def _find_unsafe_integers(value: Any, path: FieldPath) -> Iterator[FieldProblem]:
+    """Report integers too large for JSON to represent exactly, inside a field that accepts arbitrary data."""
+    pending: list[tuple[FieldPath, Any]] = [(path, value)]
+    while pending:
+        item_path, item = pending.pop()
+        if isinstance(item, dict):
+            pending.extend(((*item_path, key), child) for key, child in item.items())
+        elif isinstance(item, list):
+            pending.extend(((*item_path, index), child) for index, child in enumerate(item))
+        elif isinstance(item, int) and not -MAX_SAFE_INTEGER <= item <= MAX_SAFE_INTEGER:
+            message = "integers beyond 2^53 cannot be represented exactly"
+            yield FieldProblem(item_path, Reason.INVALID_SPEC, message, "put the number in quotes")
+
+
+def translate_errors(
+    model: type[StrictModel], errors: list[ErrorDetails], root: FieldPath
+) -> list[FieldProblem]:
+    """Convert pydantic errors to problems, prefixing their paths with `root`.
+
+    A missing field is not reported if an unknown field looks like a typo of it, or if the object uses the
+    fields of another API version. Such fields are reported once per replacement.
+    """
+    unknown = [error["loc"] for error in errors if error["type"] == "extra_forbidden"]
+    misspelt = {_guess_intended_path(model, path) for path in unknown[:MAX_PROBLEMS]}
+    moved = {path: hint for path in unknown[:MAX_PROBLEMS] if (hint := _find_replacement(model, path))}
+    first = {(path[:-1], hint): path for path, hint in reversed(moved.items())}
+    outdated = {path[:-1] for path in moved}
+    relevant = (
+        error
+        for error in errors
+        if error["loc"] not in moved
+        and not (error["type"] == "missing" and (error["loc"] in misspelt or error["loc"][:-1] in outdated))
+    )
+    return [
+        *(_describe_moved_field(root + path, hint) for (_, hint), path in reversed(first.items())),
+        *(_translate_error(model, error, root) for error in itertools.islice(relevant, MAX_PROBLEMS)),
+    ]
+
+
+def _find_replacement(model: type[StrictModel], path: FieldPath) -> str | None:
+    parent = find_field_shape(model, path[:-1])
+    return parent.model.moved_fields.get(str(path[-1])) if parent and parent.model else None
+
+
+def _describe_moved_field(field: FieldPath, hint: str) -> FieldProblem:
+    message = f"`{field[-1]}` belongs to another version of the kagent API"
+    return FieldProblem(field, Reason.UNKNOWN_FIELD, message, hint, moved=True)
+
+
+def _guess_intended_path(model: type[StrictModel], path: FieldPath) -> FieldPath:
+    """Return the path that an unknown field is probably a typo of, or the path unchanged."""
+    key = str(path[-1])
+    return (*path[:-1], suggest_field(key, _list_sibling_fields(model, path)) or key)
+
+
+def _list_sibling_fields(model: type[StrictModel], path: FieldPath) -> Collection[str]:
+    parent = find_field_shape(model, path[:-1])
+    return get_shape(parent.model).fields if parent is not None and parent.model is not None else ()
+
+
+def _translate_error(model: type[StrictModel], error: ErrorDetails, root: FieldPath) -> FieldProblem:
+    path = error["loc"]
+    field = root + path
+    node = find_field_shape(model, path)
+    if error["type"] == "extra_forbidden":
+        return _describe_unknown_field(
+            field, find_field_shape(model, path[:-1]), _list_sibling_fields(model, path)
+        )
+    if node is not None and node.is_object_name and _has_namespace(error["input"]):
+        return _describe_cross_namespace((*field, "namespace"))
+    if error["type"] in _EXPECTED_TYPES:
+        return _describe_wrong_type(field, error, node)
+    if (
+        node is not None
+        and node.custom_message is not None
+        and _uses_custom_message(error["type"], node.custom_message)
+    ):
+        return FieldProblem(
+            field, node.custom_message.reason, node.custom_message.message, node.custom_message.hint
+        )
+    return _describe_constraint(field, error, node)
+
+
+def _uses_custom_message(error: str, custom: CustomMessage) -> bool:
+    """Return whether to show a field's `CustomMessage` for the pydantic error type `error`.
+
+    Custom messages describe invalid values. One is also used for a missing field only if it has its own
+    reason code, instead of the generic `InvalidSpec`.
+    """
+    return error in _CUSTOMIZABLE_ERRORS or (error == "missing" and custom.reason is not Reason.INVALID_SPEC)
+
+
+def _describe_unknown_field(
+    field: FieldPath, parent: FieldShape | None, known: Collection[str]
+) -> FieldProblem:
+    key = str(field[-1])
+    block = parent.model if parent is not None else None
+    if key == "namespace" and block is not None and issubclass(block, Reference):
+        return _describe_cross_namespace(field)
+    return FieldProblem(field, Reason.UNKNOWN_FIELD, f"unknown field `{key}`", unknown_field_hint(key, known))
+
+
+def _describe_cross_namespace(field: FieldPath) -> FieldProblem:
+    message = "references to other namespaces are not supported"
+    return FieldProblem(field, Reason.CROSS_NAMESPACE_REFERENCE, message, "remove `namespace`")
+
+
+def _describe_wrong_type(field: FieldPath, error: ErrorDetails, node: FieldShape | None) -> FieldProblem:
+    expected, hint = _EXPECTED_TYPES[error["type"]]
+    actual = error["input"]
+    if expected == "a string" and isinstance(actual, bool | int | float):
+        hint = "put the value in quotes"
+    elif node is not None and node.multiline:
+        hint = f"use `{field[-1]}: |` and indent the lines below it"
+    elif node is not None and node.model is not None and issubclass(node.model, Reference):
+        hint = "use an object with a `name` field"
+    message = (
+        f"{_format_subject(field)} must be {expected}, not {_TYPE_NAMES.get(type(actual), 'another value')}"
+    )
+    return FieldProblem(field, Reason.INVALID_SPEC, message, hint)
+
+
+def _describe_constraint(field: FieldPath, error: ErrorDetails, node: FieldShape | None) -> FieldProblem:
+    context: dict[str, Any] = error.get("ctx", {})
+    subject = _format_subject(field)
+    message, hint = f"{subject} is not valid", f"check the format of {subject}"
+    match error["type"]:
+        case "missing":
+            message, hint = f"{subject} is required", f"set {subject}"
+        case "literal_error":
+            choices = format_choices(node.choices) if node is not None else "a known value"
+            message, hint = f"{subject} must be {choices}", f"use {choices}"
+        case "string_too_short":
+            message, hint = f"{subject} must not be empty", f"set {subject}"
+        case "string_too_long":
+            message = f"{subject} must have at most {context['max_length']} characters"
+            hint = "shorten the value"
+        case "too_short":
+            message, hint = f"{subject} must not be empty", "add an entry"
+        case "too_long":
+            message = f"{subject} must have at most {context['max_length']} entries"
+            hint = "remove entries"
+        case "greater_than_equal":
+            message, hint = f"{subject} must be at least {context['ge']}", "use a larger number"
+        case "less_than_equal":
+            message, hint = f"{subject} must be at most {context['le']}", "use a smaller number"
+    return FieldProblem(field, Reason.INVALID_SPEC, message, hint)
+
+
+def _format_subject(field: FieldPath) -> str:
+    last = field[-1]
+    if isinstance(last, str):
+        return f"`{last}`"
+    return f"an entry of `{next(step for step in reversed(field) if isinstance(step, str))}`"
+
+
+def _has_namespace(value: object) -> bool:
+    return isinstance(value, dict) and "namespace" in value

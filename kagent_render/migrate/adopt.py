@@ -1,0 +1,332 @@
+"""Survey a directory that already has agents, and propose the configuration that `init` writes for it."""
+
+from __future__ import annotations
+
+import itertools
+import os
+import posixpath
+import re
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from functools import cached_property
+from pathlib import Path
+from typing import Any, Final
+
+from kagent_render.common.diagnostics.model import Diagnostic, ObjectRef
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.text import printable
+from kagent_render.common.errors import RenderError
+from kagent_render.common.formats.document import Document
+from kagent_render.common.fs import CONFIG_FILE
+from kagent_render.manifests.config import DEFAULT_OUTPUT, EntryPoint, EntryPointConfig
+from kagent_render.manifests.external import is_external
+from kagent_render.manifests.objects import find_config_map_names, get_field, is_primary, walk_fields
+from kagent_render.manifests.paths import CONFIG_API_VERSION, CONFIG_KIND
+from kagent_render.manifests.syntax import is_dns_label
+from kagent_render.migrate.fields import OLD_GROUP, OLD_VERSION
+from kagent_render.migrate.generated import SUBSTRATE_PLACEHOLDERS
+from kagent_render.migrate.rewrite import format_document
+from kagent_render.pipeline.roots import Root, open_directory
+from kagent_render.sources.checkout import CHART_FILE, is_within, parent_paths
+from kagent_render.sources.discovery import Sources, discover_sources
+from kagent_render.sources.entrypoints import Candidate, Finder
+from kagent_render.sources.parsing import mentions_agent, mentions_deployer
+
+_DEFAULT_NAMESPACE: Final = "kagent"
+_ZEROS: Final = "0" * 64
+_VARIANTS: Final = ("kagent", "python", "claude", "codex")
+_AGENT_IN_TEMPLATE: Final = re.compile(rb"""^kind: ["']?Agent\b""", re.MULTILINE)
+
+
+@dataclass(frozen=True)
+class Survey:
+    """What an existing directory contains.
+
+    Attributes:
+        objects: The kagent and kube-agents objects, as they are deployed. If a kustomization cannot be
+            built, its objects are read from the source files.
+        entrypoints: The discovered entry points, the deployers elsewhere in the repository that deploy the
+            directory, and the Helm charts that define agents.
+        diagnostics: The files and entry points that could not be read or built.
+        namespace: The namespace for objects that have none, or None if no default is needed.
+        has_chart_agents: Whether a Helm template defines an Agent, even if its chart cannot be built.
+    """
+
+    root: Root
+    objects: Sequence[Document]
+    entrypoints: Sequence[EntryPoint]
+    diagnostics: Sequence[Diagnostic]
+    namespace: str | None
+    has_chart_agents: bool = False
+
+    @property
+    def agents(self) -> list[Document]:
+        """The objects that define or extend an agent."""
+        return list(filter(_is_agent, self.objects))
+
+    @property
+    def needs_migration(self) -> bool:
+        """Whether there are kagent 0.x Agents that `migrate` converts."""
+        return any((it.ref.api_version, it.ref.kind) == (OLD_VERSION, "Agent") for it in self.objects)
+
+    @property
+    def target(self) -> str:
+        """The target to propose: `kagent/v1` if there are Agents and no `kagent.dev` Harnesses.
+
+        kagent's controller cannot run those Harnesses. In all other cases, the target is `ateapi/v1`.
+        """
+        kinds = {(it.ref.group, it.ref.kind) for it in self.objects}
+        has_agents = self.has_chart_agents or any(kind == "Agent" for _, kind in kinds)
+        return "kagent/v1" if has_agents and (OLD_GROUP, "Harness") not in kinds else "ateapi/v1"
+
+    @cached_property
+    def environments(self) -> dict[str, list[EntryPoint]]:
+        """The entry points of each project to create, by its directory. "" is the surveyed directory.
+
+        Entry points that define the same object differently go into separate projects. All other entry
+        points go into every project, because they may define shared models or servers.
+        """
+        groups: list[list[EntryPoint]] = []
+        shared = []
+        outermost = list(_merge_nested(self.entrypoints))
+        for entry in outermost:
+            if not any(_conflict(entry, other) for other in outermost):
+                shared.append(entry)
+            elif fitting := [group for group in groups if not any(_conflict(entry, it) for it in group)]:
+                max(fitting, key=lambda group: len(set(_words(group[0])) & set(_words(entry)))).append(entry)
+            else:
+                groups.append([entry])
+        projects: dict[str, list[EntryPoint]] = {}
+        for group in groups:
+            others = {word for other in groups if other is not group for word in _words(other[0])}
+            name = next((word for word in _words(group[0]) if word not in others), f"env-{len(projects) + 1}")
+            projects[f"environments/{name}"] = [*group, *shared]
+        return projects or {"": shared}
+
+    @property
+    def separate_directories(self) -> list[str]:
+        """The directories of plain manifests that need a project of their own.
+
+        A directory is listed if it defines an object that an agent uses and another directory also defines.
+        If there are several environments, it is also listed if it has an agent that no entry point builds.
+        """
+        built = {it.path for entry in self.entrypoints for it in entry.documents}
+        built.update(path for entry in self.entrypoints if not entry.documents for path in entry.inputs)
+        mentioned = {text for agent in self.agents for _, text in walk_fields(agent.value)}
+        directories: defaultdict[ObjectRef, set[str]] = defaultdict(set)
+        for it in self.objects:
+            directories[it.ref].add(posixpath.dirname(it.path))
+        found = [it for it in self.objects if len(directories[it.ref]) > 1 and it.ref.name in mentioned]
+        found += [] if "" in self.environments else self.agents
+        names = {posixpath.dirname(it.path) for it in found if it.path not in built and not is_external(it)}
+        return sorted(it or "." for it in names - self.environments.keys())
+
+    def output(self, directory: str) -> str:
+        """Return a name for a project's output directory that the repository does not use yet."""
+        names = itertools.chain(
+            [DEFAULT_OUTPUT], (f"rendered-agents{f'-{n}' if n else ''}" for n in itertools.count())
+        )
+        return next(it for it in names if not os.path.lexists(self.root.directory / directory / it))
+
+
+def survey_directory(path: Path, namespace: str | None) -> Survey | None:
+    """Read and build the manifests in a directory. Return None if nothing there belongs to kagent.
+
+    `namespace` is for objects that have none. By default, it is the one that most other objects use.
+
+    Raises:
+        RenderError: Deployers conflict in a way that projects in this directory cannot resolve.
+    """
+    root = open_directory(path)
+    if not path.is_dir() or root.config is None:
+        return None
+    config = root.config
+
+    def read(**settings: Any) -> Sources:
+        # No output exists yet, so a directory named `rendered` may hold the user's own manifests.
+        return discover_sources(
+            root.reader, replace(config, output=CONFIG_FILE, **settings), checkout=root.checkout
+        )
+
+    sources = read()
+    if listed := _list_outside_deployers(root, sources):
+        sources = read(entrypoints=listed)
+    _check_separable(sources.entrypoints)
+    objects = [*filter(is_primary, sources.documents), *_read_unbuilt(root, sources)]
+    has_chart_agents = False
+    entrypoints, diagnostics = list(sources.entrypoints), list(sources.diagnostics)
+    used = sorted(it.ref.namespace for it in objects if it.ref.namespace and is_dns_label(it.ref.namespace))
+    if sources.charts or not all(it.ref.namespace for it in objects):
+        namespace = namespace or max(dict.fromkeys(used), key=used.count, default=_DEFAULT_NAMESPACE)
+    if sources.charts:
+        paths = dict.fromkeys(_outermost_chart(root, it) for it in sources.charts)
+        built = read(namespace=namespace, entrypoints=tuple(EntryPointConfig("helm", it) for it in paths))
+        diagnostics += (it for it in built.diagnostics if it.is_error and it not in sources.diagnostics)
+        files = (root.checkout.to_repository(path) for it in built.entrypoints for path in it.inputs)
+        texts = filter(mentions_agent, map(root.checkout.peek, filter(root.checkout.find_chart, files)))
+        has_chart_agents = any(map(_AGENT_IN_TEMPLATE.search, texts))
+        charts = [it for it in built.entrypoints if any(map(is_primary, it.documents))]
+        # A `file://` dependency is built as part of the chart that depends on it.
+        for chart in (it for it in charts if not any(it.inputs < other.inputs for other in charts)):
+            entrypoints.append(chart)
+            objects += filter(is_primary, chart.documents)
+            diagnostics = [it for it in diagnostics if not (it.source and it.source.path in chart.inputs)]
+    may_hide_agents = any(it.is_error or it.reason is Reason.AGENT_NOT_COMPILED for it in diagnostics)
+    survey = Survey(root, objects, entrypoints, diagnostics, namespace, has_chart_agents)
+    return survey if objects or may_hide_agents else None
+
+
+def _list_outside_deployers(root: Root, sources: Sources) -> tuple[EntryPointConfig, ...]:
+    """Return the entry points to list if deployers elsewhere in the repository deploy the directory.
+
+    The result has the outside deployers, plus any local entry points that they do not deploy.
+    """
+    checkout = root.checkout
+    if not checkout.root:
+        return ()
+    names = {it.path for it in sources.documents if is_primary(it)}
+    names.update(path for entry in sources.entrypoints for path in entry.inputs)
+    own = {it for it in map(checkout.to_repository, names) if is_within(it, checkout.root)}
+    finder = Finder(checkout, {}, lambda _: False)
+
+    def is_needed(it: Candidate) -> bool:
+        if it.deployer is None or finder.is_foreign(it):
+            return False
+        # A parent, such as a cluster's root Kustomization, is needed only if it can change its children.
+        changes_children = it.plan.transforms or it.deployer.options.get("postBuild")
+        return not own.isdisjoint(finder.reach(it) if changes_children else it.plan.inputs)
+
+    outside = (it for it in finder.manifests if not is_within(it, checkout.root))
+    files = [it for it in outside if mentions_deployer(checkout.peek(it))]
+    found = finder.outermost([it for path in files for it in finder.candidates(path) if is_needed(it)])
+    if not found:
+        return ()
+    entries = [(it.deployer.kind, checkout.to_project(it.path)) for it in found if it.deployer]
+    reached = {path for it in found for path in finder.reach(it)}
+    for entry in _merge_nested(sources.entrypoints):
+        path = checkout.to_repository(entry.path)
+        if (checkout.find_kustomization(path) or path) not in reached:
+            entries.append((entry.kind, entry.path))
+    return tuple(itertools.starmap(EntryPointConfig, dict.fromkeys(entries)))
+
+
+def _check_separable(entrypoints: Sequence[EntryPoint]) -> None:
+    """Raise `RenderError` if conflicting entry points cannot get separate projects in this directory."""
+    pairs = [it for it in itertools.combinations(_merge_nested(entrypoints), 2) if _conflict(*it)]
+    for one, other in pairs:
+        if one.path == other.path and one.label != other.label:
+            raise RenderError(
+                printable(f"`{one.label}` and `{other.label}` define the same objects differently"),
+                "split the file so that each environment has its own, then run `kagent-render init` again",
+            )
+    # New projects would be inside the directory that is deployed, and so be deployed with it.
+    if pairs and any(map(_is_outside, entrypoints)):
+        labels = ", ".join(dict.fromkeys(f"`{it.label}`" for pair in pairs for it in pair))
+        raise RenderError(
+            printable(f"several entry points deploy this directory with different results: {labels}"),
+            "run `kagent-render init` at the top of the repository to create one project per environment",
+        )
+
+
+def _read_unbuilt(root: Root, sources: Sources) -> Iterator[Document]:
+    """Yield the kagent objects of the entry points that could not be built, as they are written."""
+    failed = (it for it in sources.entrypoints if not it.documents)
+    paths = {path for it in failed for path in it.inputs.difference(it.patches)}
+    for path in sorted(paths - {it.path for it in sources.documents}):
+        yield from filter(is_primary, root.checkout.documents(root.checkout.to_repository(path)))
+
+
+def _is_outside(entry: EntryPoint) -> bool:
+    return entry.path.startswith("../")
+
+
+def propose_config(survey: Survey, directory: str, target: str) -> tuple[str, list[str]]:
+    """Return the RenderConfig for one of `survey.environments`, and the settings that are placeholders."""
+    spec: dict[str, Any] = {"target": target}
+    if survey.namespace:
+        spec["namespace"] = survey.namespace
+    if (output := survey.output(directory)) != DEFAULT_OUTPUT:
+        spec["output"] = output
+    entrypoints = survey.environments[directory]
+    # Listing entry points turns discovery off, so they are listed only if discovery would not find them.
+    if directory or any(it.kind == "helm" or _is_outside(it) for it in entrypoints):
+        paths = dict.fromkeys(
+            (it.kind, posixpath.relpath(it.path, directory) if directory else it.path) for it in entrypoints
+        )
+        spec["entrypoints"] = [{kind: {"chart": path} if kind == "helm" else path} for kind, path in paths]
+    text = format_document({"apiVersion": CONFIG_API_VERSION, "kind": CONFIG_KIND, "spec": spec})
+    placeholders = {name: values for name, values in _list_placeholders(survey, target).items() if values}
+    if placeholders:
+        text += "  # The values below are placeholders. Replace them before you deploy.\n"
+        if survey.needs_migration:
+            text += (
+                "  # `migrate` copies `substrate` into each new Harness. After that, edit the Harnesses.\n"
+            )
+        text += format_document({"spec": placeholders}).removeprefix("spec:\n")
+    return text, [f"spec.{name}.{key}" for name, values in placeholders.items() for key in values]
+
+
+def _list_placeholders(survey: Survey, target: str) -> dict[str, dict[str, str]]:
+    """Return the required settings that the manifests do not supply, with made-up values."""
+    harnesses = [it.value.get("spec") for it in survey.objects if it.ref.kind == "Harness"]
+    harnesses += [{"kagent": {}}] if survey.needs_migration else []
+    substrate = {}
+    if not all(get_field(it, "substrate") for it in harnesses):
+        substrate = dict(SUBSTRATE_PLACEHOLDERS)
+    if target == "ate.dev/v1alpha1":
+        substrate["pauseImage"] = f"registry.k8s.io/pause@sha256:{_ZEROS}"
+    # kagent's Helm chart installs one Harness per variant, named `VARIANT-default`, without an image.
+    missing = {str(get_field(it.value, "spec", "harnessRef", "name")) for it in survey.agents}
+    missing -= {it.ref.name for it in survey.objects if it.ref.kind == "Harness"}
+    harnesses += [{variant: {}} for variant in _VARIANTS if f"{variant}-default" in missing]
+    images = {
+        variant: f"registry.example.com/agent-runtime@sha256:{_ZEROS}"
+        for variant in _VARIANTS
+        for it in harnesses
+        if target != "kagent/v1"
+        and get_field(it, variant) is not None
+        and not get_field(it, "workload", "image")
+    }
+    return {"substrate": substrate, "images": images}
+
+
+def _outermost_chart(root: Root, chart: str) -> str:
+    """Return the directory of the chart that contains a subchart, or `chart` if it is not a subchart."""
+    parents = [it for it in parent_paths(chart) if root.reader.exists(posixpath.join(it, CHART_FILE))]
+    return (parents[-1] or ".") if parents else chart
+
+
+def _is_agent(document: Document) -> bool:
+    return "Agent" in document.ref.kind
+
+
+def _merge_nested(entrypoints: Sequence[EntryPoint]) -> Iterator[EntryPoint]:
+    """Merge each entry point with the Flux Kustomizations and Argo CD Applications that it deploys.
+
+    A parent can pass patches and variables to its children, so the configuration must list the parent.
+    However, children that conflict with each other are yielded separately. In `entrypoints`, children must
+    directly follow their parent.
+    """
+    families: list[list[EntryPoint]] = []
+    for entry in entrypoints:
+        if families and any(entry.path in it.inputs for it in families[-1]):
+            families[-1].append(entry)
+        else:
+            families.append([entry])
+    for family in families:
+        if any(itertools.starmap(_conflict, itertools.combinations(family, 2))):
+            yield from (it for it in family if any(map(is_primary, it.documents)))
+        else:
+            yield replace(family[0], documents=tuple(it for entry in family for it in entry.documents))
+
+
+def _conflict(one: EntryPoint, other: EntryPoint) -> bool:
+    """Return whether two entry points have different definitions of an object that agents may use."""
+    used = find_config_map_names((*one.documents, *other.documents))
+    values = {it.ref: it.value for it in one.documents if is_primary(it) or it.ref.name in used}
+    return one is not other and any(values.get(it.ref, it.value) != it.value for it in other.documents)
+
+
+def _words(entry: EntryPoint) -> list[str]:
+    return [word for word in posixpath.splitext(entry.path)[0].split("/") if not word.startswith(".")]

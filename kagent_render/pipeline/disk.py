@@ -1,0 +1,380 @@
+"""Read, write and lock an output directory on disk.
+
+The repository may be untrusted. Every path is opened relative to a directory descriptor with O_NOFOLLOW, so a
+symlink cannot redirect a write outside the output directory.
+"""
+
+from __future__ import annotations
+
+import errno
+import fcntl
+import os
+import shutil
+import stat
+import time
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from types import TracebackType
+from typing import Final, Self
+
+from kagent_render.common.fs import OutputBlockedError, OutputEntry, OutputEntryKind, OutputError
+from kagent_render.compiler.output.layout import (
+    MAX_OUTPUT_DEPTH,
+    parent_directories,
+    temporary_path,
+    temporary_target,
+)
+
+_DIRECTORY_FLAGS: Final = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
+_CREATE_FLAGS: Final = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC
+_READ_FLAGS: Final = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
+_FILE_MODE: Final = 0o644
+_EXECUTABLE_MODE: Final = 0o755
+_UNSAFE_SEGMENTS: Final = frozenset({"", ".", ".."})
+_NO_SPACE_ERRORS: Final = (errno.ENOSPC, errno.EDQUOT)
+_SYMLINK_ERRORS: Final = (errno.ELOOP, errno.ENOTDIR, errno.EMLINK)
+
+LOCK_TIMEOUT_SECONDS: Final = 60.0
+
+_LOCK_POLL_SECONDS: Final = 0.05
+# Some network file systems cannot lock a directory. Continue without the lock, as writes are still atomic.
+_FLOCK_UNSUPPORTED: Final = (errno.EBADF, errno.EINVAL, errno.ENOLCK, errno.ENOTSUP, errno.ENOSYS)
+
+
+class DiskOutput:
+    """Reads and writes the directory `root/output` on disk. Use it as a context manager.
+
+    The path `root` may contain symlinks, but symlinks inside that directory are never followed.
+    `entries` lists at most `max_depth` levels.
+    """
+
+    def __init__(self, root: Path, output: str, max_depth: int = MAX_OUTPUT_DEPTH) -> None:
+        self.output = output
+        self._max_depth = max_depth
+        with self._translate_errors(output):
+            self._root = os.open(root, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+        # The directories on the last used path, outermost first, as `("rendered/team/", descriptor)`.
+        # They stay open, because the next path usually starts with the same directories.
+        self._chain: list[tuple[str, int]] = []
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        self._close_cached()
+        os.close(self._root)
+
+    def open_descriptor(self) -> int:
+        """Open the output directory, creating it if needed. The caller must close the descriptor."""
+        self._close_cached()
+        with self._translate_errors(""):
+            return os.open(".", _DIRECTORY_FLAGS, dir_fd=self._directory_fd("", create=True))
+
+    def entries(self) -> list[OutputEntry]:
+        """List the directory recursively. A missing directory has no entries."""
+        results: list[OutputEntry] = []
+        self._close_cached()
+        with self._translate_errors(""):
+            try:
+                directory = os.open(".", _DIRECTORY_FLAGS, dir_fd=self._directory_fd(""))
+            except FileNotFoundError:
+                return results
+            self._list(directory, "", results)
+        return results
+
+    def read(self, path: str, limit: int) -> bytes:
+        """Read up to `limit` bytes from a file."""
+        directory, name = _split(path)
+        try:  # Using `_translate_errors` would double the cost of a read, and `check` reads every file.
+            return _read_and_close(os.open(name, _READ_FLAGS, dir_fd=self._directory_fd(directory)), limit)
+        except OSError as error:
+            raise self._output_error(path, error) from None
+
+    def exists(self, path: str) -> bool:
+        """Return whether a path exists, without following symlinks."""
+        directory, name = _split(path)
+        with self._translate_errors(path):
+            try:
+                os.stat(name, dir_fd=self._directory_fd(directory), follow_symlinks=False)
+            except FileNotFoundError:
+                return False
+        return True
+
+    def create(self, path: str, data: bytes, *, executable: bool = False) -> None:
+        """Create a new file and any missing parent directories."""
+        directory, name = _split(path)
+        mode = _EXECUTABLE_MODE if executable else _FILE_MODE
+        with self._translate_errors(path):
+            parent = self._directory_fd(directory, create=True)
+            file = os.open(name, _CREATE_FLAGS, mode, dir_fd=parent)
+            try:
+                _write_and_close(file, data, mode)
+            except BaseException:
+                os.unlink(name, dir_fd=parent)
+                raise
+
+    def replace(self, source: str, target: str) -> None:
+        """Atomically rename a file or directory within its parent directory."""
+        directory, name = _split(source)
+        with self._translate_errors(target):
+            parent = self._directory_fd(directory)
+            os.replace(name, _split(target)[1], src_dir_fd=parent, dst_dir_fd=parent)
+
+    def remove(self, path: str) -> None:
+        """Remove a file."""
+        directory, name = _split(path)
+        with self._translate_errors(path):
+            os.unlink(name, dir_fd=self._directory_fd(directory))
+
+    def remove_directory(self, path: str) -> bool:
+        """Remove a directory if it is empty, and return whether it is now absent."""
+        parent, name = _split(path)
+        with self._translate_errors(path):
+            try:
+                os.rmdir(name, dir_fd=self._directory_fd(parent))
+            except FileNotFoundError:
+                return True
+            except OSError as error:
+                if error.errno not in (errno.ENOTEMPTY, errno.EEXIST):
+                    raise
+                return False
+        return True
+
+    def remove_tree(self, path: str) -> None:
+        """Remove a path recursively."""
+        directory, name = _split(path)
+        self._close_cached()
+        with self._translate_errors(path):
+            _remove(name, self._directory_fd(directory))
+
+    def _list(self, directory: int, path: str, results: list[OutputEntry]) -> None:
+        """Append a directory's entries to `results`, then close its descriptor."""
+        try:
+            with os.scandir(directory) as scan:
+                entries = list(scan)
+            if not entries and path:
+                results.append(OutputEntry(path, OutputEntryKind.EMPTY_DIRECTORY))
+            for entry in entries:
+                self._add(entry, directory, _join(path, entry.name), results)
+        finally:
+            os.close(directory)
+
+    def _add(self, entry: os.DirEntry[str], parent: int, path: str, results: list[OutputEntry]) -> None:
+        if entry.is_file(follow_symlinks=False):
+            results.append(OutputEntry(path))
+        elif not entry.is_dir(follow_symlinks=False) or path.count("/") + 1 >= self._max_depth:
+            results.append(OutputEntry(path, OutputEntryKind.OTHER))
+        else:
+            self._list(os.open(entry.name, _DIRECTORY_FLAGS, dir_fd=parent), path, results)
+
+    def _directory_fd(self, path: str, *, create: bool = False) -> int:
+        """Return a cached file descriptor for a subdirectory. The next call to this method may close it."""
+        wanted = "".join([f"{part}/" for part in (self.output, path) if part])
+        chain = self._chain
+        while chain and not wanted.startswith(chain[-1][0]):
+            os.close(chain.pop()[1])
+        opened, descriptor = chain[-1] if chain else ("", self._root)
+        for segment in _segments(wanted[len(opened) : -1]):
+            opened, descriptor = f"{opened}{segment}/", _open_directory(segment, descriptor, create=create)
+            chain.append((opened, descriptor))
+        return descriptor
+
+    def _close_cached(self) -> None:
+        while self._chain:
+            os.close(self._chain.pop()[1])
+
+    @contextmanager
+    def _translate_errors(self, path: str) -> Iterator[None]:
+        """Convert OSError to OutputError."""
+        try:
+            yield
+        except OSError as error:
+            raise self._output_error(path, error) from None
+
+    def _output_error(self, path: str, error: OSError) -> OutputError:
+        shown = "/".join(filter(None, (self.output, path if path != self.output else "")))
+        if error.errno in _SYMLINK_ERRORS:
+            problem, hint = "is a symbolic link or not a directory", "replace it with a real directory"
+            return OutputBlockedError(shown, problem, hint)
+        return OutputError(shown, *_describe_os_error(error))
+
+
+def _join(prefix: str, name: str) -> str:
+    """Join path segments for display, replacing bytes that are not valid UTF-8."""
+    readable = name if name.isascii() else os.fsencode(name).decode(errors="replace")
+    return f"{prefix}/{readable}" if prefix else readable
+
+
+def _segments(path: str) -> list[str]:
+    segments = path.split("/") if path else []
+    if "\0" in path or not _UNSAFE_SEGMENTS.isdisjoint(segments):
+        raise ValueError(f"`{path}` is not a plain relative path")
+    return segments
+
+
+def _split(path: str) -> tuple[str, str]:
+    *directory, name = _segments(path)
+    return "/".join(directory), name
+
+
+def _open_directory(name: str, parent: int, *, create: bool) -> int:
+    try:
+        return os.open(name, _DIRECTORY_FLAGS, dir_fd=parent)
+    except FileNotFoundError:
+        if not create:
+            raise
+    with suppress(FileExistsError):
+        os.mkdir(name, dir_fd=parent)
+    return os.open(name, _DIRECTORY_FLAGS, dir_fd=parent)
+
+
+def _read_and_close(file: int, limit: int) -> bytes:
+    parts = []
+    try:
+        while limit > 0 and (part := os.read(file, limit)):
+            parts.append(part)
+            limit -= len(part)
+    finally:
+        os.close(file)
+    return b"".join(parts)
+
+
+def _write_and_close(file: int, data: bytes, mode: int) -> None:
+    """Write and close a new file, setting its mode explicitly so that the umask has no effect."""
+    try:
+        os.fchmod(file, mode)
+        rest = memoryview(data)
+        while rest:
+            rest = rest[os.write(file, rest) :]
+    finally:
+        os.close(file)
+
+
+def _remove(name: str, parent: int) -> None:
+    """Remove an entry of any type. `rmtree` alone would block on a FIFO and reject a symlink."""
+    if not stat.S_ISDIR(os.lstat(name, dir_fd=parent).st_mode):
+        os.unlink(name, dir_fd=parent)
+        return
+    try:
+        shutil.rmtree(name, dir_fd=parent)
+    except RecursionError:
+        raise OSError(errno.ENAMETOOLONG, "nested too deeply") from None
+
+
+def _describe_os_error(error: OSError) -> tuple[str, str]:
+    if error.errno in _NO_SPACE_ERRORS:
+        return "cannot be written: the disk is full", "free some space and run again"
+    if error.errno in (errno.EACCES, errno.EPERM, errno.EROFS):
+        return "cannot be accessed: permission denied", "make the directory writable for this user"
+    reason = os.strerror(error.errno).lower() if error.errno else "I/O error"
+    return f"cannot be accessed: {reason}", "check the path and try again"
+
+
+class TrackedOutput(DiskOutput):
+    """A view of the output directory that hides files that Git does not track, for `render --staged`.
+
+    An untracked file may have been rendered from unstaged manifests, so it must not be reported or
+    removed. The view still shows kagent-render's temporary files, and anything that occupies a path that
+    must be written.
+    """
+
+    def __init__(self, root: Path, output: str, staged: Collection[str], planned: Collection[str]) -> None:
+        super().__init__(root, output)
+        self._known = frozenset((*staged, *planned))
+        self._planned = frozenset(planned)
+        self._directories = frozenset(directory for path in planned for directory in parent_directories(path))
+
+    def entries(self) -> list[OutputEntry]:
+        """List the output directory, hiding untracked files that `render --staged` must leave alone."""
+        return [entry for entry in super().entries() if self._is_visible(entry)]
+
+    def has_untracked(self) -> bool:
+        """Return whether the output directory has untracked files that `entries` leaves out."""
+        return not all(map(self._is_visible, super().entries()))
+
+    def _is_visible(self, entry: OutputEntry) -> bool:
+        if entry.kind is OutputEntryKind.EMPTY_DIRECTORY or entry.path in self._known:
+            return True
+        blocking = entry.path in self._directories or not self._planned.isdisjoint(
+            parent_directories(entry.path)
+        )
+        return blocking or temporary_target(entry.path) is not None
+
+
+@contextmanager
+def lock_output(
+    output: DiskOutput, on_wait: Callable[[], None], timeout: float = LOCK_TIMEOUT_SECONDS
+) -> Iterator[None]:
+    """Hold an exclusive lock on the output directory, creating it if needed.
+
+    This uses `flock` on the directory itself, so there is no lock file for Git to see or a crash to leave
+    behind. `on_wait` is called once if another process holds the lock.
+
+    Raises:
+        OutputError: The lock was not acquired within `timeout` seconds.
+    """
+    deadline = time.monotonic() + timeout
+    descriptor = _try_acquire(output)
+    if descriptor is None:
+        on_wait()
+    while descriptor is None:
+        if time.monotonic() >= deadline:
+            problem = f"is locked by another kagent-render process, which did not finish in {timeout:g} s"
+            raise OutputError(output.output, problem, "wait for the other process or stop it")
+        time.sleep(_LOCK_POLL_SECONDS)
+        descriptor = _try_acquire(output)
+    try:
+        yield
+    finally:
+        os.close(descriptor)
+
+
+def _try_acquire(output: DiskOutput) -> int | None:
+    """Try to `flock` the output directory, and return the file descriptor that holds the lock.
+
+    Return None if another process holds the lock, or replaced the directory while it was being locked.
+    """
+    descriptor = output.open_descriptor()
+    if _try_flock(descriptor):
+        current = output.open_descriptor()
+        same = os.path.sameopenfile(descriptor, current)
+        os.close(current)
+        if same:
+            return descriptor
+    os.close(descriptor)
+    return None
+
+
+def _try_flock(descriptor: int) -> bool:
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return False
+    except OSError as error:
+        if error.errno not in _FLOCK_UNSUPPORTED:
+            raise OutputError(
+                "the output directory", f"cannot be locked: {os.strerror(error.errno or 0)}"
+            ) from None
+    return True
+
+
+def stale_files(files: Mapping[str, bytes], directory: DiskOutput) -> list[str]:
+    """Return the paths in `files` that are missing from `directory` or have different contents."""
+    return [path for path, data in files.items() if not _has_content(directory, path, data)]
+
+
+def write_files(files: Mapping[str, bytes], paths: Iterable[str], directory: DiskOutput) -> None:
+    """Atomically write the entries of `files` that `paths` selects, leaving other files alone."""
+    for path in paths:
+        temporary = temporary_path(path)
+        if directory.exists(temporary):
+            directory.remove(temporary)
+        directory.create(temporary, files[path])
+        directory.replace(temporary, path)
+
+
+def _has_content(directory: DiskOutput, path: str, data: bytes) -> bool:
+    return directory.exists(path) and directory.read(path, len(data) + 1) == data

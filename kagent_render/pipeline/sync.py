@@ -1,0 +1,286 @@
+"""Compare the output directory with a plan, and update it to match.
+
+Files are replaced atomically and in dependency order: manifests, locks, then kustomizations from the deepest
+up. Deletions come last. If the process is killed, no lock refers to a missing manifest, and the next run
+finishes the work.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from dataclasses import replace
+from typing import Final, Protocol, runtime_checkable
+
+from kagent_render.common.diagnostics.model import Diagnostic, Severity, SourcePosition
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.fs import (
+    OutputBlockedError,
+    OutputDirectory,
+    OutputEntry,
+    OutputEntryKind,
+    OutputError,
+    OutputReader,
+)
+from kagent_render.common.values import value_class
+from kagent_render.compiler.output.layout import (
+    FileRole,
+    Owner,
+    classify_path,
+    owner_directory,
+    parent_directories,
+    temporary_path,
+    temporary_target,
+)
+from kagent_render.compiler.output.plan import HEADER, OutputPlan, kustomization_text
+from kagent_render.manifests.paths import KUSTOMIZATION
+
+BLOCKING: Final = "blocks a path that kagent-render needs to write"
+
+_WRITE_ORDER: Final = (FileRole.MANIFEST, FileRole.LOCK, FileRole.KUSTOMIZATION, FileRole.ATTRIBUTES)
+
+# Manifests are removed after locks, so that an interrupted run still recognizes the directory as managed.
+_REMOVAL_ORDER: Final = (FileRole.LOCK, FileRole.KUSTOMIZATION, FileRole.MANIFEST, FileRole.ATTRIBUTES)
+
+
+@value_class
+class Comparison:
+    """The differences between an output directory and its plan, as sorted relative paths.
+
+    Attributes:
+        orphaned: Generated files that are no longer needed.
+        leftovers: Temporary files from an interrupted run.
+        unmanaged: Files that the renderer did not write. They are never deleted.
+        blocking: Entries that occupy the path of a planned file or one of its directories.
+    """
+
+    missing: tuple[str, ...] = ()
+    changed: tuple[str, ...] = ()
+    unchanged: tuple[str, ...] = ()
+    orphaned: tuple[str, ...] = ()
+    leftovers: tuple[str, ...] = ()
+    unmanaged: tuple[str, ...] = ()
+    blocking: tuple[str, ...] = ()
+    empty_directories: tuple[str, ...] = ()
+
+    @property
+    def stale(self) -> tuple[str, ...]:
+        """The paths of the output files that need to be created, updated or deleted."""
+        return tuple(sorted((*self.missing, *self.changed, *self.orphaned)))
+
+
+@runtime_checkable
+class _HashedOutput(Protocol):
+    """An output directory, such as one in a Git commit, that can compare files without reading them."""
+
+    def is_known_equal(self, path: str, content: bytes) -> bool: ...
+
+
+def compare_output(plan: OutputPlan, output: OutputReader) -> Comparison:
+    """Compare an output directory with the files that `plan` says it should contain."""
+    entries = sorted(output.entries(), key=lambda entry: entry.path)
+    planned = plan.files
+    existing = {entry.path for entry in entries if entry.kind is OutputEntryKind.FILE}
+    present = [path for path in planned if path in existing]
+    unchanged: set[str] = set()
+    if isinstance(output, _HashedOutput):
+        unchanged = {path for path in present if output.is_known_equal(path, planned[path])}
+    unchanged |= {
+        path for path in present if path not in unchanged and _has_content(output, path, planned[path])
+    }
+    blocking = set(_find_blocking(plan, entries))
+    unplanned = _classify_unplanned(plan, output, sorted(existing - planned.keys() - blocking))
+    others = {entry.path for entry in entries if entry.kind is OutputEntryKind.OTHER} - blocking
+    return Comparison(
+        missing=tuple(path for path in planned if path not in existing),
+        changed=tuple(path for path in present if path not in unchanged),
+        unchanged=tuple(path for path in present if path in unchanged),
+        orphaned=tuple(unplanned.orphaned),
+        leftovers=tuple(unplanned.leftovers),
+        unmanaged=tuple(sorted({*unplanned.unmanaged, *others})),
+        blocking=tuple(sorted(blocking)),
+        empty_directories=tuple(
+            entry.path for entry in entries if entry.kind is OutputEntryKind.EMPTY_DIRECTORY
+        ),
+    )
+
+
+def keep_kustomization(plan: OutputPlan, output: OutputReader) -> OutputPlan:
+    """Return `plan` with an empty top-level kustomization if the project's last pair was removed.
+
+    Otherwise the generated `kustomization.yaml` would be deleted, and `kustomize build` would fail.
+    """
+    if (
+        KUSTOMIZATION in plan.files
+        or OutputEntry(KUSTOMIZATION) not in output.entries()
+        or not _has_content(output, KUSTOMIZATION, HEADER.encode(), prefix_only=True)
+    ):
+        return plan
+    return replace(plan, files={**plan.files, KUSTOMIZATION: kustomization_text(()).encode()})
+
+
+def report_unmanaged(
+    comparison: Comparison, output: str, severity: Severity = Severity.ERROR
+) -> list[Diagnostic]:
+    """Return an OutputDrift diagnostic for each path in `output` that kagent-render did not create.
+
+    A path that is in the way of a file to be written is always an error. The others get `severity`.
+    """
+    unmanaged = [
+        _report_drift(
+            f"{output}/{path}",
+            "is not managed by kagent-render",
+            "move it out of the output directory",
+            severity,
+        )
+        for path in comparison.unmanaged
+    ]
+    blocking = [_report_drift(f"{output}/{path}", BLOCKING, "remove it") for path in comparison.blocking]
+    return unmanaged + blocking
+
+
+def _report_drift(path: str, problem: str, hint: str, severity: Severity = Severity.ERROR) -> Diagnostic:
+    position = SourcePosition(path, 1, 1)
+    return Diagnostic(
+        Reason.OUTPUT_DRIFT,
+        f"`{path}` {problem}",
+        severity=severity,
+        hint=hint,
+        source=position,
+        sensitive=True,
+    )
+
+
+@value_class
+class _Unplanned:
+    orphaned: list[str]
+    leftovers: list[str]
+    unmanaged: list[str]
+
+
+def _classify_unplanned(plan: OutputPlan, output: OutputReader, paths: list[str]) -> _Unplanned:
+    """Sort the existing files that are not in the plan into three groups.
+
+    `orphaned` files were generated but are no longer needed, `leftovers` are temporary files from an
+    interrupted run, and `unmanaged` files were not written by kagent-render.
+    """
+    managed = _managed_owners(plan, paths) if paths else set()
+    unplanned = _Unplanned([], [], [])
+    for path in paths:
+        info = classify_path(path)
+        if temporary_target(path) is not None:
+            unplanned.leftovers.append(path)
+        elif info is None:
+            unplanned.unmanaged.append(path)
+        elif info.owner is None:
+            shared = _has_content(output, path, HEADER.encode(), prefix_only=True)
+            (unplanned.orphaned if shared else unplanned.unmanaged).append(path)
+        elif info.owner not in plan.kept:
+            (unplanned.orphaned if info.owner in managed else unplanned.unmanaged).append(path)
+    return unplanned
+
+
+def _managed_owners(plan: OutputPlan, paths: Iterable[str]) -> set[Owner]:
+    """Return the pairs and PlatformAgents whose output directories kagent-render may clean up.
+
+    A directory qualifies if `plan` puts a lock in it, or if the existing files in `paths` include a lock
+    or rendered manifest in it.
+    """
+    infos = [classify_path(path) for path in paths]
+    owning = (FileRole.LOCK, FileRole.MANIFEST)
+    return set(plan.owners) | {info.owner for info in infos if info and info.owner and info.role in owning}
+
+
+def _has_content(output: OutputReader, path: str, content: bytes, *, prefix_only: bool = False) -> bool:
+    return output.read(path, len(content) + (not prefix_only)) == content
+
+
+def _find_blocking(plan: OutputPlan, entries: list[OutputEntry]) -> Iterator[str]:
+    """Yield existing paths that prevent writing the output, such as a file in place of a directory."""
+    planned = plan.files
+    unexpected = [it for it in entries if it.kind is not OutputEntryKind.FILE or it.path not in planned]
+    if not unexpected:
+        return
+    files = (*planned, *(f"{owner_directory(owner)}/*" for owner in plan.kept))
+    directories = {directory for path in files for directory in parent_directories(path)}
+    for entry in unexpected:
+        replaces_file = entry.path in planned
+        replaces_directory = entry.path in directories and entry.kind is not OutputEntryKind.EMPTY_DIRECTORY
+        if (
+            replaces_file
+            or replaces_directory
+            or not planned.keys().isdisjoint(parent_directories(entry.path))
+        ):
+            yield entry.path
+
+
+@value_class
+class WriteResult:
+    """The sorted paths that a write created, changed and removed."""
+
+    created: tuple[str, ...]
+    changed: tuple[str, ...]
+    removed: tuple[str, ...]
+
+    @property
+    def paths(self) -> tuple[str, ...]:
+        """Every path that was created, changed or removed."""
+        return tuple(sorted((*self.created, *self.changed, *self.removed)))
+
+
+def write_plan(plan: OutputPlan, output: OutputDirectory) -> WriteResult:
+    """Update the directory to match the plan, writing only the files that differ.
+
+    Raises:
+        OutputBlockedError: An existing entry blocks a planned path.
+        OutputError: A file operation failed.
+    """
+    comparison = compare_output(plan, output)
+    if comparison.blocking:
+        raise OutputBlockedError(comparison.blocking[0], BLOCKING, "remove it")
+    for path in comparison.leftovers:
+        output.remove(path)
+    _write_files(plan, comparison, output)
+    _remove_files(comparison, output)
+    return WriteResult(comparison.missing, comparison.changed, comparison.orphaned)
+
+
+def _write_files(plan: OutputPlan, comparison: Comparison, output: OutputDirectory) -> None:
+    for path in sorted((*comparison.missing, *comparison.changed), key=_write_order):
+        temporary = temporary_path(path)
+        try:
+            output.create(temporary, plan.files[path])
+            output.replace(temporary, path)
+        except KeyboardInterrupt:
+            with suppress(OutputError):  # the file may not exist yet, or may already be renamed
+                output.remove(temporary)
+            raise
+
+
+def _write_order(path: str) -> tuple[int, int, str]:
+    info = classify_path(path)
+    return _WRITE_ORDER.index(info.role) if info else 0, *_deepest_first(path)
+
+
+def _deepest_first(path: str) -> tuple[int, str]:
+    return -path.count("/"), path
+
+
+def _remove_files(comparison: Comparison, output: OutputDirectory) -> None:
+    for path in sorted(comparison.orphaned, key=_removal_order):
+        output.remove(path)
+    _remove_directories((*comparison.orphaned, *comparison.leftovers), comparison.empty_directories, output)
+
+
+def _removal_order(path: str) -> tuple[int, int, str]:
+    info = classify_path(path)
+    return _REMOVAL_ORDER.index(info.role) if info else 0, path.count("/"), path
+
+
+def _remove_directories(removed: Iterable[str], empty: Iterable[str], output: OutputDirectory) -> None:
+    """Remove empty directories, deepest first. Git does not track them, so nothing is lost."""
+    directories = {*empty}
+    for path in (*removed, *empty):
+        directories.update(parent_directories(path))
+    for directory in sorted(directories, key=_deepest_first):
+        output.remove_directory(directory)

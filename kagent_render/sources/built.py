@@ -1,0 +1,207 @@
+"""Trace the objects that kustomize and Helm print back to the files that they came from."""
+
+from __future__ import annotations
+
+import posixpath
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from functools import cached_property
+from typing import Any, Final
+
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, SourcePosition
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.errors import RenderError
+from kagent_render.common.formats.document import BuildOrigin, Document
+from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
+from kagent_render.manifests.config import EntryPoint
+from kagent_render.manifests.objects import get_field, unwrap_lists, walk_fields
+from kagent_render.sources.checkout import Checkout, resolve_path
+from kagent_render.sources.selectors import may_select
+
+_SEPARATOR: Final = re.compile(r"^---[ \t]*\r?\n", re.MULTILINE)
+
+
+class BuildError(RenderError):
+    """An entry point cannot be built. `diagnostics` has the reasons."""
+
+    def __init__(self, *diagnostics: Diagnostic) -> None:
+        super().__init__(diagnostics[0].message, diagnostics[0].hint)
+        self.diagnostics = diagnostics
+
+
+def build_diagnostic(reason: Reason, position: SourcePosition, message: str, hint: str) -> Diagnostic:
+    """Create an error that does not quote its source line, which may hold a generated Secret's value."""
+    return Diagnostic(reason, message, hint=hint, source=position, sensitive=True)
+
+
+def split_stream(output: str) -> list[str]:
+    """Split the output of kustomize or Helm into its YAML documents."""
+    return _SEPARATOR.split(output)
+
+
+def parse_built(text: str, path: str) -> list[Document]:
+    """Parse one built YAML document that came from the project's file `path`, or raise `BuildError`."""
+    try:
+        parsed = read_yaml(text.encode(), strict=False)
+    except YAMLInvalidError as error:
+        message = f"an object that is built from this file is not valid YAML: {error.message}"
+        hint = "check the values that are substituted into it"
+        raise BuildError(
+            build_diagnostic(Reason.BUILD_FAILED, SourcePosition(path, 1, 1), message, hint)
+        ) from None
+    return [item for it in parsed for item in unwrap_lists(path, it.value, it.locator)]
+
+
+@dataclass(frozen=True, eq=False)
+class SourceTrace(BuildOrigin):
+    """Finds the place that sets each field of a built object. Files are parsed only when needed.
+
+    Attributes:
+        built: The object as it is deployed.
+        patches: The repository paths of the files that may contain patches, in the order of application.
+    """
+
+    checkout: Checkout
+    built: Document
+    patches: Sequence[str] = ()
+    entrypoint: str | None = None
+    unresolved: Sequence[tuple[FieldPath, str]] = ()
+    hashed_secrets: Sequence[FieldPath] = ()
+
+    def attach(self) -> Document:
+        """Return the built object as a document whose diagnostics point at its source files."""
+        return Document(self.built.path, self.built.value, self)
+
+    @cached_property
+    def source(self) -> Document | None:
+        """The object as it is written in its file, or None if it is generated."""
+        written = self.checkout.documents(self.checkout.to_repository(self.built.path))
+        return max(
+            (it for it in written if may_be_source(it, self.built)),
+            key=lambda it: (len(it.ref.name or ""), it.ref.namespace == self.built.ref.namespace),
+            default=None,
+        )
+
+    def position(self, field: FieldPath) -> SourcePosition:
+        """Return the position of the patch that sets a field, or else that of the field in the source."""
+        written = get_field(self.source.value, *field) if self.source else None
+        value = get_field(self.built.value, *field)
+        # A patch to one part of a mapping does not make the patch the source of the whole mapping.
+        patched = value not in (None, written) and not isinstance(written, dict)
+        if field and patched and (found := next(self.find_patches(field, value), None)):
+            return found
+        return SourcePosition(self.built.path, *self.locate(field))
+
+    def locate(self, field: FieldPath) -> tuple[int, int]:
+        """Return the line and column of a field in the source file, or (1, 1) if they are unknown."""
+        return self.source.locator.locate(self.source.prefix + field) if self.source else (1, 1)
+
+    def locate_literal(self, field: FieldPath) -> tuple[int, int] | None:
+        """Return the first line and the indentation of a `|` block, unless the build changed its text."""
+        if self.source and get_field(self.source.value, *field) == get_field(self.built.value, *field):
+            return self.source.locator.locate_literal(self.source.prefix + field)
+        return None
+
+    def find_patches(self, field: FieldPath, value: object) -> Iterator[SourcePosition]:
+        """Yield the position of each patch that sets a field to `value`, starting with the last applied."""
+        for path in reversed(self.patches):
+            name = self.checkout.to_project(path)
+            for patch in _parse_patches(name, self.checkout.peek(path)):
+                found = self._find_in_patch(patch.value, field, value)
+                if found is not None and any(self._may_apply(patch, it) for it in self._find_targets(path)):
+                    yield patch.position(found)
+                for location, text in _inline_patches(patch.value):
+                    target = get_field(patch.value, *location[:-1], "target")
+                    for inline in _parse_patches(name, text.encode()):
+                        found = self._find_in_patch(inline.value, field, value)
+                        if found is not None and self._may_apply(inline, target):
+                            yield patch.text_position(location, *inline.locator.locate(found))
+
+    def _find_targets(self, path: str) -> list[object]:
+        """Return the `target` of each kustomization entry that names a patch file, or None for no target."""
+        return [
+            get_field(document.value, *field[:-1], "target")
+            for file in self.patches
+            for document in self.checkout.documents(file)
+            for field, text in walk_fields(document.value)
+            if field[-1] == "path" and resolve_path(posixpath.dirname(file), text) == path
+        ] or [None]
+
+    def _may_apply(self, patch: Document, target: object) -> bool:
+        """Return whether a patch may apply to this object. A patch without a `target` names its object."""
+        selector = target or get_field(patch.value, "metadata")
+        return self.source is None or may_select(selector, self.source, [self.built])
+
+    def _find_in_patch(self, patch: Any, field: FieldPath, value: object) -> FieldPath | None:
+        """Return where a merge patch or a JSON patch sets `field` to `value`, if it does."""
+        if not isinstance(patch, list):
+            matches = get_field(patch, "kind") == self.built.ref.kind and get_field(patch, *field) == value
+            return field if matches else None
+        for index, operation in enumerate(patch):
+            steps = str(get_field(operation, "path")).split("/")[1:]
+            rest = ("value", *field[len(steps) :])
+            on_path = all(step in (str(key), "-") for step, key in zip(steps, field, strict=False))
+            if on_path and get_field(operation, *rest) == value:
+                return (index, *rest)
+        return None
+
+
+def _parse_patches(path: str, data: bytes) -> list[Document]:
+    try:
+        return [Document(path, it.value, it.locator) for it in read_yaml(data, strict=False)]
+    except YAMLInvalidError:
+        return []
+
+
+def _inline_patches(value: object) -> Iterator[tuple[FieldPath, str]]:
+    return ((field, text) for field, text in walk_fields(value) if field[-1:] == ("patch",))
+
+
+def may_be_source(written: Document, built: Document) -> bool:
+    """Return whether `built` could be `written` after a prefix, suffix or variable was put into its name."""
+    name = (written.ref.name or "").partition("${")[0]
+    return written.ref.kind == built.ref.kind and name in (built.ref.name or "")
+
+
+def source_document(document: Document) -> Document | None:
+    """Return an object as it is written in its file, or None if a generator or template produces it."""
+    return document.locator.source if isinstance(document.locator, SourceTrace) else document
+
+
+def with_metadata(document: Document, metadata: Mapping[str, Any]) -> Document:
+    """Return a copy of an object in which the given fields of `metadata` are replaced."""
+    existing = document.value.get("metadata")
+    if not isinstance(existing, dict):
+        return document
+    return replace(document, value={**document.value, "metadata": {**existing, **metadata}})
+
+
+def with_default_namespace(document: Document, namespace: str | None) -> Document:
+    """Put an object into `namespace` unless it names a namespace itself."""
+    if not namespace or get_field(document.value, "metadata", "namespace"):
+        return document
+    is_own_kind = document.ref.group == "render.kagent.dev"
+    return document if is_own_kind else with_metadata(document, {"namespace": namespace})
+
+
+def merge_entrypoints(
+    checkout: Checkout, entrypoints: Sequence[EntryPoint], namespace: str | None
+) -> list[Document]:
+    """Combine the objects of all entry points, keeping one copy of those that several define identically.
+
+    Definitions that differ are all kept, so that validation reports them as duplicates.
+    """
+    definitions: dict[object, list[tuple[EntryPoint, Document]]] = {}
+    for entry in entrypoints:
+        for document in (with_default_namespace(it, namespace) for it in entry.documents):
+            others = definitions.setdefault(document.ref, [])
+            if not any(owner is not entry and it.value == document.value for owner, it in others):
+                others.append((entry, document))
+    return [
+        it
+        if it.entrypoint or all(owner is entry for owner, _ in found)
+        else SourceTrace(checkout, it, entrypoint=entry.label).attach()
+        for found in definitions.values()
+        for entry, it in found
+    ]

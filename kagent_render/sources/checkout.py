@@ -1,0 +1,142 @@
+"""Read the repository around a project, because overlays and charts may use files outside the project.
+
+Paths are relative to the top of the repository, which is "". The exception is `Document.path`, which is
+always relative to the project and may start with `../`.
+"""
+
+from __future__ import annotations
+
+import posixpath
+from collections.abc import Iterator
+from functools import cached_property
+from typing import Final
+
+from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
+from kagent_render.common.fs import MAX_READ_BYTES, Reader, ReadError
+from kagent_render.manifests.objects import as_yaml, unwrap_lists
+
+KUSTOMIZATION_NAMES: Final = ("kustomization.yaml", "kustomization.yml", "Kustomization")
+CHART_FILE: Final = "Chart.yaml"
+
+
+def is_kustomization(path: str) -> bool:
+    """Return whether the file name is one that kustomize recognizes."""
+    return path.rpartition("/")[2] in KUSTOMIZATION_NAMES
+
+
+def resolve_path(directory: str, name: str) -> str | None:
+    """Resolve `name` against a directory of the repository. Return None if it leaves the repository."""
+    path = posixpath.normpath(posixpath.join(directory, name))
+    parts = path.lower().split("/")
+    if parts[0] in ("", "..") or ".git" in parts or "\0" in path:
+        return None
+    return "" if path == "." else path
+
+
+def is_within(path: str, directory: str) -> bool:
+    """Return whether `path` is `directory` or lies below it."""
+    return not directory or f"{path}/".startswith(f"{directory}/")
+
+
+def parent_paths(path: str) -> Iterator[str]:
+    """Yield the directories that contain `path`, from the innermost to the top of the repository."""
+    while path:
+        path = posixpath.dirname(path)
+        yield path
+
+
+class Checkout:
+    """The files of one version of a repository. `root` is the path of the project's directory in it.
+
+    `project` supplies the files inside the project, and `repository` supplies all others.
+    """
+
+    def __init__(self, project: Reader, repository: Reader | None = None, root: str = "") -> None:
+        self.root = root
+        self._project = project
+        self._repository = repository or project
+        self._documents: dict[str, list[Document]] = {}
+
+    def to_repository(self, path: str) -> str:
+        """Convert a path that is relative to the project into one that is relative to the repository."""
+        return resolve_path(self.root, path) or "" if self.root or path == "." else path
+
+    def to_project(self, path: str) -> str:
+        """Convert a path that is relative to the repository into one that is relative to the project."""
+        return posixpath.relpath(f"/{path}", f"/{self.root}") if self.root else path or "."
+
+    def read(self, path: str, limit: int = MAX_READ_BYTES) -> bytes:
+        """Return the content of a file, or raise `ReadError`. Symbolic links are not followed."""
+        reader, inner = self._locate(path)
+        return reader.read(inner, limit)
+
+    def read_source(self, path: str) -> bytes:
+        """Return the content of a file, given its path relative to the project, or raise `ReadError`."""
+        return self.read(self.to_repository(path))
+
+    def peek(self, path: str) -> bytes:
+        """Return the content of a file, or empty bytes if it cannot be read."""
+        try:
+            return self.read(path)
+        except ReadError:
+            return b""
+
+    def exists(self, path: str) -> bool:
+        """Return whether `path` is a regular file."""
+        reader, inner = self._locate(path)
+        return bool(inner) and reader.exists(inner)
+
+    def files(self, directory: str) -> list[str]:
+        """List the regular files below a directory, including hidden ones."""
+        reader, inner = self._locate(directory)
+        prefix = self.root if is_within(directory, self.root) else ""
+        listing = reader.files(inner, hidden=True, without=(".git",))
+        return [posixpath.join(prefix, path) for path in listing.paths]
+
+    def links(self, directory: str) -> list[str]:
+        """List the symbolic links below a directory."""
+        return [path for path in self._links if is_within(path, directory)]
+
+    def follow_link(self, path: str) -> str | None:
+        """Return where a path leads if it passes through a symbolic link within the repository."""
+        for link in (path, *parent_paths(path)):
+            if link in self._links:
+                return resolve_path(posixpath.dirname(link), self._links[link] + path[len(link) :])
+        return None
+
+    @cached_property
+    def _links(self) -> dict[str, str]:
+        skipped = self._repository.files(hidden=True, without=(".git",)).skipped
+        return {entry.path: entry.target for entry in skipped if entry.target}
+
+    def documents(self, path: str) -> list[Document]:
+        """Return the YAML mappings in a file, or none if the file is unreadable or invalid."""
+        if path not in self._documents:
+            try:
+                parsed = read_yaml(as_yaml(path, self.peek(path)), strict=False)
+            except YAMLInvalidError:
+                parsed = []
+            name = self.to_project(path)
+            self._documents[path] = [
+                item for it in parsed for item in unwrap_lists(name, it.value, it.locator)
+            ]
+        return self._documents[path]
+
+    def find_kustomization(self, directory: str) -> str | None:
+        """Return the path of the kustomization file in a directory, if there is one."""
+        paths = (posixpath.join(directory, name) for name in KUSTOMIZATION_NAMES)
+        return next(filter(self.exists, paths), None)
+
+    def find_chart(self, path: str) -> str | None:
+        """Return the directory of the Helm chart that has this file among its templates, if any."""
+        if "templates/" not in path:
+            return None
+        charts = (posixpath.dirname(it) for it in parent_paths(path) if posixpath.basename(it) == "templates")
+        markers = (CHART_FILE, "templates/_helpers.tpl")  # Some projects generate Chart.yaml for a release.
+        return next((it for it in charts for name in markers if self.exists(posixpath.join(it, name))), None)
+
+    def _locate(self, path: str) -> tuple[Reader, str]:
+        if is_within(path, self.root):
+            return self._project, path[len(self.root) :].lstrip("/")
+        return self._repository, path

@@ -1,0 +1,285 @@
+"""Translate Flux Kustomizations and Argo CD Applications into the kustomization that each one builds.
+
+Both tools edit the kustomization in their source directory, or read the directory's files if it has none. See
+https://fluxcd.io/flux/components/kustomize/kustomizations/ and
+https://argo-cd.readthedocs.io/en/stable/user-guide/kustomize/.
+"""
+
+from __future__ import annotations
+
+import fnmatch
+import posixpath
+import re
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass
+from typing import Any, Final
+
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.redaction import sanitize_text
+from kagent_render.common.formats.document import Document
+from kagent_render.common.fs import CONFIG_FILE
+from kagent_render.manifests.objects import as_list, as_mapping, get_field
+from kagent_render.manifests.paths import MANIFEST_SUFFIXES
+from kagent_render.sources.built import build_diagnostic, with_default_namespace, with_metadata
+from kagent_render.sources.checkout import (
+    CHART_FILE,
+    KUSTOMIZATION_NAMES,
+    Checkout,
+    is_kustomization,
+    parent_paths,
+    resolve_path,
+)
+from kagent_render.sources.kustomize import BuildPlan, Planner
+from kagent_render.sources.parsing import mentions_deployer, mentions_primary_group
+
+_SHARED_EDITS: Final = ("namePrefix", "nameSuffix", "patches", "components", "images")
+_ARGOCD_EDITS: Final = (*_SHARED_EDITS, "namespace", "commonLabels", "commonAnnotations")
+_FLUX_OPTIONS: Final = (
+    *(*_SHARED_EDITS, "path", "targetNamespace", "postBuild", "commonMetadata", "ignoreMissingComponents"),
+    # The remaining options do not change the content of objects.
+    *("sourceRef", "interval", "retryInterval", "timeout", "prune", "deletionPolicy", "force", "suspend"),
+    *("wait", "healthChecks", "healthCheckExprs", "dependsOn", "serviceAccountName", "kubeConfig"),
+    *("decryption", "validation"),
+)
+_ARGOCD_OPTIONS: Final = (
+    *(*_ARGOCD_EDITS, "ignoreMissingComponents"),
+    # The remaining options do not change the objects that the renderer reads.
+    *("replicas", "version", "forceCommonLabels", "forceCommonAnnotations", "labelWithoutSelector"),
+    *("labelIncludeTemplates", "kubeVersion", "apiVersions"),
+)
+_IMAGE: Final = re.compile(
+    r"(?:(?P<name>[^=]*)=)?(?P<newName>.*?)(?::(?P<newTag>[^:/@]+))?(?:@(?P<digest>.+))?$"
+)
+
+
+@dataclass(frozen=True, eq=False)
+class Deployer:
+    """A Flux Kustomization, or one source of an Argo CD Application.
+
+    Attributes:
+        kind: "flux" or "argocd".
+        field: The location in `document` of the mapping that has the `path`.
+    """
+
+    kind: str
+    document: Document
+    field: FieldPath
+
+    @property
+    def options(self) -> Mapping[str, Any]:
+        """The Kustomization's `spec`, or the Application's source."""
+        return as_mapping(get_field(self.document.value, *self.field))
+
+    @property
+    def directory(self) -> str | None:
+        """The directory that is deployed, or None if it is outside the repository."""
+        return resolve_path("", str(self.options.get("path") or ".").lstrip("/"))
+
+    @property
+    def origin(self) -> str:
+        """An opaque string that identifies the repository and branch, as far as the deployer names them."""
+        source = sorted(as_mapping(self.options.get("sourceRef")).items())
+        return repr([source, self.options.get("repoURL"), self.options.get("targetRevision")])
+
+    @property
+    def edits(self) -> dict[str, Any]:
+        """The fields that the deployer sets in the kustomization, or adds to."""
+        if self.kind == "flux":
+            edits = {name: self.options.get(name) for name in _SHARED_EDITS}
+            edits["namespace"] = self.options.get("targetNamespace")
+        else:
+            edits = {name: get_field(self.options, "kustomize", name) for name in _ARGOCD_EDITS}
+            edits["images"] = [_parse_image(str(image)) for image in as_list(edits["images"])]
+        return {name: value for name, value in edits.items() if value}
+
+    def finish(self, built: Document) -> Document:
+        """Apply the deployer's last step to an object: Flux's `commonMetadata` or Argo CD's namespace."""
+        if self.kind == "argocd":
+            return with_default_namespace(
+                built, get_field(self.document.value, "spec", "destination", "namespace")
+            )
+        for block in ("labels", "annotations"):
+            if added := as_mapping(get_field(self.options, "commonMetadata", block)):
+                existing = as_mapping(get_field(built.value, "metadata", block))
+                built = with_metadata(built, {block: {**existing, **added}})
+        return built
+
+    def report(self, field: FieldPath, message: str, hint: str) -> Diagnostic:
+        """Create an error about an option that the renderer does not follow."""
+        position = self.document.position((*self.field, *field))
+        return build_diagnostic(Reason.BUILD_UNSUPPORTED, position, message, hint)
+
+
+def _parse_image(text: str) -> dict[str, str]:
+    """Convert an argument of `kustomize edit set image` to an entry of the `images` field."""
+    match = _IMAGE.match(text)
+    parts = {name: value for name, value in match.groupdict().items() if value} if match else {}
+    return {"name": parts.get("newName", text), **parts}
+
+
+def find_deployers(document: Document) -> list[Deployer]:
+    """Return the deployers that an object defines. Applications that use our own plugin are left out."""
+    kind = document.ref.group, document.ref.kind
+    if kind == ("kustomize.toolkit.fluxcd.io", "Kustomization"):
+        return [Deployer("flux", document, ("spec",))] if "spec" in document.value else []
+    if kind != ("argoproj.io", "Application"):
+        return []
+    count = len(as_list(get_field(document.value, "spec", "sources")))
+    fields: list[FieldPath] = [("spec", "sources", index) for index in range(count)]
+    fields = fields or [("spec", "source"), ("spec", "sourceHydrator", "drySource")]
+    return [
+        it
+        for it in (Deployer("argocd", document, field) for field in fields)
+        if it.options.get("path")
+        and not it.options.get("chart")
+        and not str(get_field(it.options, "plugin", "name")).startswith("kagent-render")
+    ]
+
+
+def plan_deployer(planner: Planner, deployer: Deployer) -> BuildPlan:
+    """Plan the build that Flux or Argo CD would run."""
+    checkout, directory = planner.checkout, deployer.directory
+    if directory is None:
+        error = deployer.report(("path",), "the path is outside the repository", "remove `..` from it")
+        return BuildPlan("", errors=[error])
+    directory = checkout.follow_link(directory) or directory
+    if planner.is_skipped(directory):
+        return BuildPlan("")
+    if deployer.kind == "argocd" and checkout.exists(posixpath.join(directory, CHART_FILE)):
+        hint = "list the chart and its values under `helm` in `spec.entrypoints`"
+        return BuildPlan(
+            "", errors=[deployer.report(("path",), "this Application deploys a Helm chart", hint)]
+        )
+    existing = checkout.find_kustomization(directory)
+
+    def edit(value: dict[str, Any]) -> dict[str, Any]:
+        if existing is None:
+            value["resources"] = [f"./{name}" for name in list_resources(checkout, deployer, directory)]
+        edits = deployer.edits
+        if as_mapping(deployer.options.get("kustomize") or deployer.options).get("ignoreMissingComponents"):
+            paths = {str(it): resolve_path(directory, str(it)) for it in as_list(edits.get("components"))}
+            edits["components"] = [it for it, path in paths.items() if path is None or checkout.files(path)]
+        for name, content in edits.items():
+            value[name.lower()] = _merge(value.get(name.lower()), content)
+        return value
+
+    plan = planner.plan_edited(
+        existing or posixpath.join(directory, KUSTOMIZATION_NAMES[0]), edit, deployer.document
+    )
+    plan.patches.append(checkout.to_repository(deployer.document.path))
+    plan.errors += _check_options(deployer)
+    plan.errors += _check_override_files(checkout, deployer, plan)
+    return plan
+
+
+def read_as_kustomizations(checkout: Checkout, paths: Iterable[str]) -> Iterator[Document]:
+    """Yield an equivalent kustomization for each deployer in these files.
+
+    The kustomization has the path of the deployer's file, and its resources are relative to that file.
+    """
+    files = (it for it in paths if it.endswith(MANIFEST_SUFFIXES) and mentions_deployer(checkout.peek(it)))
+    deployers = (it for path in files for found in checkout.documents(path) for it in find_deployers(found))
+    for deployer in deployers:
+        value, directory, document = deployer.edits, deployer.directory, deployer.document
+        if directory is None:
+            continue
+        directory = checkout.follow_link(directory) or directory
+        prefix = posixpath.relpath(f"/{directory}", f"/{posixpath.dirname(document.path)}")
+        for block, pairs in as_mapping(deployer.options.get("commonMetadata")).items():
+            value[f"common{block.title()}"] = pairs
+        names = (
+            [""] if checkout.find_kustomization(directory) else list_resources(checkout, deployer, directory)
+        )
+        value["resources"] = [f"{prefix}/{name}" for name in names]
+        value["components"] = [f"{prefix}/{name}" for name in as_list(value.get("components"))]
+        value["metadata"] = [document.ref.namespace, document.ref.name, deployer.field, directory]
+        yield Document(document.path, value, document.locator)
+
+
+def _merge(existing: object, added: object) -> object:
+    if isinstance(added, list):
+        return [*as_list(existing), *added]
+    return {**as_mapping(existing), **added} if isinstance(added, dict) else added
+
+
+def list_resources(checkout: Checkout, deployer: Deployer, directory: str) -> list[str]:
+    """List what a deployer applies from a directory that has no kustomization, relative to the directory."""
+    names = [
+        path[len(directory) :].lstrip("/")
+        for path in (*checkout.files(directory), *checkout.links(directory))
+        if not {".kagent", ".github", CONFIG_FILE}.intersection(path.split("/"))
+        and checkout.find_chart(path) is None
+    ]
+    if deployer.kind == "flux":
+        nested = {posixpath.dirname(name) for name in names if is_kustomization(name)}
+        candidates = {*nested, *(name for name in names if name.endswith((".yaml", ".yml")))}
+        return sorted(name for name in candidates if nested.isdisjoint(parent_paths(name)))
+    options = as_mapping(deployer.options.get("directory"))
+    return [
+        name
+        for name in names
+        if name.endswith(MANIFEST_SUFFIXES)
+        and (options.get("recurse") or "/" not in name)
+        and _matches(name, str(options.get("include") or "*"))
+        and not _matches(name, str(options.get("exclude") or ""))
+    ]
+
+
+def _matches(name: str, pattern: str) -> bool:
+    """Match one of Argo CD's file patterns, which may have a list of alternatives such as `{a,b}`."""
+    before, _, rest = pattern.partition("{")
+    choices, _, after = rest.partition("}")
+    return any(fnmatch.fnmatchcase(name, before + choice + after) for choice in choices.split(","))
+
+
+def _check_options(deployer: Deployer) -> Iterator[Diagnostic]:
+    known: dict[FieldPath, tuple[str, ...]]
+    if deployer.kind == "flux":
+        known = {(): _FLUX_OPTIONS, ("postBuild",): ("substitute", "substituteFrom")}
+    else:
+        known = {
+            (): ("repoURL", "targetRevision", "path", "ref", "name", "kustomize", "directory"),
+            ("kustomize",): _ARGOCD_OPTIONS,
+            ("directory",): ("recurse", "include", "exclude"),
+        }
+    for field, names in known.items():
+        for name, value in as_mapping(get_field(deployer.options, *field)).items():
+            if value and name not in names:
+                message = f"the option `{sanitize_text(name)}` may change the agents, but is not followed"
+                hint = "make the change in a kustomization, or list another entry point in `spec.entrypoints`"
+                yield deployer.report((*field, name), message, hint)
+
+
+def _check_override_files(checkout: Checkout, deployer: Deployer, plan: BuildPlan) -> Iterator[Diagnostic]:
+    """Report files through which Argo CD overrides an Application, or Flux hides an input of the build."""
+    if deployer.kind == "argocd":
+        names = (".argocd-source.yaml", f".argocd-source-{deployer.document.ref.name}.yaml")
+        paths = (resolve_path(posixpath.dirname(plan.path), name) for name in names)
+        found = [path for path in paths if path and checkout.exists(path)]
+    else:
+        parents = {parent for path in plan.inputs for parent in parent_paths(path)}
+        ignore_files = filter(
+            checkout.exists, (posixpath.join(it, ".sourceignore") for it in sorted(parents))
+        )
+        found = [path for path in ignore_files if _hides_input(checkout, path, plan)]
+    plan.inputs.update(found)
+    for path in found:
+        message = f"`{checkout.to_project(path)}` changes what is deployed, but is not followed"
+        yield deployer.report(("path",), message, "make the same change in a kustomization instead")
+
+
+def _hides_input(checkout: Checkout, ignore_file: str, plan: BuildPlan) -> bool:
+    from dulwich.ignore import IgnoreFilter
+
+    lines = map(bytes.strip, checkout.peek(ignore_file).splitlines())
+    rules = IgnoreFilter([line for line in lines if line and not line.startswith(b"#")])
+    prefix = ignore_file.removesuffix(".sourceignore")
+    for path in plan.inputs:
+        name = path.removeprefix(prefix)
+        verdicts = map(rules.is_ignored, (name, *(f"{it}/" for it in parent_paths(name) if it)))
+        if path.startswith(prefix) and next((it for it in verdicts if it is not None), False):
+            content = checkout.peek(path)
+            if (content and path == plan.path) or mentions_primary_group(content):
+                return True
+    return False

@@ -1,0 +1,283 @@
+"""Select a project's source files and parse the manifests in them."""
+
+from __future__ import annotations
+
+import posixpath
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from typing import Final
+
+from kagent_render.common.diagnostics.model import Diagnostic, Severity, SourcePosition
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.yaml_reader import YAMLInvalidError
+from kagent_render.common.fs import (
+    CONFIG_FILE,
+    MAX_READ_BYTES,
+    STANDARD_INPUT,
+    ExplicitFiles,
+    Reader,
+    ReadError,
+    SkippedEntry,
+    SkipReason,
+    is_listed,
+)
+from kagent_render.common.values import value_class
+from kagent_render.manifests.config import EntryPoint, PathFilter, RenderConfig, compile_filter, roots_among
+from kagent_render.manifests.external import EXTERNAL_DIRECTORY, check_not_deployed
+from kagent_render.manifests.objects import SUPPORTING_KINDS, is_foreign_agent, read_objects
+from kagent_render.manifests.paths import MANIFEST_SUFFIXES
+from kagent_render.sources.built import merge_entrypoints, with_default_namespace
+from kagent_render.sources.checkout import Checkout, is_kustomization
+from kagent_render.sources.overlays import Kustomizations
+from kagent_render.sources.parsing import (
+    ParsedFile,
+    describe_read_error,
+    describe_unreadable,
+    may_contain_input,
+    mentions_agent,
+    mentions_compiled_version,
+    mentions_primary_group,
+    parse_file,
+)
+from kagent_render.sources.readers import WorkTree
+
+CacheLookup = Callable[[Mapping[str, bytes]], Mapping[str, Sequence[Document]]]
+"""Takes file contents by path, and returns the documents of those files that are cached."""
+
+_MAX_SCAN_BYTES: Final = 256 * 1024 * 1024
+"""Size limit for scanning a YAML file for API group names. The limit for parsing is lower."""
+
+_BATCH_FILES: Final = 500
+_BATCH_BYTES: Final = 4 * 1024 * 1024
+
+_LINK_HINT: Final = "replace the link with its target"
+_SKIP_HINTS: Final = {
+    SkipReason.FILE_LINK: _LINK_HINT,
+    SkipReason.LINK: _LINK_HINT,
+    SkipReason.SUBMODULE: "run `git submodule update --init --recursive`",
+    SkipReason.SPARSE: "run `git sparse-checkout disable`",
+    SkipReason.NAME: "rename it",
+}
+
+
+@value_class
+class SourceFiles:
+    """A project's source files and kustomizations.
+
+    `diagnostics` reports paths that were not read but may contain manifests, such as symlinks.
+    """
+
+    paths: tuple[str, ...]
+    diagnostics: tuple[Diagnostic, ...]
+    kustomizations: Kustomizations
+
+
+@value_class
+class Sources:
+    """The objects that a project deploys, and diagnostics for files that could not be read or built.
+
+    Attributes:
+        charts: The directories of the Helm charts that have kagent objects, but are not entry points.
+        uncacheable: The files whose objects do not appear in `documents` exactly as they are written.
+        missing_paths: The errors for missing bases and resources. They are reported only if a rendered
+            agent has lost its manifest. `diagnostics` has each one as a note or warning.
+    """
+
+    documents: tuple[Document, ...]
+    diagnostics: tuple[Diagnostic, ...]
+    kustomizations: Kustomizations
+    entrypoints: tuple[EntryPoint, ...] = ()
+    charts: tuple[str, ...] = ()
+    uncacheable: frozenset[str] = frozenset()
+    missing_paths: tuple[Diagnostic, ...] = ()
+
+
+def discover_sources(
+    reader: Reader,
+    config: RenderConfig,
+    lookup_cached: CacheLookup = lambda _: {},
+    *,
+    checkout: Checkout | None = None,
+) -> Sources:
+    """Build a project's entry points, and read the manifests that none of them reaches.
+
+    Args:
+        reader: The files of the project.
+        config: The project's configuration.
+        lookup_cached: Receives file contents by path, and returns the parsed objects of the cached files.
+        checkout: The surrounding repository. By default, entry points cannot use files outside the project.
+    """
+    checkout = checkout or Checkout(reader)
+    listing = list_source_files(reader, config)
+    find_chart = Checkout(reader).find_chart
+    templates = {path: chart for path in listing.paths if (chart := find_chart(path)) is not None}
+    files = dict(_parse_files(reader, (it for it in listing.paths if it not in templates), lookup_cached))
+    entrypoints: list[EntryPoint] = []
+    diagnostics: list[Diagnostic] = []
+    claimed: set[str] = set()
+    missing_paths: list[Diagnostic] = []
+    kustomizations = listing.kustomizations.paths
+    may_build = config.entrypoints or kustomizations or any(it.mentions_deployer for it in files.values())
+    # Manifests from standard input have already been built.
+    if may_build and not isinstance(reader, ExplicitFiles):
+        from kagent_render.sources.selection import build_project  # most projects do not need it
+
+        entrypoints, diagnostics, claimed, missing_paths = build_project(
+            checkout, config, files, kustomizations
+        )
+        diagnostics += check_not_deployed(entrypoints)
+    direct = [parsed for path, parsed in files.items() if path not in claimed]
+    documents = [with_default_namespace(it, config.namespace) for parsed in direct for it in parsed.documents]
+    documents += merge_entrypoints(checkout, entrypoints, config.namespace)
+    documents.sort(key=lambda it: it.path)
+    charts = _report_charts(reader, {path: chart for path, chart in templates.items() if path not in claimed})
+    diagnostics += (*(it for parsed in direct for it in parsed.diagnostics), *charts.values())
+    return Sources(
+        tuple(documents),
+        tuple(dict.fromkeys((*listing.diagnostics, *diagnostics))),
+        listing.kustomizations,
+        tuple(entrypoints),
+        tuple(charts),
+        _find_uncacheable(files, documents),
+        tuple(missing_paths),
+    )
+
+
+def _parse_files(
+    reader: Reader, paths: Iterable[str], lookup_cached: CacheLookup
+) -> Iterator[tuple[str, ParsedFile]]:
+    for batch in _read_batches(reader, paths):
+        cached = lookup_cached(
+            {path: data for path, data in batch if isinstance(data, bytes) and may_contain_input(data)}
+        )
+        for path, data in batch:
+            if isinstance(data, ReadError):
+                yield path, ParsedFile((), [describe_read_error(data, path)])
+            else:
+                yield path, parse_file(path, data, cached.get(path))
+
+
+def _find_uncacheable(files: Mapping[str, ParsedFile], documents: Iterable[Document]) -> frozenset[str]:
+    written = {it for parsed in files.values() for it in parsed.documents}
+    invalid = (path for path, parsed in files.items() if parsed.diagnostics)
+    return frozenset((*invalid, *(it.path for it in written.symmetric_difference(documents))))
+
+
+def _report_charts(reader: Reader, templates: Mapping[str, str]) -> dict[str, Diagnostic]:
+    """Report each skipped Helm chart that has kagent objects: as a warning if it has agents, else as a note.
+
+    `templates` maps the path of each template to the directory of its chart.
+    """
+    reports: dict[str, Diagnostic] = {}
+    for path, directory in templates.items():
+        data, chart = _read(reader, path), directory or "."
+        if isinstance(data, ReadError) or not mentions_primary_group(data):
+            continue
+        has_agents = mentions_agent(data)
+        if has_agents or chart not in reports:
+            reports[chart] = Diagnostic(
+                Reason.AGENT_NOT_COMPILED if has_agents else Reason.SOURCE_SKIPPED,
+                f"the objects in the Helm chart `{chart}` are not compiled, locked or reviewed",
+                severity=Severity.WARNING if has_agents else Severity.INFO,
+                hint=f"add `- helm: {{chart: {chart}}}` to `spec.entrypoints`, or exclude the chart",
+                source=SourcePosition(path, 1, 1),
+                sensitive=True,
+            )
+    return reports
+
+
+def contains_primary_object(path: str, data: bytes) -> bool:
+    """Return whether a file has a kagent or kube-agents object, or is invalid YAML that might have one."""
+    if not mentions_compiled_version(data):
+        return False
+    try:
+        return any(
+            (found.ref.group, found.ref.kind) not in SUPPORTING_KINDS
+            and not is_foreign_agent(found.ref.group, found.ref.kind)
+            for found in read_objects(path, data)
+        )
+    except YAMLInvalidError:
+        return True
+
+
+def list_source_files(reader: Reader, config: RenderConfig) -> SourceFiles:
+    """List a project's source files, excluding output, nested projects and kustomize patches."""
+    listing = reader.files(without=(config.output,))
+    nested = tuple(f"{root}/" for root in roots_among(listing.paths) if root)
+    in_root = [path for path in listing.paths if not path.startswith(nested)]
+    kustomizations = Kustomizations(reader, in_root)
+    patches = kustomizations.patch_files()
+    path_filter = compile_filter(config.sources)
+    paths = [
+        path
+        for path in in_root
+        if path == STANDARD_INPUT
+        or (
+            path_filter.matches(path)
+            and path != CONFIG_FILE
+            and path not in patches
+            and not is_kustomization(path)
+        )
+    ]
+    external = reader.files(EXTERNAL_DIRECTORY)
+    paths += [path for path in external.paths if path.endswith(MANIFEST_SUFFIXES)]
+
+    def is_searched(path: str) -> bool:
+        if f"{path}/".startswith(f"{EXTERNAL_DIRECTORY}/"):
+            return True
+        return not path.startswith(nested) and is_listed(path, "", hidden=False, without=(config.output,))
+
+    diagnostics = [
+        describe_unreadable(error.path, error.problem)
+        for error in (*listing.unreadable, *external.unreadable)
+        if error.path in ("", ".kagent")
+        or (is_searched(error.path) and path_filter.may_match_below(error.path))
+    ]
+    # Listing `.kagent` shows whether the directory of external objects is a link.
+    skipped = [*listing.skipped, *reader.files(".kagent", without=(".kagent/artifacts",)).skipped]
+    skipped += reader.absent() if isinstance(reader, WorkTree) else ()
+    diagnostics += [
+        describe_unreadable(
+            it.path, it.reason.value, _SKIP_HINTS[it.reason], fatal=it.reason is SkipReason.SPARSE
+        )
+        for it in skipped
+        if it.path == ".kagent" or _may_hide_sources(it, path_filter, is_searched, paths)
+    ]
+    if any(map(path_filter.excludes, found := list(filter(is_kustomization, in_root)))):
+        kustomizations = Kustomizations(reader, (path for path in found if not path_filter.excludes(path)))
+    return SourceFiles(tuple(sorted(paths)), tuple(diagnostics), kustomizations)
+
+
+def _may_hide_sources(
+    entry: SkippedEntry, path_filter: PathFilter, is_searched: Callable[[str], bool], sources: Sequence[str]
+) -> bool:
+    path = entry.path.rstrip("/")  # a sparse index marks directories with a trailing slash
+    if entry.target:
+        target = posixpath.normpath(posixpath.join(posixpath.dirname(path), entry.target))
+        if any(source == target or source.startswith(f"{target}/") for source in sources):
+            return False  # the content is read under its real name
+    if is_searched(path) and path_filter.matches(path):
+        return True
+    is_file = entry.reason in (SkipReason.FILE_LINK, SkipReason.SPARSE) and path == entry.path
+    return not is_file and is_searched(f"{path}/") and path_filter.may_match_below(path)
+
+
+def _read_batches(reader: Reader, paths: Iterable[str]) -> Iterator[list[tuple[str, bytes | ReadError]]]:
+    """Yield lists of (path, content or read error), so the caller can query the cache once per list."""
+    batch: list[tuple[str, bytes | ReadError]] = []
+    size = 0
+    for path in paths:
+        content = _read(reader, path)
+        batch.append((path, content))
+        size += len(content) if isinstance(content, bytes) else 0
+        if len(batch) == _BATCH_FILES or size > _BATCH_BYTES:
+            yield batch
+            batch, size = [], 0
+    yield batch
+
+
+def _read(reader: Reader, path: str) -> bytes | ReadError:
+    try:
+        return reader.read(path, MAX_READ_BYTES if path.endswith(".json") else _MAX_SCAN_BYTES)
+    except ReadError as error:
+        return error

@@ -1,0 +1,253 @@
+"""Find a project's entry points: the kustomizations, Flux Kustomizations and Argo CD Applications to build.
+
+Nothing is built here. All paths are relative to the repository.
+"""
+
+from __future__ import annotations
+
+import fnmatch
+import posixpath
+import re
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from functools import cache, cached_property
+from typing import Final
+
+from kagent_render.common.diagnostics.model import Diagnostic, Severity, SourcePosition
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.formats.document import Document
+from kagent_render.manifests.objects import get_field, is_primary, walk_fields
+from kagent_render.manifests.paths import MANIFEST_SUFFIXES
+from kagent_render.sources.built import build_diagnostic
+from kagent_render.sources.checkout import Checkout, is_kustomization, parent_paths
+from kagent_render.sources.deployers import Deployer, find_deployers, plan_deployer
+from kagent_render.sources.kustomize import BuildPlan, Planner
+from kagent_render.sources.parsing import ParsedFile, is_unrelated_json, parse_file
+
+_DEPENDENCY_KINDS: Final = ("ModelConfig", "RemoteMCPServer", "MCPServer")
+"""Kinds that matter only if an agent refers to them."""
+
+
+@dataclass(frozen=True, eq=False)
+class Candidate:
+    """A possible entry point. `path` is the file that defines it."""
+
+    path: str
+    plan: BuildPlan
+    deployer: Deployer | None = None
+
+    @property
+    def identity(self) -> tuple[str, str | None, str]:
+        """The defining file, the deployer's name if any, and the path of the kustomization to build.
+
+        This key matches a deployer as it is written with the same deployer in its parent's build output.
+        """
+        return self.path, self.deployer.document.ref.name if self.deployer else None, self.plan.path
+
+
+class Finder:
+    """Follows the references between kustomizations, deployers and manifests.
+
+    Args:
+        checkout: The repository.
+        parsed: The files that have already been parsed.
+        is_skipped: Returns True for a path to leave out of every build, such as the rendered output.
+    """
+
+    def __init__(
+        self, checkout: Checkout, parsed: Mapping[str, ParsedFile], is_skipped: Callable[[str], bool]
+    ) -> None:
+        self.checkout = checkout
+        self._parsed = dict(parsed)
+        self._planner = Planner(checkout, cache(is_skipped), self._has_inputs, self._must_keep)
+        self._deployers: dict[str, list[Candidate]] = {}
+
+    def parse(self, path: str) -> ParsedFile:
+        """Return the objects in a file, as they are written."""
+        if path not in self._parsed:
+            self._parsed[path] = parse_file(self.checkout.to_project(path), self.checkout.peek(path))
+        return self._parsed[path]
+
+    def has_primary(self, path: str) -> bool:
+        """Return whether a file has a kagent or kube-agents object, or is invalid and may have one."""
+        parsed = self.parse(path)
+        return any(map(is_primary, parsed.documents)) or any(it.is_error for it in parsed.diagnostics)
+
+    def has_agents(self, plan: BuildPlan) -> bool:
+        """Return whether a kustomization includes a kagent or kube-agents object, or a file with errors.
+
+        ModelConfigs and MCP servers do not count, because they matter only if an agent uses them.
+        """
+        documents = (it for path in plan.resources for it in self.parse(path).documents)
+        return any(is_primary(it) and it.ref.kind not in _DEPENDENCY_KINDS for it in documents) or any(
+            it.is_error for path in plan.resources for it in self.parse(path).diagnostics
+        )
+
+    def defines(self, plan: BuildPlan, names: set[str]) -> bool:
+        """Return whether a kustomization includes or generates a ConfigMap with one of these names."""
+        documents = (it for path in plan.resources for it in self.parse(path).documents)
+        return bool(names & plan.generated) or any(
+            it.ref.kind == "ConfigMap" and it.ref.name in names for it in documents
+        )
+
+    def _has_inputs(self, path: str) -> bool:
+        return bool(self.parse(path).documents) or self.parse(path).mentions_deployer
+
+    def _must_keep(self, plan: BuildPlan) -> bool:
+        return any(self.has_agents(it.plan) for it in self.descend(Candidate(plan.path, plan)))
+
+    def candidates(self, path: str) -> list[Candidate]:
+        """Return the kustomization or the deployers that a file defines."""
+        if is_kustomization(path) and not any(map(find_deployers, self.checkout.documents(path))):
+            return [Candidate(path, self._planner.plan(path))]
+        if path not in self._deployers:
+            self._deployers[path] = []  # A Flux Kustomization often deploys its own file.
+            if self.parse(path).mentions_deployer:
+                self._deployers[path] = self.deployers_among(self.checkout.documents(path))
+        return self._deployers[path]
+
+    def deployers_among(self, documents: Iterable[Document]) -> list[Candidate]:
+        """Return a candidate for each Flux Kustomization and Argo CD Application among some objects."""
+        return [
+            Candidate(self.checkout.to_repository(document.path), plan_deployer(self._planner, it), it)
+            for document in documents
+            for it in find_deployers(document)
+        ]
+
+    def children(self, candidate: Candidate) -> list[Candidate]:
+        """Return the deployers that a candidate deploys, as they are written."""
+        found = (it for path in sorted(candidate.plan.resources) for it in self.candidates(path))
+        return [it for it in found if it.deployer and not self.is_foreign(it)]
+
+    def descend(self, candidate: Candidate) -> list[Candidate]:
+        """Return a candidate and all deployers that it deploys, directly or indirectly."""
+        found, pending = {candidate: None}, [candidate]
+        while pending:
+            new = [it for it in self.children(pending.pop()) if it not in found]
+            found.update(dict.fromkeys(new))
+            pending += new
+        return list(found)
+
+    def reach(self, candidate: Candidate) -> set[str]:
+        """Return the files that a candidate and the deployers below it read."""
+        return {path for it in self.descend(candidate) for path in it.plan.inputs}
+
+    def find_missing_paths(
+        self, candidates: Iterable[Candidate]
+    ) -> Iterator[tuple[Candidate, Diagnostic, str]]:
+        """Yield each missing path that the candidates or their deployers include, with its error.
+
+        A deployer's own path counts only if the deployer is known to read this repository.
+        """
+        found = dict.fromkeys(it for candidate in candidates for it in self.descend(candidate))
+        origins = {it.deployer.origin for it in found if it.deployer and it.plan.resources}
+        for it in found:
+            for error, path in it.plan.missing_paths.items():
+                if path != it.path:  # An unreadable kustomization counts only if something includes it.
+                    yield it, error, path
+            directory = posixpath.dirname(it.plan.path)
+            if not it.deployer or it.plan.resources or not directory or "${" in directory:
+                continue
+            is_bootstrap_source = get_field(it.deployer.options, "sourceRef", "name") == "flux-system"
+            if (is_bootstrap_source or it.deployer.origin in origins) and not self.checkout.files(directory):
+                yield it, self.report_empty_path(it), directory
+
+    def report_empty_path(self, candidate: Candidate) -> Diagnostic:
+        """Create the error for a deployer whose path has no manifests."""
+        message, hint = "there are no manifests at this path", "use a path from the top of the repository"
+        return build_diagnostic(Reason.BUILD_FAILED, self.position(candidate), message, hint)
+
+    def outermost(self, candidates: Sequence[Candidate]) -> list[Candidate]:
+        """Return the candidates that no other one includes, starting with those that involve a deployer."""
+        reach = {it: self.reach(it) for it in candidates if not self._is_component(it)}
+
+        def includes(outer: Candidate, inner: Candidate) -> bool:
+            if outer.path in reach[inner]:  # If each includes the other, the deployer is the outer one.
+                return outer.deployer is not None and inner.deployer is None
+            return True
+
+        found = [
+            it
+            for it in reach
+            if not any(it.path in paths and includes(outer, it) for outer, paths in reach.items())
+        ]
+        return sorted(found, key=lambda it: not (it.deployer or self.children(it)))
+
+    def _is_component(self, candidate: Candidate) -> bool:
+        return not candidate.deployer and any(
+            it.ref.kind == "Component" for it in self.checkout.documents(candidate.path)
+        )
+
+    def is_foreign(self, candidate: Candidate) -> bool:
+        """Return whether a Flux Kustomization reads a different repository from the `flux-system` source.
+
+        Git remotes are not consulted, because the result must not depend on how the repository was cloned.
+        """
+        source = get_field(candidate.deployer.options, "sourceRef") if candidate.deployer else None
+        name = str(get_field(source, "name"))
+        if not source or name == "flux-system" or not candidate.plan.resources:
+            return False
+        if get_field(source, "kind") != "GitRepository":
+            return not posixpath.dirname(candidate.plan.path)  # `./` is the root of an OCI artifact or bucket
+        own, other = self._git_sources.get("flux-system"), self._git_sources.get(name)
+        return bool(own and other and own != other)
+
+    @cached_property
+    def _git_sources(self) -> dict[str | None, str]:
+        """Maps the name of each Flux GitRepository to the repository's owner and name."""
+        return {
+            it.ref.name: _identify_repository(str(get_field(it.value, "spec", "url")))
+            for it in self.search("GitRepository")
+            if it.ref.kind == "GitRepository"
+        }
+
+    def search(self, word: str) -> Iterator[Document]:
+        """Yield the objects in all manifests of the repository that contain a word."""
+        for path in self.manifests:
+            if word.encode() in self.checkout.peek(path):
+                yield from self.checkout.documents(path)
+
+    @cached_property
+    def manifests(self) -> list[str]:
+        """The manifests and kustomizations of the whole repository, except for Helm templates."""
+        return [
+            path
+            for path in self.checkout.files("")
+            if (path.endswith(MANIFEST_SUFFIXES) or is_kustomization(path))
+            and not self._planner.is_skipped(path)
+            and self.checkout.find_chart(path) is None
+            and not (path.endswith(".json") and is_unrelated_json(self.checkout.peek(path)))
+        ]
+
+    def position(self, candidate: Candidate) -> SourcePosition:
+        """Return the place where a candidate is defined."""
+        if candidate.deployer:
+            return candidate.deployer.document.position((*candidate.deployer.field, "path"))
+        return SourcePosition(self.checkout.to_project(candidate.path), 1, 1)
+
+    def check_application_sets(self, paths: Iterable[str], used: Iterable[str]) -> Iterator[Diagnostic]:
+        """Warn about the Argo CD ApplicationSets in `paths` that may deploy one of the files in `used`."""
+        directories = {parent or "." for path in used for parent in parent_paths(path)}
+        for document in (it for path in paths for it in self.checkout.documents(path)):
+            fields = walk_fields(document.value) if document.ref.kind == "ApplicationSet" else ()
+            templates = (text for field, text in fields if field[-1] == "path")
+            patterns = (
+                re.sub(r"{{[^{}]*}}", "*", it) for it in templates if not re.fullmatch(r"{{[^{}]*}}", it)
+            )
+            if any(fnmatch.filter(directories, posixpath.normpath(it)) for it in patterns):
+                yield document.diagnostic(
+                    Reason.BUILD_UNSUPPORTED,
+                    ("kind",),
+                    "this ApplicationSet may deploy agents, but its namespace and patches are not followed",
+                    hint="set `spec.entrypoints` and `spec.namespace` to match what it deploys",
+                    severity=Severity.WARNING,
+                )
+
+
+def _identify_repository(url: str) -> str:
+    """Return the `owner/name` part of a Git URL.
+
+    The host and Azure DevOps's `_git` segment are ignored, because they differ between SSH and HTTPS URLs.
+    """
+    parts = [it for it in re.split("[/:]", url.lower()) if it not in ("", "_git")]
+    return "/".join(parts[-2:]).removesuffix(".git")

@@ -1,0 +1,116 @@
+"""Run `git` for tasks that depend on the user's configuration, such as signing and pushing."""
+
+from __future__ import annotations
+
+import os
+import re
+import subprocess
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+from kagent_render.common.diagnostics.text import printable
+from kagent_render.common.errors import RenderError
+
+# Git sets these variables for hooks. Inheriting them could redirect a command to the wrong repository.
+_REPOSITORY_VARIABLES: Final = (
+    "GIT_DIR",
+    "GIT_WORK_TREE",
+    "GIT_INDEX_FILE",
+    "GIT_PREFIX",
+    "GIT_COMMON_DIR",
+    "GIT_NAMESPACE",
+    "GIT_OBJECT_DIRECTORY",
+    "GIT_ALTERNATE_OBJECT_DIRECTORIES",
+    "GIT_QUARANTINE_PATH",
+    "GIT_SHALLOW_FILE",
+    "GIT_EXTERNAL_DIFF",
+)
+_USERINFO_IN_TEXT: Final = re.compile(r"(\b[A-Za-z][A-Za-z0-9+.-]*://)[^\s'\"]*@")
+_USERINFO_IN_URL: Final = re.compile(r"\A([A-Za-z][A-Za-z0-9+.-]*://).*@", re.DOTALL)
+_MAX_LINES: Final = 12
+_MAX_LINE_LENGTH: Final = 500
+
+
+class GitCommandError(RenderError):
+    """A `git` command failed. `lines` is the end of its standard error, with credentials removed."""
+
+    def __init__(self, message: str, stderr: bytes = b"", *, hint: str | None = None) -> None:
+        super().__init__(message, hint)
+        self.lines = sanitize_stderr(stderr)
+
+
+@dataclass(frozen=True, slots=True)
+class GitResult:
+    """The exit status and output of a `git` command."""
+
+    status: int
+    stdout: bytes
+    stderr: bytes
+
+    @property
+    def text(self) -> str:
+        """Standard output, decoded and stripped of surrounding whitespace."""
+        return self.stdout.decode(errors="replace").strip()
+
+
+@dataclass(frozen=True, slots=True)
+class GitRunner:
+    """Runs `git` commands in the directory `repository`.
+
+    Inherited variables such as `GIT_DIR` are removed. Git sets them for hooks, and they could send the
+    command to a different repository.
+    """
+
+    repository: Path
+
+    def run(
+        self,
+        *arguments: str,
+        stdin: bytes = b"",
+        accept: Collection[int] | None = (0,),
+        environment: Mapping[str, str] | None = None,
+    ) -> GitResult:
+        """Run a `git` command and capture its output.
+
+        Raises:
+            GitCommandError: Git cannot be started, or its exit status is not in `accept`.
+                Pass `accept=None` to allow any status.
+        """
+        inherited = {name: value for name, value in os.environ.items() if name not in _REPOSITORY_VARIABLES}
+        try:
+            result = subprocess.run(  # noqa: S603  (no shell is involved)
+                ["git", "-C", str(self.repository), *arguments],  # noqa: S607  (found on PATH)
+                input=stdin,
+                capture_output=True,
+                check=False,
+                env={**inherited, "LC_ALL": "C", **(environment or {})},
+            )
+        except FileNotFoundError:
+            raise GitCommandError("`git` is not installed", hint="install Git") from None
+        except OSError as error:
+            raise GitCommandError(f"cannot start `git`: {error.strerror}") from None
+        if accept is not None and result.returncode not in accept:
+            raise GitCommandError(f"`git {arguments[0]}` failed", result.stderr)
+        return GitResult(result.returncode, result.stdout, result.stderr)
+
+
+def sanitize_stderr(stderr: bytes) -> tuple[str, ...]:
+    """Return the last lines of Git's standard error, without control characters or credentials."""
+    lines = [line.rstrip() for line in re.split(rb"[\r\n]+", stderr) if line.strip()]
+    # Redact before the final truncation, which could cut off the `@` that marks a credential.
+    shown = (
+        line[: 4 * _MAX_LINE_LENGTH].decode(errors="replace").expandtabs() for line in lines[-_MAX_LINES:]
+    )
+    return tuple(strip_credentials_in_text(printable(line))[:_MAX_LINE_LENGTH] for line in shown)
+
+
+def strip_url_credentials(url: str) -> str:
+    """Remove the username and password from a URL, even if they are not percent-encoded."""
+    return _USERINFO_IN_URL.sub(r"\1", url)
+
+
+def strip_credentials_in_text(text: str) -> str:
+    """Remove the username and password from every URL in `text`."""
+    return _USERINFO_IN_TEXT.sub(r"\1", text)

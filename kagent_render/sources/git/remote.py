@@ -1,0 +1,142 @@
+"""Follow a branch or tag on a Git server, or copy one of its commits."""
+
+from __future__ import annotations
+
+import fcntl
+import itertools
+import os
+import shutil
+import weakref
+from collections.abc import Collection, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Final
+
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.redaction import is_ssh_address, redact_url
+from kagent_render.common.net import MIB, FetchContext, SizeLimits
+from kagent_render.sources.git.access import Access, read_user_settings
+from kagent_render.sources.git.errors import GitFetchError, RefError
+from kagent_render.sources.git.fetch import FETCHED_REF, Clone, list_refs
+from kagent_render.sources.git.local import LocalRepository
+from kagent_render.sources.git.objects import MAX_HISTORY_DEPTH, Commit, expand_ref
+
+_DEFAULT_CONTEXT: Final = FetchContext(SizeLimits(content=128 * MIB, archive=256 * MIB))
+_MAX_UPDATES: Final = 50
+"""Number of commits after which the clone is recreated, because each adds packs that slow down reading."""
+
+
+class RemoteRepository(LocalRepository):
+    """A `Repository` on an HTTP or SSH server that the user chose.
+
+    It keeps a shallow clone under `directory`, and fetches files on demand if the server allows that. The
+    clone is recreated on first use, after a failure, and when it has grown too large.
+
+    Raises:
+        ValueError: `ref` is not a valid ref name.
+    """
+
+    def __init__(self, url: str, ref: str, directory: Path, context: FetchContext | None = None) -> None:
+        self._remote_names = expand_ref(ref)
+        path, lock = _claim_path(directory)
+        weakref.finalize(self, os.close, lock)
+        super().__init__(path, FETCHED_REF)
+        self.description = f"`{ref}` of `{_describe(url)}`"
+        self._url = url
+        self._context = context or _DEFAULT_CONTEXT
+        self._clone: Clone | None = None
+        self._updates = 0
+        self._deepened = False
+
+    def tip(self) -> Commit:
+        """Return the commit that the ref points to now, fetching any trees that changed."""
+        with _reading(self.description):
+            access = Access(self._url, read_user_settings(), chosen_by_user=True)
+            refs = list_refs(access, self._remote_names, self._context)
+        target = next((refs[name] for name in self._remote_names if name in refs), None)
+        if target is None:
+            raise RefError(f"{self.description} does not exist")
+        if self._clone is None or self._clone.target != target:
+            self._update(target, access)
+        with self._using_clone():
+            return super().tip()
+
+    def ancestor(self, commit: str) -> Commit:
+        """Read an earlier commit by ID, fetching recent history on first use unless it is too large."""
+        if not self._deepened:
+            self._deepened = True
+            with self._using_clone() as clone:
+                try:
+                    clone.fetch(depth=MAX_HISTORY_DEPTH + 1, blobs=False)
+                except GitFetchError as error:
+                    if error.reason is not Reason.ARTIFACT_TOO_LARGE:
+                        raise
+        return super().ancestor(commit)
+
+    def prefetch(self, blobs: Collection[str]) -> None:
+        """Download the blobs that are not in the clone yet."""
+        if missing := [blob for blob in blobs if blob not in self._objects]:
+            with self._using_clone() as clone:
+                clone.fetch_blobs(missing)
+
+    def _update(self, target: str, access: Access) -> None:
+        self._updates += 1
+        self._deepened = False
+        is_due = self._updates % _MAX_UPDATES == 0
+        if self._clone is None or is_due or self._clone.size > self._context.limits.archive // 2:
+            self._clone = None
+            shutil.rmtree(self._path, ignore_errors=True)
+            with _reading(self.description):
+                self._clone = Clone(self._path, target, access, self._context)
+        with self._using_clone() as clone:
+            clone.target, clone.access = target, access
+            clone.fetch(blobs=False)
+
+    @contextmanager
+    def _using_clone(self) -> Iterator[Clone]:
+        """Yield the clone, and abandon it if the block fails."""
+        clone, self._clone = self._clone, None
+        if clone is None:
+            raise RefError(f"{self.description} has not been read yet")
+        with _reading(self.description):
+            yield clone
+        self._clone = clone
+
+
+def _claim_path(directory: Path) -> tuple[Path, int]:
+    """Return a path in `directory` that no other server is using, and the descriptor that locks it."""
+    directory.mkdir(parents=True, exist_ok=True)
+    for number in itertools.count():
+        lock = os.open(directory / f"{number}.lock", os.O_RDWR | os.O_CREAT, 0o600)
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            os.close(lock)
+        else:
+            break
+    return directory / f"{number}.git", lock
+
+
+def copy_commit(url: str, commit: str, destination: Path, context: FetchContext | None = None) -> None:
+    """Create a bare repository at `destination` with one commit of a repository that the user chose.
+
+    Raises:
+        RefError: The commit cannot be fetched or written, or is too large.
+    """
+    with _reading(f"`{commit}` of `{_describe(url)}`"):
+        access = Access(url, read_user_settings(), chosen_by_user=True)
+        Clone(destination, commit, access, context or _DEFAULT_CONTEXT).fetch()
+
+
+def _describe(url: str) -> str:
+    return url if is_ssh_address(url) else redact_url(url)
+
+
+@contextmanager
+def _reading(description: str) -> Iterator[None]:
+    try:
+        yield
+    except GitFetchError as error:
+        raise RefError(f"{description} cannot be read: {error}") from None
+    except OSError as error:
+        raise RefError(f"{description} cannot be saved in the state directory: {error.strerror}") from None

@@ -1,0 +1,480 @@
+"""Collect the files that a kustomization needs, check that it is safe to build, and run kustomize.
+
+kustomize treats almost any path as a possible URL, and has no offline mode. Every reference is therefore
+checked here first. Kustomizations and plugin configurations are written out again from their parsed form, so
+that kustomize cannot interpret them differently. See
+https://kubectl.docs.kubernetes.io/references/kustomize/kustomization/ for the fields.
+"""
+
+from __future__ import annotations
+
+import posixpath
+import re
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass, field, replace
+from typing import Any, Final
+
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, SourcePosition
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.redaction import sanitize_text
+from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.json import CanonicalFormError
+from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
+from kagent_render.common.formats.yaml_writer import dump_yaml
+from kagent_render.common.fs import ReadError
+from kagent_render.manifests.objects import PRIMARY_KINDS, as_list, walk_fields, walk_strings
+from kagent_render.sources.built import BuildError, build_diagnostic, split_stream
+from kagent_render.sources.checkout import Checkout, is_kustomization, resolve_path
+from kagent_render.sources.parsing import mentions_compiled_version
+from kagent_render.sources.programs import COPY, run_builder
+
+ORIGIN_ANNOTATION: Final = "config.kubernetes.io/origin"
+
+# kustomize accepts field names in any case, so these are in lower case.
+_INCLUDE_FIELDS: Final = ("resources", "bases", "components")
+_PLUGIN_FIELDS: Final = ("generators", "transformers", "validators")
+_INERT_FIELDS: Final = ("apiversion", "kind", "metadata", "sortoptions", *_INCLUDE_FIELDS)
+_PATH_LIST_FIELDS: Final = ("crds", "configurations")
+_ENTRY_FIELDS: Final = ("patches", "patchesjson6902", "configmapgenerator", "secretgenerator", "openapi")
+_FIELDS_WITHOUT_PATHS: Final = (
+    *("namespace", "nameprefix", "namesuffix", "labels", "commonlabels", "commonannotations"),
+    *("images", "imagetags", "replicas", "generatoroptions", "buildmetadata", "helmglobals"),
+)
+_BUILTIN_PLUGIN: Final = re.compile(r"\w+Transformer|ConfigMapGenerator|SecretGenerator")
+_REMOTE: Final = re.compile(r"[^/]*:|github\.com|[\w-]+@[^/]*/", re.IGNORECASE)
+_ORIGIN: Final = re.compile(rf"^    {ORIGIN_ANNOTATION}: \|\n +(?:path|configuredIn): (.*)", re.MULTILINE)
+_MAX_DEPTH: Final = 40
+
+
+@dataclass
+class BuildPlan:
+    """The files that one kustomization needs, directly or indirectly, by repository path.
+
+    Attributes:
+        path: The kustomization file. It does not exist if Flux or Argo CD applies a plain directory.
+        inputs: Every file that the kustomization refers to, including missing and omitted ones.
+        resources: The files that contain complete objects.
+        patches: The files that may contain patches, in the order of application.
+        rewritten: The YAML documents that kustomize gets in place of a file's own content.
+        generated: The names in `configMapGenerator` and `secretGenerator`.
+        file_secrets: The names of the generated Secrets that take their data from files.
+        transforms: False if reading `resources` gives the renderer the same objects as a build.
+        errors: The reasons why the kustomization cannot be built.
+        omitted: The errors of included kustomizations that define no agents and were left out.
+        missing_paths: Maps each error about a missing resource or unreadable kustomization to that path,
+            including the errors in omitted kustomizations.
+    """
+
+    path: str
+    inputs: set[str] = field(default_factory=set)
+    resources: set[str] = field(default_factory=set)
+    patches: list[str] = field(default_factory=list)
+    rewritten: dict[str, list[Any]] = field(default_factory=dict)
+    generated: set[str] = field(default_factory=set)
+    file_secrets: set[str] = field(default_factory=set)
+    transforms: bool = False
+    errors: list[Diagnostic] = field(default_factory=list)
+    omitted: list[Diagnostic] = field(default_factory=list)
+    missing_paths: dict[Diagnostic, str] = field(default_factory=dict)
+
+    def include(self, other: BuildPlan) -> None:
+        """Add the files and errors of a kustomization that this one includes."""
+        self.inputs |= other.inputs
+        self.resources |= other.resources
+        self.rewritten |= other.rewritten
+        self.generated |= other.generated
+        self.file_secrets |= other.file_secrets
+        self.missing_paths |= other.missing_paths
+        self.patches = list(dict.fromkeys(other.patches + self.patches))
+        self.errors = list(dict.fromkeys(self.errors + other.errors))
+        self.omitted = list(dict.fromkeys(self.omitted + other.omitted))
+
+
+@dataclass
+class Planner:
+    """Creates a `BuildPlan` for the kustomizations of a repository.
+
+    Attributes:
+        is_skipped: Whether to leave a path out of every build, as for the rendered output.
+        has_inputs: Whether a file contains any object that the renderer reads.
+        has_agents: Whether a plan leads to an agent, so that it must not be left out if it is broken.
+    """
+
+    checkout: Checkout
+    is_skipped: Callable[[str], bool]
+    has_inputs: Callable[[str], bool]
+    has_agents: Callable[[BuildPlan], bool]
+    active: list[str] = field(default_factory=list)
+    _plans: dict[str, BuildPlan] = field(default_factory=dict)
+
+    def plan(self, path: str) -> BuildPlan:
+        """Plan the build of a kustomization file."""
+        if path not in self._plans:
+            self._plans[path] = self.plan_edited(path, dict)
+        return self._plans[path]
+
+    def plan_edited(
+        self, path: str, edit: Callable[[dict[str, Any]], dict[str, Any]], editor: Document | None = None
+    ) -> BuildPlan:
+        """Plan the build of a kustomization after `edit` has changed it, as Flux and Argo CD do.
+
+        `edit` receives the fields with lower-case names. `editor` is the object that asks for the change.
+        """
+        plan = BuildPlan(path, inputs={path})
+        written = self._read(plan) if self.checkout.exists(path) else None
+        value = dict(written.value) if written else {}
+        if plan.errors:
+            # Guess what an invalid kustomization includes, to decide whether it affects any agent.
+            value = {"resources": re.findall(r"[\w./-]+", self.checkout.peek(path).decode(errors="replace"))}
+        names = {name.casefold(): name for name in value}
+
+        def locate(location: FieldPath) -> SourcePosition:
+            if written and location[0] in names:
+                return written.position((names[str(location[0])], *location[1:]))
+            return (
+                editor.position(("spec",)) if editor else SourcePosition(self.checkout.to_project(path), 1, 1)
+            )
+
+        invalid, scanner = list(plan.errors), _Scanner(self, plan, locate)
+        if len(names) < len(value):
+            scanner.fail(("",), "a field appears twice with different capitalization", "remove one of them")
+        self.active.append(path)
+        try:
+            scanner.scan(edit({key: value[name] for key, name in names.items()}))
+        finally:
+            self.active.pop()
+        if invalid:
+            plan.errors, plan.missing_paths = (
+                invalid,
+                {invalid[0]: path},
+            )  # Discard the errors about guessed paths.
+        return plan
+
+    def _read(self, plan: BuildPlan) -> Document | None:
+        name, line, column = self.checkout.to_project(plan.path), 1, 1
+        try:
+            parsed = [it for it in read_yaml(self.checkout.read(plan.path), strict=False) if it.value]
+            if not parsed or isinstance(parsed[0].value, dict):
+                return Document(name, parsed[0].value, parsed[0].locator) if parsed else None
+            message = "a kustomization must be a YAML mapping"
+        except ReadError as error:
+            message = error.message
+        except YAMLInvalidError as error:
+            message, line, column = error.message, error.line, error.column
+        position = SourcePosition(name, line, column)
+        plan.errors.append(
+            build_diagnostic(Reason.BUILD_FAILED, position, message, "correct the kustomization")
+        )
+        return None
+
+
+class _Scanner:
+    """Follows the references of one kustomization, and records what it finds in a `BuildPlan`."""
+
+    def __init__(
+        self, planner: Planner, plan: BuildPlan, locate: Callable[[FieldPath], SourcePosition]
+    ) -> None:
+        self._planner = planner
+        self._checkout = planner.checkout
+        self._plan = plan
+        self._locate = locate
+        self._directory = posixpath.dirname(plan.path)
+
+    def scan(self, value: Mapping[str, Any]) -> None:
+        kept: dict[str, Any] = {}
+        for key, content in value.items():
+            if not content:
+                continue
+            if isinstance(content, list):
+                entries = map(_normalize_inline, content) if key in _PLUGIN_FIELDS else content
+                kept[key] = [
+                    it for index, it in enumerate(entries) if self._scan_entry(key, (key, index), it)
+                ]
+            elif key in _INCLUDE_FIELDS:
+                self.fail((key,), f"`{key}` must be a list", "start each entry with `- `")
+                self._scan_entry(key, (key,), content)
+            elif self._scan_entry(key, (key,), content):
+                kept[key] = content
+            self._plan.transforms |= key not in _INERT_FIELDS and bool(kept.get(key))
+        self._plan.patches.append(self._plan.path)
+        # The annotations name each object's source file. They also keep a kustomization from being empty.
+        kept["buildmetadata"] = [*as_list(kept.get("buildmetadata")), "originAnnotations"]
+        self._plan.rewritten[self._plan.path] = [kept]
+
+    def fail(self, at: FieldPath, message: str, hint: str, reason: Reason = Reason.BUILD_FAILED) -> None:
+        self._plan.errors.append(build_diagnostic(reason, self._locate(at), message, hint))
+
+    def _reject(self, at: FieldPath, message: str, hint: str) -> None:
+        self.fail(at, message, hint, Reason.BUILD_UNSUPPORTED)
+
+    def _scan_entry(self, key: str, at: FieldPath, entry: Any) -> bool:
+        """Check one entry of a field, and return whether kustomize should see it."""
+        if entry is None:
+            return False
+        if key in _INCLUDE_FIELDS:
+            return self._include(at, self._resolve(at, entry), is_component=key == "components")
+        if key in _PLUGIN_FIELDS:
+            return self._scan_plugins(at, entry)
+        if key in _PATH_LIST_FIELDS:
+            self._add_file(at, entry)
+        elif key == "patchesstrategicmerge" or (key == "patches" and isinstance(entry, str)):
+            self._scan_options(at, {"paths": entry})
+        elif key in _ENTRY_FIELDS:
+            self._scan_options(at, entry, secret=key == "secretgenerator")
+            self._plan.generated.update(walk_strings(_select(entry, "name")))
+        elif key in ("replacements", "vars"):
+            self._scan_replacement(at, entry)
+        elif key.startswith("helmchart"):
+            hint = "move it to a kustomization without agents, or list a local chart in `spec.entrypoints`"
+            self._reject(at, "a Helm chart inside a kustomization is not built", hint)
+        elif key not in (*_INERT_FIELDS, *_FIELDS_WITHOUT_PATHS):
+            self._reject(
+                (key,), f"unknown kustomization field `{sanitize_text(key)}`", "correct or remove it"
+            )
+            # The field may be a misspelled `resources`. Follow it to decide whether it affects any agent.
+            guess = BuildPlan(self._plan.path)
+            _Scanner(self._planner, guess, self._locate).scan({"resources": list(walk_strings(entry))})
+            self._plan.inputs |= guess.inputs
+            self._plan.resources |= guess.resources
+        return True
+
+    def _resolve(self, at: FieldPath, name: object) -> str | None:
+        if not isinstance(name, str):
+            self.fail(at, "this entry must be a path", "use a path relative to the kustomization")
+        elif _REMOTE.match(name):
+            hint = "commit a copy, for example with `kustomize localize`, or move it away from the agents"
+            self._reject(at, "remote bases and files are not downloaded", hint)
+        elif (path := resolve_path(self._directory, name)) is None:
+            hint = "use a relative path to a file in the same Git repository"
+            self._reject(at, f"`{sanitize_text(name)}` is outside the repository", hint)
+        else:
+            return path
+        return None
+
+    def _report_missing(self, at: FieldPath, path: str) -> None:
+        self._plan.inputs.add(path)
+        message = (
+            f"`{sanitize_text(self._checkout.to_project(path))}` is not a regular file or a kustomization"
+        )
+        self.fail(at, message, "correct the path, or add the file to Git; symbolic links are not followed")
+
+    def _include(self, at: FieldPath, path: str | None, *, is_component: bool) -> bool:
+        if path is None or self._planner.is_skipped(path):
+            return False
+        if self._checkout.exists(path):
+            self._plan.inputs.add(path)
+            self._plan.resources.add(path)
+            return True
+        if (included := self._plan_directory(at, path)) is None:
+            self._plan.missing_paths[self._plan.errors[-1]] = path
+            # The target of a link is never built, but it shows whether the error affects an agent.
+            target = self._checkout.follow_link(path)
+            if target is not None and self._checkout.follow_link(target) is None:
+                self._include(at, target, is_component=is_component)
+            return False
+        if included.errors and not is_component and not self._planner.has_agents(included):
+            self._plan.include(
+                BuildPlan(
+                    path,
+                    inputs=included.inputs,
+                    omitted=included.errors,
+                    missing_paths=included.missing_paths,
+                )
+            )
+            return False
+        self._plan.include(included)
+        if included.transforms and not self._plan.transforms:
+            self._plan.transforms = (
+                is_component
+                or bool(included.generated)
+                or any(map(self._planner.has_inputs, included.resources))
+            )
+        return True
+
+    def _plan_directory(self, at: FieldPath, directory: str) -> BuildPlan | None:
+        path = self._checkout.find_kustomization(directory)
+        if path is None:
+            self._report_missing(at, directory)
+        elif path in self._planner.active or len(self._planner.active) > _MAX_DEPTH:
+            self.fail(
+                at, "the kustomizations include each other or are nested too deeply", "remove this entry"
+            )
+        else:
+            return self._planner.plan(path)
+        return None
+
+    def _add_file(self, at: FieldPath, name: object, *, optional: bool = False) -> list[str]:
+        if (path := self._resolve(at, name)) is None:
+            return []
+        self._plan.inputs.add(path)
+        self._require_plain_name(at, path)
+        if not self._checkout.exists(path):
+            if optional:
+                self._plan.rewritten[path] = []
+            else:
+                self._report_missing(at, path)
+        return [path]
+
+    def _require_plain_name(self, at: FieldPath, path: str) -> None:
+        """Keep the unchecked content of a file from replacing the checked copy of a kustomization."""
+        if is_kustomization(path):
+            self._reject(at, "a kustomization file cannot be used in this field", "rename the file")
+
+    def _scan_options(self, at: FieldPath, options: object, *, secret: bool = False) -> None:
+        """Add the files that a patch, a generator or a built-in plugin reads."""
+        paths = [it for it in _select(options, "paths") if not _parse_inline(it)]
+        for name in (*_select(options, "path"), *paths):
+            self._plan.patches += self._add_file(at, name)
+        files = [str(it).split("=", 1)[-1] for it in _select(options, "files")]
+        for name in (*files, *_select(options, "env"), *_select(options, "envs")):
+            # The files of a generated Secret are often kept out of Git, and the renderer never uses them.
+            self._add_file(at, name, optional=secret)
+            if secret:
+                names = _select(options, "name") + _select(options, "metadata", "name")
+                self._plan.file_secrets.update(walk_strings(names))
+        self._check_selectors(at, options)
+        for name in _select(options, "targetfilepath"):
+            self._add_file(at, name)
+        for replacement in _select(options, "replacements"):
+            self._scan_replacement(at, replacement)
+
+    def _check_selectors(self, at: FieldPath, options: object) -> None:
+        """Reject selectors on the origin annotation, which this build has and the deployer's may lack."""
+        for location, text in walk_fields(options):
+            if ORIGIN_ANNOTATION in text and "annotationselector" in str(location).casefold():
+                message = f"a selector on `{ORIGIN_ANNOTATION}` is not followed"
+                self._reject(at, message, "select the objects by name or label")
+
+    def _scan_replacement(self, at: FieldPath, entry: object) -> None:
+        replacements = [entry]
+        for path in (it for name in _select(entry, "path") for it in self._add_file(at, name)):
+            values = self._plan.rewritten[path] = _parse(self._checkout.peek(path))
+            replacements += (it for value in values for it in as_list(value) or [value])
+        self._check_selectors(at, replacements)
+        if any(map(_may_copy_secret, replacements)):
+            message = "this entry may copy a value from a Secret into an agent's manifests"
+            self._reject(at, message, "take the value from a ConfigMap, and set `kind` in the source")
+
+    def _scan_plugins(self, at: FieldPath, entry: object) -> bool:
+        configs = _parse_inline(entry) or self._load_plugins(at, entry)
+        for config in configs:
+            kind = " ".join(map(str, _select(config, "kind")))
+            if _select(config, "apiversion") == ["builtin"] and _BUILTIN_PLUGIN.fullmatch(kind):
+                self._scan_options(at, config, secret=kind == "SecretGenerator")
+                self._plan.generated.update(walk_strings(_select(config, "metadata", "name")))
+            else:
+                hint = "use kustomize's own fields, or move the plugin to a kustomization without agents"
+                self._reject(at, f"the kustomize plugin `{sanitize_text(kind)}` is not run", hint)
+        return True
+
+    def _load_plugins(self, at: FieldPath, name: object) -> list[Any]:
+        if (path := self._resolve(at, name)) is None:
+            return []
+        files = {path}
+        if not self._checkout.exists(path):
+            if (included := self._plan_directory(at, path)) is None:
+                return []
+            fields = {key for values in included.rewritten.values() for it in values for key in _keys(it)}
+            if fields - {*_INERT_FIELDS, "buildmetadata"}:
+                message = "a kustomization that modifies plugin configurations is not built"
+                self._reject(at, message, "list the configuration files directly")
+            self._plan.include(replace(included, resources=set()))
+            files = included.resources
+        self._plan.inputs |= files
+        for file in sorted(files):
+            self._require_plain_name(at, file)
+            self._plan.rewritten[file] = _parse(self._checkout.peek(file))
+            if not self._plan.rewritten[file]:
+                self.fail(at, "a plugin configuration is empty or not valid YAML", "correct the file")
+        return [config for file in sorted(files) for config in self._plan.rewritten[file]]
+
+
+def _keys(value: object) -> list[str]:
+    return list(value) if isinstance(value, dict) else []
+
+
+def _select(value: Any, *keys: str) -> list[Any]:
+    """Return the non-empty values at a path of lower-case keys, ignoring case and flattening lists."""
+    found = [value]
+    for key in keys:
+        children = (it[name] for it in found for name in _keys(it) if name.casefold() == key)
+        found = [item for child in children for item in as_list(child) or [child] if item]
+    return found
+
+
+def _parse(data: bytes) -> list[Any]:
+    try:
+        return [it.value for it in read_yaml(data) if it.value is not None]
+    except YAMLInvalidError:
+        return []
+
+
+def _parse_inline(entry: object) -> list[Any]:
+    """Parse an entry that holds objects as YAML text. Return nothing if the entry must be a path.
+
+    kustomize uses text that it cannot parse as a path, so the text must also be harmless as a path.
+    """
+    if not isinstance(entry, str) or not re.match(r"\s*(?:[{#]|---\s|[\w$]+:\s)", entry) or "/../" in entry:
+        return []
+    return [it for it in _parse(entry.encode()) if isinstance(it, dict | list)]
+
+
+def _normalize_inline(entry: object) -> object:
+    """Rewrite an inline plugin configuration without YAML features that parsers disagree on, such as `<<`."""
+    try:
+        return "".join(f"---\n{dump_yaml(it)}" for it in _parse_inline(entry)) or entry
+    except CanonicalFormError:
+        return {}  # This is reported as an invalid entry.
+
+
+def _may_copy_secret(entry: object) -> bool:
+    """Return whether a replacement or variable may copy a Secret's data to where the renderer reads it."""
+    kinds = _select(entry, "source", "kind") + _select(entry, "objref", "kind")
+    fields = _select(entry, "source", "fieldpath") + _select(entry, "fieldref", "fieldpath")
+    if (kinds and "Secret" not in kinds) or all(
+        str(it).startswith(("metadata.name", "spec.")) for it in fields
+    ):
+        return False
+    inputs = ["", "ConfigMap", "Kustomization", "Application", *(kind for _, kind in PRIMARY_KINDS)]
+    targets = [_select(it, "select", "kind") or [""] for it in _select(entry, "targets") or [None]]
+    return any(kind in inputs for kinds in targets for kind in kinds)
+
+
+def run_kustomize(checkout: Checkout, plan: BuildPlan, position: SourcePosition) -> Iterator[tuple[str, str]]:
+    """Build a plan, and yield each object's source file ("" if it is unknown) and YAML text.
+
+    Raises:
+        BuildError: The plan has errors, or kustomize is missing or fails.
+    """
+    if plan.errors:
+        raise BuildError(*plan.errors)
+    try:
+        files = {path: _read_input(checkout, plan, path) for path in plan.inputs if checkout.exists(path)}
+        files |= {path: "---\n".join(map(dump_yaml, it)).encode() for path, it in plan.rewritten.items()}
+    except (ReadError, CanonicalFormError) as error:
+        hint = "correct the kustomization or the file that it names"
+        raise BuildError(build_diagnostic(Reason.BUILD_FAILED, position, str(error), hint)) from None
+
+    def explain(errors: str) -> tuple[str, SourcePosition]:
+        message = re.split(r"^[Ee]rror: ", errors, maxsplit=1, flags=re.MULTILINE)[-1]
+        message = re.split(r"recursed accumulation of path '[^']*': ", message)[-1]
+        if any(re.search(rb"\bSecret\b|[sS]ecret[gG]enerator", data) for data in files.values()):
+            # kustomize quotes the content of objects and patches after one of these characters.
+            message = re.split(r"""[\[{`"\n]""", message)[0].rstrip(" .:")
+        return message, position
+
+    directory = posixpath.dirname(plan.path)
+    # Like Flux, allow files outside the kustomization's directory. All paths have been checked.
+    arguments = [f"{COPY}/{directory}", "--load-restrictor=LoadRestrictionsNone"]
+    for text in split_stream(run_builder("kustomize", arguments, files, position, explain)):
+        origin = resolve_path(directory, match[1]) if (match := _ORIGIN.search(text)) else None
+        yield origin if origin and origin in plan.inputs else "", text
+
+
+def _read_input(checkout: Checkout, plan: BuildPlan, path: str) -> bytes:
+    """Read a file for kustomize. An unrelated resource that is invalid or encrypted is made empty."""
+    data = checkout.read(path)
+    if path not in plan.resources or mentions_compiled_version(data):
+        return data
+    documents = checkout.documents(path)
+    return data if any(it.ref.kind and it.ref.name for it in documents) else b""

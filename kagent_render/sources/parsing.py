@@ -1,0 +1,202 @@
+"""Parse one source file, and explain why a file that may contain manifests cannot be used."""
+
+from __future__ import annotations
+
+import codecs
+import json
+import re
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Final
+
+from kagent_render.common.diagnostics.model import Diagnostic, Severity, SourcePosition
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.yaml_reader import YAMLInvalidError
+from kagent_render.common.fs import STANDARD_INPUT, ReadError, TooLargeError
+from kagent_render.common.values import value_class
+from kagent_render.manifests.objects import read_objects
+
+_PRIMARY_GROUPS: Final = (b"kagent.dev", b"kubeagents.x-k8s.io")  # also matches `render.kagent.dev`
+_COMPILED_VERSION: Final = re.compile(
+    rb"(?<!\w\.|//)(?:(?:api\.|render\.)?kagent\.dev|kubeagents\.x-k8s\.io)"
+    rb"(?:/v\d|/?v?[${])"  # a version, or a variable that may expand to one
+)
+_SUPPORTING_WORDS: Final = (b"ConfigMap", b"Secret", b"List")
+_LINE_BREAK: Final = rb"[\r\n]|\xc2\x85|\xe2\x80[\xa8\xa9]"  # YAML 1.1 includes U+0085, U+2028 and U+2029
+_ESCAPE: Final = re.compile(rb"\\(?:(?:x|u00|U000000)([0-9a-fA-F]{2})|(?:%b)\s*|(?=/))" % _LINE_BREAK)
+_SUPPORTING_KIND: Final = re.compile(rb'"kind"\s*:\s*"(?:ConfigMap(?:List)?|\w*Secret|GitRepository)"')
+_AGENT_KIND: Final = re.compile(rb"""^\s{0,8}"?kind"?: ["']?(\w*Agent\w*|Harness)\b""", re.MULTILINE)
+_ENCRYPTED_KIND: Final = re.compile(rb"""^\s{0,4}["']?(?:kind|apiVersion)["']?: ["']?ENC\[""", re.MULTILINE)
+
+
+@value_class
+class ParsedFile:
+    """The objects in a file that the renderer uses, and whether it may also configure Flux or Argo CD."""
+
+    documents: Sequence[Document] = ()
+    diagnostics: Sequence[Diagnostic] = ()
+    mentions_deployer: bool = False
+
+
+def parse_file(path: str, data: bytes, cached: Sequence[Document] | None = None) -> ParsedFile:
+    """Parse a source file, unless `cached` already has its objects."""
+    is_json = path.endswith(".json")
+    if problem := _find_opaque_content(data):
+        diagnostic = describe_unreadable(path, problem, "store it as plain text")
+        return ParsedFile((), [_as_note(diagnostic) if is_json else diagnostic])
+    if is_json and cached is None and is_unrelated_json(data):
+        return ParsedFile()
+    try:
+        documents = read_objects(path, data) if cached is None and may_contain_input(data) else cached
+    except YAMLInvalidError as error:
+        primary = mentions_compiled_version(data)
+        if is_json and primary:
+            diagnostic = describe_unreadable(path, f"cannot be parsed: {error.message}", "correct the file")
+            return ParsedFile(
+                (), [replace(diagnostic, source=SourcePosition(path, error.line, error.column))]
+            )
+        return ParsedFile(
+            (), [_describe_invalid_yaml(path, error, primary=primary, data=_visible_text(data))]
+        )
+    return ParsedFile(documents or (), (), mentions_deployer(data))
+
+
+def is_unrelated_json(data: bytes) -> bool:
+    """Return whether a `.json` file can be ignored, without running the much slower YAML parser."""
+    if not _mentions(data, (b"apiVersion", b"!!binary")):
+        return True
+    if not (
+        mentions_primary_group(data)
+        or mentions_deployer(data)
+        or _SUPPORTING_KIND.search(_visible_text(data))
+    ):
+        return True
+    try:
+        value = json.loads(data)
+    except (ValueError, RecursionError):
+        return False  # kubectl also accepts YAML, or several objects, in such a file
+    return not isinstance(value, dict) or "kind" not in value
+
+
+def describe_read_error(error: ReadError, path: str) -> Diagnostic:
+    """Report a source file that cannot be read.
+
+    Most JSON files are not manifests, so a JSON file gets only a warning, or a note if it is too large.
+    """
+    is_json = path.endswith(".json")
+    diagnostic = describe_unreadable(path, error.problem, fatal=not is_json)
+    return _as_note(diagnostic) if is_json and isinstance(error, TooLargeError) else diagnostic
+
+
+def _as_note(diagnostic: Diagnostic) -> Diagnostic:
+    hint = "exclude it in `spec.sources` if it is not a manifest"
+    return replace(diagnostic, reason=Reason.SOURCE_SKIPPED, severity=Severity.INFO, hint=hint)
+
+
+def _visible_text(data: bytes) -> bytes:
+    """Undo UTF-16, UTF-32 and YAML escapes well enough that they cannot hide a word from a search."""
+    if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+        data += data.decode("utf-16", errors="replace").encode()  # keep the original, which may be UTF-32
+    data = data.replace(b"\0", b"")
+    return _ESCAPE.sub(lambda it: bytes.fromhex((it[1] or b"").decode()), data) if b"\\" in data else data
+
+
+def _mentions(data: bytes, words: Sequence[bytes]) -> bool:
+    text = _visible_text(data)
+    return any(word in text for word in words)
+
+
+def mentions_primary_group(data: bytes) -> bool:
+    """Return whether a file contains the name of a kagent or kube-agents API group."""
+    return _mentions(data, _PRIMARY_GROUPS)
+
+
+def mentions_compiled_version(data: bytes) -> bool:
+    """Return whether a file has an API version that the renderer compiles, and so must be valid YAML.
+
+    Unlike `mentions_primary_group`, this ignores URLs, label keys, RBAC rules and other projects' groups,
+    such as `triage.kagent.dev`.
+    """
+    return mentions_primary_group(data) and bool(_COMPILED_VERSION.search(_visible_text(data)))
+
+
+def mentions_agent(data: bytes) -> bool:
+    """Return whether a file that cannot be parsed, such as a Helm template, appears to define an agent."""
+    return (
+        mentions_primary_group(data)
+        and b"CustomResourceDefinition" not in data
+        and bool(_AGENT_KIND.search(data))
+    )
+
+
+def mentions_deployer(data: bytes) -> bool:
+    """Return whether a file may contain a Flux Kustomization or HelmRelease, or an Argo CD Application."""
+    return _mentions(
+        data, (b"kustomize.toolkit.fluxcd.io/v", b"helm.toolkit.fluxcd.io/v", b"argoproj.io/v", b"!!binary")
+    )
+
+
+def may_contain_input(data: bytes) -> bool:
+    """Return False if a quick search shows that a file has no object that the renderer uses."""
+    return _mentions(data, (*_PRIMARY_GROUPS, *_SUPPORTING_WORDS, b"!!binary"))
+
+
+def _find_opaque_content(data: bytes) -> str | None:
+    """Return why a file's content cannot be parsed, "is encrypted" or "is a Git LFS pointer", or None."""
+    if data.startswith(b"version https://git-lfs."):
+        return "is a Git LFS pointer"
+    if data.startswith((b"\0GITCRYPT", b"$ANSIBLE_VAULT")) or (
+        b"ENC[" in data and _ENCRYPTED_KIND.search(data)
+    ):
+        return "is encrypted"
+    return None
+
+
+def describe_unreadable(
+    path: str, problem: str, fix: str = "make the path readable", *, fatal: bool = False
+) -> Diagnostic:
+    """Build the diagnostic for a file or directory that may contain manifests but was not read.
+
+    It is an error if `fatal` is set, or for the project directory or `.kagent`. Otherwise it is a warning.
+    `escalate_unread_sources` later makes the warning an error if a rendered agent's manifest is missing.
+    """
+    required = path in ("", ".kagent")
+    return Diagnostic(
+        Reason.SOURCE_UNREADABLE,
+        f"`{path}` {problem}",
+        severity=Severity.ERROR if fatal or required else Severity.WARNING,
+        hint=fix if required else f'{fix}, or add `- "!{path}"` to `spec.sources`',
+        source=SourcePosition(path, 1, 1),
+        sensitive=True,
+    )
+
+
+def _describe_invalid_yaml(path: str, error: YAMLInvalidError, *, primary: bool, data: bytes) -> Diagnostic:
+    """Report invalid YAML: an error if it has a kagent or kube-agents API version, else a warning."""
+    position = SourcePosition(path, error.line, error.column)
+    sensitive = b"Secret" in data
+    if b"{{" in data and data.decode(errors="ignore").encode() == data:  # a template is valid UTF-8
+        chart = path.partition("/templates/")[0]
+        pattern = f"!{chart}/**" if chart != path else f"!{path}"
+        hint: str | None = f'this looks like a Helm template: add `- "{pattern}"` to `spec.sources`'
+    elif primary and not path.startswith((STANDARD_INPUT, ".kagent/", "../")):  # these cannot be excluded
+        hint = f'{error.hint or "correct the file"}; to skip the file, add `- "!{path}"` to `spec.sources`'
+    else:
+        hint = error.hint
+    if primary:
+        return Diagnostic(
+            Reason.YAML_INVALID,
+            error.message,
+            hint=hint or "correct the file",
+            source=position,
+            sensitive=sensitive,
+        )
+    return Diagnostic(
+        Reason.SOURCE_SKIPPED,
+        f"skipped a file that is not valid YAML: {error.message}",
+        severity=Severity.WARNING,
+        hint=hint or "exclude the file in `spec.sources`, or fix it if an agent needs it",
+        source=position,
+        sensitive=sensitive,
+    )

@@ -1,0 +1,135 @@
+"""Run kustomize and Helm on a temporary copy of their input files."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import IO, Final
+
+from kagent_render.common.diagnostics.model import SourcePosition
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.sources.built import BuildError, build_diagnostic
+
+COPY: Final = "repository"
+"""The directory that holds the copied files, relative to the program's working directory."""
+
+TIMEOUT_SECONDS = 300
+_MAX_MEMORY_BYTES: Final = 4 * 1024**3
+_MAX_OUTPUT_BYTES: Final = 256 * 1024**2
+_MAX_MESSAGE_LENGTH: Final = 400
+
+_COMMANDS: Final = {
+    "kustomize": (("kustomize", "build"), ("kubectl", "kustomize")),
+    "helm": (("helm", "template"),),
+}
+_INSTALL_HINTS: Final = {
+    "kustomize": "install kustomize 5 or kubectl: https://kubectl.docs.kubernetes.io/installation/",
+    "helm": "install Helm 3.16 or newer: https://helm.sh/docs/intro/install/",
+}
+
+
+def run_builder(
+    program: str,
+    arguments: Sequence[str],
+    files: Mapping[str, bytes],
+    position: SourcePosition,
+    explain: Callable[[str], tuple[str, SourcePosition]],
+) -> str:
+    """Run `kustomize build` or `helm template`, and return what it prints.
+
+    Args:
+        program: "kustomize" or "helm".
+        arguments: The arguments after the subcommand.
+        files: The content of the files to put into the directory `COPY`, by relative path.
+        position: The place in the repository that asks for this build.
+        explain: Converts the program's error output to a message that is safe to show, and its position.
+
+    Raises:
+        BuildError: The program is missing, fails or takes too long.
+    """
+    command = _find_command(program, position)
+    try:
+        with tempfile.TemporaryDirectory(prefix="kagent-render-") as name, tempfile.TemporaryFile() as output:
+            directory = Path(name).resolve()
+            for path, content in files.items():
+                target = directory / COPY / path
+                target.parent.mkdir(parents=True, exist_ok=True)
+                # If the file system ignores case, an unchecked file must not overwrite a checked one.
+                with target.open("xb") as file:
+                    file.write(content)
+            status, errors = _run([*command, *arguments], directory, output)
+            if status == 0:
+                output.seek(0)
+                return output.read().decode(errors="replace")
+        problem, position = explain(errors.replace(f"{directory}/", "").replace(f"{COPY}/", ""))
+        problem = " ".join(problem.split())[:_MAX_MESSAGE_LENGTH] or f"exit status {status}"
+    except subprocess.TimeoutExpired:
+        problem = f"it did not finish within {TIMEOUT_SECONDS} seconds"
+    except OSError as error:
+        problem = error.strerror or "it could not be started"
+    except ValueError:
+        problem = "a name contains a character that is not allowed, such as NUL"
+    hint = f"run `{' '.join(_COMMANDS[program][0])}` yourself to see the full error"
+    raise BuildError(build_diagnostic(Reason.BUILD_FAILED, position, f"{program} failed: {problem}", hint))
+
+
+def _find_command(program: str, position: SourcePosition) -> list[str]:
+    for name, subcommand in _COMMANDS[program]:
+        if path := shutil.which(name):
+            return [str(Path(path).absolute()), subcommand]
+    message = f"`{program}` is needed to build these manifests, but it is not on the PATH"
+    raise BuildError(build_diagnostic(Reason.BUILD_TOOL_MISSING, position, message, _INSTALL_HINTS[program]))
+
+
+def _run(command: Sequence[str], directory: Path, output: IO[bytes]) -> tuple[int, str]:
+    process = subprocess.Popen(  # noqa: S603
+        command,
+        cwd=directory,
+        env=_environment(directory),
+        stdin=subprocess.DEVNULL,
+        stdout=output,
+        stderr=subprocess.PIPE,
+    )
+    with process:
+        try:
+            _limit_resources(process.pid)
+            errors = process.communicate(timeout=TIMEOUT_SECONDS)[1]
+        finally:
+            process.kill()
+    return process.returncode, errors.decode(errors="replace")
+
+
+def _environment(directory: Path) -> dict[str, str]:
+    """Return an environment without the user's credentials, cluster and plugins."""
+    return {
+        # Version managers such as asdf need these two variables to find the real program.
+        **{name: os.environ[name] for name in ("PATH", "HOME") if name in os.environ},
+        **dict.fromkeys(("HELM_CACHE_HOME", "HELM_CONFIG_HOME", "HELM_DATA_HOME"), str(directory / "helm")),
+        "KUBECONFIG": str(directory / "no-cluster"),
+        "KUBERC": "off",
+        # With Go's defaults, kustomize spends much of its time collecting garbage.
+        "GOGC": "300",
+        # Callers reject the known kinds of remote reference. These settings also block downloads through any
+        # kind that a future kustomize or Helm adds.
+        **dict.fromkeys(("HTTP_PROXY", "HTTPS_PROXY"), "http://127.0.0.1:0"),
+        "GIT_ALLOW_PROTOCOL": "none",
+    }
+
+
+def _limit_resources(pid: int) -> None:
+    """Keep a template with a runaway loop from exhausting the machine's memory or disk."""
+    if sys.platform == "linux":
+        import resource
+
+        for kind, limit in (
+            (resource.RLIMIT_DATA, _MAX_MEMORY_BYTES),
+            (resource.RLIMIT_FSIZE, _MAX_OUTPUT_BYTES),
+        ):
+            with suppress(OSError, ValueError):  # the process has exited, or already has a lower limit
+                resource.prlimit(pid, kind, (limit, limit))

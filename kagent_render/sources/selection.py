@@ -1,0 +1,218 @@
+"""Decide which entry points a project builds. See `docs/reference/inputs.md` for the rules."""
+
+from __future__ import annotations
+
+import posixpath
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import cache, cached_property
+from typing import Final
+
+from kagent_render.common.diagnostics.model import Diagnostic, Severity, SourcePosition
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.fs import CONFIG_FILE
+from kagent_render.manifests.config import EntryPoint, EntryPointConfig, RenderConfig, compile_filter
+from kagent_render.manifests.objects import PRIMARY_KINDS, find_config_map_names, is_primary
+from kagent_render.manifests.paths import MANIFEST_SUFFIXES
+from kagent_render.sources.builder import Builder, as_skipped
+from kagent_render.sources.built import BuildError, build_diagnostic
+from kagent_render.sources.checkout import Checkout, is_within, parent_paths, resolve_path
+from kagent_render.sources.entrypoints import Candidate, Finder
+from kagent_render.sources.helm import ChartBuild
+from kagent_render.sources.kustomize import BuildPlan
+from kagent_render.sources.parsing import ParsedFile, mentions_primary_group
+from kagent_render.sources.releases import check_releases
+
+_NOUNS: Final = {"kustomize": "kustomization", "flux": "Flux Kustomization", "argocd": "Argo CD Application"}
+_PRIMARY_KIND: Final = re.compile(rf"\bkind\W+(?:{'|'.join(sorted({kind for _, kind in PRIMARY_KINDS}))})\b")
+_API_GROUP: Final = re.compile(r"\b(?:group|apiVersion)\W+(?!kustomize\.)[\w-]+\.")
+
+
+def build_project(
+    checkout: Checkout, config: RenderConfig, files: Mapping[str, ParsedFile], kustomizations: Iterable[str]
+) -> tuple[list[EntryPoint], list[Diagnostic], set[str], list[Diagnostic]]:
+    """Build the entry points that the configuration lists, or else those that are found in the project.
+
+    Args:
+        checkout: The repository.
+        config: The project's configuration.
+        files: The project's source files, by path relative to the project.
+        kustomizations: The project's kustomization files, relative to the project.
+
+    Returns:
+        The entry points, their diagnostics, the paths in `files` that must not also be read directly, and the
+        errors for `Sources.missing_paths`.
+    """
+    project = _ProjectBuild(
+        checkout, config, {checkout.to_repository(path): it for path, it in files.items()}
+    )
+    claimed = project.run([checkout.to_repository(path) for path in kustomizations])
+    builder = project.builder
+    return (
+        builder.entrypoints,
+        builder.diagnostics,
+        set(map(checkout.to_project, claimed)),
+        project.missing_paths,
+    )
+
+
+class _ProjectBuild:
+    """Selects and builds the entry points of one project. Paths are relative to the repository."""
+
+    def __init__(self, checkout: Checkout, config: RenderConfig, files: Mapping[str, ParsedFile]) -> None:
+        self._checkout = checkout
+        self._config = config
+        self._files = files
+        self._filter = compile_filter(config.sources)
+        self._output = checkout.to_repository(config.output)
+        self._is_project = cache(lambda directory: checkout.exists(f"{directory}/{CONFIG_FILE}"))
+        self._finder = Finder(checkout, files, self._is_skipped)
+        self._listed: list[Candidate] = []
+        self.builder = Builder(self._finder, self._is_relevant)
+        self.missing_paths: list[Diagnostic] = []
+
+    def run(self, kustomizations: Sequence[str]) -> set[str]:
+        """Build the entry points, and return the files that belong to a kustomization, deployer or chart."""
+        finder, builder = self._finder, self.builder
+        deployer_files = [path for path, it in self._files.items() if it.mentions_deployer]
+        found = [it for path in (*deployer_files, *kustomizations) for it in finder.candidates(path)]
+        found = [it for it in found if not finder.is_foreign(it)]
+        relevant = list(filter(builder.leads_to_input, found))
+        if self._config.entrypoints is None:
+            peers = finder.outermost(found) if deployer_files else []
+            for candidate in finder.outermost(relevant):
+                if candidate.deployer or not self._is_built(candidate.path):
+                    builder.add(candidate, peers)
+            builder.diagnostics += self._report_unrelated(it for it in found if it not in relevant)
+            used = [*(it.path for it in relevant), *filter(finder.has_primary, self._files)]
+            builder.diagnostics += finder.check_application_sets(deployer_files, used)
+        for index, entry in enumerate(self._config.entrypoints or ()):
+            try:
+                self._add_listed(entry, self._config.document.position(("spec", "entrypoints", index)))
+            except BuildError as error:
+                builder.diagnostics += error.diagnostics
+        builder.diagnostics += check_releases(self._checkout, deployer_files, builder.entrypoints)
+        unbuilt = {path for it in relevant for path in it.plan.resources if not self._is_built(path)}
+        builder.diagnostics += self._report_unbuilt(unbuilt)
+        claimed = unbuilt | builder.consumed
+        self._check_missing_paths(found if self._config.entrypoints is None else self._listed, claimed)
+        return claimed
+
+    def _check_missing_paths(self, candidates: Sequence[Candidate], claimed: set[str]) -> None:
+        """Report a missing path as an error if it probably held agents, or else add it to `missing_paths`."""
+        diagnostics = self.builder.diagnostics
+        unclaimed = [it for it in self._files.keys() - claimed if self._finder.has_primary(it)]
+        for candidate, error, path in self._finder.find_missing_paths(candidates):
+            if error in diagnostics or (error.source and self._filter.excludes(error.source.path)):
+                continue
+            skipped = [as_skipped(error, it) for it in (Severity.WARNING, Severity.INFO)]
+            if self._has_lost_agents(candidate, path, unclaimed):
+                diagnostics[:] = [*(it for it in diagnostics if it not in skipped), error]
+                continue
+            self.missing_paths.append(error)
+            if not any(it in diagnostics for it in skipped):
+                diagnostics.append(skipped[-1])
+
+    def _has_lost_agents(self, candidate: Candidate, missing: str, unclaimed: Iterable[str]) -> bool:
+        """Return whether an overlay appears to be meant for agents that it no longer includes.
+
+        After a file or directory is renamed, those agents would be compiled without the overlay's changes.
+        """
+        plan, deployer = candidate.plan, candidate.deployer
+        if not (plan.transforms or deployer):
+            return False
+        is_file = missing.endswith(MANIFEST_SUFFIXES)
+        if any(
+            posixpath.dirname(it) == (posixpath.dirname(missing) if is_file else missing) for it in unclaimed
+        ):
+            return True
+        # A deployer's file may also hold other deployers, so only its own settings are searched.
+        files = (it for it in plan.patches if not deployer or it != candidate.path)
+        patches = [self._checkout.peek(it).decode(errors="replace") for it in files]
+        patches.append(repr(deployer.edits) if deployer else "")
+        return not any(self._finder.has_agents(it.plan) for it in self._finder.descend(candidate)) and (
+            any(map(_patches_kagent_object, patches)) or bool(plan.generated & self._config_maps)
+        )
+
+    def _is_built(self, path: str) -> bool:
+        return path in self.builder.consumed
+
+    def _is_skipped(self, path: str) -> bool:
+        """Return whether to leave a path out of builds.
+
+        The rendered output is always left out. So are nested projects, unless `spec.entrypoints` is set.
+        """
+        root = self._checkout.root
+        directories = (it for it in (path, *parent_paths(path)) if it != root and is_within(it, root))
+        return is_within(path, self._output) or (
+            self._config.entrypoints is None
+            and path not in self._files
+            and any(map(self._is_project, directories))
+        )
+
+    def _is_relevant(self, plan: BuildPlan) -> bool:
+        return any(self._is_selected(it) and self._finder.has_primary(it) for it in plan.resources) or (
+            self._finder.defines(plan, self._config_maps)
+        )
+
+    @cached_property
+    def _config_maps(self) -> set[str]:
+        return find_config_map_names(it for parsed in self._files.values() for it in parsed.documents)
+
+    def _is_selected(self, path: str) -> bool:
+        """Return whether `spec.sources` allows a file that a kustomization lists, whatever its extension."""
+        if path in self._files or not is_within(path, self._checkout.root):
+            return True
+        name = self._checkout.to_project(path)
+        return self._filter.matches(f"{name}.yaml") and not self._filter.excludes(name)
+
+    def _add_listed(self, entry: EntryPointConfig, position: SourcePosition) -> None:
+        path = resolve_path(self._checkout.root, entry.path)
+        hint = "use a path in the same Git repository, relative to `kagent-render.yaml`"
+        if path is None:
+            message = f"`{entry.path}` is outside the repository"
+            raise BuildError(build_diagnostic(Reason.BUILD_UNSUPPORTED, position, message, hint))
+        if entry.kind == "helm":
+            self.builder.add_chart(ChartBuild(self._checkout, self._config, entry, position), path)
+            return
+        file = self._checkout.find_kustomization(path) or path
+        candidates = self._finder.candidates(file) if self._checkout.exists(file) else []
+        candidates = [
+            it for it in candidates if entry.kind == (it.deployer.kind if it.deployer else "kustomize")
+        ]
+        if not candidates:
+            message = f"there is no {_NOUNS[entry.kind]} at `{entry.path}`"
+            raise BuildError(build_diagnostic(Reason.BUILD_FAILED, position, message, hint))
+        self._listed += candidates
+        for candidate in list(filter(self.builder.leads_to_input, candidates)) or candidates:
+            plan = candidate.plan
+            if candidate.deployer and not (plan.resources or plan.errors or plan.omitted):
+                raise BuildError(self._finder.report_empty_path(candidate))
+            self.builder.add(candidate, candidates, listed=True)
+
+    def _report_unrelated(self, candidates: Iterable[Candidate]) -> Iterator[Diagnostic]:
+        """Report each broken, unrelated kustomization as a note, or as a warning if it may hide agents."""
+        is_empty = not self.builder.entrypoints and not any(map(self._finder.has_primary, self._files))
+        for it in candidates:
+            if it.plan.errors and not it.deployer and not self._is_built(it.path):
+                suspect = is_empty or any(
+                    mentions_primary_group(self._checkout.peek(path)) for path in it.plan.patches
+                )
+                yield as_skipped(it.plan.errors[0], Severity.WARNING if suspect else Severity.INFO)
+
+    def _report_unbuilt(self, paths: set[str]) -> Iterator[Diagnostic]:
+        for path in sorted(paths & self._files.keys()):
+            for document in filter(is_primary, self._files[path].documents):
+                yield document.diagnostic(
+                    Reason.AGENT_NOT_COMPILED,
+                    ("kind",),
+                    f"{document.ref.kind} `{document.ref.name}` is in no entry point, so it is not compiled",
+                    hint="add its kustomization to `spec.entrypoints`, or exclude the file in `spec.sources`",
+                    severity=Severity.WARNING,
+                )
+
+
+def _patches_kagent_object(patch: str) -> bool:
+    """Return whether a patch appears to target a kagent kind, and not another project's `Agent`."""
+    is_foreign = _API_GROUP.search(patch) and not mentions_primary_group(patch.encode())
+    return bool(_PRIMARY_KIND.search(patch)) and not is_foreign

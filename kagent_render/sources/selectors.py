@@ -1,0 +1,77 @@
+"""Decide which objects the `target` of a kustomize patch selects.
+
+kustomize does not report which patches it applied to an object. See
+https://kubectl.docs.kubernetes.io/references/kustomize/kustomization/patches/ for the fields of a target.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Sequence
+from typing import Final
+
+from kagent_render.common.formats.document import Document
+from kagent_render.manifests.objects import get_field
+
+_REQUIREMENT: Final = re.compile(r"(!?) *([\w./-]+)(?: *(!=|==?| in\b| notin\b)([\w.,() -]*))?")
+_MAX_AFFIX: Final = 30
+_MAX_OPERATORS: Final = 3
+
+
+def may_select(target: object, written: Document, builds: Sequence[Document]) -> bool:
+    """Return whether a target matches an object. A condition that cannot be evaluated counts as a match.
+
+    A patch can apply before or after an overlay changes the object's metadata. Each condition may therefore
+    hold for the object as it is `written`, or for any of the `builds` in which it is deployed.
+    """
+    ref, documents = written.ref, (written, *builds)
+    values = {
+        "group": {ref.group},
+        "version": {ref.api_version.rpartition("/")[2]},
+        "apiVersion": {ref.api_version},
+        "kind": {ref.kind},
+        "name": {name for it in documents for name in _list_names(ref.name or "", it.ref.name or "")},
+        "namespace": {it.ref.namespace or "default" for it in documents},
+    }
+    if not all(_may_match(str(get_field(target, key) or ".*"), texts) for key, texts in values.items()):
+        return False
+    return all(
+        any(_may_satisfy(requirement, get_field(it.value, "metadata", block)) for it in documents)
+        for key, block in (("labelSelector", "labels"), ("annotationSelector", "annotations"))
+        for requirement in re.findall(r"(?:\([^()]*\)|[^,])+", str(get_field(target, key) or ""))
+    )
+
+
+def _list_names(written: str, built: str) -> set[str]:
+    """Return the names that an object may have while nested overlays add their prefixes and suffixes."""
+    prefix, name, suffix = built.partition(written or "/")
+    if not name:
+        return {built}
+    starts, ends = range(len(prefix) + 1)[-_MAX_AFFIX:], range(len(suffix) + 1)[:_MAX_AFFIX]
+    return {built, *(prefix[start:] + name + suffix[:end] for start in starts for end in ends)}
+
+
+def _may_match(pattern: str, texts: Collection[str]) -> bool:
+    # Assume a match if Python cannot safely evaluate the pattern. Unlike Go, it has no POSIX character
+    # classes and can take exponential time on complex patterns.
+    alternatives = [pattern] if "(" in pattern else pattern.split("|")
+    is_complex = any(len(re.findall(r"[*+?{(]", it)) > _MAX_OPERATORS for it in alternatives)
+    if is_complex or re.search(r"\)[*+{]|\[[\[:]", pattern) or pattern in texts:
+        return True
+    try:
+        return any(re.fullmatch(pattern, it) for it in texts)
+    except (re.error, OverflowError):
+        return True
+
+
+def _may_satisfy(requirement: str, labels: object) -> bool:
+    """Evaluate one requirement of a label selector, such as `tier=web`, `!canary` or `env in (a, b)`."""
+    match = _REQUIREMENT.fullmatch(requirement.strip())
+    if match is None:
+        return True
+    absent, key, operator, values = match.groups("")
+    value = get_field(labels, key)
+    if not operator:
+        return (value is None) == bool(absent)
+    is_listed = value in [it.strip("() ") for it in values.split(",")]
+    return not is_listed if operator in ("!=", " notin") else is_listed

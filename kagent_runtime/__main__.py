@@ -1,0 +1,32 @@
+"""The `kagent-runtime` command."""
+
+import argparse
+
+from kagent_runtime import ENGINES, __version__
+from kagent_runtime.errors import ConfigError
+
+
+def main() -> None:
+    """Parse the arguments and run the actor."""
+    parser = argparse.ArgumentParser(
+        prog="kagent-runtime", description="Run the agent that an ActorTemplate's environment describes."
+    )
+    parser.add_argument("--version", action="version", version=f"%(prog)s {__version__}")
+    parser.add_argument(
+        "--engine",
+        choices=[*ENGINES, "echo"],
+        help="`echo` repeats each message without calling a model (default: the Harness's variant)",
+    )
+    arguments = parser.parse_args()
+    try:
+        from kagent_runtime.process import run
+
+        run(arguments.engine)
+    except ModuleNotFoundError as error:
+        parser.exit(2, f"error: `{error.name}` is not installed\nhint: install `kagent-gitops[runtime]`\n")
+    except ConfigError as error:
+        parser.exit(error.exit_code, f"error: {error.message}\nhint: {error.hint}\n")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,176 @@
+"""Parse the configuration that kagent-render writes for an actor. Unsupported settings are errors."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Any, Final, Literal
+
+from pydantic import BaseModel, ConfigDict, Field, ValidationError
+
+from kagent_runtime.errors import ConfigError
+
+CONFIG_VARIABLE: Final = "KAGENT_CONFIG_JSON"
+
+
+class _Strict(BaseModel):
+    model_config = ConfigDict(extra="forbid", frozen=True)
+
+
+class _Connection(_Strict):
+    headers: dict[str, str] = {}
+    timeout: float | None = None
+    tls_insecure_skip_verify: bool = False
+    tls_ca_cert_path: Literal[""] = ""
+    tls_disable_system_cas: Literal[False] = False
+
+
+class OllamaOptions(_Strict):
+    """The options that Ollama's OpenAI-compatible API accepts."""
+
+    temperature: float | None = None
+    top_p: float | None = None
+    seed: int | None = None
+    frequency_penalty: float | None = None
+    presence_penalty: float | None = None
+    max_tokens: int | None = Field(default=None, alias="num_predict")
+    stop: str | None = None
+
+
+class Sampling(_Strict):
+    """The options that are passed to the provider under the same name."""
+
+    temperature: float | None = None
+    top_p: float | None = None
+    top_k: int | None = None
+    seed: int | None = None
+    frequency_penalty: float | None = None
+    presence_penalty: float | None = None
+
+
+class ModelConfig(_Connection, Sampling):
+    """A model and its options. `type` names the provider, and each provider uses only some of the fields."""
+
+    type: Literal[
+        "openai",
+        "azure_openai",
+        "foundry",
+        "ollama",
+        "anthropic",
+        "gemini_anthropic",
+        "gemini",
+        "gemini_vertex_ai",
+        "bedrock",
+        "mistral",
+    ]
+    model: str
+    base_url: str = ""
+    api_format: Literal["chatCompletions", "responses"] = "chatCompletions"
+    endpoint: str = ""
+    deployment: str = ""
+    api_version: str = ""
+    region: str = ""
+    n: Literal[1] | None = None
+    max_tokens: int | None = None
+    max_completion_tokens: int | None = None
+    max_output_tokens: int | None = None
+    reasoning_effort: str | None = None
+    options: OllamaOptions = OllamaOptions()
+    additional_model_request_fields: dict[str, Any] | None = None
+    prompt_caching: bool = False
+    cache_ttl: Literal["5m", "1h"] = "5m"
+    guardrail: dict[str, str] = {}
+    read_timeout: float | None = None
+    connect_timeout: float | None = None
+
+
+class ServerParams(_Connection):
+    """How to connect to an MCP server. Timeouts are in seconds."""
+
+    url: str
+    sse_read_timeout: float | None = None
+    terminate_on_close: bool = True
+
+
+class ServerConfig(_Strict):
+    """An MCP server and the tools that an agent may call on it. An empty `tools` allows all of them."""
+
+    params: ServerParams
+    tools: list[str] = []
+    require_approval: bool = False
+
+
+class OutputConfig(_Strict):
+    """The JSON Schema that the agent's answers must match. `strict` asks the provider to enforce it too."""
+
+    json_schema: dict[str, Any]
+    strict: bool = False
+
+
+class SkillConfig(_Strict):
+    """A skill's name and the digest of its files.
+
+    The runtime ignores the download location in `source`, because the gateway uploads the files to the actor.
+    """
+
+    name: str
+    sha256: str = Field(pattern="^[0-9a-f]{64}$")
+    source: Any = None
+
+    @property
+    def digest(self) -> str:
+        """The digest of the skill's files, in the form `sha256:<hex>`."""
+        return f"sha256:{self.sha256}"
+
+
+class _Plugins(_Strict):
+    skills: list[SkillConfig] = []
+
+
+class AgentConfig(_Strict):
+    """The configuration of an agent and its Shared agents.
+
+    This runtime accepts but ignores `session_db_url`. kagent-render writes it for other runtimes, which
+    are based on Google's Agent Development Kit (ADK).
+    """
+
+    name: str = Field(pattern=r"^\w+$")
+    engine: Literal["python", "claude", "codex"] = "python"
+    model: ModelConfig
+    description: str = ""
+    instruction: str = ""
+    http_tools: list[ServerConfig] = []
+    sse_tools: list[ServerConfig] = []
+    agent_plugins: _Plugins = _Plugins()
+    sub_agents: list[AgentConfig] = []
+    output: OutputConfig | None = None
+    stream: bool = True
+    session_db_url: str = ""
+
+    def skill_names(self) -> dict[str, str]:
+        """Return the names of the skills of this agent and its Shared agents, by digest."""
+        return {
+            skill.digest: skill.name for member in self.members() for skill in member.agent_plugins.skills
+        }
+
+    def members(self) -> Iterator[AgentConfig]:
+        """Yield this agent and all Shared agents below it."""
+        yield self
+        for child in self.sub_agents:
+            yield from child.members()
+
+
+def parse_config(variables: Mapping[str, str]) -> AgentConfig:
+    """Parse the agent's configuration from the environment variable KAGENT_CONFIG_JSON.
+
+    Raises ConfigError if it is missing or invalid. The error names the field but never shows its value.
+    """
+    hint = "use an ActorTemplate that was rendered for this version of kagent-runtime"
+    if CONFIG_VARIABLE not in variables:
+        raise ConfigError(f"{CONFIG_VARIABLE} is not set", hint)
+    try:
+        return AgentConfig.model_validate_json(variables[CONFIG_VARIABLE])
+    except ValidationError as error:
+        first = error.errors()[0]
+        field = ".".join(map(str, (CONFIG_VARIABLE, *first["loc"])))
+        problem = "this setting is not supported" if first["type"] == "extra_forbidden" else first["msg"]
+        raise ConfigError(f"{field}: {problem}", hint) from None

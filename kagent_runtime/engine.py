@@ -1,0 +1,158 @@
+"""The interface between the actor's gRPC server and an engine, the code that answers each message."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Final, Protocol
+
+from kagent_runtime.approvals import Decision, ToolCall
+from kagent_runtime.errors import ActorError
+from kagent_runtime.protocol import Activity, Failure
+
+MAX_MODEL_REQUESTS: Final = 50
+"""The most model requests allowed for answering one message, including those of Shared sub-agents."""
+
+_SECRET_NAME: Final = re.compile(r"(KEY|TOKEN|SECRET|PASSWORD|CREDENTIAL)S?(?![A-Z])")
+_MIN_SECRET_LENGTH: Final = 8
+"""The minimum length of a credential to redact.
+
+Shorter values, such as the dummy key `ollama`, also occur in ordinary text.
+"""
+
+
+class TurnError(ActorError):
+    """The agent could not answer a message, for a reason that can be shown to the user."""
+
+    def __init__(self, reason: str, message: str, hint: str) -> None:
+        super().__init__(message, hint)
+        self.failure = Failure(reason, message, hint)
+
+
+class ApprovalRequiredError(Exception):
+    """The turn cannot continue until the user approves or denies `calls`."""
+
+    def __init__(self, calls: Sequence[ToolCall]) -> None:
+        super().__init__("approval required")
+        self.calls = calls
+
+
+@dataclass(slots=True)
+class Turn:
+    """One user message, and the callbacks for answering it.
+
+    Attributes:
+        directory: Where the actor saves its conversation. The files must still work if copied elsewhere.
+        write: Appends text to the reply.
+        report: Tells the client that a call to a tool, skill or sub-agent has started or ended.
+        token: The member token for calling Dedicated sub-agents. It changes if another replica of
+            kagent-apply takes over the task.
+        decisions: If not empty, this turn continues the one that raised ApprovalRequiredError, possibly in
+            another process, and `text` is empty. The engine receives each decision at most once.
+        media_type: The type of the reply. An engine that replies with JSON sets it before calling `write`.
+    """
+
+    text: str
+    directory: Path
+    write: Callable[[str], None]
+    report: Callable[[Activity], None]
+    token: str = field(default="", repr=False)
+    decisions: Sequence[Decision] = ()
+    media_type: str = ""
+
+
+@dataclass(slots=True)
+class Progress:
+    """The state that an agent and its Shared sub-agents have in common while they answer one message.
+
+    Attributes:
+        decisions: The user's approvals and denials that no agent has used yet.
+        waiting: The tool calls that need approval before the turn can continue.
+    """
+
+    turn: Turn
+    decisions: list[Decision]
+    waiting: list[ToolCall] = field(default_factory=list)
+    requests: int = 0
+    has_text: bool = False
+
+    def count_request(self) -> None:
+        """Count one model request. Raise TurnError if the message has needed too many."""
+        self.requests += 1
+        if self.requests > MAX_MODEL_REQUESTS:
+            raise TurnError(
+                "TOOL_LOOP_LIMIT",
+                f"the agent was still calling tools after the limit of {MAX_MODEL_REQUESTS} model requests",
+                "ask the agent to continue, or check its prompt and tools for a loop",
+            )
+
+
+class Engine(Protocol):
+    """Produces an agent's replies to user messages.
+
+    An implementation's constructor may only import modules and parse configuration. It runs just once,
+    without network access, before Substrate takes the golden snapshot from which every actor starts.
+    """
+
+    @property
+    def skills(self) -> Mapping[str, str]:
+        """The skills that the agent needs the gateway to upload, as a mapping from digest to name."""
+
+    async def run(self, turn: Turn) -> None:
+        """Answer a message and save the conversation. Canceling the coroutine cancels the turn.
+
+        Raises:
+            TurnError: The turn failed. The engine must still accept the next one.
+            ApprovalRequiredError: Tool calls need approval, and the engine has saved what it needs to
+                continue. If the next turn has no `decisions`, the engine must discard those calls.
+        """
+
+
+class EchoEngine:
+    """Replies with the text of each message. It needs no model and starts quickly."""
+
+    def __init__(self) -> None:
+        self.skills: Mapping[str, str] = {}
+
+    async def run(self, turn: Turn) -> None:
+        """Repeat the message."""
+        turn.write(turn.text)
+
+
+def redact(text: str) -> str:
+    """Replace the values of secret environment variables, such as OPENAI_API_KEY, with `[redacted]`.
+
+    Model and MCP servers sometimes repeat a request's credentials in their responses.
+    """
+    values = (value.strip() for name, value in os.environ.items() if _SECRET_NAME.search(name))
+    secrets = {value.removeprefix("Bearer ") for value in values}
+    for secret in sorted(secrets, key=len, reverse=True):
+        if len(secret) >= _MIN_SECRET_LENGTH:
+            text = text.replace(secret, "[redacted]").replace(repr(secret)[1:-1], "[redacted]")
+    return text
+
+
+def root_cause(error: BaseException) -> BaseException:
+    """Return the first exception in nested exception groups."""
+    while isinstance(error, BaseExceptionGroup):
+        error = error.exceptions[0]
+    return error
+
+
+def write_durably(path: Path, data: bytes) -> None:
+    """Replace a file atomically and flush it to disk."""
+    path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+    partial = path.with_suffix(".partial")
+    with open(partial, "wb") as file:
+        file.write(data)
+        file.flush()
+        os.fsync(file.fileno())
+    partial.replace(path)
+    directory = os.open(path.parent, os.O_RDONLY)
+    try:
+        os.fsync(directory)
+    finally:
+        os.close(directory)

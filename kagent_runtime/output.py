@@ -1,0 +1,50 @@
+"""Check an agent's answer against the JSON Schema in its template's `outputSchema`."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Mapping
+from typing import Any, Final
+
+from jsonschema import Draft202012Validator, ValidationError, validators
+from jsonschema.exceptions import best_match
+from pydantic_core import SchemaValidator, core_schema
+from referencing import Registry
+
+from kagent_runtime.engine import TurnError
+
+
+def _check_pattern(
+    _validator: object, pattern: str, value: object, _schema: object
+) -> Iterator[ValidationError]:
+    """Match with the regex engine that the renderer checks patterns with. Python's `re` lacks RE2 syntax."""
+    if isinstance(value, str) and not SchemaValidator(
+        core_schema.str_schema(pattern=pattern)
+    ).isinstance_python(value):
+        yield ValidationError(f"{value!r} does not match {pattern!r}")
+
+
+_extend: Any = validators.extend  # This function has no type annotations.
+_VALIDATOR: Final = _extend(Draft202012Validator, {"pattern": _check_pattern})
+
+
+def serialize_output(value: object, schema: Mapping[str, Any]) -> str:
+    """Return `value` as JSON text.
+
+    Raises:
+        ValueError: The value does not match `schema`. The message tells the model what to correct.
+    """
+    # The empty registry stops the validator from downloading a remote `$ref`.
+    validator = _VALIDATOR(schema, registry=Registry(), format_checker=Draft202012Validator.FORMAT_CHECKER)
+    if error := best_match(validator.iter_errors(value)):
+        raise ValueError(f"{error.json_path}: {error.message}")
+    return json.dumps(value, ensure_ascii=False, allow_nan=False)
+
+
+def mismatch_error(problem: str) -> TurnError:
+    """Describe an answer that still does not match the schema after the model was asked to correct it."""
+    return TurnError(
+        "OUTPUT_SCHEMA_MISMATCH",
+        f"the model's answer does not match the output schema: {problem}",
+        "check that the prompt agrees with `outputSchema`, or use a model that supports structured output",
+    )

@@ -1,0 +1,65 @@
+"""Read the API keys of model providers, and describe their errors in the same way for every engine."""
+
+from __future__ import annotations
+
+import os
+from typing import Final
+from urllib.parse import urlsplit
+
+from kagent_runtime.config import ModelConfig
+from kagent_runtime.engine import TurnError
+
+NO_KEY: Final = "none"
+"""A dummy API key for model endpoints that need none. The provider SDKs refuse to work without a key."""
+
+REJECTED_INPUT: Final = ("MODEL_CONTEXT_EXCEEDED", "MODEL_REQUEST_REJECTED")
+"""The reason codes of requests that would fail again if they were repeated."""
+
+_PROBLEMS: Final = {
+    "MODEL_AUTHENTICATION_FAILED": ("rejected the credentials", "check the API key and its permissions"),
+    "MODEL_KEY_MISSING": ("has no usable credentials", "provide an API key or cloud credentials"),
+    "MODEL_RATE_LIMITED": ("is over its rate limit or quota", "try again later, or raise the limit"),
+    "MODEL_CONTEXT_EXCEEDED": ("exceeded its context window", "send less text, or start a new conversation"),
+    "MODEL_REQUEST_REJECTED": ("rejected the request", "check the model's name, URL and options"),
+    "MODEL_UNAVAILABLE": ("is unavailable", "check the URL and the network, or try again later"),
+    "MODEL_TOOL_CALL_INVALID": ("kept making invalid tool calls", "use a model that supports tools"),
+    "MODEL_OUTPUT_LIMIT": ("ran out of output tokens", "raise the token limit in the ModelConfig"),
+    "MODEL_RESPONSE_INVALID": ("sent an invalid response", "check that the URL serves the provider's API"),
+}
+
+
+def api_key(config: ModelConfig, variable: str) -> str:
+    """Read an API key from the environment. If it is unset, return `NO_KEY` for a model with a custom URL.
+
+    Raises:
+        TurnError: The key is unset, and the model uses the provider's default URL.
+    """
+    key = os.environ.get(variable, "").strip()
+    if not key and not config.base_url:
+        raise TurnError(
+            "MODEL_KEY_MISSING",
+            f"model `{config.model}` needs an API key, but {variable} is not set",
+            "set `apiKeySecret` and `apiKeySecretKey` in the ModelConfig, and provide that Secret",
+        )
+    return key or NO_KEY
+
+
+def reason_for_status(status: int) -> str:
+    """Return the reason code for the HTTP status of a failed model request. 0 means no response."""
+    if status in (401, 403):
+        return "MODEL_AUTHENTICATION_FAILED"
+    other = "MODEL_REQUEST_REJECTED" if 400 <= status < 500 else "MODEL_UNAVAILABLE"
+    return {413: "MODEL_CONTEXT_EXCEEDED", 429: "MODEL_RATE_LIMITED"}.get(status, other)
+
+
+def model_error(reason: str, model: str, url: str, status: int, detail: str) -> TurnError:
+    """Build the error for a failed model request. `url`, `status` and `detail` are left out if empty."""
+    problem, hint = _PROBLEMS[reason]
+    place = f" at {urlsplit(url).netloc.rpartition('@')[2]}" if url else ""
+    message = f"model `{model}`{place} {problem}"
+    if status:
+        message += f" (HTTP {status})"
+    # Providers quote parts of a rejected key, which `redact` would not find.
+    if reason != "MODEL_AUTHENTICATION_FAILED" and detail:
+        message += f": {detail}"
+    return TurnError(reason, message, hint)

@@ -1,0 +1,256 @@
+"""Handle tool calls, approvals and saved history for both the Claude Code and the Codex engine.
+
+No CLI process runs while a task waits for approval. A call that needs approval gets a placeholder as its
+result, and the CLI is stopped before the model sees the placeholder. After the user's decision, the real
+result replaces it in the saved conversation, and a new CLI process continues from there.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+import re
+from abc import ABC, abstractmethod
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any, ClassVar, Final
+
+from kagent_runtime.approvals import Decision, ToolCall
+from kagent_runtime.config import AgentConfig
+from kagent_runtime.engine import ApprovalRequiredError, Progress, TurnError, write_durably
+from kagent_runtime.providers import REJECTED_INPUT, model_error
+from kagent_runtime.tools import AgentTool, ToolError, require_unique_names
+
+_INHERITED: Final = re.compile(
+    r"PATH|LANG|TZ|(HTTPS?|ALL|NO)_PROXY|SSL_CERT_(FILE|DIR)|(AWS|GOOGLE)_.*|OPENAI_ORGANIZATION",
+    re.IGNORECASE,
+)
+
+
+@dataclass(frozen=True, slots=True)
+class ToolResult:
+    """What the model receives in answer to a tool call."""
+
+    text: str
+    failed: bool = False
+
+
+INTERRUPTED: Final = ToolResult(
+    "This call was interrupted. It may or may not have taken effect.", failed=True
+)
+_NOT_APPROVED: Final = ToolResult(
+    "This call was not completed, because it lacks the user's approval.", failed=True
+)
+_REJECTED: Final = ToolResult("This call ran, but the model provider rejected its result.", failed=True)
+
+
+@dataclass(slots=True)
+class History:
+    """One agent's saved conversation.
+
+    Attributes:
+        entries: The conversation, in the CLI's own format.
+        paused: The tool name and arguments of each call that has a placeholder as its result, by call ID.
+    """
+
+    entries: list[dict[str, Any]] = field(default_factory=list)
+    paused: dict[str, tuple[str, dict[str, Any]]] = field(default_factory=dict)
+
+
+class Session(ABC):
+    """Runs one agent until it has answered one message. There is a subclass for each CLI.
+
+    Attributes:
+        program: The CLI's name, for error messages.
+        tools: The agent's tools, by the name that the model sees.
+    """
+
+    program: ClassVar[str]
+
+    def __init__(
+        self, config: AgentConfig, binding: str, tools: Sequence[AgentTool], progress: Progress
+    ) -> None:
+        """Load the conversation of the Shared agent `binding`, or of the main agent if that is empty."""
+        renamed = [replace(tool, name=_model_tool_name(tool.name)) for tool in tools]
+        require_unique_names(renamed)
+        self.config = config
+        self.tools = {new.name: tool for new, tool in zip(renamed, tools, strict=True)}
+        self._path = (
+            progress.turn.directory / "history" / (f"shared/{binding}.json" if binding else "main.json")
+        )
+        self.history = _read_history(self._path)
+        self._binding = binding
+        self._progress = progress
+        self._responded = False
+        self._reply = ""
+        self._error: Exception | None = None
+        self._calls: dict[str, asyncio.Task[ToolResult]] = {}  # the latest response's tool calls, by ID
+
+    @abstractmethod
+    async def converse(self, prompt: str | None, home: Path) -> None:
+        """Run the CLI until the model has answered or `should_stop` is true, adding to `history`.
+
+        If `prompt` is None, the model continues from the tool results at the end of the conversation.
+        `home` is an empty directory for the CLI's own files, and is deleted afterwards.
+        """
+
+    @abstractmethod
+    def replace_result(self, call_id: str, result: ToolResult) -> None:
+        """Replace the result of a tool call in `history`."""
+
+    async def answer(self, prompt: str) -> str:
+        """Send a new message, abandoning any calls that wait for approval. Return the model's last text."""
+        self.history.paused.clear()
+        return await self._run(prompt)
+
+    async def resume(self, decisions: Sequence[Decision]) -> str:
+        """Run or deny the calls that wait for approval, and continue. Return the model's last text."""
+        by_call = {decision.call.call_id: decision for decision in decisions}
+        self._responded = True
+        for call_id, (name, arguments) in list(self.history.paused.items()):
+            del self.history.paused[call_id]
+            self.replace_result(call_id, INTERRUPTED)  # stays if the actor crashes during the call
+            self.replace_result(call_id, await self.call_tool(call_id, name, arguments, by_call.get(call_id)))
+            self.save()
+        return await self._run(None)
+
+    @property
+    def should_stop(self) -> bool:
+        """Whether the CLI must not call the model again, because a tool call paused or failed the task."""
+        return bool(self.history.paused or self._error)
+
+    def start_response(self) -> None:
+        """Record that the model has begun a response. Raise TurnError if the turn has had too many."""
+        self._responded, self._reply = True, ""
+        self._calls = {call_id: task for call_id, task in self._calls.items() if not task.done()}
+        self._progress.count_request()
+
+    def write(self, text: str) -> None:
+        """Add the model's text to the reply, and stream it to the user.
+
+        Text is not streamed if it comes from a Shared agent or must first match an output schema.
+        """
+        if text and not self._binding and self.config.output is None:
+            separator = "\n\n" if self._progress.has_text and not self._reply else ""
+            self._progress.turn.write(separator + text)
+            self._progress.has_text = True
+        self._reply += text
+
+    def save(self) -> None:
+        """Write `history` to disk, if the model has responded to the current message.
+
+        Saving a message that the provider rejects would make every later turn fail too.
+        """
+        if self._responded:
+            saved = {"entries": self.history.entries, "paused": self.history.paused}
+            write_durably(self._path, json.dumps(saved).encode())
+
+    async def call_tool(
+        self, call_id: str, name: str, arguments: object, decision: Decision | None = None
+    ) -> ToolResult:
+        """Run a tool call, or pause it if it needs an approval that `decision` does not give."""
+        if name not in self.tools:
+            return ToolResult(f"There is no tool named `{name}`.", failed=True)
+        if not isinstance(arguments, dict):
+            return ToolResult("The arguments must be a JSON object.", failed=True)
+        if decision and not decision.approved:
+            return ToolResult(decision.denial, failed=True)
+        if self._error:
+            return ToolResult("This call did not run, because an earlier one failed.", failed=True)
+        task = self._calls[call_id] = asyncio.create_task(
+            self._invoke(call_id, name, arguments, approved=decision is not None)
+        )
+        try:
+            # The SDK may cancel this call repeatedly, which would keep a Shared agent from stopping its CLI.
+            return await asyncio.shield(task)
+        finally:
+            if not task.cancelling():
+                task.cancel()
+
+    def model_error(self, reason: str, status: int, detail: str) -> TurnError:
+        """Return the error for a failed model request. `status` is the HTTP status, or 0 if there is none.
+
+        If the provider rejected the input, also replace the latest tool results in `history` with a notice.
+        """
+        if reason in REJECTED_INPUT:  # For example, an oversized result would make every later turn fail too.
+            for call_id in self._calls:
+                self.replace_result(call_id, _REJECTED)
+        return model_error(reason, self.config.model.model, self.config.model.base_url, status, detail)
+
+    async def _invoke(
+        self, call_id: str, name: str, arguments: dict[str, Any], *, approved: bool
+    ) -> ToolResult:
+        tool = self.tools[name]
+        try:
+            if approved or not tool.needs_approval:
+                self.save()
+                return ToolResult(await tool.invoke(arguments, self._progress.turn, self._binding))
+            self._progress.waiting.append(ToolCall(call_id, tool.name, arguments, self._binding))
+        except ApprovalRequiredError:
+            pass  # A Shared agent has paused, so its caller must pause too.
+        except ToolError as error:
+            return ToolResult(error.message, failed=True)
+        except Exception as error:
+            self._error = error
+            return INTERRUPTED
+        self.history.paused[call_id] = name, arguments
+        return _NOT_APPROVED
+
+    async def _run(self, prompt: str | None) -> str:
+        try:
+            if not self.should_stop:
+                with TemporaryDirectory(prefix="kagent-", ignore_cleanup_errors=True) as home:
+                    await self.converse(prompt, Path(home))
+        except Exception as error:
+            if isinstance(error, TurnError | OSError) and not isinstance(error, BrokenPipeError):
+                raise
+            cause = str(error).partition("\n")[0]
+            raise TurnError(
+                "ENGINE_FAILED",
+                f"{self.program} stopped unexpectedly: {cause}",
+                "check the actor's log and memory limit, then send the message again",
+            ) from None
+        finally:
+            for task in self._calls.values():
+                if not task.cancelling():
+                    task.cancel()
+            self.save()
+            await asyncio.gather(*self._calls.values(), return_exceptions=True)
+        if self._error:
+            raise self._error
+        if self.history.paused:
+            raise ApprovalRequiredError(self._progress.waiting)
+        if not self._reply:
+            raise self.model_error("MODEL_RESPONSE_INVALID", 0, "it has no text or tool calls")
+        return self._reply
+
+
+def cli_environment(home: Path) -> dict[str, str]:
+    """Return the base environment for a CLI that keeps its files in `home`.
+
+    Hundreds of variables change what the CLIs run or where they connect, so only network settings and cloud
+    credentials are inherited. The others are set to empty values, because the SDKs cannot unset them.
+    """
+    (home / "tmp").mkdir()
+    hidden = {name: "" for name in os.environ if not _INHERITED.fullmatch(name)}
+    return {**hidden, "HOME": str(home), "TMPDIR": str(home / "tmp")}
+
+
+def _model_tool_name(name: str) -> str:
+    """Convert a tool name to one that both CLIs accept. They reserve `mcp` and the prefix `mcp__`."""
+    name = re.sub("[^A-Za-z0-9_-]", "_", name)
+    return (f"_{name}" if name.partition("__")[0] == "mcp" else name)[:128]
+
+
+def _read_history(path: Path) -> History:
+    try:
+        return History(**json.loads(path.read_bytes()))
+    except FileNotFoundError:
+        return History()
+    except (TypeError, ValueError):
+        raise TurnError(
+            "STORAGE_FAILED", f"the history file {path.name} is corrupt", "create a new instance"
+        ) from None

@@ -1,0 +1,341 @@
+"""Run an actor's tasks one at a time, and write each event to disk before anyone can read it."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import codecs
+import hashlib
+import logging
+import os
+from collections.abc import AsyncIterator, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import Final
+
+from a2a.types import a2a_pb2
+
+from kagent_runtime import approvals, protocol
+from kagent_runtime.engine import (
+    ApprovalRequiredError,
+    Engine,
+    Turn,
+    TurnError,
+    redact,
+    root_cause,
+    write_durably,
+)
+from kagent_runtime.protocol import Activity, Failure
+
+MAX_INPUT_BYTES: Final = 1 << 20
+MAX_REPLY_BYTES: Final = 2 << 20
+"""The size limit for a reply. A Task holds both message and reply, and must fit gRPC's 4 MiB limit."""
+
+_MERGE_SECONDS: Final = 0.05
+_MAX_DETAIL_LENGTH: Final = 500
+_INTERRUPTED: Final = Failure(
+    "ACTOR_RESTARTED",
+    "the actor stopped before the task finished",
+    "check which tool calls took effect, then send the message again",
+)
+
+_logger = logging.getLogger(__name__)
+
+
+class EventLog:
+    """A task's events, in a file with one base64-encoded event per line."""
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        self._changed = asyncio.Event()
+        data = path.read_bytes() if path.exists() else b""
+        self._size = data.rfind(b"\n") + 1  # a crash can leave an incomplete line, which nobody has seen
+        self.events = [
+            a2a_pb2.StreamResponse.FromString(base64.b64decode(line)) for line in data[: self._size].split()
+        ]
+
+    @property
+    def ids(self) -> tuple[str, str]:
+        """The task's ID and its A2A context ID, which identifies the conversation."""
+        return self.events[0].task.id, self.events[0].task.context_id
+
+    @property
+    def finished(self) -> bool:
+        """Whether the task has ended."""
+        return protocol.is_final(self.events[-1])
+
+    @property
+    def waiting(self) -> bool:
+        """Whether the task is paused until the user approves or denies tool calls."""
+        return protocol.is_waiting(self.events[-1])
+
+    @property
+    def running(self) -> bool:
+        """Whether the task has neither ended nor paused."""
+        return not (self.finished or self.waiting)
+
+    def position(self, message_id: str) -> int | None:
+        """Return how many events came before a message from the user, or None if the task never got it."""
+        return protocol.message_position(self.events, message_id)
+
+    def task(self) -> a2a_pb2.Task:
+        """Return the current state of the task."""
+        task = a2a_pb2.Task()
+        for event in self.events:
+            protocol.apply_event(task, event)
+        return task
+
+    def append(self, event: a2a_pb2.StreamResponse) -> None:
+        """Give an event the task's next sequence number, write it to disk and notify waiting clients."""
+        protocol.set_event_number(event, len(self.events) + 1)
+        line = base64.b64encode(event.SerializeToString()) + b"\n"
+        if self.events:
+            with open(self._path, "ab") as file:
+                file.truncate(self._size)
+                file.write(line)
+                file.flush()
+                os.fsync(file.fileno())
+        else:
+            write_durably(self._path, line)
+        self._size += len(line)
+        self._publish(event)
+
+    def finish(self, state: a2a_pb2.TaskState, failure: Failure | None = None) -> None:
+        """End the task in `state`, or as FAILED if the final event cannot be written to disk.
+
+        Reporting FAILED keeps the result the same after a restart, when the actor fails any task that has no
+        final event on disk.
+        """
+        try:
+            self.append(protocol.status_event(*self.ids, state, failure))
+        except OSError as error:
+            event = protocol.status_event(*self.ids, a2a_pb2.TASK_STATE_FAILED, _describe(error))
+            protocol.set_event_number(event, len(self.events) + 1)
+            self._publish(event)
+
+    def pause(self, calls: Sequence[approvals.ToolCall]) -> None:
+        """Pause the task until the user has approved or denied `calls`."""
+        event = protocol.status_event(*self.ids, a2a_pb2.TASK_STATE_INPUT_REQUIRED)
+        request = event.status_update.status.message
+        request.CopyFrom(approvals.request_message(calls))
+        request.task_id, request.context_id = self.ids
+        if self.task().ByteSize() + request.ByteSize() > MAX_INPUT_BYTES + MAX_REPLY_BYTES:
+            raise TurnError(
+                "REPLY_TOO_LARGE",
+                "the tool calls are too large to show for approval",
+                "limit the output tokens in the ModelConfig",
+            )
+        self.append(event)
+
+    async def follow(self, after: int = 0) -> AsyncIterator[a2a_pb2.StreamResponse]:
+        """Yield the task's events, skipping the first `after`, until the task ends or pauses."""
+        while after < len(self.events) or self.running:
+            if after < len(self.events):
+                yield self.events[after]
+                after += 1
+            else:
+                await self._changed.wait()
+
+    async def result(self) -> a2a_pb2.Task:
+        """Wait until the task ends or pauses, and return it."""
+        while self.running:
+            await self._changed.wait()
+        return self.task()
+
+    def _publish(self, event: a2a_pb2.StreamResponse) -> None:
+        self.events.append(event)
+        self._changed.set()
+        self._changed = asyncio.Event()
+
+
+class _Run:
+    """Answers one message in the background, and records the reply text and tool calls as task events."""
+
+    def __init__(
+        self,
+        actor: Actor,
+        log: EventLog,
+        message: a2a_pb2.Message,
+        token: str,
+        decisions: Sequence[approvals.Decision] = (),
+    ) -> None:
+        self.log = log
+        self._actor = actor
+        text = "" if decisions else "\n".join(part.text for part in message.parts)
+        self.turn = Turn(text, actor.directory, self._write, self._report, token, decisions)
+        self._pending = ""
+        self._decoder = codecs.getincrementaldecoder("utf-16-le")("replace")
+        self._reply_bytes = len(protocol.reply_text(log.task()).encode())
+        self._has_artifact = self._reply_bytes > 0
+        self._separator = "\n\n" if self._has_artifact else ""
+        self._task = asyncio.create_task(self._run(message))
+        self._task.add_done_callback(self._finish)  # also runs if the task is canceled before it starts
+
+    async def cancel(self) -> None:
+        if not self._task.cancelling():
+            self._task.cancel()
+        await self.log.result()
+
+    async def _run(self, message: a2a_pb2.Message) -> bool:
+        """Run the engine, and return whether it paused the task."""
+        _check_input(message)
+        try:
+            await self._actor.engine.run(self.turn)
+        except ApprovalRequiredError as request:
+            self._flush()
+            self.log.pause(request.calls)
+            return True
+        finally:
+            self._flush()
+        return False
+
+    def _finish(self, task: asyncio.Task[bool]) -> None:
+        self.turn.token = self._pending = ""
+        if task.cancelled():
+            self.log.finish(a2a_pb2.TASK_STATE_CANCELED)
+        elif error := task.exception():
+            failure = _describe(root_cause(error))
+            _logger.error("task %s failed: %s: %s", self.log.ids[0], failure.reason, failure.message)
+            self.log.finish(a2a_pb2.TASK_STATE_FAILED, failure)
+        elif not task.result():
+            self.log.finish(a2a_pb2.TASK_STATE_COMPLETED)
+
+    def _write(self, text: str) -> None:
+        if self._task.done():  # An event after the final one would make the task appear to run forever.
+            return
+        # A chunk can end with half of a surrogate pair. The decoder keeps it until the other half arrives.
+        text = self._decoder.decode(text.encode("utf-16-le", "surrogatepass"))
+        self._reply_bytes += len(text.encode())
+        if self._reply_bytes > MAX_REPLY_BYTES:
+            raise TurnError(
+                "REPLY_TOO_LARGE",
+                f"the reply is larger than {MAX_REPLY_BYTES >> 20} MiB",
+                "limit the output tokens in the ModelConfig",
+            )
+        if text and not self._pending:
+            asyncio.get_running_loop().call_later(_MERGE_SECONDS if self._has_artifact else 0, self._flush)
+        self._pending += text
+
+    def _flush(self) -> None:
+        if self._pending:
+            text, media_type = self._separator + self._pending, self.turn.media_type
+            self.log.append(
+                protocol.text_event(*self.log.ids, text, append=self._has_artifact, media_type=media_type)
+            )
+            self._pending, self._separator, self._has_artifact = "", "", True
+
+    def _report(self, activity: Activity) -> None:
+        if self._task.done():
+            return
+        self._flush()
+        _logger.info("%s %s %s", activity.kind, activity.name, activity.phase)
+        activity = replace(activity, detail=_shorten(activity.detail))
+        self.log.append(protocol.status_event(*self.log.ids, a2a_pb2.TASK_STATE_WORKING, activity))
+
+
+class Actor:
+    """Runs an actor's tasks one at a time, using `engine` to produce the replies.
+
+    `directory` holds the saved tasks, and the constructor does not read it. `card` is the A2A agent card as
+    JSON.
+    """
+
+    def __init__(self, engine: Engine, directory: Path, card: str = "{}") -> None:
+        self.engine = engine
+        self.directory = directory
+        self.card = card
+        self._run: _Run | None = None
+        self._starting = asyncio.Lock()
+
+    async def start(self, message: a2a_pb2.Message, token: str) -> EventLog:
+        """Start the task `message.task_id`, or continue it if it is waiting. Ignore a repeated message.
+
+        Any other running task is canceled. The gateway sends one task at a time, so a new task means that it
+        has given up on the previous one.
+
+        Raises:
+            InvalidAnswerError: The task is waiting, and the message does not answer it.
+        """
+        async with self._starting:
+            if log := self.attach(message.task_id, token):
+                if log.waiting and log.position(message.message_id) is None:
+                    self._continue(log, message, token)
+                return log
+            if self._run is not None:
+                await self.cancel(self._run.log.ids[0])
+            task = a2a_pb2.Task(id=message.task_id, context_id=message.context_id)
+            task.status.state = a2a_pb2.TASK_STATE_WORKING
+            task.status.timestamp.GetCurrentTime()
+            fits = message.ByteSize() <= MAX_INPUT_BYTES
+            task.history.append(message if fits else a2a_pb2.Message(message_id=message.message_id))
+            log = EventLog(self._path(task.id))
+            log.append(a2a_pb2.StreamResponse(task=task))
+            _logger.debug("task %s started", task.id)
+            self._run = _Run(self, log, message, token)
+            return log
+
+    def attach(self, task_id: str, token: str = "") -> EventLog | None:
+        """Return the event log of a current or past task, or None if this actor has no record of the task.
+
+        If the task is running, a non-empty `token` becomes its member token. If a restart interrupted the
+        task, it is marked as failed.
+        """
+        if self._run is not None and self._run.log.ids[0] == task_id:
+            if token and self._run.log.running:
+                self._run.turn.token = token
+            return self._run.log
+        log = EventLog(self._path(task_id))
+        if log.events and log.running:
+            log.finish(a2a_pb2.TASK_STATE_FAILED, _INTERRUPTED)
+        return log if log.events else None
+
+    async def cancel(self, task_id: str) -> None:
+        """Stop a task if it is running or waiting."""
+        if self._run is not None and self._run.log.ids[0] == task_id:
+            await self._run.cancel()
+        if (log := self.attach(task_id)) and log.waiting:
+            log.finish(a2a_pb2.TASK_STATE_CANCELED)
+
+    def _continue(self, log: EventLog, answer: a2a_pb2.Message, token: str) -> None:
+        task = log.task()
+        decisions = approvals.read_decisions(answer, approvals.pending_calls(task.status))
+        # Once this event is on disk, a crash fails the task. An approved call therefore never runs twice.
+        log.append(protocol.continuation_event(task, answer))
+        self._run = _Run(self, log, answer, token, decisions)
+
+    def _path(self, task_id: str) -> Path:
+        return self.directory / "tasks" / f"{hashlib.sha256(task_id.encode()).hexdigest()}.log"
+
+
+def _check_input(message: a2a_pb2.Message) -> None:
+    if message.ByteSize() > MAX_INPUT_BYTES:
+        raise TurnError(
+            "MESSAGE_TOO_LARGE",
+            f"the message is larger than {MAX_INPUT_BYTES >> 20} MiB",
+            "send a shorter message",
+        )
+    if not all(part.HasField("text") for part in message.parts):
+        raise TurnError(
+            "CONTENT_UNSUPPORTED", "the agent accepts only text parts", "send files and data as text"
+        )
+
+
+def _describe(error: BaseException) -> Failure:
+    if isinstance(error, TurnError):
+        failure = error.failure
+    elif isinstance(error, OSError):
+        failure = Failure(
+            "STORAGE_FAILED",
+            f"cannot use the data directory: {error.strerror}",
+            "check the directory's free space and permissions",
+        )
+    else:
+        failure = Failure(
+            "RUNTIME_ERROR", f"unexpected {type(error).__name__}: {error}", "report this as a bug"
+        )
+    return replace(failure, message=_shorten(failure.message))
+
+
+def _shorten(text: str) -> str:
+    text = redact(text).encode(errors="replace").decode()  # protobuf rejects unpaired surrogates
+    return text if len(text) <= _MAX_DETAIL_LENGTH else f"{text[:_MAX_DETAIL_LENGTH]}…"

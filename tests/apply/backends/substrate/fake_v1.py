@@ -1,0 +1,251 @@
+"""A fake `ateapi/v1` Control service."""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+from google.protobuf.message import Message
+
+from kagent_apply.backends.substrate.transport import StatusError
+from kagent_render.compiler.targets.messages import ateapi_v1_pb2 as api
+from tests.apply.backends.substrate.fake_control import CALLER, FakeControl
+
+Key = tuple[str, str]
+Resource = TypeVar("Resource", bound=Message)
+RUNNING, SUSPENDED = api.ACTOR_STATE_RUNNING, api.ACTOR_STATE_SUSPENDED
+SUSPENDING, RESUMING, CRASHED = (
+    api.ACTOR_STATE_SUSPENDING,
+    api.ACTOR_STATE_RESUMING,
+    api.ACTOR_STATE_CRASHED,
+)
+
+
+class V1Control(FakeControl):
+    """`ends` sets the state after a suspend or resume. `next_state` advances the state on each read."""
+
+    service = "substrate.ateapi.v1.Control"
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.atespaces: dict[Key, api.Atespace] = {}
+        self.templates: dict[Key, api.ActorTemplate] = {}
+        self.actors: dict[Key, api.Actor] = {}
+        self.policies: dict[Key, api.EgressPolicy] = {}
+        self.tags: dict[Key, api.Tag] = {}
+        self.golden = True
+        self.preview_gates = {"PerTemplateSnapshotLocation"}
+        self.ends: dict[str, int] = {"ResumeActor": RUNNING, "SuspendActor": SUSPENDED}
+        self.next_state: Callable[[int], int] = lambda state: state
+        self._numbers = itertools.count(1)
+        for method, handler in (
+            ("CreateAtespace", self._create_atespace),
+            ("GetAtespace", self._get_atespace),
+            ("CreateActorTemplate", self._create_template),
+            ("GetActorTemplate", self._get_template),
+            ("ListActorTemplates", self._list_templates),
+            ("DeleteActorTemplate", self._delete_template),
+            ("CreateActor", self._create_actor),
+            ("GetActor", self._get_actor),
+            ("ResumeActor", self._resume),
+            ("SuspendActor", self._suspend),
+            ("RevertActor", self._revert),
+            ("DeleteActor", self._delete_actor),
+            ("CreateActorEgressPolicy", self._create_policy),
+            ("GetActorEgressPolicy", self._get_policy),
+            ("UpdateActorEgressPolicy", self._update_policy),
+            ("CreateTag", self._create_tag),
+            ("GetTag", self._get_tag),
+            ("DeleteTag", self._delete_tag),
+        ):
+            self.handlers[method] = (getattr(api, f"{method}Request"), handler)
+
+    def busy_workers(self) -> int:
+        return sum(actor.status.state not in {SUSPENDED, CRASHED} for actor in list(self.actors.values()))
+
+    def _set_metadata(self, metadata: api.ResourceMetadata) -> None:
+        number = next(self._numbers)
+        metadata.uid, metadata.version = f"uid-{number}", number
+        metadata.create_time.FromSeconds(number)
+
+    def _create_atespace(self, request: api.CreateAtespaceRequest) -> api.Atespace:
+        key = ("", request.atespace.metadata.name)
+        if key in self.atespaces:
+            raise StatusError("ALREADY_EXISTS", f"Atespace {key[1]} already exists")
+        self._set_metadata(request.atespace.metadata)
+        self.atespaces[key] = request.atespace
+        return request.atespace
+
+    def _get_atespace(self, request: api.GetAtespaceRequest) -> api.Atespace:
+        return _require(self.atespaces, _key(request.atespace))
+
+    def _create_template(self, request: api.CreateActorTemplateRequest) -> api.ActorTemplate:
+        template = request.actor_template
+        key = (template.metadata.atespace, template.metadata.name)
+        if ("", key[0]) not in self.atespaces:
+            raise StatusError("FAILED_PRECONDITION", f"Atespace {key[0]} not found")
+        if not (template.resources.limits.cpu_millicores and template.resources.limits.memory_bytes):
+            raise StatusError("INVALID_ARGUMENT", "actor_template.resources.limits: Required value")
+        if template.snapshot_config.storage_location and not (
+            "PerTemplateSnapshotLocation" in self.preview_gates
+            and CALLER.get().metadata.get("ate-preview-allowed") == "true"
+        ):
+            raise StatusError(
+                "INVALID_ARGUMENT", "actor_template.snapshot_config.storage_location: Forbidden"
+            )
+        if key in self.templates:
+            raise StatusError("ALREADY_EXISTS", f"ActorTemplate {key} already exists")
+        self._set_metadata(template.metadata)
+        for container in template.containers:
+            if container.HasField("wakeup_probe") and not container.wakeup_probe.timeout_seconds:
+                container.wakeup_probe.timeout_seconds = 30
+        if not template.snapshot_config.preferred_fidelity:
+            template.snapshot_config.preferred_fidelity = api.SNAPSHOT_FIDELITY_MEMORY
+        template.snapshot_config.golden_snapshot_config.mode = api.GOLDEN_SNAPSHOT_MODE_ENABLED
+        template.status.SetInParent()
+        self.templates[key] = template
+        return template
+
+    def _get_template(self, request: api.GetActorTemplateRequest) -> api.ActorTemplate:
+        template = _require(self.templates, _key(request.actor_template))
+        if self.golden:
+            template.status.golden_snapshot_status.golden_tag.name = "golden"
+        return template
+
+    def _list_templates(self, request: api.ListActorTemplatesRequest) -> api.ListActorTemplatesResponse:
+        """Return two templates per page, regardless of the requested size."""
+        found = [found for key, found in sorted(self.templates.items()) if key[0] == request.atespace]
+        begin = int(request.options.page_token or 0)
+        token = str(begin + 2) if len(found) > begin + 2 else ""
+        return api.ListActorTemplatesResponse(actor_templates=found[begin : begin + 2], next_page_token=token)
+
+    def _delete_template(self, request: api.DeleteActorTemplateRequest) -> api.ActorTemplate:
+        template = _require(self.templates, _key(request.actor_template))
+        _check_uid(request.options, template.metadata)
+        return self.templates.pop(_key(request.actor_template))
+
+    def _create_actor(self, request: api.CreateActorRequest) -> api.Actor:
+        actor = request.actor
+        key = (actor.metadata.atespace, actor.metadata.name)
+        if _key(actor.actor_template) not in self.templates:
+            raise StatusError("FAILED_PRECONDITION", "actor template not found")
+        if key in self.actors:
+            raise StatusError("ALREADY_EXISTS", f"Actor {key} already exists")
+        if actor.HasField("source_tag"):
+            tag = _require(self.tags, _key(actor.source_tag))
+            if tag.status.actor_template_uid != self.templates[_key(actor.actor_template)].metadata.uid:
+                raise StatusError("FAILED_PRECONDITION", "the tag belongs to another template")
+        self._set_metadata(actor.metadata)
+        actor.status.state = SUSPENDED
+        self.actors[key] = actor
+        return actor
+
+    def _get_actor(self, request: api.GetActorRequest) -> api.Actor:
+        actor = _require(self.actors, _key(request.actor))
+        # Write only a change, so that a read cannot undo a concurrent call.
+        if (state := self.next_state(before := actor.status.state)) != before:
+            _put(actor, state)
+        return actor
+
+    def _resume(self, request: api.ResumeActorRequest) -> api.ResumeActorResponse:
+        status = _require(self.actors, _key(request.actor)).status
+        self.restore(status, "state", StatusError("RESOURCE_EXHAUSTED", "no worker has room for the actor"))
+        actor = self._move(request.actor, "ResumeActor", {SUSPENDED, RESUMING, RUNNING})
+        return api.ResumeActorResponse(actor=actor, resumed=True)
+
+    def _suspend(self, request: api.SuspendActorRequest) -> api.SuspendActorResponse:
+        was_suspended = _require(self.actors, _key(request.actor)).status.state == SUSPENDED
+        actor = self._move(request.actor, "SuspendActor", {RUNNING, SUSPENDING, SUSPENDED})
+        if not was_suspended:
+            storage = actor.status.snapshots.add(generation=next(self._numbers)).durable_snapshot
+            is_uploaded = request.options.mode == api.DURABILITY_MODE_SYNCHRONOUS
+            storage.state = (
+                api.SNAPSHOT_STORAGE_STATE_COMPLETED if is_uploaded else api.SNAPSHOT_STORAGE_STATE_PENDING
+            )
+        return api.SuspendActorResponse(actor=actor)
+
+    def _revert(self, request: api.RevertActorRequest) -> api.RevertActorResponse:
+        return api.RevertActorResponse(actor=self._move(request.actor, "RevertActor", {CRASHED}))
+
+    def _move(self, ref: api.ObjectRef, method: str, allowed: set[int]) -> api.Actor:
+        actor = _require(self.actors, _key(ref))
+        if actor.status.state not in allowed:
+            raise StatusError("FAILED_PRECONDITION", f"prerequisite not met: {actor.status.state}")
+        _put(actor, self.ends.get(method, SUSPENDED))
+        return actor
+
+    def _delete_actor(self, request: api.DeleteActorRequest) -> api.Actor:
+        actor = _require(self.actors, _key(request.actor))
+        _check_uid(request.options, actor.metadata)
+        self.policies.pop(_key(request.actor), None)
+        return self.actors.pop(_key(request.actor))
+
+    def _create_tag(self, request: api.CreateTagRequest) -> api.Tag:
+        tag, actor = request.tag, _require(self.actors, _key(request.tag.source_actor))
+        key = (tag.metadata.atespace, tag.metadata.name)
+        if key in self.tags:
+            raise StatusError("ALREADY_EXISTS", f"Tag {key} already exists")
+        if actor.status.state != SUSPENDED or not actor.status.snapshots:
+            raise StatusError("FAILED_PRECONDITION", "the actor must be suspended and have a snapshot")
+        self._set_metadata(tag.metadata)
+        tag.status.actor_template_uid = self.templates[_key(actor.actor_template)].metadata.uid
+        tag.status.snapshot.durable_snapshot.state = api.SNAPSHOT_STORAGE_STATE_COMPLETED
+        self.tags[key] = tag
+        return tag
+
+    def _get_tag(self, request: api.GetTagRequest) -> api.Tag:
+        return _require(self.tags, _key(request.tag))
+
+    def _delete_tag(self, request: api.DeleteTagRequest) -> api.Tag:
+        _check_uid(request.options, _require(self.tags, _key(request.tag)).metadata)
+        return self.tags.pop(_key(request.tag))
+
+    def _create_policy(self, request: api.CreateActorEgressPolicyRequest) -> api.EgressPolicy:
+        key = _key(request.actor)
+        if key not in self.actors:
+            raise StatusError("FAILED_PRECONDITION", "parent Actor does not exist")
+        if key in self.policies:
+            raise StatusError("ALREADY_EXISTS", "EgressPolicy already exists")
+        if request.egress_policy.metadata.name != "default":
+            raise StatusError("INVALID_ARGUMENT", "the policy has to be called default")
+        return self._keep_policy(key, request.egress_policy)
+
+    def _get_policy(self, request: api.GetActorEgressPolicyRequest) -> api.EgressPolicy:
+        if request.name != "default":
+            raise StatusError("INVALID_ARGUMENT", "the policy has to be called default")
+        return _require(self.policies, _key(request.actor))
+
+    def _update_policy(self, request: api.UpdateActorEgressPolicyRequest) -> api.EgressPolicy:
+        key = _key(request.actor)
+        held, sent = _require(self.policies, key).metadata, request.egress_policy.metadata
+        if (held.uid, held.version) != (sent.uid, sent.version):
+            raise StatusError("ABORTED", "EgressPolicy version conflict")
+        return self._keep_policy(key, request.egress_policy)
+
+    def _keep_policy(self, key: Key, policy: api.EgressPolicy) -> api.EgressPolicy:
+        self._set_metadata(policy.metadata)
+        for rule in policy.rules:
+            if rule.HasField("https") and not rule.https.HasField("ports"):
+                rule.https.ports.numbers.append(443)
+        self.policies[key] = policy
+        return policy
+
+
+def _key(ref: api.ObjectRef) -> Key:
+    return ref.atespace, ref.name
+
+
+def _require(kept: dict[Key, Resource], key: Key) -> Resource:
+    if (found := kept.get(key)) is None:
+        raise StatusError("NOT_FOUND", f"{key} not found")
+    return found
+
+
+def _check_uid(options: api.DeleteOptions, metadata: api.ResourceMetadata) -> None:
+    if options.uid and options.uid != metadata.uid:
+        raise StatusError("ABORTED", "UID conflict")
+
+
+def _put(actor: Any, state: int) -> None:
+    actor.status.state = state

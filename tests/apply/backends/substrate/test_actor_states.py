@@ -1,0 +1,133 @@
+"""Test transitions of stuck, transitional and crashed actors, and a full worker pool."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from kagent_apply.backends.substrate.driver import ActorState
+from kagent_apply.model.errors import ActorGoneError, DriverUnavailableError, PoolFullError
+from tests.apply.backends.substrate.fake_control import HANG, Fault, states_in_turn
+from tests.apply.backends.substrate.harness import (
+    GET,
+    KEY,
+    TIMEOUT,
+    DriverHarness,
+    each_api,
+    member,
+    state_number,
+    v1,
+)
+
+__all__ = ["each_api", "v1"]
+
+
+@pytest.mark.parametrize(
+    ("action", "stuck"),
+    [
+        ("resume", ActorState.RESUMING),
+        ("resume", ActorState.REVERTING),
+        ("suspend", ActorState.SUSPENDING),
+        ("suspend", ActorState.REVERTING),
+    ],
+)
+def test_stuck_actor_times_out_without_flooding_server(
+    v1: DriverHarness, action: str, stuck: ActorState
+) -> None:
+    actor = v1.create_actor(state_number(stuck))
+    v1.control.next_state = lambda _: state_number(stuck)
+    v1.control.ends = dict.fromkeys(v1.control.ends, state_number(stuck))
+    with pytest.raises(DriverUnavailableError, match=f"is still `{stuck}`"):
+        getattr(v1.driver, action)(actor, TIMEOUT)
+    assert TIMEOUT * 0.8 < v1.clock.now() <= TIMEOUT
+    calls = v1.control.take_calls()
+    assert len(calls) - calls.count(GET) <= 1
+    assert calls.count(GET) < 40
+
+
+@pytest.mark.parametrize("action", ["resume", "suspend"])
+def test_waits_for_transitional_state(v1: DriverHarness, action: str) -> None:
+    passing = ActorState.REVERTING
+    actor = v1.create_actor(state_number(passing))
+    turn = map(state_number, [passing, passing, ActorState.SUSPENDED])
+    v1.control.next_state = states_in_turn(turn)
+    v1.control.ends = {"ResumeActor": 2, "SuspendActor": 4}
+    moved = getattr(v1.driver, action)(actor, TIMEOUT)
+    assert moved.state is (ActorState.RUNNING if action == "resume" else ActorState.SUSPENDED)
+
+
+@pytest.mark.parametrize("action", ["resume", "suspend"])
+def test_only_polls_after_transition_is_accepted(v1: DriverHarness, action: str) -> None:
+    begin, halfway, goal_state = (
+        (ActorState.SUSPENDED, ActorState.RESUMING, ActorState.RUNNING)
+        if action == "resume"
+        else (ActorState.RUNNING, ActorState.SUSPENDING, ActorState.SUSPENDED)
+    )
+    actor = v1.create_actor(state_number(begin))
+    v1.control.next_state = states_in_turn(map(state_number, [halfway, halfway, goal_state]))
+    v1.control.ends = dict.fromkeys(v1.control.ends, state_number(halfway))
+    assert getattr(v1.driver, action)(actor, TIMEOUT).state is goal_state
+    method = "ResumeActor" if action == "resume" else "SuspendActor"
+    assert v1.control.take_calls() == [method, GET, GET, GET]
+
+
+def test_returns_actor_that_crashes_during_transition(v1: DriverHarness) -> None:
+    actor = v1.create_actor()
+    v1.control.ends["ResumeActor"] = state_number(ActorState.CRASHED)
+    v1.control.fail("ResumeActor", Fault("ABORTED", "actor crashed", late=True))
+    assert v1.driver.resume(actor, TIMEOUT).state is ActorState.CRASHED
+
+
+def test_full_worker_pool_is_reported_at_once(each_api: DriverHarness) -> None:
+    actor = each_api.create_actor()
+    each_api.control.workers = 0
+    with pytest.raises(PoolFullError) as caught:
+        each_api.driver.resume(actor, TIMEOUT)
+    assert "replicas" in caught.value.hint
+    assert each_api.control.take_calls() == ["ResumeActor"]
+
+
+def test_suspend_waits_for_the_upload_of_the_newest_snapshot(v1: DriverHarness) -> None:
+    """Only a synchronous suspend uploads at once. The newest snapshot need not be the last in the list."""
+    actor = v1.driver.suspend(v1.create_actor(state_number(ActorState.RUNNING)), TIMEOUT)
+    assert v1.control.take_calls() == ["SuspendActor"]
+    snapshots = v1.control.actors[KEY].status.snapshots
+    newest = snapshots.add(generation=99, durable_snapshot={"state": "SNAPSHOT_STORAGE_STATE_PENDING"})
+    snapshots.append(snapshots[0])
+    with pytest.raises(DriverUnavailableError, match="not been uploaded"):
+        v1.driver.suspend(actor, TIMEOUT)
+    newest.durable_snapshot.state = "SNAPSHOT_STORAGE_STATE_COMPLETED"
+    assert not v1.driver.suspend(actor, TIMEOUT).upload_pending
+
+
+@pytest.mark.parametrize("action", ["resume", "suspend"])
+def test_hanging_call_leaves_time_for_read_back(each_api: DriverHarness, action: str) -> None:
+    actor = each_api.create_actor(
+        state_number(ActorState.SUSPENDED if action == "resume" else ActorState.RUNNING)
+    )
+    method, goal_state = ("ResumeActor", 2) if action == "resume" else ("SuspendActor", 4)
+    each_api.control.fail(method, Fault(HANG.code, late=True))
+    assert state_number(getattr(each_api.driver, action)(actor, TIMEOUT).state) == goal_state
+    assert each_api.control.take_calls() == [method, GET]
+
+
+def test_missing_dependency_is_retryable(v1: DriverHarness) -> None:
+    actor = v1.create_actor(state_number(ActorState.SUSPENDING))
+    v1.control.fail("ResumeActor", Fault("NOT_FOUND", "no snapshot"), forever=True)
+    with pytest.raises(DriverUnavailableError, match="no snapshot"):
+        v1.driver.resume(actor, TIMEOUT)
+    assert v1.control.take_calls() == ["ResumeActor", GET]
+
+
+def test_restrict_detects_vanished_actor(v1: DriverHarness) -> None:
+    actor = v1.create_actor()
+    message, create = v1.control.handlers["CreateActorEgressPolicy"]
+
+    def vanish(request: Any) -> Any:
+        v1.control.actors.clear()
+        return create(request)
+
+    v1.control.handlers["CreateActorEgressPolicy"] = (message, vanish)
+    with pytest.raises(ActorGoneError):
+        v1.driver.restrict(actor, member(), TIMEOUT)

@@ -1,0 +1,379 @@
+"""Test creating, listing and deleting ActorTemplates, and detecting drift."""
+
+from __future__ import annotations
+
+import copy
+from collections.abc import Callable, Mapping
+from contextlib import closing
+from typing import Any
+
+import pytest
+
+from kagent_apply.backends.substrate.templates import committed_template, first_difference
+from kagent_apply.backends.substrate.transport import GrpcTransport
+from kagent_apply.backends.substrate.v1 import V1Driver
+from kagent_apply.model.errors import DriverDeniedError, DriverRejectedError, DriverUnavailableError
+from kagent_render.common.formats.yaml_writer import dump_yaml
+from kagent_render.compiler.targets.messages import ateapi_v1_pb2 as api
+from tests.apply.backends.substrate.fake_control import Fault
+from tests.apply.backends.substrate.fake_v1 import V1Control
+from tests.apply.backends.substrate.harness import (
+    DOCUMENT,
+    EXAMPLE,
+    TEMPLATE,
+    DriverHarness,
+    member,
+    revision,
+    v1,
+)
+from tests.apply.backends.substrate.serving import serve
+from tests.compiler.targets.wire import inner, number, text
+
+__all__ = ["v1"]
+
+KEY = ("team", TEMPLATE)
+
+
+UNUSABLE: dict[str, tuple[Mapping[str, Any] | bytes, str]] = {
+    "no YAML": (b"a: [", "it is not valid YAML"),
+    "empty": (b"", "expected exactly one"),
+    "two documents": (
+        (dump_yaml(DOCUMENT) + "---\n" + dump_yaml(DOCUMENT)).encode(),
+        "expected exactly one",
+    ),
+    "a list": (b"- a\n", "expected exactly one"),
+    "of a custom resource": (
+        {"apiVersion": "ate.dev/v1alpha1", "spec": {"pauseImage": "a"}},
+        "`spec`:",
+    ),
+    "unknown field": ({**DOCUMENT, "hostNetwork": True}, "`hostNetwork`:"),
+    "of another name": (
+        {**DOCUMENT, "metadata": {"atespace": "team", "name": "other"}},
+        "its name or atespace",
+    ),
+    "of another atespace": (
+        {**DOCUMENT, "metadata": {"atespace": "other", "name": TEMPLATE}},
+        "its name or atespace",
+    ),
+}
+
+__all__ = ["v1"]
+
+
+@pytest.mark.parametrize("fault", ["UNAVAILABLE", "DEADLINE_EXCEEDED", "INTERNAL", "ALREADY_EXISTS"])
+@pytest.mark.parametrize("late", [False, True])
+def test_lost_response_does_not_duplicate_template(v1: DriverHarness, fault: str, late: bool) -> None:
+    v1.control.fail("CreateActorTemplate", Fault(fault, late=late))
+    v1.driver.prepare(revision(), 10)
+    assert v1.driver.prepare(revision(), 10)
+    created = v1.control.take_calls().count("CreateActorTemplate")
+    assert (created, len(v1.control.templates)) == (1 if late else 2, 1)
+
+
+def test_created_template_matches_manifest(v1: DriverHarness) -> None:
+    v1.driver.prepare(revision(), 1)
+    created = v1.control.templates[KEY]
+    assert first_difference(committed_template(revision(), member()), created) is None
+    assert created.containers[0].env[0].value == "a private greeting"
+
+
+def test_prepares_example_templates(v1: DriverHarness) -> None:
+    for path in sorted((EXAMPLE / "actortemplates").iterdir()):
+        content = path.read_bytes()
+        one = member(actor_template=path.stem)
+        one = type(one)("", path.stem, "", content)
+        agent = revision(one)
+        agent = type(agent)(type(agent.agent)("agent-team", "h", "t"), "", agent.target, {}, (one,))
+        assert not v1.driver.prepare(agent, 1)
+        assert v1.driver.prepare(agent, 1)
+    assert v1.control.take_calls().count("CreateActorTemplate") == len(v1.control.templates) == 2
+
+
+def test_not_ready_without_golden_snapshot(v1: DriverHarness) -> None:
+    v1.control.golden = False
+    assert not v1.driver.prepare(revision(), 1)
+    assert not v1.driver.prepare(revision(), 1)
+    v1.control.golden = True
+    assert v1.driver.prepare(revision(), 1)
+
+
+def test_snapshot_error_redacts_env_values(v1: DriverHarness) -> None:
+    v1.driver.prepare(revision(), 1)
+    golden = v1.control.templates[KEY].status.golden_snapshot_status
+    golden.error_message = 'exec failed:\n env "a private greeting"\x1b[31m'
+    with pytest.raises(DriverRejectedError) as caught:
+        v1.driver.prepare(revision(), 1)
+    assert (
+        caught.value.message
+        == f'the ActorTemplate `team/{TEMPLATE}` cannot be used: exec failed: env "…" [31m'
+    )
+
+
+def test_rejection_redacts_env_values(v1: DriverHarness) -> None:
+    message = 'containers[0].env[0].value: Invalid value: "a private greeting": too private'
+    v1.control.fail("CreateActorTemplate", Fault("INVALID_ARGUMENT", message))
+    with pytest.raises(DriverRejectedError, match='Invalid value: "…": too private'):
+        v1.driver.prepare(revision(), 1)
+
+
+def _set(path: str, value: Any) -> Callable[[Any], None]:
+    """Return a function that sets the field at a dotted path. Numbers are list indexes."""
+
+    def change(message: Any) -> None:
+        *steps, last = path.split(".")
+        for step in steps:
+            message = message[int(step)] if step.isdigit() else getattr(message, step)
+        setattr(message, last, value)
+
+    return change
+
+
+DIFFERENCES: list[tuple[str, Callable[[Any], None]]] = [
+    ("workerSelector.matchLabels", lambda live: live.worker_selector.match_labels.update({"other": "pool"})),
+    ("workerSelector", lambda live: live.ClearField("worker_selector")),
+    ("containers[0].name", _set("containers.0.name", "other")),
+    ("containers[0].image", _set("containers.0.image", "other@sha256:1")),
+    ("containers[0].command", lambda live: live.containers[0].command.append("sh")),
+    ("containers[0].env[0].value", _set("containers.0.env.0.value", "a secret")),
+    ("containers[0].env", lambda live: live.containers[0].env.add(name="MORE", value="a secret")),
+    ("containers[0].wakeupProbe.timeoutSeconds", _set("containers.0.wakeup_probe.timeout_seconds", 31)),
+    ("containers[0].wakeupProbe.httpGet.path", _set("containers.0.wakeup_probe.http_get.path", "/")),
+    ("containers[0].field 8", lambda live: live.containers[0].MergeFromString(inner(8, inner(1)))),
+    ("containers", lambda live: live.containers.add(name="sidecar")),
+    ("volumes", lambda live: live.volumes.add(name="data").durable_dir.SetInParent()),
+    (
+        "snapshotConfig.preferredFidelity",
+        _set("snapshot_config.preferred_fidelity", api.SNAPSHOT_FIDELITY_VOLUMES),
+    ),
+    (
+        "snapshotConfig.goldenSnapshotConfig.mode",
+        _set("snapshot_config.golden_snapshot_config.mode", api.GOLDEN_SNAPSHOT_MODE_DISABLED),
+    ),
+    ("snapshotConfig.storageLocation", _set("snapshot_config.storage_location", "s3://elsewhere")),
+    ("resources.limits.cpuMillicores", _set("resources.limits.cpu_millicores", 64_000)),
+    (
+        "goldenEgressPolicy",
+        lambda live: live.golden_egress_policy.rules.add().https.hostnames.append("evil.example.com"),
+    ),
+    ("snapshotConfig.field 5", lambda live: live.snapshot_config.MergeFromString(number(5, 1))),
+    ("field 99", lambda live: live.MergeFromString(inner(99, text(1, "x")))),
+]
+
+
+@pytest.mark.parametrize(("field", "change"), DIFFERENCES, ids=[field for field, _ in DIFFERENCES])
+def test_drifted_template_is_rejected_and_unchanged(
+    v1: DriverHarness, field: str, change: Callable[[Any], None]
+) -> None:
+    v1.control.golden = False
+    v1.driver.prepare(revision(), 1)
+    live = v1.control.templates[KEY]
+    change(live)
+    before = live.SerializeToString(deterministic=True)
+    v1.control.calls.clear()
+    with pytest.raises(DriverRejectedError) as caught:
+        v1.driver.prepare(revision(), 1)
+    message = f"at `{field}`"
+    assert caught.value.message.endswith(message)
+    assert "secret" not in caught.value.message + caught.value.hint
+    assert v1.control.take_calls() == ["GetActorTemplate"]
+    assert live.SerializeToString(deterministic=True) == before
+
+
+def test_detects_drift_after_cached_match(v1: DriverHarness) -> None:
+    committed = revision()
+    for _ in range(3):
+        v1.driver.prepare(committed, 1)
+    v1.control.templates[KEY].containers[0].image = "registry.example.com/other"
+    for _ in range(2):
+        with pytest.raises(DriverRejectedError, match=r"containers\[0\]\.image"):
+            v1.driver.prepare(committed, 1)
+
+
+FILLED_IN: list[Callable[[Any], None]] = [
+    _set("containers.0.wakeup_probe.timeout_seconds", 30),
+    _set("snapshot_config.preferred_fidelity", api.SNAPSHOT_FIDELITY_MEMORY),
+    _set("snapshot_config.golden_snapshot_config.mode", api.GOLDEN_SNAPSHOT_MODE_ENABLED),
+    _set("metadata.uid", "other"),
+    _set("metadata.version", 1 << 40),
+    lambda live: live.metadata.update_time.FromSeconds(9),
+    _set("status.golden_snapshot_status.golden_tag.name", "golden"),
+]
+
+
+@pytest.mark.parametrize("change", FILLED_IN)
+def test_server_defaults_are_not_drift(change: Callable[[Any], None]) -> None:
+    committed = committed_template(revision(), member())
+    live = copy.deepcopy(committed)
+    change(live)
+    assert first_difference(committed, live) is None
+
+
+def test_default_probe_path_is_not_drift() -> None:
+    committed = committed_template(revision(), member())
+    committed.containers[0].wakeup_probe.http_get.path = ""
+    live = copy.deepcopy(committed)
+    live.containers[0].wakeup_probe.http_get.path = "/"
+    assert first_difference(committed, live) is None
+    live.containers[0].wakeup_probe.http_get.path = "/other"
+    assert first_difference(committed, live) == "containers[0].wakeupProbe.httpGet.path"
+
+
+def test_detects_field_dropped_on_create(v1: DriverHarness) -> None:
+    v1.control.changed["CreateActorTemplate"] = lambda created: created.ClearField("resources")
+    with pytest.raises(DriverRejectedError, match="at `resources`"):
+        v1.driver.prepare(revision(), 1)
+
+
+@pytest.mark.parametrize("wrong", [_set("metadata.name", "other"), _set("metadata.uid", "")])
+def test_rejects_response_with_wrong_identity(v1: DriverHarness, wrong: Callable[[Any], None]) -> None:
+    v1.control.changed["CreateActorTemplate"] = wrong
+    with pytest.raises(DriverDeniedError, match="is not valid for Substrate"):
+        v1.driver.prepare(revision(), 1)
+
+
+def _manifest(content: bytes) -> Any:
+    return type(member())("", TEMPLATE, "", content)
+
+
+@pytest.mark.parametrize("wrong", UNUSABLE)
+def test_invalid_manifest_is_rejected_before_any_call(v1: DriverHarness, wrong: str) -> None:
+    content, message = UNUSABLE[wrong]
+    manifest = content if isinstance(content, bytes) else dump_yaml(content).encode()
+    with pytest.raises(DriverRejectedError) as caught:
+        v1.driver.prepare(revision(_manifest(manifest)), 1)
+    assert caught.value.message.startswith(f"the committed ActorTemplate `{TEMPLATE}` is invalid: {message}")
+    assert not v1.control.calls
+
+
+def test_rejects_field_removed_in_v1(v1: DriverHarness) -> None:
+    snapshots = {"onPause": "SNAPSHOT_FIDELITY_MEMORY", "storageLocation": "s3://snapshots/team"}
+    early = member({**DOCUMENT, "snapshotConfig": snapshots})
+    with pytest.raises(DriverRejectedError, match=r"`snapshotConfig\.onPause`"):
+        v1.driver.prepare(revision(early), 1)
+
+
+def test_server_managed_fields_are_not_sent() -> None:
+    metadata = {"atespace": "team", "name": TEMPLATE, "uid": "chosen", "version": 9}
+    status = {"goldenSnapshotStatus": {"errorMessage": "forged"}}
+    sent = committed_template(revision(), member({**DOCUMENT, "metadata": metadata, "status": status}))
+    assert sent == committed_template(revision(), member())
+
+
+def test_template_replaced_during_deletion_is_kept(v1: DriverHarness) -> None:
+    v1.driver.prepare(revision(), 1)
+    message, delete = v1.control.handlers["DeleteActorTemplate"]
+
+    def another(request: Any) -> Any:
+        v1.control.templates[KEY].metadata.uid = "uid-of-another"
+        return delete(request)
+
+    v1.control.handlers["DeleteActorTemplate"] = (message, another)
+    v1.driver.delete_template("team", TEMPLATE, 10)
+    assert v1.control.templates
+
+
+def test_template_without_uid_is_not_deleted(v1: DriverHarness) -> None:
+    v1.driver.prepare(revision(), 1)
+    v1.control.changed["GetActorTemplate"] = _set("metadata.uid", "")
+    with pytest.raises(DriverDeniedError, match="is not valid for Substrate"):
+        v1.driver.delete_template("team", TEMPLATE, 1)
+    assert v1.control.templates
+
+
+def test_deleting_missing_template_succeeds(v1: DriverHarness) -> None:
+    v1.driver.delete_template("team", TEMPLATE, 1)
+    assert v1.control.take_calls() == ["GetActorTemplate"]
+
+
+def test_failure_on_later_template_keeps_earlier_one(v1: DriverHarness) -> None:
+    v1.control.fail("GetActorTemplate", None, Fault("INTERNAL", "no"))
+    with pytest.raises(DriverUnavailableError, match="`GetActorTemplate` for the ActorTemplate `team/"):
+        v1.driver.prepare(revision(member(), member()), 1)
+    assert v1.driver.prepare(revision(), 1)
+
+
+def _names(harness: DriverHarness, timeout: float = 10) -> list[str]:
+    assert isinstance(harness.driver, V1Driver)
+    return list(harness.driver.templates("team", timeout))
+
+
+def _add_templates(harness: DriverHarness, *names: str, atespace: str = "team") -> None:
+    for name in names:
+        metadata = api.ResourceMetadata(atespace=atespace, name=name, uid=f"uid-{name}")
+        harness.control.templates[atespace, name] = api.ActorTemplate(metadata=metadata)
+
+
+@pytest.mark.parametrize("count", [0, 1, 2, 3, 5])
+def test_reads_all_pages_of_one_atespace(v1: DriverHarness, count: int) -> None:
+    names = [f"t-{number}" for number in range(count)]
+    _add_templates(v1, *names)
+    _add_templates(v1, "foreign", atespace="other")
+    assert _names(v1) == names
+
+
+def test_retries_failed_page(v1: DriverHarness) -> None:
+    _add_templates(v1, "a", "b", "c")
+    v1.control.fail("ListActorTemplates", None, Fault("UNAVAILABLE"), None)
+    assert _names(v1) == ["a", "b", "c"]
+
+
+def test_missing_atespace_has_no_templates(v1: DriverHarness) -> None:
+    v1.control.fail("ListActorTemplates", Fault("NOT_FOUND"))
+    assert _names(v1) == []
+
+
+def test_does_not_return_partial_list(v1: DriverHarness) -> None:
+    _add_templates(v1, "a", "b", "c")
+    v1.control.fail("ListActorTemplates", None, *[Fault("UNAVAILABLE")] * 100)
+    with pytest.raises(DriverUnavailableError):
+        _names(v1, 1)
+
+
+def _endless(reply: Any) -> None:
+    reply.next_page_token = "1"
+
+
+def _wrong_atespace(reply: Any) -> None:
+    reply.actor_templates[0].metadata.atespace = "other"
+
+
+def _invalid_name(reply: Any) -> None:
+    reply.actor_templates[0].metadata.name = "a\nb"
+
+
+def _oversized_page(reply: Any) -> None:
+    template = reply.actor_templates[0]
+    reply.next_page_token = "0"
+    reply.actor_templates.extend([template] * 1_000)
+
+
+@pytest.mark.parametrize("change", [_endless, _wrong_atespace, _invalid_name])
+def test_rejects_invalid_or_endless_pages(v1: DriverHarness, change: Callable[[Any], None]) -> None:
+    _add_templates(v1, "a")
+    v1.control.changed["ListActorTemplates"] = change
+    with pytest.raises(DriverDeniedError):
+        _names(v1)
+
+
+def test_number_of_templates_is_limited(v1: DriverHarness, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("kagent_apply.backends.substrate.templates._MAX_TEMPLATES", 10_000)
+    _add_templates(v1, "a")
+    v1.control.changed["ListActorTemplates"] = _oversized_page
+    v1.control.take_calls()
+    with pytest.raises(DriverDeniedError):
+        _names(v1)
+    assert v1.control.take_calls().count("ListActorTemplates") == 10
+
+
+def test_snapshot_location_needs_the_preview_gate_and_header() -> None:
+    control = V1Control()
+    gates, control.preview_gates = control.preview_gates, set()
+    with serve(control) as (served, port), closing(V1Driver(GrpcTransport(f"127.0.0.1:{port}"))) as driver:
+        driver.prepare(revision(member({**DOCUMENT, "snapshotConfig": {}})), 10)
+        assert not any("ate-preview-allowed" in sent for sent in served.metadata)
+        driver.delete_template("team", TEMPLATE, 10)
+        with pytest.raises(DriverDeniedError, match="PerTemplateSnapshotLocation"):
+            driver.prepare(revision(), 10)
+        control.preview_gates = gates
+        driver.prepare(revision(), 10)
+    assert control.templates[KEY].snapshot_config.storage_location

@@ -1,0 +1,210 @@
+"""An in-memory driver that injects faults and asserts that steps run in a safe order."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable
+from dataclasses import replace
+from enum import StrEnum
+from threading import RLock
+from typing import Any, TypeVar
+
+from kagent_apply.backends.substrate.driver import Actor, ActorName, ActorState
+from kagent_apply.model.errors import (
+    ActorGoneError,
+    DriverDeniedError,
+    DriverRejectedError,
+    DriverUnavailableError,
+)
+from kagent_apply.model.instance import (
+    Instance,
+    MemberProgress,
+    Operation,
+    PreparedMember,
+    PreparedRevision,
+    State,
+)
+from tests.apply.instances.clocks import ManualClock
+from tests.apply.instances.observed_store import Hook, no_hook
+
+T = TypeVar("T")
+
+
+class Fault(StrEnum):
+    """A fault to inject into one driver call."""
+
+    REQUEST_LOST = "request lost"
+    RESPONSE_LOST = "response lost"
+    SLOW = "timeout"
+    REFUSED = "refused"
+    DENIED = "denied to this service"
+    NOT_READY = "templates are not ready"
+    CRASHED = "the Actor has crashed"
+    GONE = "the Actor is gone"
+    REPLACED = "another Actor has its name"
+    NAME_CLASH = "another Actor of another template has its name"
+
+
+STOPPED_STATES = {ActorState.SUSPENDED, ActorState.CRASHED, ActorState.DELETING}
+
+
+class MemoryDriver:
+    """A fake driver that checks each call against the stored instance."""
+
+    def __init__(self, store: Any, seconds: ManualClock) -> None:
+        self.actors: dict[ActorName, Actor] = {}
+        self.created: Counter[ActorName] = Counter()
+        self.calls: list[tuple[str, str]] = []
+        self.faults: dict[int, Fault] = {}
+        self.hook: Hook = no_hook
+        self.foreign: set[str] = set()
+        self._store = store
+        self._seconds = seconds
+        self._restricted: set[str] = set()
+        self._uids = 0
+        self._lock = RLock()
+
+    def prepare(self, revision: PreparedRevision, timeout: float) -> bool:
+        return self._call(None, "prepare", timeout, lambda: True)
+
+    def actor(self, name: ActorName, timeout: float) -> Actor | None:
+        return self._call(name, "actor", timeout, lambda: self.actors.get(name))
+
+    def create(self, name: ActorName, member: PreparedMember, timeout: float) -> Actor:
+        return self._call(name, "create", timeout, lambda: self._create(name, member.actor_template))
+
+    def restrict(self, actor: Actor, member: PreparedMember, timeout: float) -> Actor:
+        assert actor.actor_template == member.actor_template
+        return self._call(actor.name, "restrict", timeout, lambda: self._restrict(actor))
+
+    def resume(self, actor: Actor, timeout: float) -> Actor:
+        return self._call(actor.name, "resume", timeout, lambda: self._resume(actor))
+
+    def suspend(self, actor: Actor, timeout: float) -> Actor:
+        return self._call(actor.name, "suspend", timeout, lambda: self._suspend(actor))
+
+    def delete(self, actor: Actor, timeout: float) -> None:
+        self._call(actor.name, "delete", timeout, lambda: self._delete(actor))
+
+    def delete_template(self, namespace: str, actor_template: str, timeout: float) -> None:
+        raise NotImplementedError
+
+    def ping(self, timeout: float) -> None:
+        raise NotImplementedError
+
+    def close(self) -> None:
+        raise NotImplementedError
+
+    def put(self, name: ActorName, template: str, state: ActorState = ActorState.SUSPENDED) -> Actor:
+        """Add an actor that belongs to no instance."""
+        self._uids += 1
+        actor = Actor(name, f"uid-{self._uids}", name.atespace, template, state)
+        self.foreign.add(actor.uid)
+        self.actors[name] = actor
+        return actor
+
+    def _create(self, name: ActorName, template: str) -> Actor:
+        if name not in self.actors:
+            self._owner(name)
+            self.put(name, template)
+            self.foreign.discard(self.actors[name].uid)
+            self.created[name] += 1
+        return self.actors[name]
+
+    def _restrict(self, actor: Actor) -> Actor:
+        self._restricted.add(self._require_actor(actor).uid)
+        return self.actors[actor.name]
+
+    def _resume(self, actor: Actor) -> Actor:
+        self._require_actor(actor)
+        assert actor.uid in self._restricted, "it runs before it is restricted"
+        owner = self._owner(actor.name)
+        assert owner.status.issued
+        (member,) = (member for member in owner.members if member.actor == actor.name.name)
+        assert member.uid == actor.uid, "it runs before its UID is stored"
+        self._assert_children_in_state(actor, "the root runs before a leaf", ActorState.RUNNING)
+        return self._move(actor, ActorState.RUNNING)
+
+    def _suspend(self, actor: Actor) -> Actor:
+        self._require_actor(actor)
+        self._assert_fenced(actor)
+        return self._move(actor, ActorState.SUSPENDED)
+
+    def _delete(self, actor: Actor) -> None:
+        self._assert_fenced(actor)
+        assert self._owner(actor.name).status.state is State.DELETING
+        now = self.actors.get(actor.name)
+        if now is not None and now.uid == actor.uid:
+            tried = ("suspend", actor.name.name) in self.calls
+            assert tried or now.state in STOPPED_STATES, "it is deleted without an attempt to suspend it"
+            del self.actors[actor.name]
+
+    def _assert_fenced(self, actor: Actor) -> None:
+        owner = self._owner(actor.name)
+        assert owner.status.issued
+        assert all(member.progress is MemberProgress.FENCED for member in owner.members), "not all are fenced"
+
+    def _assert_children_in_state(self, actor: Actor, reported: str, state: ActorState) -> None:
+        members = self._owner(actor.name).members
+        index = [member.actor for member in members].index(actor.name.name)
+        for member in members[index + 1 :]:
+            leaf = self.actors.get(ActorName(actor.name.atespace, member.actor))
+            assert leaf is None or leaf.state in {state, ActorState.CRASHED}, reported
+
+    def _move(self, actor: Actor, state: ActorState) -> Actor:
+        if self.actors[actor.name].state is not ActorState.CRASHED:
+            self.actors[actor.name] = replace(self.actors[actor.name], state=state)
+        return self.actors[actor.name]
+
+    def _require_actor(self, actor: Actor) -> Actor:
+        now = self.actors.get(actor.name)
+        if now is None or now.uid != actor.uid:
+            raise ActorGoneError("there is no such Actor", "look for it")
+        return now
+
+    def _owner(self, name: ActorName) -> Instance:
+        """Return the actor's instance, which must have an operation in progress."""
+        instances: list[Instance] = self._store.all()
+        for instance in instances:
+            if name.name in {member.actor for member in instance.members}:
+                assert instance.status.operation in set(Operation), "actor changed outside an operation"
+                return instance
+        raise AssertionError("the actor belongs to no instance")
+
+    def _call(self, name: ActorName | None, call: str, timeout: float, effect: Callable[[], T]) -> T:
+        self.hook("before", call)
+        fault = self.faults.pop(len(self.calls), None)
+        self.calls.append((call, name.name if name else ""))
+        with self._lock:
+            if fault is not None:
+                self._inject(name, fault, timeout)
+            done = effect()
+        self.hook("after", call)
+        if fault is Fault.RESPONSE_LOST:
+            raise DriverUnavailableError("Substrate is unavailable", "retry")
+        if fault is Fault.NOT_READY and call == "prepare":
+            return False  # type: ignore[return-value]
+        return done
+
+    def _inject(self, name: ActorName | None, fault: Fault, timeout: float) -> None:
+        if fault is Fault.SLOW:
+            self._seconds.now += timeout
+        if fault in {Fault.REQUEST_LOST, Fault.SLOW}:
+            raise DriverUnavailableError("Substrate is unavailable", "retry")
+        if fault is Fault.DENIED:
+            raise DriverDeniedError("Substrate does not know this service", "give it a certificate")
+        if fault is Fault.REFUSED:
+            raise DriverRejectedError("Substrate refuses it", "change something")
+        if name is not None:
+            self.damage_actor(name, fault)
+
+    def damage_actor(self, name: ActorName, fault: Fault) -> None:
+        now = self.actors.get(name)
+        if fault is Fault.CRASHED and now:
+            self.actors[name] = replace(now, state=ActorState.CRASHED)
+        elif fault is Fault.GONE:
+            self.actors.pop(name, None)
+        elif fault is Fault.REPLACED and now:
+            self.put(name, now.actor_template)
+        elif fault is Fault.NAME_CLASH:
+            self.put(name, "of-another")

@@ -1,0 +1,218 @@
+"""Trigger every operation error and check its status, reason, message and hint."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from dataclasses import replace
+
+import pytest
+from syrupy.assertion import SnapshotAssertion
+
+from kagent_apply.instances.errors import OperationError
+from kagent_apply.instances.lease import OperationLimits
+from kagent_apply.instances.waiting import _result_or_raise
+from kagent_apply.model.errors import Reason, StatusCode
+from kagent_apply.model.instance import (
+    AgentName,
+    FailureReason,
+    InstanceName,
+    LifecycleStatus,
+    Operation,
+    State,
+)
+from kagent_apply.model.requests import CreateRequest
+from kagent_apply.revisions.status import NotServed
+from kagent_apply.store.interface import StoreError
+from tests.apply.instances.memory_driver import Fault
+from tests.apply.instances.scenario import CREATION, CREATOR, OPERATIONS, TIMEOUT, Scenario
+
+Arrange = Callable[[], object]
+"""Runs a scenario that raises OperationError."""
+
+
+def after_operations(operation: Operation, *before: Operation) -> Arrange:
+
+    def arrange() -> object:
+        scenario = Scenario()
+        for each in before:
+            scenario.request(scenario.process(), each)
+        return scenario.request(scenario.process(), operation)
+
+    return arrange
+
+
+def with_fault(operation: Operation, fault: Fault, index: int = 0) -> Arrange:
+
+    def arrange() -> object:
+        scenario = Scenario()
+        scenario.advance_to(operation)
+        scenario.driver.faults[index] = fault
+        return scenario.request(scenario.process(), operation)
+
+    return arrange
+
+
+def no_revision() -> object:
+    scenario = Scenario()
+    scenario.revisions.served = NotServed("no revision of the agent serves", "commit its lock")
+    return scenario.request(scenario.process(), Operation.CREATE)
+
+
+def ref_not_read() -> object:
+    scenario = Scenario()
+    scenario.revisions.served = NotServed("the ref was not read", "retry", unknown=True)
+    return scenario.request(scenario.process(), Operation.CREATE)
+
+
+def used_for_another_agent() -> object:
+    scenario = Scenario()
+    scenario.request(scenario.process(), Operation.CREATE)
+    other = CreateRequest(AgentName("payments", "python", "other"), CREATION.request_id)
+    return scenario.process().create(CREATOR, other, TIMEOUT)
+
+
+def unknown_instance() -> object:
+    return Scenario().process().suspend(CREATOR, InstanceName("payments", "0" * 32), TIMEOUT)
+
+
+def other_creator() -> object:
+    scenario = Scenario()
+    scenario.request(scenario.process(), Operation.CREATE)
+    return scenario.process().delete("bob", scenario.instance_name(), TIMEOUT)
+
+
+def operation_in_progress() -> object:
+    scenario = Scenario()
+    scenario.driver.faults[0] = Fault.REQUEST_LOST
+    with pytest.raises(OperationError):
+        scenario.request(scenario.process(), Operation.CREATE)
+    return scenario.request(scenario.process(), Operation.DELETE)
+
+
+def after_waiting(claimed: LifecycleStatus, now: LifecycleStatus) -> Arrange:
+    """Simulate a request that finds status `now` after waiting."""
+
+    def arrange() -> object:
+        scenario = Scenario()
+        scenario.request(scenario.process(), Operation.CREATE)
+        return _result_or_raise(replace(scenario.instance(), status=now), claimed)
+
+    return arrange
+
+
+def too_many_operations() -> object:
+    process = Scenario(limits=OperationLimits(max_operations=1)).process(submit=lambda _: None)
+    with pytest.raises(OperationError):
+        process.create("first", CREATION, 10)
+    return process.create("second", CREATION, 10)
+
+
+def waited_for_too_long() -> object:
+    scenario = Scenario()
+    return scenario.request(scenario.process(submit=lambda _: None), Operation.CREATE, timeout=5)
+
+
+def while_stopping() -> object:
+    scenario = Scenario()
+    process = scenario.process()
+    process.drain(0)
+    return scenario.request(process, Operation.CREATE)
+
+
+def without_a_store() -> object:
+    scenario = Scenario()
+
+    def hook(_moment: str, _call: str) -> None:
+        raise StoreError("the store is unavailable")
+
+    scenario.store.hook = hook
+    return scenario.request(scenario.process(), Operation.CREATE)
+
+
+def with_a_bug() -> object:
+    scenario = Scenario()
+
+    def hook(_moment: str, _call: str) -> None:
+        raise KeyError("a secret")
+
+    scenario.driver.hook = hook
+    return scenario.request(scenario.process(), Operation.CREATE)
+
+
+CLAIMED = LifecycleStatus(State.READY, Operation.SUSPEND, 2)
+CREATE, SUSPEND, RESUME, DELETE = OPERATIONS
+CASES: list[tuple[Arrange, StatusCode, Reason | FailureReason]] = [
+    (no_revision, StatusCode.FAILED_PRECONDITION, Reason.NO_REVISION_SERVES),
+    (ref_not_read, StatusCode.UNAVAILABLE, Reason.REVISION_UNKNOWN),
+    (used_for_another_agent, StatusCode.ALREADY_EXISTS, Reason.REQUEST_ID_USED),
+    (after_operations(CREATE, CREATE, SUSPEND), StatusCode.FAILED_PRECONDITION, Reason.WRONG_STATE),
+    (after_operations(CREATE, CREATE, DELETE), StatusCode.FAILED_PRECONDITION, Reason.WRONG_STATE),
+    (after_operations(RESUME, CREATE), StatusCode.ABORTED, Reason.WRONG_STATE),
+    (after_operations(SUSPEND, CREATE, SUSPEND), StatusCode.ABORTED, Reason.WRONG_STATE),
+    (after_operations(DELETE, CREATE, DELETE), StatusCode.NOT_FOUND, Reason.INSTANCE_NOT_FOUND),
+    (unknown_instance, StatusCode.NOT_FOUND, Reason.INSTANCE_NOT_FOUND),
+    (other_creator, StatusCode.NOT_FOUND, Reason.INSTANCE_NOT_FOUND),
+    (operation_in_progress, StatusCode.ABORTED, Reason.OPERATION_IN_PROGRESS),
+    (
+        after_waiting(CLAIMED, LifecycleStatus(State.READY, None, 3)),
+        StatusCode.ABORTED,
+        Reason.OPERATION_SUPERSEDED,
+    ),
+    (
+        after_waiting(CLAIMED, LifecycleStatus(State.READY, None, 2)),
+        StatusCode.UNAVAILABLE,
+        Reason.OPERATION_ABANDONED,
+    ),
+    (with_fault(CREATE, Fault.NOT_READY), StatusCode.UNAVAILABLE, Reason.TEMPLATES_NOT_READY),
+    (with_fault(CREATE, Fault.REQUEST_LOST), StatusCode.UNAVAILABLE, Reason.SUBSTRATE_UNAVAILABLE),
+    (with_fault(CREATE, Fault.DENIED), StatusCode.UNAVAILABLE, Reason.SUBSTRATE_DENIED),
+    (with_fault(SUSPEND, Fault.REFUSED), StatusCode.FAILED_PRECONDITION, Reason.SUBSTRATE_REFUSED),
+    (with_fault(CREATE, Fault.REFUSED), StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_REFUSED),
+    (with_fault(SUSPEND, Fault.GONE), StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_MISSING),
+    (with_fault(SUSPEND, Fault.CRASHED), StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_CRASHED),
+    (with_fault(DELETE, Fault.NAME_CLASH), StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_MISMATCH),
+    (too_many_operations, StatusCode.UNAVAILABLE, Reason.TOO_MANY_OPERATIONS),
+    (while_stopping, StatusCode.UNAVAILABLE, Reason.SERVER_STOPPING),
+    (waited_for_too_long, StatusCode.DEADLINE_EXCEEDED, Reason.DEADLINE_EXCEEDED),
+    (without_a_store, StatusCode.INTERNAL, Reason.STORE_FAILED),
+    (with_a_bug, StatusCode.INTERNAL, Reason.INTERNAL),
+]
+
+RPC_REASONS = {
+    Reason.TASK_NOT_FOUND,
+    Reason.TASK_IN_PROGRESS,
+    Reason.TASK_FINISHED,
+    Reason.MESSAGE_ID_USED,
+    Reason.UNSUPPORTED_CONTENT,
+    Reason.PUSH_NOT_SUPPORTED,
+    Reason.VERSION_NOT_SUPPORTED,
+    Reason.INPUT_REQUIRED,
+    *(Reason.INVALID_REQUEST, Reason.MALFORMED_REQUEST, Reason.NOT_ALLOWED, Reason.LIMIT_EXCEEDED),
+    *(Reason.UNAUTHENTICATED, Reason.AUTHENTICATION_UNAVAILABLE, Reason.SHARE_NOT_FOUND),
+    *(Reason.CHECKPOINT_NOT_FOUND, Reason.TOO_MANY_CHECKPOINTS, Reason.ACTOR_UNUSABLE),
+    FailureReason.SNAPSHOT_UNUSABLE,
+    *(Reason.CHECKPOINTS_NOT_SERVED, Reason.CALL_NOT_SERVED),
+}
+"""Reasons that are tested in `tests/apply/server` and `tests/apply/checkpoints`."""
+
+
+@pytest.mark.parametrize(
+    ("arrange", "status", "reason"), CASES, ids=[f"{status} {reason}" for _, status, reason in CASES]
+)
+def test_error_status_reason_and_message(
+    arrange: Arrange, status: StatusCode, reason: Reason | FailureReason, snapshot: SnapshotAssertion
+) -> None:
+    with pytest.raises(OperationError) as caught:
+        arrange()
+    error = caught.value
+    assert (error.status, error.reason) == (status, reason)
+    assert re.sub(r"[0-9a-f-]{36}", "ID", f"{error.message} ({error.hint})") == snapshot
+    for text in (error.message, error.hint):
+        assert text
+        assert not text.endswith(".")
+        assert "secret" not in text
+
+
+def test_cases_cover_every_reason() -> None:
+    assert {reason for *_, reason in CASES} == {*Reason, *FailureReason} - RPC_REASONS

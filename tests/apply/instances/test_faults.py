@@ -1,0 +1,314 @@
+"""Inject every fault into every driver call of every operation."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from functools import cache
+from unittest.mock import patch
+
+import pytest
+
+from kagent_apply.backends.substrate.driver import ActorDriver, ActorState
+from kagent_apply.instances.errors import OperationError
+from kagent_apply.instances.events import OperationEvent, Phase, PhaseResult
+from kagent_apply.instances.service import Operations
+from kagent_apply.model.errors import DriverRejectedError, Reason, StatusCode
+from kagent_apply.model.instance import FailureReason, Operation, State
+from tests.apply.instances.memory_driver import Fault
+from tests.apply.instances.scenario import ENDS, OPERATIONS, Scenario, run_inline
+
+ACTOR_FAULTS = {
+    Fault.CRASHED: FailureReason.ACTOR_CRASHED,
+    Fault.GONE: FailureReason.ACTOR_MISSING,
+    Fault.REPLACED: FailureReason.ACTOR_MISMATCH,
+    Fault.NAME_CLASH: FailureReason.ACTOR_MISMATCH,
+}
+"""The failure reason if a read detects the fault. In later calls, a replaced actor appears as missing."""
+
+
+STATUSES = {
+    Fault.REQUEST_LOST: StatusCode.UNAVAILABLE,
+    Fault.RESPONSE_LOST: StatusCode.UNAVAILABLE,
+    Fault.REFUSED: StatusCode.FAILED_PRECONDITION,
+    Fault.DENIED: StatusCode.UNAVAILABLE,
+    Fault.NOT_READY: StatusCode.UNAVAILABLE,
+}
+"""The status returned for faults that do not affect an actor."""
+
+
+@dataclass(frozen=True)
+class Case:
+    """A fault in one call of a two-member operation."""
+
+    operation: Operation
+    index: int
+    call: str
+    fault: Fault
+    recovered: bool = False
+
+    def __str__(self) -> str:
+        where = f"{self.operation.name}, call {self.index} ({self.call})"
+        return f"{where}: {self.fault}" + (", then recovered" if self.recovered else "")
+
+
+@cache
+def _calls(operation: Operation) -> list[str]:
+    scenario = Scenario(2)
+    scenario.advance_to(operation)
+    scenario.request(scenario.process(), operation)
+    return [call for call, _ in scenario.driver.calls]
+
+
+def _cases() -> Iterator[Case]:
+    for operation in OPERATIONS:
+        for index, call in enumerate(_calls(operation)):
+            for fault in Fault:
+                if (fault is Fault.NOT_READY) <= (call == "prepare"):
+                    yield Case(operation, index, call, fault)
+                    yield Case(operation, index, call, fault, recovered=True)
+
+
+CASES = [case for case in _cases() if not case.recovered or case.fault in STATUSES]
+
+
+def _is_abandoned(case: Case) -> bool:
+    return case.operation is not Operation.CREATE and case.call == "actor"
+
+
+def _reason(case: Case) -> FailureReason | None:
+    """Return the expected failure reason, or None if the instance should not fail."""
+    if case.operation is Operation.CREATE and case.fault is Fault.REFUSED:
+        return FailureReason.ACTOR_REFUSED
+    if case.fault not in ACTOR_FAULTS or case.call == "prepare":
+        return None
+    if case.call == "create":  # The actor does not exist yet, so only a name clash matters.
+        return FailureReason.ACTOR_MISMATCH if case.fault is Fault.NAME_CLASH else None
+    if case.operation is Operation.DELETE:
+        others = case.fault in {Fault.REPLACED, Fault.NAME_CLASH} and case.call == "actor"
+        return FailureReason.ACTOR_MISMATCH if others else None
+    if case.fault is Fault.CRASHED and case.call == "restrict":
+        return FailureReason.ACTOR_CRASHED  # Detected by the following resume.
+    read = case.call == "actor" or case.fault is Fault.CRASHED
+    return ACTOR_FAULTS[case.fault] if read else FailureReason.ACTOR_MISSING
+
+
+RETRYABLE_REASONS = {
+    *(Reason.SUBSTRATE_REFUSED, Reason.SUBSTRATE_DENIED, Reason.SUBSTRATE_UNAVAILABLE),
+    Reason.TEMPLATES_NOT_READY,
+}
+"""Reasons for errors that do not fail the instance."""
+
+
+def _try_request(scenario: Scenario, operation: Operation) -> OperationError | None:
+    try:
+        result = scenario.request(scenario.process(), operation)
+    except OperationError as error:
+        return error
+    assert result.status.state is ENDS[operation]
+    return None
+
+
+@pytest.mark.parametrize("case", CASES, ids=str)
+def test_fault_at_each_call(case: Case) -> None:
+    scenario = Scenario(2)
+    scenario.advance_to(case.operation)
+    state = None if case.operation is Operation.CREATE else scenario.instance().status.state
+    scenario.driver.faults[case.index] = case.fault
+    error = _try_request(scenario, case.operation)
+    assert not scenario.driver.faults, "the call was not made"
+    reason = _reason(case)
+    if reason is not None:
+        assert error is not None
+        assert (error.status, error.reason) == (StatusCode.FAILED_PRECONDITION, reason)
+        if case.operation in {Operation.CREATE, Operation.RESUME}:
+            assert ActorState.RUNNING not in scenario.states()
+        _assert_deletable(scenario, case, reason)
+    elif case.fault in STATUSES:
+        assert error is not None
+        assert error.status is STATUSES[case.fault]
+        assert error.reason in RETRYABLE_REASONS
+        _assert_completes(scenario, case, state)
+    elif (
+        case.fault is Fault.SLOW
+        and case.call in {"resume", "suspend"}
+        and case.operation is not Operation.DELETE
+    ):
+        assert error is not None  # One such call uses up the time for the whole step.
+        assert error.status is StatusCode.UNAVAILABLE
+        _assert_completes(scenario, case, state)
+    else:
+        assert error is None
+    if scenario.instance().status.state is not State.FAILED:
+        scenario.assert_consistent()
+
+
+def _assert_deletable(scenario: Scenario, case: Case, reason: FailureReason) -> None:
+    status = scenario.instance().status
+    assert (status.state, status.operation) == (State.FAILED, None)
+    assert status.failure is not None
+    assert status.failure.reason is reason
+    others = {
+        name: actor for name, actor in scenario.driver.actors.items() if actor.uid in scenario.driver.foreign
+    }
+    deletion = _try_request(scenario, Operation.DELETE)
+    assert {name: scenario.driver.actors.get(name) for name in others} == others, (
+        "an unrelated Actor was modified"
+    )
+    if others:
+        assert deletion is not None
+        assert deletion.reason is FailureReason.ACTOR_MISMATCH
+        for name in others:
+            del scenario.driver.actors[name]
+        assert _try_request(scenario, Operation.DELETE) is None
+    else:
+        assert deletion is None
+    assert not scenario.driver.actors
+
+
+def _assert_completes(scenario: Scenario, case: Case, state: State | None) -> None:
+    status = scenario.instance().status
+    recovered = case.recovered and not _is_abandoned(case)
+    if _is_abandoned(case):
+        assert (status.state, status.operation, status.issued) == (state, None, False)
+        assert scenario.instance().lease is None
+        scenario.assert_consistent()
+    else:
+        assert (status.operation, status.issued) == (case.operation, True)
+    if recovered:
+        scenario.settle()
+    else:
+        assert _try_request(scenario, case.operation) is None
+    assert scenario.instance().status.state is ENDS[case.operation]
+
+
+@pytest.mark.parametrize(
+    ("fault", "outcome"),
+    [
+        (Fault.DENIED, PhaseResult.DENIED),
+        (Fault.REQUEST_LOST, PhaseResult.UNAVAILABLE),
+        (Fault.NOT_READY, PhaseResult.UNAVAILABLE),
+        (Fault.REFUSED, PhaseResult.FAILED),
+        (None, PhaseResult.DONE),
+    ],
+)
+def test_event_reports_outcome_of_attempt(fault: Fault | None, outcome: PhaseResult) -> None:
+    scenario, events = Scenario(), list[OperationEvent]()
+    scenario.driver.faults = {0: fault} if fault else {}
+    try:
+        scenario.request(scenario.process(on_event=events.append), Operation.CREATE)
+        reported = ""
+    except OperationError as error:
+        reported = error.message
+    assert (events[-1].phase, events[-1].outcome, events[-1].problem) == (Phase.WHOLE, outcome, reported)
+
+
+@pytest.mark.parametrize("operation", OPERATIONS)
+def test_replica_with_wrong_target_does_not_fail_instance(operation: Operation) -> None:
+    """After a mistyped `--target` is corrected, the operation must be able to continue."""
+    scenario = Scenario(2)
+    scenario.advance_to(operation)
+    scenario.driver.faults[len(_calls(operation)) - 1] = Fault.REQUEST_LOST
+    _try_request(scenario, operation)
+    scenario.seconds.now += 2 * scenario.limits.lease_seconds
+
+    def none_of(_target: str) -> ActorDriver:
+        raise DriverRejectedError("the revision is for another target", "give another `--target`")
+
+    mistaken = Operations(
+        scenario.store, scenario.revisions, none_of, clock=scenario.seconds.clock(), submit=run_inline
+    )
+    with pytest.raises(OperationError) as raised:
+        scenario.request(mistaken, operation)
+    assert (raised.value.status, raised.value.reason) == (
+        StatusCode.FAILED_PRECONDITION,
+        Reason.SUBSTRATE_REFUSED,
+    )
+    assert scenario.instance().status.operation is operation
+    scenario.settle()
+    assert scenario.instance().status.state is ENDS[operation]
+    scenario.assert_consistent()
+
+
+def test_resumed_create_detects_lost_actor() -> None:
+    scenario = Scenario(3)
+    scenario.driver.faults[4] = Fault.REQUEST_LOST  # The first call after the UIDs are stored.
+    _try_request(scenario, Operation.CREATE)
+    gone = next(iter(scenario.driver.actors))
+    del scenario.driver.actors[gone]
+    error = _try_request(scenario, Operation.CREATE)
+    assert error is not None
+    assert (error.reason, error.message) == (
+        "ActorMissing",
+        "the Actor for `billing/ledger` no longer exists",
+    )
+    assert scenario.driver.created[gone] == 1
+
+
+@pytest.mark.parametrize("operation", OPERATIONS)
+def test_persistent_error_is_returned_to_every_caller(operation: Operation) -> None:
+    scenario = Scenario()
+    scenario.advance_to(operation)
+    for _ in range(3):
+        scenario.driver.faults[len(scenario.driver.calls)] = Fault.REQUEST_LOST
+        error = _try_request(scenario, operation)
+        assert error is not None
+        assert (error.status, error.message) == (StatusCode.UNAVAILABLE, "Substrate is unavailable")
+
+
+FAILING_STATES = {
+    Operation.SUSPEND: {
+        ActorState.CRASHED: FailureReason.ACTOR_CRASHED,
+        ActorState.DELETING: FailureReason.ACTOR_MISSING,
+    },
+    Operation.RESUME: {
+        ActorState.CRASHED: FailureReason.ACTOR_CRASHED,
+        ActorState.DELETING: FailureReason.ACTOR_MISSING,
+    },
+    Operation.DELETE: {},
+}
+"""Actor states that fail each operation. It succeeds from all other states."""
+
+
+@pytest.mark.parametrize("state", ActorState)
+@pytest.mark.parametrize("operation", FAILING_STATES)
+def test_operation_handles_every_actor_state(operation: Operation, state: ActorState) -> None:
+    scenario = Scenario(2)
+    scenario.advance_to(operation)
+    for name, actor in scenario.driver.actors.items():
+        scenario.driver.actors[name] = replace(actor, state=state)
+    error = _try_request(scenario, operation)
+    assert (error.reason if error else None) == FAILING_STATES[operation].get(state)
+    if error is None:
+        scenario.assert_consistent()
+
+
+@pytest.mark.parametrize(
+    ("operation", "call", "state"),
+    [
+        (Operation.CREATE, "resume", ActorState.RESUMING),
+        (Operation.RESUME, "resume", ActorState.SUSPENDED),
+        (Operation.SUSPEND, "suspend", ActorState.SUSPENDING),
+    ],
+)
+def test_incomplete_transition_is_not_reported_as_success(
+    operation: Operation, call: str, state: ActorState
+) -> None:
+    scenario = Scenario()
+    scenario.advance_to(operation)
+    with patch.object(scenario.driver, call, lambda actor, timeout: replace(actor, state=state)):
+        error = _try_request(scenario, operation)
+    assert error is not None
+    assert (error.status, scenario.instance().status.operation) == (StatusCode.UNAVAILABLE, operation)
+    scenario.settle()
+    scenario.assert_consistent()
+
+
+def test_timed_out_call_repeats_until_step_timeout() -> None:
+    scenario = Scenario()
+    scenario.driver.faults = dict.fromkeys(range(30), Fault.SLOW)
+    error = _try_request(scenario, Operation.CREATE)
+    assert error is not None
+    assert error.status is StatusCode.UNAVAILABLE
+    assert 120 <= scenario.seconds.now <= 135
+    assert scenario.instance().status.operation is Operation.CREATE

@@ -1,0 +1,107 @@
+"""Test building access control from settings."""
+
+from __future__ import annotations
+
+import hashlib
+from pathlib import Path
+
+import pytest
+
+from kagent_apply.server.auth.access import open_access_control
+from kagent_apply.server.auth.limits import LimitExceededError
+from kagent_apply.server.auth.model import AccessConfigError, Caller, Credentials, UnauthenticatedError, Verb
+from kagent_apply.settings.model import Settings
+from tests.apply.server.auth.helpers import FakeClock, WarningLog, replace_file
+from tests.apply.server.auth.jwts import AUDIENCE, ISSUER, current_claims, jwk, key_set, sign_token
+
+HERE = "unix:"
+TOKEN = "0123456789abcdef0123456789abcdef"
+HEAD = "apiVersion: apply.kagent.dev/v1alpha1\n"
+RULES = "{rules: [{subjects: [ci], namespaces: [a], verbs: [get]}]}"
+
+
+def _tokens(path: Path, subject: str) -> Path:
+    digest = hashlib.sha256(TOKEN.encode()).hexdigest()
+    entry = f"{{tokens: [{{subject: {subject}, sha256: {digest}}}]}}"
+    return replace_file(path, f"{HEAD}kind: TokenList\nspec: {entry}\n")
+
+
+def _policy(path: Path, spec: str) -> Path:
+    return replace_file(path, f"{HEAD}kind: AccessPolicy\nspec: {spec}\n")
+
+
+def test_default_lets_local_caller_manage_own_instances() -> None:
+    access = open_access_control(Settings(), WarningLog())
+    caller = access.authenticator.authenticate(Credentials(peer=HERE))
+    assert caller == Caller("local", (), "local")
+    assert access.authorizer.allows(caller, Verb.DELETE, "anywhere")
+    assert not access.authorizer.allows(caller, Verb.ALL_CREATORS, "anywhere")
+
+
+def test_static_tokens_and_oidc_can_be_combined(tmp_path: Path) -> None:
+    keys = replace_file(tmp_path / "jwks", key_set(jwk("RS256")).decode())
+    settings = Settings(
+        tokens=_tokens(tmp_path / "tokens", "ci"),
+        oidc_issuer=ISSUER,
+        oidc_audiences=(AUDIENCE,),
+        oidc_jwks=keys,
+    )
+    authenticate = open_access_control(settings, WarningLog()).authenticator.authenticate
+    assert authenticate(Credentials(TOKEN)).subject == "ci"
+    assert authenticate(Credentials(sign_token(current_claims(ISSUER)))).subject == "alice"
+    for bad in (Credentials("guess", None, HERE), Credentials(None, None, HERE)):
+        with pytest.raises(UnauthenticatedError, match=r"not valid|is required") as caught:
+            authenticate(bad)
+        assert "token list or a bearer token from a trusted OIDC issuer" in str(caught.value.hint)
+
+
+def test_reload_applies_valid_files_and_reports_invalid_ones(tmp_path: Path) -> None:
+    settings = Settings(
+        tokens=_tokens(tmp_path / "tokens", "ci"),
+        policy=_policy(tmp_path / "policy", RULES),
+        audit=tmp_path / "audit",
+    )
+    warnings = WarningLog()
+    access = open_access_control(settings, warnings, FakeClock())
+    assert access.authorizer.allows(Caller("ci"), Verb.GET, "a")
+    assert not access.authorizer.allows(Caller("ci"), Verb.GET, "b")
+    _tokens(tmp_path / "tokens", "cd")
+    _policy(tmp_path / "policy", "{rule: []}")
+    (tmp_path / "audit").rename(tmp_path / "audit.1")
+    access.reload()
+    assert access.authenticator.authenticate(Credentials(TOKEN)).subject == "cd"
+    assert access.authorizer.allows(Caller("ci"), Verb.GET, "a")
+    assert (tmp_path / "audit").exists()
+    assert len(warnings.lines) == 1
+    access.close()
+
+
+@pytest.mark.parametrize(
+    "given",
+    [
+        {"tokens": "/"},
+        {"policy": "/"},
+        {"audit": "/"},
+        {"oidc_issuer": "http://issuer.example"},
+        {"oidc_issuer": "http://127.0.0.1@issuer.example"},
+        {"oidc_issuer": "https://[::1"},
+        {"oidc_audiences": ()},
+        {"oidc_prefix": " "},
+        {"oidc_ca": "/"},
+        {"oidc_jwks": "/"},
+        {"oidc_jwks": __file__},
+    ],
+)
+def test_invalid_configuration_is_rejected(given: dict[str, object]) -> None:
+    settings = Settings.model_validate(
+        {"oidc_issuer": "https://127.0.0.1:1", "oidc_audiences": (AUDIENCE,), **given}
+    )
+    with pytest.raises(AccessConfigError) as caught:
+        open_access_control(settings, WarningLog())
+    assert caught.value.hint or "; " in caught.value.message
+
+
+def test_limits_are_applied() -> None:
+    access = open_access_control(Settings(max_rpcs_per_caller=1), WarningLog())
+    with access.limits.admit("a"), pytest.raises(LimitExceededError), access.limits.admit("a"):
+        pass

@@ -1,0 +1,237 @@
+"""Test the audit log's format, rotation and behavior on a full disk."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+import stat
+import threading
+from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta, timezone
+from pathlib import Path
+from typing import Any
+
+import pytest
+from hypothesis import example, given
+from hypothesis import strategies as st
+
+from kagent_apply.server.auth.audit import (
+    AuditFileError,
+    AuditLog,
+    RpcRecord,
+    encode_record,
+    open_audit_file,
+    request_digest,
+)
+from kagent_apply.server.auth.model import Caller, Verb
+from tests.apply.server.auth.helpers import WarningLog
+
+STARTED = datetime(2026, 11, 30, 12, 0, 0, 123456, UTC)
+
+
+def _record(target: str = "7e0c", **given: Any) -> RpcRecord:
+    values: dict[str, Any] = {
+        "started_at": STARTED,
+        "caller": Caller("alice", ("sre",), "oidc"),
+        "method": "CreateAgentInstance",
+        "verb": Verb.CREATE,
+        "namespace": "payments",
+        "name": target,
+        "status": "OK",
+        "seconds": 0.25,
+        "peer": "ipv4:192.0.2.1:5000",
+        "request_id": "r-1",
+    }
+    return RpcRecord(**{**values, **given})
+
+
+def _lines(path: Path) -> list[Any]:
+    return [json.loads(line) for line in path.read_text().splitlines()]
+
+
+@pytest.fixture
+def path(tmp_path: Path) -> Path:
+    return tmp_path / "audit.log"
+
+
+@pytest.fixture
+def warnings() -> WarningLog:
+    return WarningLog()
+
+
+@pytest.fixture
+def log(path: Path, warnings: WarningLog) -> Iterator[AuditLog]:
+    log = AuditLog(lambda: open_audit_file(str(path)), warnings)
+    yield log
+    log.close()
+
+
+def test_record_format() -> None:
+    line = encode_record(_record(started_at=STARTED.astimezone(timezone(timedelta(hours=2)))))
+    assert line.endswith(b"\n")
+    assert json.loads(line) == {
+        "time": "2026-11-30T12:00:00.123+00:00",
+        "subject": "alice",
+        "method": "oidc",
+        "call": "CreateAgentInstance",
+        "verb": "create",
+        "namespace": "payments",
+        "target": "7e0c",
+        "request": hashlib.sha256(b"r-1").hexdigest()[:16],
+        "status": "OK",
+        "duration": 0.25,
+        "peer": "ipv4:192.0.2.1:5000",
+    }
+
+
+def test_records_unauthenticated_request() -> None:
+    entry = json.loads(encode_record(_record(caller=None, verb=None, status="UNAUTHENTICATED")))
+    assert (entry["subject"], entry["method"], entry["verb"]) == ("", "", "")
+
+
+@example("\x7f\x1b[2J\r\n\u2028\ud800", "payments")
+@given(st.text(max_size=40), st.text(max_size=20))
+def test_control_characters_are_escaped(value: str, namespace: str) -> None:
+    line = encode_record(_record(value, namespace=namespace, peer=value, caller=Caller(value)))
+    assert line.count(b"\n") == 1
+    assert all(32 <= byte < 127 for byte in line[:-1])
+    assert json.loads(line)["namespace"] == namespace
+
+
+def test_long_values_are_truncated() -> None:
+    assert len(encode_record(_record("\x00" * 100_000, peer="\U0001f600" * 100_000))) < 10_000
+
+
+def test_request_id_is_hashed() -> None:
+    assert b"hunter2" not in encode_record(_record(request_id="hunter2"))
+    assert request_digest("hunter2") == request_digest("hunter2") != request_digest("hunter3")
+
+
+def test_appends_to_private_file(path: Path, log: AuditLog) -> None:
+    log.write(_record("1"))
+    log.write(_record("2"))
+    assert [line["target"] for line in _lines(path)] == ["1", "2"]
+    assert stat.S_IMODE(path.stat().st_mode) == 0o600
+
+
+def test_restart_keeps_existing_records(path: Path, log: AuditLog) -> None:
+    log.write(_record("1"))
+    other = AuditLog(lambda: open_audit_file(str(path)), WarningLog())
+    other.write(_record("2"))
+    other.close()
+    assert [line["target"] for line in _lines(path)] == ["1", "2"]
+
+
+def test_reopen_follows_rotation(path: Path, log: AuditLog) -> None:
+    log.write(_record("1"))
+    path.rename(path.with_suffix(".1"))
+    log.write(_record("2"))
+    log.reopen()
+    log.write(_record("3"))
+    assert [line["target"] for line in _lines(path.with_suffix(".1"))] == ["1", "2"]
+    assert [line["target"] for line in _lines(path)] == ["3"]
+
+
+def test_failed_reopen_keeps_old_file(path: Path, log: AuditLog, warnings: WarningLog) -> None:
+    path.rename(path.with_suffix(".1"))
+    path.mkdir()
+    log.reopen()
+    log.write(_record("1"))
+    assert [line["target"] for line in _lines(path.with_suffix(".1"))] == ["1"]
+    assert len(warnings.lines) == 1
+    assert "old audit log" in warnings.lines[0]
+
+
+@pytest.mark.parametrize("kind", ["link", "directory", "pipe", "readable", "nowhere", "nul"])
+def test_rejects_unsafe_file(path: Path, kind: str) -> None:
+    if kind == "link":
+        path.symlink_to(path.with_suffix(".target"))
+    elif kind == "directory":
+        path.mkdir()
+    elif kind == "pipe":
+        os.mkfifo(path)
+    elif kind == "readable":
+        path.touch()
+        path.chmod(0o644)
+    name = {"nowhere": f"{path}/x/y", "nul": "a\0b"}.get(kind, str(path))
+    with pytest.raises(AuditFileError):
+        open_audit_file(name)
+    assert not path.with_suffix(".target").exists()
+
+
+def test_accepts_group_readable_file(path: Path) -> None:
+    path.touch()
+    path.chmod(0o640)
+    os.close(open_audit_file(str(path)))
+    assert stat.S_IMODE(path.stat().st_mode) == 0o640
+
+
+def test_lost_records_are_reported_after_disk_recovers(
+    path: Path, log: AuditLog, warnings: WarningLog, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    write, free_bytes = os.write, [20]
+
+    def nearly_full(descriptor: int, data: bytes) -> int:
+        if not free_bytes[0]:
+            raise OSError(28, "No space left on device")
+        taken, free_bytes[0] = data[: free_bytes[0]], max(0, free_bytes[0] - len(data))
+        return write(descriptor, taken)
+
+    monkeypatch.setattr(os, "write", nearly_full)
+    for target in "123":
+        log.write(_record(target))
+    assert log.lost == 3
+    assert len(warnings.lines) == 1
+    free_bytes[0] = 10_000
+    log.write(_record("4"))
+    log.write(_record("5"))
+    torn, *rest = path.read_text().splitlines()
+    assert torn == encode_record(_record("1"))[:20].decode()
+    assert [line.get("lost", line.get("target")) for line in map(json.loads, rest)] == [3, "4", "5"]
+    assert warnings.lines[1:] == ["the audit log is writable again; records lost: 3"]
+
+
+def test_partial_line_is_terminated_on_open(path: Path) -> None:
+    path.write_bytes(b'{"time":"2026')
+    path.chmod(0o600)
+    log = AuditLog(lambda: open_audit_file(str(path)), WarningLog())
+    log.write(_record("1"))
+    log.close()
+    assert json.loads(path.read_text().splitlines()[1])["target"] == "1"
+
+
+def test_write_to_full_device_does_not_raise() -> None:
+    warnings = WarningLog()
+    log = AuditLog(lambda: os.open("/dev/full", os.O_WRONLY), warnings)
+    log.write(_record())
+    log.close()
+    assert log.lost == 1
+    assert "cannot write" in warnings.lines[0]
+
+
+def test_concurrent_writes_do_not_interleave(path: Path, log: AuditLog) -> None:
+    def write(name: str) -> None:
+        for at in range(50):
+            log.write(_record(f"{name}-{at}"))
+
+    threads = [threading.Thread(target=write, args=(name,)) for name in "abcd"]
+    for thread in threads:
+        thread.start()
+    for thread in threads:
+        thread.join()
+    assert sorted(line["target"] for line in _lines(path)) == sorted(
+        f"{a}-{n}" for a in "abcd" for n in range(50)
+    )
+
+
+def test_can_write_to_pipe() -> None:
+    read, write = os.pipe()
+    log = AuditLog(lambda: os.dup(write), WarningLog())
+    log.write(_record("1"))
+    log.reopen()
+    log.write(_record("2"))
+    log.close()
+    os.close(write)
+    with os.fdopen(read) as stream:
+        assert [json.loads(line)["target"] for line in stream] == ["1", "2"]

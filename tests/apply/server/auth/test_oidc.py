@@ -1,0 +1,278 @@
+"""Test OIDC tokens, including known attacks, and fetching an issuer's keys."""
+
+from __future__ import annotations
+
+import hmac
+import json
+import ssl
+import threading
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+import jwt
+import pytest
+import trustme
+
+from kagent_apply.server.auth import oidc
+from kagent_apply.server.auth.authn import EXPIRED_TOKEN, INVALID_TOKEN, Rejected
+from kagent_apply.server.auth.model import AuthenticationUnavailableError, Caller, Credentials, Issuer
+from kagent_apply.server.auth.oidc import MAX_KEY_AGE_SECONDS, REFRESH_SECONDS, open_issuer
+from tests.apply.server.auth.helpers import FakeClock, WarningLog, replace_file
+from tests.apply.server.auth.jwts import (
+    AUDIENCE,
+    ISSUER,
+    assemble_token,
+    current_claims,
+    jwk,
+    key_set,
+    private_jwk,
+    private_key,
+    public_pem,
+    sign_token,
+)
+from tests.servers import Request, serving
+
+ALICE = Caller("alice", (), "oidc")
+FUTURE = 4_000_000_000
+
+Result = Caller | Rejected | None
+Identify = Callable[..., Result]
+
+
+@pytest.fixture(autouse=True)
+def patient(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(oidc, "_TIMEOUT_SECONDS", 60)
+
+
+@pytest.fixture
+def identify(tmp_path: Path) -> Identify:
+    """Return a function that checks a token against keys in a file."""
+
+    def check(token: str | None, *keys: Any, **settings: str) -> Result:
+        path = replace_file(tmp_path / "keys", key_set(*(keys or (jwk("RS256"), jwk("ES256", "e")))).decode())
+        issuer = Issuer(ISSUER, (AUDIENCE, "other"), str(path), **settings)
+        return open_issuer(issuer, WarningLog(), FakeClock()).identify(Credentials(token))
+
+    return check
+
+
+@pytest.mark.parametrize("algorithm", oidc.ALGORITHMS)
+def test_supported_algorithms(identify: Identify, algorithm: str) -> None:
+    key = jwk(algorithm, alg=algorithm)
+    assert identify(sign_token(current_claims(), algorithm), key) == ALICE
+    assert identify(sign_token(current_claims(), algorithm, number=1), key) == INVALID_TOKEN
+
+
+@pytest.mark.parametrize(
+    ("given", "expected"),
+    [
+        ({"aud": ["x", "other"]}, ALICE),
+        ({"exp": 0}, EXPIRED_TOKEN),
+        ({"exp": None}, INVALID_TOKEN),
+        ({"exp": float("inf")}, INVALID_TOKEN),
+        ({"nbf": FUTURE}, INVALID_TOKEN),
+        ({"aud": None}, INVALID_TOKEN),
+        ({"aud": "kagent"}, INVALID_TOKEN),
+        ({"sub": None}, INVALID_TOKEN),
+        ({"sub": ""}, INVALID_TOKEN),
+        ({"sub": "a\nb"}, INVALID_TOKEN),
+        ({"iss": f"{ISSUER}/"}, None),
+        ({"iss": [ISSUER]}, None),
+    ],
+)
+def test_claim_validation(identify: Identify, given: dict[str, Any], expected: Result) -> None:
+    assert identify(sign_token(current_claims(**given))) == expected
+
+
+def test_tolerates_clock_skew(identify: Identify) -> None:
+    assert identify(sign_token(current_claims(nbf=time.time() + oidc.CLOCK_SKEW_SECONDS))) == ALICE
+
+
+@pytest.mark.parametrize(
+    ("claim", "groups"),
+    [(["sre", "dev"], ("corp:sre", "corp:dev")), ("sre", ("corp:sre",)), (None, ()), ([7], None), ({}, None)],
+)
+def test_groups_and_prefix(identify: Identify, claim: object, groups: tuple[str, ...] | None) -> None:
+    token = sign_token(current_claims(g=claim))
+    expected = INVALID_TOKEN if groups is None else Caller("corp:alice", groups, "oidc")
+    assert identify(token, groups_claim="g", prefix="corp:") == expected
+    assert identify(token) == ALICE
+
+
+def _signed_with_hmac(secret: bytes) -> str:
+    header, claims = {"alg": "HS256", "kid": "k1"}, current_claims()
+    signed = assemble_token(header, claims).removesuffix(".")
+    return assemble_token(header, claims, hmac.digest(secret, signed.encode(), "sha256"))
+
+
+@pytest.mark.parametrize(
+    "token",
+    [
+        lambda: assemble_token({"alg": "none", "kid": "k1"}, current_claims()),
+        lambda: _signed_with_hmac(public_pem()),
+        lambda: sign_token(current_claims(exp=0), number=1),
+        lambda: sign_token(current_claims(), kid="unknown"),
+        lambda: sign_token(current_claims(), kid=None),
+        lambda: sign_token(current_claims(), kid="e"),
+        lambda: sign_token(current_claims(), number=1, jwk=jwk("RS256", number=1)),
+        lambda: sign_token(current_claims(), typ="logout+jwt"),
+    ],
+)
+def test_rejects_forged_token(identify: Identify, token: Callable[[], str]) -> None:
+    assert identify(token()) == INVALID_TOKEN
+
+
+@pytest.mark.filterwarnings("ignore::jwt.warnings.InsecureKeyLengthWarning")
+def test_ignores_unsafe_keys(identify: Identify) -> None:
+    weak = jwt.encode(current_claims(), private_key("RS256", bits=1024), "RS256", {"kid": "k1"})
+    for token, key in (
+        (sign_token(current_claims()), private_jwk("RS256", "k1")),
+        (sign_token(current_claims()), jwk("RS256", use="enc")),
+        (weak, jwk("RS256", bits=1024)),
+        (_signed_with_hmac(bytes(33)), {"kty": "oct", "kid": "k1", "k": "A" * 44}),
+    ):
+        assert identify(token, key, jwk("ES256", "e")) == INVALID_TOKEN
+
+
+def test_accepts_access_token_without_key_id_if_there_is_one_key(identify: Identify) -> None:
+    assert identify(sign_token(current_claims(), kid=None, typ="at+JWT"), jwk("RS256", None)) == ALICE
+
+
+@pytest.mark.parametrize(
+    "token",
+    [
+        None,
+        "opaque",
+        "a.b.c",
+        "é.é.é",
+        assemble_token({}, [ISSUER]),
+        assemble_token({"kid": 7}, {"iss": ISSUER}),
+    ],
+)
+def test_malformed_token_is_left_to_next_method(identify: Identify, token: str | None) -> None:
+    assert identify(token) is None
+
+
+@dataclass
+class Provider:
+    """An issuer that serves its keys only as `application/jwk-set+json`, as kube-apiserver does."""
+
+    keys: bytes = field(default_factory=lambda: key_set(jwk("RS256")))
+    discovery: dict[str, Any] = field(default_factory=dict)
+    status: int = 200
+    before_reply: Callable[[], object] = lambda: None
+    fetches: int = 0
+    url: str = ""
+    ca_file: str = ""
+    clock: FakeClock = field(default_factory=FakeClock)
+    warnings: WarningLog = field(default_factory=WarningLog)
+    _method: oidc.OidcAuth | None = None
+
+    def __call__(self, request: Request) -> None:
+        if request.path == "/.well-known/openid-configuration":
+            document = {"issuer": self.url, "jwks_uri": f"{self.url}/keys", **self.discovery}
+            request.reply(json.dumps(document).encode())
+        elif "application/jwk-set+json" in request.headers["Accept"]:
+            self.fetches += 1
+            self.before_reply()
+            request.reply(self.keys, status=self.status, Location=f"{self.url}/elsewhere")
+        else:
+            request.reply(status=406)
+
+    def identify(self, **signing: Any) -> Result:
+        issuer = Issuer(self.url, (AUDIENCE,), ca_file=self.ca_file)
+        if self._method is None:
+            threads = set(threading.enumerate())
+            self._method = open_issuer(issuer, self.warnings, self.clock)
+            for thread in set(threading.enumerate()) - threads:
+                if thread.name == "oidc-keys":
+                    thread.join()
+        return self._method.identify(Credentials(sign_token(current_claims(self.url), **signing)))
+
+
+@pytest.fixture
+def provider(tmp_path: Path) -> Iterator[Provider]:
+    authority, context = trustme.CA(), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    authority.issue_cert("127.0.0.1").configure_cert(context)
+    authority.cert_pem.write_to_path(tmp_path / "ca.pem")
+    created = Provider(ca_file=str(tmp_path / "ca.pem"))
+    with serving(created, context) as server:
+        created.url = server.url
+        yield created
+
+
+def test_discovers_the_keys_of_a_kubernetes_issuer(provider: Provider) -> None:
+    assert (provider.identify(), provider.identify(number=1)) == (ALICE, INVALID_TOKEN)
+    assert (provider.fetches, provider.warnings.lines) == (1, [])
+
+
+def test_unknown_keys_cause_one_fetch_per_cooldown(provider: Provider) -> None:
+    assert provider.identify() == ALICE
+    provider.keys = key_set(jwk("RS256", "k2", number=1))
+    provider.clock.now += 10
+    assert {provider.identify(kid=f"guess {number}") for number in range(10)} == {INVALID_TOKEN}
+    assert (provider.identify(kid="k2", number=1), provider.fetches) == (ALICE, 2)
+
+
+def test_revoked_key_is_rejected_after_refresh(provider: Provider) -> None:
+    assert provider.identify() == ALICE
+    provider.keys = key_set(jwk("RS256", "k2", number=1))
+    provider.clock.now += REFRESH_SECONDS
+    assert provider.identify() == INVALID_TOKEN
+
+
+def test_cached_keys_work_during_outage_until_they_are_too_old(provider: Provider) -> None:
+    assert provider.identify() == ALICE
+    provider.status = 503
+    provider.clock.now += REFRESH_SECONDS
+    assert provider.identify() == ALICE
+    with pytest.raises(AuthenticationUnavailableError):
+        provider.identify(kid="new")
+    provider.clock.now += MAX_KEY_AGE_SECONDS
+    with pytest.raises(AuthenticationUnavailableError):
+        provider.identify()
+    assert len(provider.warnings.lines) == 1
+    provider.status = 200
+    provider.clock.now += 10
+    assert provider.identify() == ALICE
+
+
+def test_slow_issuer_delays_only_one_request(provider: Provider) -> None:
+    assert provider.identify() == ALICE
+    gate = threading.Barrier(2, timeout=60)
+    provider.before_reply = lambda: (gate.wait(), gate.wait())
+    provider.clock.now += REFRESH_SECONDS
+    with ThreadPoolExecutor(1) as pool:
+        refreshing = pool.submit(provider.identify)
+        gate.wait()
+        assert provider.identify() == ALICE
+        with pytest.raises(AuthenticationUnavailableError):
+            provider.identify(kid="new")
+        gate.wait()
+        assert refreshing.result() == ALICE
+
+
+@pytest.mark.parametrize(
+    ("fault", "problem"),
+    [
+        ({"ca_file": ""}, "certificate"),
+        ({"status": 302}, "302"),
+        ({"keys": b"<html>"}, "Expecting value"),
+        ({"keys": b'{"keys": [7]}'}, "keys"),
+        ({"discovery": {"issuer": "https://evil.example"}}, "different issuer"),
+        ({"discovery": {"jwks_uri": "http://127.0.0.1:1/keys"}}, "jwks_uri"),
+        ({"discovery": {"jwks_uri": "file:///etc/passwd"}}, "jwks_uri"),
+        ({"discovery": {"jwks_uri": None}}, "jwks_uri"),
+    ],
+)
+def test_faulty_issuer_is_unavailable(provider: Provider, fault: dict[str, Any], problem: str) -> None:
+    vars(provider).update(fault)
+    with pytest.raises(AuthenticationUnavailableError):
+        provider.identify()
+    (warning,) = provider.warnings.lines
+    assert problem in warning.partition(": ")[2]
+    assert provider.fetches <= 1

@@ -1,0 +1,173 @@
+"""Test policy parsing, rule matching and share permissions."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+from syrupy.assertion import SnapshotAssertion
+
+from kagent_apply.model.instance import Permission
+from kagent_apply.server.auth.files import InvalidFileError, WatchedFile
+from kagent_apply.server.auth.model import Caller, Verb
+from kagent_apply.server.auth.policy import (
+    WILDCARD_VERBS,
+    Policy,
+    PolicyFile,
+    PolicyRule,
+    SharedAction,
+    default_policy,
+    parse_policy,
+    share_permits,
+)
+from tests.apply.server.auth.helpers import FakeClock, WarningLog, replace_file
+
+HEAD = "apiVersion: apply.kagent.dev/v1alpha1\nkind: AccessPolicy\nspec:\n  rules:\n"
+RULES = """\
+  - subjects: [alice]
+    namespaces: [payments, billing]
+    verbs: [create, get]
+  - groups: [sre]
+    namespaces: ["*"]
+    verbs: ["*", all-creators]
+  - subjects: ["*"]
+    namespaces: [sandbox]
+    verbs: ["*"]
+"""
+ALICE, BOB = Caller("alice"), Caller("bob", ("dev", "sre"))
+EVE = Caller("eve", ("srex",))
+
+
+NAMES = st.sampled_from(["a", "b", "c"])
+PATTERNS = st.frozensets(st.sampled_from(["a", "b", "*"]), max_size=2)
+
+
+@pytest.mark.parametrize(
+    ("caller", "verb", "namespace", "allowed"),
+    [
+        (ALICE, "create", "payments", True),
+        (ALICE, "get", "billing", True),
+        (ALICE, "delete", "payments", False),
+        (ALICE, "create", "payment", False),
+        (ALICE, "delete", "sandbox", True),
+        (ALICE, "all-creators", "sandbox", False),
+        (BOB, "delete", "payments", True),
+        (BOB, "all-creators", "anything", True),
+        (EVE, "get", "payments", False),
+        (EVE, "list", "sandbox", True),
+        (Caller("*"), "get", "payments", False),
+        (Caller("Alice"), "get", "payments", False),
+        (Caller("sre"), "get", "billing", False),
+        (Caller("x", ("alice",)), "get", "payments", False),
+        (Caller("x", ("*",)), "get", "payments", False),
+    ],
+)
+def test_rule_matching(caller: Caller, verb: str, namespace: str, allowed: bool) -> None:
+    assert (
+        parse_policy("policy", (HEAD + RULES).encode()).allows(caller, Verb(verb), namespace, "x") is allowed
+    )
+
+
+@pytest.mark.parametrize("verb", list(Verb))
+def test_default_policy_denies_only_all_creators(verb: Verb) -> None:
+    assert default_policy().allows(Caller("anybody"), verb, "anywhere") is (verb is not Verb.ALL_CREATORS)
+
+
+@pytest.mark.parametrize(
+    ("rule", "line"),
+    [
+        ("- {subjects: [a], namespaces: [b], verbs: [get], verb: [list]}", 5),
+        ("- subjects: [a]\n    namespace: [b]\n    verbs: [get]", 6),
+        ("- {namespaces: [b], verbs: [get]}", 5),
+        ("- {subjects: [a], verbs: [get]}", 5),
+        ("- {subjects: [a], namespaces: [b]}", 5),
+        ("- {subjects: [a], namespaces: [], verbs: [get]}", 5),
+        ("- {subjects: [a], namespaces: [b], verbs: [suspend]}", 5),
+        ("- {subjects: [a], namespaces: [pay-*], verbs: [get]}", 5),
+        ("- {subjects: a, namespaces: [b], verbs: [get]}", 5),
+        ("- {subjects: [7], namespaces: [b], verbs: [get], 7: x}", 5),
+        ("- sre", 5),
+        ("  a: b", 4),
+    ],
+)
+def test_invalid_policy_reports_line(rule: str, line: int, snapshot: SnapshotAssertion) -> None:
+    with pytest.raises(InvalidFileError) as caught:
+        parse_policy("policy.yaml", f"{HEAD}  {rule}\n".encode())
+    assert caught.value.problems[-1].line == line
+    assert str(caught.value) == snapshot
+
+
+def test_reports_all_errors_at_once() -> None:
+    with pytest.raises(InvalidFileError) as caught:
+        parse_policy("policy.yaml", b"apiVersion: v1\nkind: Policy\nspec:\n  rule: []\n")
+    assert [problem.line for problem in caught.value.problems] == [1, 2, 3, 4]
+
+
+def test_empty_policy_denies_everything() -> None:
+    policy = parse_policy("policy", f"{HEAD.rstrip()} []\n".encode())
+    assert not any(policy.allows(BOB, verb, "payments") for verb in Verb)
+
+
+def test_invalid_reload_keeps_previous_policy(tmp_path: Path) -> None:
+    clock, warnings = FakeClock(), WarningLog()
+    path = replace_file(tmp_path / "policy", HEAD + RULES, 0o644)
+    policy = PolicyFile(WatchedFile(str(path), parse_policy, warnings, clock, private=False))
+    assert policy.allows(ALICE, Verb.GET, "payments")
+    replace_file(path, "rules: []\n", 0o644)
+    clock.now += 1
+    assert policy.allows(ALICE, Verb.GET, "payments")
+    assert len(warnings.lines) == 1
+    replace_file(path, f"{HEAD.rstrip()} []\n", 0o644)
+    clock.now += 1
+    assert not policy.allows(ALICE, Verb.GET, "payments")
+
+
+RULE = st.builds(PolicyRule, PATTERNS, PATTERNS, PATTERNS, st.frozensets(st.sampled_from(list(Verb))))
+CALLER = st.builds(Caller, NAMES, st.lists(NAMES, max_size=2).map(tuple))
+
+
+@given(
+    rules=st.lists(RULE, max_size=4),
+    more=RULE,
+    caller=CALLER,
+    verb=st.sampled_from(list(Verb)),
+    namespace=NAMES,
+)
+def test_rules_are_additive_and_unordered(
+    rules: list[PolicyRule], more: PolicyRule, caller: Caller, verb: Verb, namespace: str
+) -> None:
+    before = Policy(tuple(rules)).allows(caller, verb, namespace)
+    after = Policy((more, *rules)).allows(caller, verb, namespace)
+    assert after == (before or Policy((more,)).allows(caller, verb, namespace))
+    assert Policy(tuple(reversed(rules))).allows(caller, verb, namespace) == before
+
+
+@settings(max_examples=60)
+@given(rules=st.lists(RULE, max_size=4), caller=CALLER, verb=st.sampled_from(list(Verb)), namespace=NAMES)
+def test_unlisted_verb_is_denied(rules: list[PolicyRule], caller: Caller, verb: Verb, namespace: str) -> None:
+    policy = Policy(
+        tuple(PolicyRule(rule.subjects, rule.groups, rule.namespaces, rule.verbs - {verb}) for rule in rules)
+    )
+    assert not policy.allows(caller, verb, namespace)
+    assert not Policy(()).allows(caller, verb, namespace)
+
+
+def test_wildcard_excludes_all_creators() -> None:
+    assert WILDCARD_VERBS | {Verb.ALL_CREATORS} == set(Verb)
+
+
+@pytest.mark.parametrize(
+    ("action", "read_only"),
+    [
+        (SharedAction.GET, True),
+        (SharedAction.LIST, True),
+        (SharedAction.SUBSCRIBE, True),
+        (SharedAction.SEND, False),
+        (SharedAction.CANCEL, False),
+    ],
+)
+def test_share_permissions(action: SharedAction, read_only: bool) -> None:
+    assert share_permits(Permission.READ_ONLY, action) is read_only
+    assert share_permits(Permission.READ_WRITE, action)

@@ -1,0 +1,120 @@
+"""Test the log level and fields of each kind of event."""
+
+from __future__ import annotations
+
+import logging
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from kagent_apply.controller.events import ControllerEvent, EventKind
+from kagent_apply.instances.events import OperationEvent, Phase, PhaseResult
+from kagent_apply.model.instance import AgentName, InstanceName, Operation
+from kagent_apply.revisions import status as revisions
+from kagent_apply.server.telemetry.events import CONTROLLER_MESSAGES, EventReporter
+from tests.apply.server.telemetry.scraping import new_metrics
+
+_INSTANCE = InstanceName("team", "0b9c2f6e-5d8a-4a8e-a0b4-4f9a52b7e9aa")
+_AGENT = AgentName("team", "python", "researcher")
+_SYNCED = revisions.InitialSyncDone("c", 1, 0, None)
+_PROMOTED = revisions.RevisionPromoted(_AGENT, "r", "c")
+_PROBLEM = revisions.PairProblem(_AGENT, "merge conflict", "c0ffee")
+
+
+@pytest.fixture
+def reporter(caplog: pytest.LogCaptureFixture) -> EventReporter:
+    caplog.set_level(logging.DEBUG, "kagent_apply")
+    return EventReporter(new_metrics())
+
+
+def _event(outcome: str, **changes: Any) -> OperationEvent:
+    return replace(
+        OperationEvent(Operation.CREATE, _INSTANCE, Phase.WHOLE, 1.0, PhaseResult(outcome)), **changes
+    )
+
+
+def _levels(caplog: pytest.LogCaptureFixture) -> str:
+    return " ".join(record.levelname for record in caplog.records)
+
+
+@pytest.mark.parametrize(
+    ("events", "levels"),
+    [
+        ([_event("done"), _event("lost"), _event("stopped")], "INFO INFO INFO"),
+        ([_event("internal", error="KeyError")], "ERROR"),
+        ([_event("unavailable", phase=Phase.RESUME)], ""),
+        ([_event("done", phase=Phase.TAKE_OVER)], "INFO"),
+        ([_event("unavailable"), _event("unavailable"), _event("failed")], "WARNING DEBUG WARNING"),
+        ([_event("refused"), _event("done"), _event("refused")], "WARNING INFO WARNING"),
+        ([_event("refused"), _event("refused", instance=InstanceName("team", "other"))], "WARNING WARNING"),
+    ],
+)
+def test_operation_levels(
+    reporter: EventReporter, events: list[OperationEvent], levels: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    for event in events:
+        reporter.on_operation(event)
+    assert _levels(caplog) == levels
+
+
+@pytest.mark.parametrize(
+    ("events", "levels"),
+    [
+        ([_PROMOTED, _PROBLEM], "DEBUG DEBUG"),
+        ([_SYNCED, _PROMOTED, _PROBLEM, replace(_PROBLEM, problem="")], "INFO INFO WARNING INFO"),
+        ([revisions.InitialSyncDone("c", 999, 1, _PROBLEM)], "WARNING"),
+        ([revisions.PairWithdrawn(_AGENT, "c")], "INFO"),
+        ([revisions.RefProblem("not found"), revisions.RefProblem("")], "WARNING INFO"),
+        ([revisions.RefRead("c")], ""),
+        ([revisions.CommitRead("c", 3)], "INFO"),
+        ([revisions.ListingProblem("invalid", "c"), revisions.CacheWriteFailed("full")], "WARNING WARNING"),
+    ],
+)
+def test_revision_levels(
+    reporter: EventReporter,
+    events: list[revisions.RevisionEvent],
+    levels: str,
+    caplog: pytest.LogCaptureFixture,
+) -> None:
+    for event in events:
+        reporter.on_revision(event)
+    assert _levels(caplog) == levels
+
+
+def test_only_internal_rpc_errors_are_logged_as_errors(
+    reporter: EventReporter, caplog: pytest.LogCaptureFixture
+) -> None:
+    reporter.on_rpc("S/M", "OK", 1.0)
+    reporter.on_rpc("S/M", "UNAVAILABLE", 1.0)
+    reporter.on_rpc("S/M", "INTERNAL", 1.0, "id", "KeyError at x:1")
+    assert _levels(caplog) == "DEBUG DEBUG ERROR"
+    assert vars(caplog.records[2]).items() >= {"incident": "id", "cause": "KeyError at x:1"}.items()
+
+
+def test_only_failed_operations_log_a_problem(
+    reporter: EventReporter, caplog: pytest.LogCaptureFixture
+) -> None:
+    for outcome in ("denied", "failed", "done", "stopped"):
+        reporter.on_operation(_event(outcome, problem="cause"))
+    assert [vars(record).get("problem") for record in caplog.records] == ["cause", "cause", None, None]
+
+
+def test_fields_identify_instance_or_pair(reporter: EventReporter, caplog: pytest.LogCaptureFixture) -> None:
+    reporter.on_operation(_event("internal", error="KeyError"))
+    reporter.on_revision(_PROBLEM)
+    operation, pair = (vars(record).items() for record in caplog.records)
+    assert operation >= {"namespace": "team", "instance": _INSTANCE.id, "error": "KeyError"}.items()
+    assert pair >= {"harness": "python", "problem": "merge conflict", "commit": "c0ffee"}.items()
+
+
+def test_controller_warns_once_until_recovery(
+    reporter: EventReporter, caplog: pytest.LogCaptureFixture
+) -> None:
+    for kind in ("watch-failed", "watch-failed", "synced", "watch-failed", "status-written", "failed"):
+        reporter.on_controller(ControllerEvent(EventKind(kind), "timeout", "actortemplates.ate.dev", "team"))
+    assert _levels(caplog) == "WARNING DEBUG INFO WARNING DEBUG WARNING"
+
+
+def test_every_controller_event_has_a_message() -> None:
+    assert set(CONTROLLER_MESSAGES) == set(EventKind)

@@ -1,0 +1,189 @@
+"""Test metric values, cardinality limits and the metrics table in the operating guide."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from kagent_apply.instances.events import OperationEvent, Phase, PhaseResult
+from kagent_apply.model.instance import InstanceName, Operation, State
+from kagent_apply.revisions.status import RefRead
+from kagent_apply.server.telemetry.events import EventReporter
+from kagent_apply.server.telemetry.metrics import (
+    COUNT_CACHE_SECONDS,
+    MAX_PAIR_SERIES,
+    AuditMetrics,
+    InstanceMetrics,
+    PairMetrics,
+)
+from kagent_apply.store.interface import StoreError
+from tests.apply.server.telemetry.pairs import Index, pair
+from tests.apply.server.telemetry.scraping import new_metrics, scrape, value
+from tests.docs.markdown import read_page, sections
+
+_CREATE = "kagent.api.v1alpha1.AgentInstanceService", "CreateAgentInstance"
+_INSTANCE = InstanceName("team", "0b9c2f6e-5d8a-4a8e-a0b4-4f9a52b7e9aa")
+
+
+def test_rpc_metrics() -> None:
+    metrics = new_metrics()
+    service, method = _CREATE
+    for code, seconds in (("OK", 0.04), ("OK", 3.0), ("UNAVAILABLE", 100.0)):
+        metrics.record_rpc_start()
+        metrics.record_rpc(f"/{service}/{method}", code, seconds)
+    metrics.record_rpc_start()
+    found = scrape(metrics.registry)
+    assert value(found, "rpcs_total", service=service, method=method, code="OK") == 2
+    assert value(found, "rpcs_total", service=service, method=method, code="UNAVAILABLE") == 1
+    assert value(found, "rpc_seconds_bucket", service=service, method=method, le="0.05") == 1
+    assert value(found, "rpc_seconds_bucket", service=service, method=method, le="5.0") == 2
+    assert value(found, "rpc_seconds_count", service=service, method=method) == 3
+    assert value(found, "rpcs_in_flight") == 1
+
+
+def test_operations_and_steps_are_counted_separately() -> None:
+    metrics = new_metrics()
+    reporter = EventReporter(metrics)
+    for operation, phase, seconds, outcome in (
+        (Operation.CREATE, Phase.RESUME, 0.5, PhaseResult.DONE),
+        (Operation.CREATE, Phase.WHOLE, 2.0, PhaseResult.DONE),
+        (Operation.DELETE, Phase.WHOLE, 2.0, PhaseResult.UNAVAILABLE),
+    ):
+        reporter.on_operation(OperationEvent(operation, _INSTANCE, phase, seconds, outcome))
+    found = scrape(metrics.registry)
+    assert value(found, "operation_steps_total", operation="CREATE", step="resume", outcome="done") == 1
+    assert value(found, "operation_step_seconds_sum", operation="CREATE", step="resume") == 0.5
+    assert value(found, "operations_total", operation="CREATE", outcome="done") == 1
+    assert value(found, "operations_total", operation="DELETE", outcome="unavailable") == 1
+    assert value(found, "operation_seconds_sum", operation="CREATE") == 2.0
+
+
+def test_takeover_audit_and_ref_metrics() -> None:
+    metrics = new_metrics()
+    lost = [0]
+    metrics.registry.register(AuditMetrics(lambda: lost[0]))
+    reporter = EventReporter(metrics)
+    assert value(scrape(metrics.registry), "ref_read_timestamp_seconds") == 0
+    reporter.on_operation(OperationEvent(Operation.CREATE, _INSTANCE, Phase.TAKE_OVER, 0, PhaseResult.DONE))
+    reporter.on_revision(RefRead("c"))
+    lost[0] = 7
+    found = scrape(metrics.registry)
+    assert value(found, "leases_taken_over_total") == 1
+    assert value(found, "audit_write_failures_total") == 7
+    assert (value(found, "ref_read_timestamp_seconds") or 0) > 1_700_000_000
+    assert value(found, "build_info", version="1.2.3") == 1
+
+
+class CountingStore:
+    """A store that counts its queries, and raises `down` if it is set."""
+
+    def __init__(self) -> None:
+        self.queries = 0
+        self.down: Exception | None = None
+        self.states: dict[State, int] = {}
+
+    def counts(self) -> dict[State, int]:
+        self.queries += 1
+        if self.down is not None:
+            raise self.down
+        return self.states
+
+
+def test_instance_counts_are_cached() -> None:
+    metrics, store, now = new_metrics(), CountingStore(), [100.0]
+    metrics.registry.register(InstanceMetrics(store.counts, lambda: now[0]))
+    store.states = {State.READY: 2, State.FAILED: 1}
+    for _ in range(3):
+        found = scrape(metrics.registry)
+        assert [value(found, "instances", state=state.name) for state in State] == [0, 2, 0, 1, 0, None]
+    assert store.queries == 1
+    store.down = StoreError("the store does not answer")
+    now[0] += COUNT_CACHE_SECONDS
+    found = scrape(metrics.registry)
+    assert value(found, "instances", state="READY") is None
+    assert value(found, "build_info", version="1.2.3") == 1, "the other metrics are there"
+
+
+@pytest.mark.parametrize(
+    ("serving", "committed", "problem", "state"),
+    [
+        ("r2", "r2", "", "serving"),
+        ("r1", "r2", "the lock is in conflict", "behind"),
+        ("r2", "r2", "a manifest is missing", "behind"),
+        ("r1", "", "the lock cannot be read", "behind"),
+        ("", "r2", "the ActorTemplates are not ready", "not_serving"),
+        ("", "", "the lock cannot be read", "not_serving"),
+    ],
+)
+def test_pair_state(serving: str, committed: str, problem: str, state: str) -> None:
+    metrics = new_metrics()
+    metrics.registry.register(PairMetrics(Index([pair("a", serving, committed, problem)])))
+    found = scrape(metrics.registry)
+    states = {name: value(found, "pairs", state=name) for name in ("serving", "behind", "not_serving")}
+    assert states == dict.fromkeys(states, 0) | {state: 1}
+    labels = {"namespace": "team", "harness": "python", "agent_template": "a"}
+    assert value(found, "pair_problem", **labels) == (1 if problem else None)
+
+
+def test_recovered_pair_leaves_no_series() -> None:
+    metrics = new_metrics()
+    index = Index([pair("a", "r1", "r2", "broken")], ref_problem="the ref is gone")
+    metrics.registry.register(PairMetrics(index))
+    assert value(scrape(metrics.registry), "ref_problem") == 1
+    index.listed, index.ref_problem = [pair("a")], ""
+    found = scrape(metrics.registry)
+    assert value(found, "ref_problem") == 0
+    assert not [name for name, _ in found if name == "kagent_apply_pair_problem"]
+
+
+def test_pair_series_are_limited() -> None:
+    metrics = new_metrics()
+    metrics.registry.register(PairMetrics(Index([pair(f"a{number}", problem="x") for number in range(3000)])))
+    found = scrape(metrics.registry)
+    assert sum(name == "kagent_apply_pair_problem" for name, _ in found) == MAX_PAIR_SERIES
+    assert value(found, "pair_problems_left_out") == 3000 - MAX_PAIR_SERIES
+
+
+def test_registries_are_independent() -> None:
+    one, other = new_metrics(), new_metrics()
+    one.record_takeover()
+    assert value(scrape(other.registry), "leases_taken_over_total") == 0
+
+
+def test_guide_lists_every_metric() -> None:
+    metrics = new_metrics()
+    for collector in (PairMetrics(Index()), AuditMetrics(lambda: 0), InstanceMetrics(dict)):
+        metrics.registry.register(collector)
+    exposed = {
+        (f"{family.name}_total" if family.type == "counter" else family.name, family.type)
+        for family in metrics.registry.collect()
+        if family.name.startswith("kagent_apply_")
+    }
+    rows = re.findall(
+        r"^\| `(kagent_apply_\w+)` \| (\w+) \|",
+        sections(read_page("docs/guides/operating.md"), 2)["Metrics"],
+        re.M,
+    )
+    assert sorted(rows) == sorted(exposed)
+
+
+def test_guide_lists_every_label() -> None:
+    metrics = new_metrics()
+    metrics.registry.register(PairMetrics(Index([pair("a", problem="x")])))
+    metrics.record_rpc("/a.B/C", "OK", 1)
+    metrics.record_substrate_call("GetActor", "OK", 1)
+    metrics.record_store_call("ping", 1, failed=True)
+    metrics.record_operation("CREATE", "done", 1)
+    metrics.record_step("CREATE", "resume", "done", 1)
+    labels: dict[str, set[str]] = {}
+    for name, series in scrape(metrics.registry):
+        family = re.sub(r"_(bucket|sum|count)$", "", name)
+        labels.setdefault(family, set()).update(label for label, _ in series if label != "le")
+    rows = re.findall(
+        r"^\| `(kagent_apply_\w+)` \| \w+ \| ([^|]*)\|", read_page("docs/guides/operating.md"), re.M
+    )
+    documented = {name: set(re.findall(r"`(\w+)`", cell)) for name, cell in rows}
+    for name, found in labels.items():
+        if name.startswith("kagent_apply_"):
+            assert (name, documented.get(name)) == (name, found)

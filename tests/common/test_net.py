@@ -1,0 +1,72 @@
+"""Test the helpers that all network clients share."""
+
+from __future__ import annotations
+
+import gc
+import io
+import weakref
+
+import pytest
+
+from kagent_render.common.diagnostics.redaction import redact_url, sanitize_text
+from kagent_render.common.net import Backoff, Deadline, read_limited, run_with_timeout
+
+
+def test_deadline_follows_clock() -> None:
+    now = 10.0
+    deadline = Deadline.after(5, lambda: now)
+    assert (deadline.remaining(), deadline.is_expired()) == (5, False)
+    now = 16.0
+    assert (deadline.remaining(), deadline.is_expired()) == (0, True)
+
+
+def test_backoff_doubles_up_to_maximum_and_resets() -> None:
+    backoff = Backoff(1, 5, jitter=(1, 1))
+    assert [backoff.next_delay() for _ in range(2000)] == [1, 2, 4] + [5] * 1997
+    backoff.reset()
+    assert backoff.next_delay() == 1
+
+
+@pytest.mark.parametrize(("drawn", "delay"), [(0, 2), (0.5, 4), (1, 6)])
+def test_backoff_applies_jitter(drawn: float, delay: float) -> None:
+    assert Backoff(4, jitter=(0.5, 1.5), rng=lambda: drawn).next_delay() == delay
+
+
+def test_read_limit_is_inclusive() -> None:
+    assert read_limited(io.BytesIO(b"abc").read, 3, OverflowError()) == b"abc"
+    with pytest.raises(OverflowError):
+        read_limited(io.BytesIO(b"abcd").read, 3, OverflowError())
+
+
+@pytest.mark.parametrize(
+    ("url", "expected"),
+    [
+        ("https://user:secret@example.com:8443/a?token=secret#secret", "https://example.com:8443/a"),
+        ("https://secret@example.com", "https://example.com"),
+        ("http://a@b@example.com/x", "http://example.com/x"),
+        ("https://[::1/secret", "an unreadable URL"),
+        ("https://example.com/`\x1b[31m", "https://example.com/\ufffd\ufffd[31m"),
+    ],
+)
+def test_redacts_url(url: str, expected: str) -> None:
+    assert redact_url(url) == expected
+
+
+def test_sanitizes_and_truncates_text() -> None:
+    assert sanitize_text("a\nb`c") == "a\ufffdb\ufffdc"
+    assert sanitize_text("x" * 1_000) == "x" * 120 + "\u2026"
+
+
+def test_failed_download_is_freed_without_garbage_collection(request: pytest.FixtureRequest) -> None:
+    buffers: list[weakref.ref[io.BytesIO]] = []
+
+    def download() -> None:
+        buffer = io.BytesIO()
+        buffers.append(weakref.ref(buffer))
+        raise ConnectionError
+
+    gc.disable()
+    request.addfinalizer(gc.enable)
+    with pytest.raises(ConnectionError):
+        run_with_timeout(60, download)
+    assert buffers[0]() is None

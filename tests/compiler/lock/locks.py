@@ -1,0 +1,109 @@
+"""A sample pair lock."""
+
+from __future__ import annotations
+
+from kagent_render.common.diagnostics.model import PairRef
+from kagent_render.common.formats.json import json_digest
+from kagent_render.compiler.lock.inputs import field_digests
+from kagent_render.compiler.lock.io import seal_lock
+from kagent_render.compiler.lock.model import (
+    Lock,
+    LockedAdapter,
+    LockedArtifact,
+    LockedBinding,
+    LockedBoundary,
+    LockedCapabilities,
+    LockedCredential,
+    LockedEgress,
+    LockedHarness,
+    LockedInput,
+    LockedPluginManifest,
+    LockedPrompt,
+    LockedSkill,
+    LockedTemplate,
+)
+
+HARNESS_SPEC = {"python": {}, "env": [{"name": "A", "value": "1"}]}
+TEMPLATE_SPEC = {"modelConfig": {"name": "gpt"}, "systemPrompt": "You plan.\n"}
+
+
+def full_lock() -> Lock:
+    """Build a lock that uses the optional fields and has unsorted lists."""
+    return seal_lock(
+        Lock(
+            pair=PairRef("team", "py", "planner"),
+            target="ate.dev/v1alpha1",
+            harness=LockedHarness(
+                api_version="kagent.dev/v1alpha2",
+                name="py",
+                variant="python",
+                image="r.example/py@sha256:" + "a" * 64,
+                spec_digest=json_digest(HARNESS_SPEC),
+                fields=field_digests(HARNESS_SPEC),
+            ),
+            templates=(
+                template("critic", "critic"),
+                template("", "planner", labels={"team": "a", "app.example/tier": "on"}, description="Plans"),
+                template("coder", "coder"),
+            ),
+            bindings=(
+                LockedBinding("critic", "Dedicated", "critic", "Finds faults"),
+                LockedBinding("coder", "Shared", "", "Writes code"),
+            ),
+            prompts=(
+                LockedPrompt("critic", False, json_digest("no"), "no"),
+                LockedPrompt("", True, json_digest("You plan.\n\n  Well\n"), "You plan.\n\n  Well\n"),
+                LockedPrompt("coder", False, json_digest(""), ""),
+            ),
+            inputs=(
+                LockedInput("v1", "Secret", "openai", json_digest(["key"]), ("critic", "")),
+                LockedInput("v1", "ConfigMap", "texts", json_digest("b"), ("",), key="b"),
+                LockedInput("v1", "ConfigMap", "texts", json_digest("a"), ("",), key="a"),
+                LockedInput("kagent.dev/v1alpha2", "ModelConfig", "gpt", json_digest({}), ("",)),
+            ),
+            artifacts=(
+                LockedArtifact(
+                    {"oci": "r.example/plugin@sha256:" + "b" * 64, "path": "x"},
+                    json_digest("tree"),
+                    (LockedSkill("two", "", json_digest("2")), LockedSkill("one", "", json_digest("1"))),
+                    manifest=LockedPluginManifest("acme", "1.10"),
+                ),
+                LockedArtifact(
+                    {"git": {"url": "https://git.example/a.git", "commit": "c" * 40}}, json_digest("t"), ()
+                ),
+            ),
+            credentials=(
+                LockedCredential("critic", "OPENAI_API_KEY", "openai", "key"),
+                LockedCredential("", "TOKEN", "z", "k", optional=True),
+            ),
+            egress=(
+                LockedEgress("critic", ("https://b.example:443", "https://a.example:443")),
+                LockedEgress("", ()),
+            ),
+            capabilities=LockedCapabilities("python", "1", json_digest("r")),
+            boundaries=(
+                boundary("critic", "planner-py-critic-" + "1" * 12),
+                boundary("", "planner-py-" + "0" * 12),
+            ),
+        )
+    )
+
+
+def template(
+    path: str, name: str, labels: dict[str, str] | None = None, description: str = ""
+) -> LockedTemplate:
+    return LockedTemplate(
+        path=path,
+        name=name,
+        api_version="kagent.dev/v1alpha2",
+        spec_digest=json_digest(TEMPLATE_SPEC),
+        fields=field_digests(TEMPLATE_SPEC),
+        labels=labels or {},
+        description=description,
+    )
+
+
+def boundary(path: str, name: str) -> LockedBoundary:
+    return LockedBoundary(
+        path, LockedAdapter("python", "adk/1"), ("skills", "mcpInjection"), name, json_digest(name)
+    )

@@ -1,0 +1,55 @@
+"""Tests for spec digests."""
+
+from __future__ import annotations
+
+import pytest
+
+from kagent_render.common.formats.document import Document
+from kagent_render.compiler.lock.inputs import DigestedInventory, digest_specs
+from kagent_render.manifests.decoding import decode_documents
+from tests.sample_manifests import HARNESS, documents, reasons_and_fields
+
+PLUGIN = """\
+apiVersion: kubeagents.x-k8s.io/v1alpha1
+kind: AgentPlugin
+metadata: {namespace: team, name: stockout}
+spec: {agentRef: platform-agent, image: i, targetProfile: %s}
+"""
+AGENT = """\
+apiVersion: kubeagents.x-k8s.io/v1alpha1
+kind: PlatformAgent
+metadata: {namespace: team, name: platform-agent}
+spec: {harness: {clusterName: c, location: l, projectId: p}, limit: %s}
+"""
+
+
+def digested(*texts: str) -> tuple[DigestedInventory, list[tuple[str, str | None]]]:
+    found, diagnostics = digest_specs(decode_documents(documents(*texts))[0])
+    return found, reasons_and_fields(diagnostics)
+
+
+def test_every_object_has_a_digest() -> None:
+    found, diagnostics = digested(HARNESS, PLUGIN % "a", AGENT % 1)
+    assert diagnostics == []
+    assert sorted(str(ref) for ref in found.digests.by_ref) == [
+        "AgentPlugin/stockout",
+        "Harness/runtime",
+        "PlatformAgent/platform-agent",
+    ]
+
+
+def test_empty_and_null_profile_have_same_digest() -> None:
+    (empty, _), (none, _) = digested(PLUGIN % "''"), digested(PLUGIN % "~")
+    assert empty.digests.by_ref == none.digests.by_ref
+
+
+@pytest.mark.parametrize(("text", "kind"), [(PLUGIN % "a", "AgentPlugin"), (AGENT % 1, "PlatformAgent")])
+def test_undigestable_spec_is_reported_and_marked_broken(text: str, kind: str) -> None:
+    (document,) = documents(text)
+    field = "config" if kind == "AgentPlugin" else "limit"
+    value = {**document.value, "spec": {**document.value["spec"], field: "half a pair: \ud800"}}
+    inventory, diagnostics = decode_documents([Document("a.yaml", value, document.locator)])
+    assert diagnostics == []
+    found, diagnostics = digest_specs(inventory)
+    assert reasons_and_fields(diagnostics) == [("InvalidSpec", f"spec.{field}")]
+    assert [broken[0] for broken in found.inventory.broken] == [kind]

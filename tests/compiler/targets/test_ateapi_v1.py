@@ -1,0 +1,311 @@
+"""Tests for building `ateapi/v1` manifests."""
+
+from __future__ import annotations
+
+import dataclasses
+from typing import Any
+
+import pytest
+
+from kagent_render.common.formats.yaml_reader import read_yaml
+from kagent_render.compiler.env import EnvVar, Provenance
+from kagent_render.compiler.output.layout import FileRole, classify_path
+from kagent_render.compiler.targets import ate_v1alpha1, ateapi_v1
+from kagent_render.compiler.targets.base import ActorTemplate, Setting
+from kagent_render.compiler.targets.registry import get_substrate_target
+from kagent_render.manifests.hub import SecretKeyRef
+from tests.sample_manifests import HARNESS, documents
+
+ZEROS = "0" * 64
+ACTOR = ActorTemplate(
+    namespace="team",
+    harness="runtime",
+    template="lead",
+    path="",
+    image=f"registry.example.com/runtime@sha256:{ZEROS}",
+    env=(
+        EnvVar("OPENAI_API_KEY", SecretKeyRef("llm", "token")),
+        EnvVar("LEVEL", "info"),
+        EnvVar("EMPTY", ""),
+    ),
+    pause_image="",
+    worker_pool="pool",
+    snapshot_location="gs://snapshots/team",
+    command=("/agent",),
+    args=("--verbose",),
+    worker_pool_namespace="pools",
+    cpu_millicores=500,
+    memory_bytes=1 << 30,
+)
+
+
+def build(**changes: Any) -> tuple[str, bytes, dict[str, Any]]:
+    manifest = ateapi_v1.build_manifest(dataclasses.replace(ACTOR, **changes), protect=True)
+    return manifest.name, manifest.content, manifest.value
+
+
+def is_intact(name: str, content: bytes, template: str = "lead") -> bool:
+    value = read_yaml(content)[0].value
+    return ateapi_v1.is_intact(content, value, name, "team", "runtime", template)
+
+
+def test_manifest_content() -> None:
+    name, _, value = build()
+    assert value == {
+        "metadata": {"atespace": "team", "name": name},
+        "workerSelector": {
+            "matchLabels": {
+                "kagent.dev/worker-pool-name": "pool",
+                "kagent.dev/worker-pool-namespace": "pools",
+            }
+        },
+        "containers": [
+            {
+                "name": "kagent",
+                "image": ACTOR.image,
+                "command": ["/agent"],
+                "args": ["--verbose"],
+                "env": [
+                    {"name": "OPENAI_API_KEY", "value": "kagent-credential-injected"},
+                    {"name": "LEVEL", "value": "info"},
+                    {"name": "EMPTY"},
+                ],
+                "wakeupProbe": {"httpGet": {"path": "/readyz", "port": 8081}, "timeoutSeconds": 30},
+                "volumeMounts": [
+                    {"name": "data", "mountPath": "/data"},
+                    {"name": "egress-trust", "mountPath": "/run/kagent/egress"},
+                    {"name": "actor-identity", "mountPath": "/run/kagent/identity"},
+                ],
+            }
+        ],
+        "volumes": [
+            {"name": "data", "durableDir": {}},
+            {
+                "name": "actor-identity",
+                "systemInfo": {
+                    "dataSources": [
+                        {"actorMetadata": {"items": [{"field": "ACTOR_METADATA_FIELD_NAME", "path": "name"}]}}
+                    ]
+                },
+            },
+            {
+                "name": "egress-trust",
+                "systemInfo": {
+                    "dataSources": [
+                        {"trustBundle": {"names": ["egress-mitm.ate.dev"], "path": "trust-bundle.pem"}}
+                    ]
+                },
+            },
+        ],
+        "snapshotConfig": {
+            "storageLocation": "gs://snapshots/team",
+            "preferredFidelity": "SNAPSHOT_FIDELITY_VOLUMES",
+            "goldenSnapshotConfig": {"mode": "GOLDEN_SNAPSHOT_MODE_ENABLED"},
+        },
+        "resources": {"limits": {"cpuMillicores": "500", "memoryBytes": "1073741824"}},
+    }
+
+
+def test_declared_field_paths_match_manifest() -> None:
+    for target in (ateapi_v1, ate_v1alpha1):
+        value = target.build_manifest(ACTOR, protect=True).value
+        for field in (*target.FIXED, *target.SETTINGS.values()):
+            found: Any = value
+            for step in field.replace("[0]", ".0").split("."):
+                found = found[int(step) if step.isdigit() else step]
+            assert field not in target.FIXED or found == target.FIXED[field]
+    assert Setting.PAUSE_IMAGE not in ateapi_v1.SETTINGS
+
+
+def test_dedicated_boundary_has_path_comment() -> None:
+    assert build()[1].startswith(b"metadata:\n")
+    assert build(path="planner/critic")[1].startswith(b"# binding path: planner/critic\nmetadata:\n")
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        {"path": "critic"},
+        {"namespace": "other"},
+        {"harness": "other"},
+        {"template": "other"},
+        {"image": f"registry.example.com/other@sha256:{ZEROS}"},
+        {"env": ()},
+        {"worker_pool": "other"},
+        {"snapshot_location": "gs://other"},
+    ],
+    ids=lambda change: next(iter(change)),
+)
+def test_name_depends_on_identity_and_spec(change: dict[str, Any]) -> None:
+    assert build(**change)[0][-12:] != build()[0][-12:]
+
+
+def test_ignores_pause_image_and_protection() -> None:
+    protected, unprotected = (ateapi_v1.build_manifest(ACTOR, protect=protect) for protect in (True, False))
+    assert protected.content == unprotected.content == build(pause_image="other")[1]
+    assert get_substrate_target("ateapi/v1").toggle_protection(protected.value) is None
+
+
+@pytest.mark.parametrize("path", ["", "critic", "planner/critic-of_all"])
+def test_unmodified_manifest_is_intact(path: str) -> None:
+    name, content, _ = build(path=path)
+    assert is_intact(name, content)
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        (b"# binding path: critic", b"# binding path: planner"),
+        (b"# binding path: critic\n", b""),
+        (b"# binding path: critic\n", b"# binding path: critic\n# more\n"),
+        (b"atespace: team", b"atespace: other"),
+        (b"name: LEVEL", b"name: LEVER"),
+        (b"value: info", b"value:  info"),
+        (b"kagent-credential-injected", b"sk-1234"),
+        (b"FIDELITY_VOLUMES", b"FIDELITY_MEMORY"),
+        (b"metadata:\n", b"apiVersion: v1\nmetadata:\n"),
+        (b"metadata:\n", b"metadata:\n  uid: '1'\n"),
+    ],
+)
+def test_detects_edited_manifest(old: bytes, new: bytes) -> None:
+    name, content, _ = build(path="critic")
+    assert old in content
+    assert not is_intact(name, content.replace(old, new, 1))
+
+
+def test_detects_wrong_pair_or_name() -> None:
+    name, content, _ = build()
+    assert not is_intact(name, content, template="other")
+    assert not is_intact(build(path="critic")[0], content)
+
+
+@pytest.mark.parametrize("value", [None, [], "text", {"metadata": 1}, {"spec": {1: 2}}])
+def test_malformed_manifest_is_not_intact(value: Any) -> None:
+    assert not ateapi_v1.is_intact(b"", value, "lead-runtime-000000000000", "team", "runtime", "lead")
+
+
+@pytest.mark.parametrize(
+    ("location", "problem"),
+    [
+        ("gs://bucket", None),
+        ("s3://bucket/a/b", None),
+        ("s3://bucket/a/", None),
+        ("s3://bucket/a.b", "URI"),
+        ("s3://bucket/AteSpaces/a", "URI"),
+        ("file:///data", "URI"),
+        ("snapshots", "URI"),
+        ("gs:/bucket", "URI"),
+        ("gs://a b", "URI"),
+        ("GS://bucket", "URI"),
+        (f"gs://{'b' * 1019}", None),
+        (f"gs://{'b' * 1020}", "1025 characters"),
+    ],
+)
+def test_validates_snapshot_location(location: str, problem: str | None) -> None:
+    found = ateapi_v1.setting_problem(Setting.SNAPSHOT_LOCATION, location)
+    assert found is None if problem is None else problem in " ".join(found or ())
+
+
+def test_replaces_dots_in_name() -> None:
+    name, content, _ = build(template="lead.v2", path="a.b")
+    assert name.startswith("lead-v2-runtime-a-b-")
+    assert is_intact(name, content, template="lead.v2")
+    location = classify_path(f"team/runtime/lead.v2/actortemplates/{name}.yaml")
+    assert location is not None
+    assert location.role is FileRole.MANIFEST
+
+
+@pytest.mark.parametrize(
+    ("setting", "text", "problem"),
+    [
+        (Setting.WORKER_POOL, "p" * 63, None),
+        (Setting.WORKER_POOL, "p" * 64, "label value"),
+        (Setting.WORKER_POOL, "a pool", "label value"),
+        (Setting.IMAGE, f"{'i' * 440}@sha256:{ZEROS}", None),
+        (Setting.IMAGE, f"{'i' * 441}@sha256:{ZEROS}", "513 characters"),
+        (Setting.IMAGE, f"[::1]:5000/A_b/c.d-e:v1@sha256:{ZEROS}", None),
+        (Setting.IMAGE, f"registry.example.com/a\N{NO-BREAK SPACE}b@sha256:{ZEROS}", "image reference"),
+        (
+            Setting.IMAGE,
+            f"registry.example.com/\N{LATIN SMALL LETTER E WITH ACUTE}@sha256:{ZEROS}",
+            "image reference",
+        ),
+        (Setting.SNAPSHOT_LOCATION, "gs://user:secret@bucket", "URI"),
+        (Setting.ARGS, "a" * 4097, "4097 characters"),
+        (Setting.COMMAND, "a\0", "control character"),
+        (Setting.IMAGE, f"ghcr.io/kagent-dev/kagent/golang-adk@sha256:{ZEROS}", "kagent/v1"),
+        (
+            Setting.IMAGE,
+            f"mirror.example.com/kagent-dev/kagent/codex-harness:1.0.1@sha256:{ZEROS}",
+            "kagent/v1",
+        ),
+        (Setting.IMAGE, f"ghcr.io/example/claude-harness@sha256:{ZEROS}", None),
+    ],
+)
+def test_validates_settings(setting: Setting, text: str, problem: str | None) -> None:
+    found = ateapi_v1.setting_problem(setting, text)
+    assert found is None if problem is None else problem in " ".join(found or ())
+
+
+def harness_variable(name: str, value: str) -> EnvVar:
+    (document,) = documents(HARNESS)
+    return EnvVar(name, value, Provenance(document, ("spec", "env", 0, "name")))
+
+
+@pytest.mark.parametrize(
+    ("variable", "field"),
+    [
+        (harness_variable("N=", ""), "spec.env[0].name"),
+        (harness_variable("V", "\0"), "spec.env[0].value"),
+        (harness_variable("V", "x" * 32_769), "spec.env[0].value"),
+        (
+            dataclasses.replace(harness_variable("V", ""), value=SecretKeyRef("A/b", "k")),
+            "spec.env[0].credentialRef",
+        ),
+    ],
+)
+def test_reports_invalid_variable_at_source_field(variable: EnvVar, field: str) -> None:
+    assert [diagnostic.field for diagnostic in ateapi_v1.check_environment((variable,), ())] == [field]
+
+
+@pytest.mark.parametrize(
+    ("variables", "reasons"),
+    [
+        ([harness_variable(f"V{index}", "") for index in range(32)], []),
+        ([harness_variable(f"V{index}", "") for index in range(33)], ["EnvLimitExceeded"]),
+        ([harness_variable("V", "x" * 32_768)], []),
+        ([harness_variable("V", "😀" * 32_768)], []),
+        ([harness_variable("V", "x" * 32_769)], ["EnvValueTooLong"]),
+        ([harness_variable("N" * 256, "")], []),
+        ([harness_variable("N" * 257, "")], ["NameInvalid"]),
+        ([harness_variable("N=", "")], ["NameInvalid"]),
+        ([harness_variable("V", "\0")], ["InvalidSpec"]),
+    ],
+)
+def test_environment_limits(variables: list[EnvVar], reasons: list[str]) -> None:
+    found = ateapi_v1.check_environment(tuple(variables), ())
+    assert [diagnostic.reason.value for diagnostic in found] == reasons
+
+
+def test_trust_variables_point_to_mounted_bundle() -> None:
+    given = {variable.name: variable.value for variable in ateapi_v1.VARIABLES}
+    mounts = {mount["name"]: mount["mountPath"] for mount in ateapi_v1.FIXED["containers[0].volumeMounts"]}
+    assert set(given.values()) == {f"{mounts['egress-trust']}/trust-bundle.pem"}
+    assert set(given) < set(ateapi_v1.RESERVED)
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [
+        {"image": "registry.example.com/runtime:latest"},
+        {"snapshot_location": "snapshots"},
+        {"worker_pool": "a pool"},
+        {"namespace": "a.b"},
+        {"env": (EnvVar("A=B", ""),)},
+        {"env": (EnvVar("A", "1"), EnvVar("A", "2"))},
+        {"env": tuple(EnvVar(f"V{index}", "") for index in range(33))},
+    ],
+)
+def test_invalid_manifest_fails_assertion(changes: dict[str, Any]) -> None:
+    with pytest.raises(AssertionError, match="`"):
+        ateapi_v1.build_manifest(dataclasses.replace(ACTOR, **changes), protect=True)

@@ -1,0 +1,81 @@
+"""Load the diagrams in real Graphviz and Mermaid."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+from collections.abc import Iterator
+
+import pytest
+from playwright.sync_api import Browser, Page
+
+from kagent_render.common.diagnostics.text import printable
+from kagent_render.graph.diagram import build_diagram, format_dot, format_mermaid
+from kagent_render.graph.overview import Overview
+from tests.browser import browser as started
+from tests.browser import open_html
+from tests.graph.mermaid_library import mermaid_library
+from tests.graph.overviews import HOSTILE, TEAM, hostile
+from tests.support import find_program
+
+pytestmark = pytest.mark.server
+
+OVERVIEWS = [TEAM, *map(hostile, HOSTILE)]
+NAMES = ["team", *map(ascii, HOSTILE)]
+
+
+@pytest.mark.parametrize("overview", OVERVIEWS, ids=NAMES)
+def test_graphviz_reads_every_vertex_with_its_label(overview: Overview) -> None:
+    diagram = build_diagram([overview])
+    dot = find_program("dot")
+    result = subprocess.run([dot, "-Tjson"], input=format_dot(diagram), capture_output=True, text=True)
+    assert (result.returncode, result.stderr) == (0, "")
+    objects = json.loads(result.stdout)["objects"]
+    drawn = {found["name"]: found for found in objects}
+    for vertex in diagram.vertices:
+        texts = [part["text"] for part in drawn[vertex.id]["_ldraw_"] if part["op"] == "T"]
+        assert [text.strip() for text in texts] == [printable(line).strip() for line in vertex.lines]
+
+
+@pytest.fixture(scope="module")
+def browser() -> Iterator[Browser]:
+    with started() as found:
+        yield found
+
+
+@pytest.fixture(scope="module")
+def mermaid(browser: Browser) -> Iterator[Page]:
+    library = mermaid_library()
+    with open_html(browser, "<!doctype html><title>t</title><body></body>") as visit:
+        page = visit.page
+        page.add_script_tag(content=library)
+        page.evaluate("mermaid.initialize({startOnLoad: false})")
+        yield page
+
+
+DRAW = """async text => {
+  const {svg} = await mermaid.render("drawing", text);
+  const holder = document.createElement("div");
+  holder.innerHTML = svg;
+  const labels = kind => [...holder.querySelectorAll(kind + " .nodeLabel")].map(found => found.textContent);
+  return {
+    nodes: labels(".node"),
+    boxes: labels(".cluster-label"),
+    edges: holder.querySelectorAll("path.flowchart-link").length,
+    active: holder.querySelectorAll("script,a,img,iframe").length,
+  };
+}"""
+
+
+@pytest.mark.parametrize("overview", OVERVIEWS, ids=NAMES)
+def test_mermaid_draws_every_vertex_with_its_label(mermaid: Page, overview: Overview) -> None:
+    diagram = build_diagram([overview])
+    drawn = mermaid.evaluate(DRAW, format_mermaid(diagram))
+
+    def texts(found: list[str]) -> list[str]:
+        return sorted("".join(text.split()).replace("\\", "＼") for text in found)
+
+    assert texts(drawn["nodes"]) == texts([printable("".join(vertex.lines)) for vertex in diagram.vertices])
+    assert texts(drawn["boxes"]) == texts([printable(box.label) for box in diagram.boxes])
+    assert drawn["edges"] == len(diagram.arrows)
+    assert drawn["active"] == 0

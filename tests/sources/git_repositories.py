@@ -1,0 +1,82 @@
+"""Create real Git repositories for tests, isolated from the user's Git configuration."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import subprocess
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+
+from kagent_render.sources.readers import GitIndex, GitRevision
+from tests.support import skip_or_fail
+
+ENVIRONMENT = {
+    "PATH": os.environ["PATH"],
+    "GIT_CONFIG_GLOBAL": os.devnull,
+    "GIT_CONFIG_NOSYSTEM": "1",
+    **{
+        f"GIT_{role}_{what}": value
+        for role in ("AUTHOR", "COMMITTER")
+        for what, value in (("NAME", "A"), ("EMAIL", "a@example.com"), ("DATE", "2026-01-01T00:00:00Z"))
+    },
+}
+
+
+def git(directory: Path, *arguments: str) -> str:
+    """Run git in `directory` and return its output."""
+    if shutil.which("git") is None:
+        skip_or_fail("no git on PATH to make real repositories")
+    result = subprocess.run(
+        ["git", *arguments], cwd=directory, env=ENVIRONMENT, capture_output=True, text=True
+    )
+    assert result.returncode == 0, result.stderr
+    return result.stdout.strip()
+
+
+def stage_files(
+    directory: Path,
+    files: Mapping[str, bytes],
+    executable: Sequence[str] = (),
+    links: Mapping[str, str] | None = None,
+) -> None:
+    """Write and stage files, initializing the repository if needed."""
+    if not (directory / ".git").exists():
+        git(directory, "init", "--quiet", "--initial-branch=main", ".")
+    for path, data in files.items():
+        (directory / path).parent.mkdir(parents=True, exist_ok=True)
+        (directory / path).write_bytes(data)
+    for path in executable:
+        (directory / path).chmod(0o755)
+    for path, target in (links or {}).items():
+        (directory / path).symlink_to(target)
+    git(directory, "add", "--all", "--force", ".")
+
+
+def commit_files(directory: Path, files: Mapping[str, bytes], **kinds: object) -> str:
+    """Commit files and return the commit hash."""
+    stage_files(directory, files, **kinds)  # type: ignore[arg-type]
+    git(directory, "commit", "--quiet", "--allow-empty", "--message", "change")
+    return git(directory, "rev-parse", "HEAD")
+
+
+def revision_of(
+    directory: Path, files: Mapping[str, bytes], *, executable: Sequence[str], links: Mapping[str, str]
+) -> GitRevision:
+    """Return a reader for HEAD, after giving the working tree different content."""
+    commit_files(directory, files, executable=executable, links=links)
+    for path in files:
+        (directory / path).write_bytes(b"not committed")
+    return GitRevision(directory, "HEAD")
+
+
+def index_of(
+    directory: Path, files: Mapping[str, bytes], *, executable: Sequence[str], links: Mapping[str, str]
+) -> GitIndex:
+    """Return a reader for the index, after giving HEAD and the working tree different content."""
+    commit_files(directory, {"gone.yaml": b"committed"})
+    (directory / "gone.yaml").unlink()
+    stage_files(directory, files, executable=executable, links=links)
+    for path in files:
+        (directory / path).write_bytes(b"not staged")
+    return GitIndex(directory)

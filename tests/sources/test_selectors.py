@@ -1,0 +1,53 @@
+"""Compare the evaluation of patch targets with kustomize."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from kagent_render.sources.built import parse_built
+from kagent_render.sources.selectors import may_select
+from tests.support import find_program
+
+_MANIFEST = """\
+apiVersion: api.kagent.dev/v1alpha3
+kind: Harness
+metadata: {name: runtime, namespace: shop, labels: {tier: web, env: prod}, annotations: {owner: ops}}
+spec: {applied: []}
+"""
+_CONDITIONS = {
+    "group": ["api.kagent.dev", "kagent.dev"],
+    "kind": ["Harness|Agent", "Agent"],
+    "namespace": ["shop", "other"],
+    "name": ["runtime", "run", "run.*", "go-.*", "(eu|us)-.*", "(uk|us)-.*", "[[:alpha:]]+"],
+    "annotationSelector": ["owner=ops", "owner=dev"],
+    "labelSelector": [
+        *("tier", "!tier", "canary", "!canary", "tier == web", "tier=db", "tier!=web", "canary!=yes"),
+        *("tier=web,env=dev", "env in (dev, prod), tier", "env in (dev)", "env notin (dev,prod)"),
+    ],
+}
+
+
+@pytest.mark.oracle
+def test_selects_the_same_objects_as_kustomize(tmp_path: Path) -> None:
+    targets = [{key: it} for key, values in _CONDITIONS.items() for it in values]
+    patches = [
+        {"target": it, "patch": json.dumps([{"op": "add", "path": "/spec/applied/-", "value": it}])}
+        for it in targets
+    ]
+    (tmp_path / "base").mkdir()
+    (tmp_path / "base/harness.yaml").write_text(_MANIFEST)
+    (tmp_path / "base/kustomization.yaml").write_text("resources: [harness.yaml]\nnamePrefix: eu-\n")
+    overlay = {"resources": ["base"], "namePrefix": "prod-", "patches": patches}
+    (tmp_path / "kustomization.yaml").write_text(json.dumps(overlay))
+    output = subprocess.check_output([find_program("kustomize"), "build", tmp_path], text=True)
+    (written,), (built,) = (parse_built(it, "harness.yaml") for it in (_MANIFEST, output))
+    assert [it for it in targets if may_select(it, written, [built])] == built.value["spec"]["applied"]
+
+
+def test_pattern_that_could_take_exponential_time_counts_as_a_match() -> None:
+    (written,) = parse_built(_MANIFEST, "harness.yaml")
+    assert may_select({"name": "(.*)*x"}, written, [])
