@@ -17,16 +17,24 @@ settings.load_profile("loaded")
 
 _SLOW = (
     "tests/apply/checkpoints/",
-    "tests/apply/instances/test_faults.py",
-    "tests/apply/instances/test_kills.py",
-    "tests/apply/instances/test_races.py",
+    "tests/apply/controller/test_commit_check.py",
+    "tests/apply/conversations/",
+    "tests/apply/instances/",
     "tests/apply/runtime/",
+    "tests/artifacts/archive/test_hostile_archives.py",
+    "tests/artifacts/git/",
+    "tests/artifacts/test_s3.py",
+    "tests/artifacts/test_trust.py",
+    "tests/bases/test_kustomize.py",
+    "tests/common/formats/test_yaml_writer.py",
     "tests/compiler/gotemplate/test_limits.py",
-    "tests/faults/test_faults.py",
+    "tests/compiler/targets/test_message_properties.py",
+    "tests/docs/test_reasons.py",
+    "tests/faults/",
     "tests/properties/",
     "tests/review/test_v1_fields.py",
 )
-"""The suites that `make test` leaves to `make test-integration`."""
+"""The exhaustive and end-to-end suites that `make test` leaves to `make test-integration`."""
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:

@@ -35,7 +35,6 @@ COMMANDS: Final = {
 
 _LOCATIONS: Final = {
     "conformance": "conformance.command:command",
-    "conformance": "conformance.command:command",
     "create": "instances:create",
     "chat": "conversations:chat",
     "send": "conversations:send",

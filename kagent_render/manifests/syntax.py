@@ -37,7 +37,6 @@ _DNS_LABEL: Final = re.compile(_LABEL)
 _NAME_PART: Final = re.compile(_PART)
 
 DNS_LABEL: Final = f"^{_LABEL.replace('?:', '')}$"
-DNS_SUBDOMAIN: Final = f"^{_DNS_SUBDOMAIN.pattern}$"
 LABEL_KEY: Final = f"^({_DNS_SUBDOMAIN.pattern}/)?{_PART}$"
 LABEL_VALUE: Final = f"^({_PART})?$"
 

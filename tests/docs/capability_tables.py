@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from kagent_render.compiler.adapters import claude, codex
 from kagent_render.compiler.capabilities import (
-    CAPABILITY_DESCRIPTIONS,
     CAPABILITY_TYPES,
     COUNT,
     FLAG,
@@ -20,16 +19,44 @@ from tests.support import REPOSITORY
 PAGE = "docs/reference/runtimes.md"
 _TYPE_NAMES = {FLAG: "boolean", COUNT: "number", MEMBERS: "list"}
 
+_DESCRIPTIONS: Mapping[str, str] = {
+    "nativeAgentTools": "Shared agents run in their parent's sandbox",
+    "maxNativeAgentDepth": "maximum nesting depth of Shared agents",
+    "dedicatedAgentTools": "Dedicated agents are called through one MCP tool each",
+    "mcpInjection": "agents get exactly the selected MCP tools",
+    "streaming": "responses are streamed",
+    "interruption": "a turn can be stopped",
+    "inputRequired": "a turn can pause for more input from the caller",
+    "approvals": "a tool can wait for approval",
+    "inputModalities": "supported input types",
+    "outputModalities": "supported output types",
+    "resume": "a conversation continues after the runtime is suspended and resumed",
+    "checkpoint": "a checkpoint captures the full conversation state",
+    "skills": "the root agent can use skills",
+    "childSkills": "Shared agents can use skills",
+    "childTools": "a Shared agent can have tools that its parent lacks (`own`), or omit some of its parent's"
+    " (`fewer`)",
+    "privateDedicatedTools": "a Shared agent cannot call its parent's Dedicated agents",
+    "childModels": "a Shared agent can use a different model from its parent",
+    "mcpTransports": "supported MCP transports",
+    "mcpCredentials": "MCP server headers can come from Secrets",
+    "modelProviders": "supported model providers",
+    "modelOptions": "supported ModelConfig options",
+    "outputSchema": "the final answer is JSON that matches a schema",
+    "memory": "agents remember facts across conversations",
+    "compaction": "long conversations are summarized",
+    "tokenPassthrough": "the caller's token is forwarded to models and MCP servers",
+    "actorJwt": "models and MCP servers receive a token that identifies the actor",
+}
+"""The text of the capability table in the documentation."""
+
 
 def generate_page() -> str:
     return fill_page(PAGE, capabilities=_capabilities(), records=_records(), reserved=_reserved_variables())
 
 
 def _capabilities() -> str:
-    rows = (
-        (f"`{name}`", _TYPE_NAMES[kind], CAPABILITY_DESCRIPTIONS[name])
-        for name, kind in CAPABILITY_TYPES.items()
-    )
+    rows = ((f"`{name}`", _TYPE_NAMES[kind], _DESCRIPTIONS[name]) for name, kind in CAPABILITY_TYPES.items())
     return format_table(("Capability", "Type", "Meaning"), rows)
 
 

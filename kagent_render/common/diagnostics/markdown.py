@@ -16,8 +16,6 @@ from kagent_render.common.diagnostics.wording import plural
 MAX_COMMENT_BYTES: Final = 65_536
 """GitHub's comment size limit. GitHub counts characters, so counting bytes is conservative."""
 
-MAX_STEP_SUMMARY_BYTES: Final = 1024 * 1024
-"""GitHub's size limit for a step summary."""
 
 MIN_REPORT_BYTES: Final = 2_048
 """The smallest size limit that leaves space for a useful report."""

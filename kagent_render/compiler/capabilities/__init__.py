@@ -61,37 +61,6 @@ _OPTION = re.compile(rf"(?:{'|'.join(PROVIDERS)})\.[A-Za-z][A-Za-z.]{{0,62}}")
 _MODALITY = re.compile("[a-z][a-z0-9./+-]{0,62}")
 
 
-CAPABILITY_DESCRIPTIONS: Mapping[str, str] = {
-    "nativeAgentTools": "Shared agents run in their parent's sandbox",
-    "maxNativeAgentDepth": "maximum nesting depth of Shared agents",
-    "dedicatedAgentTools": "Dedicated agents are called through one MCP tool each",
-    "mcpInjection": "agents get exactly the selected MCP tools",
-    "streaming": "responses are streamed",
-    "interruption": "a turn can be stopped",
-    "inputRequired": "a turn can pause for more input from the caller",
-    "approvals": "a tool can wait for approval",
-    "inputModalities": "supported input types",
-    "outputModalities": "supported output types",
-    "resume": "a conversation continues after the runtime is suspended and resumed",
-    "checkpoint": "a checkpoint captures the full conversation state",
-    "skills": "the root agent can use skills",
-    "childSkills": "Shared agents can use skills",
-    "childTools": "a Shared agent can have tools that its parent lacks (`own`), or omit some of its parent's"
-    " (`fewer`)",
-    "privateDedicatedTools": "a Shared agent cannot call its parent's Dedicated agents",
-    "childModels": "a Shared agent can use a different model from its parent",
-    "mcpTransports": "supported MCP transports",
-    "mcpCredentials": "MCP server headers can come from Secrets",
-    "modelProviders": "supported model providers",
-    "modelOptions": "supported ModelConfig options",
-    "outputSchema": "the final answer is JSON that matches a schema",
-    "memory": "agents remember facts across conversations",
-    "compaction": "long conversations are summarized",
-    "tokenPassthrough": "the caller's token is forwarded to models and MCP servers",
-    "actorJwt": "models and MCP servers receive a token that identifies the actor",
-}
-"""The text of the capability table in the documentation."""
-
 CapabilityValue = bool | int | str | tuple[str, ...]
 """A boolean, a maximum depth, `unproven` or a list of supported items."""
 

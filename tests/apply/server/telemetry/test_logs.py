@@ -186,7 +186,7 @@ def test_exception_logs_type_and_location() -> None:
     assert "many" not in json.dumps(found)
     assert found["fields"]["exception"] == "ValueError"
     frames = found["fields"]["raised_at"].split(" < ")
-    assert all(re.fullmatch(r"kagent_apply\.telemetry\.tracing:\d+", frame) for frame in frames)
+    assert all(re.fullmatch(r"kagent_apply\.server\.telemetry\.tracing:\d+", frame) for frame in frames)
 
 
 @pytest.mark.parametrize(
