@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import re
 import stat
 import tarfile
 import zipfile
@@ -86,6 +87,16 @@ class _LimitedReader(io.BytesIO):
         return data
 
 
+class _TarHeaderReader(_LimitedReader):
+    """Rejects long runs of digits, which stall `tarfile` before Python 3.11.10 (CVE-2024-6232)."""
+
+    def read(self, size: int | None = -1, /) -> bytes:
+        data = super().read(size)
+        if re.search(rb"[0-9]{300}", data):
+            raise ArchiveError(Violation.MALFORMED)
+        return data
+
+
 @contextmanager
 def _report_malformed() -> Iterator[None]:
     """Convert any parsing failure to ArchiveError.
@@ -104,7 +115,7 @@ def add_tar(tree: FileTree, archive: bytes, compression: Compression, meter: Siz
     """Add the entries of a tar archive to `tree`, without resolving symbolic links."""
     with _report_malformed():
         data = decompress(archive, compression, meter)
-        reader = _LimitedReader(data, _MAX_TAR_HEADER_BYTES)
+        reader = _TarHeaderReader(data, _MAX_TAR_HEADER_BYTES)
         with tarfile.open(fileobj=reader, mode="r:", encoding="utf-8") as tar:
             for member in tar:
                 meter.count_entry()

@@ -160,6 +160,8 @@ def _rewrite(url: str, settings: Settings) -> tuple[str, str, tuple[str, str] | 
         raise GitFetchError("the URL leaves the target of an `insteadOf` rule", "remove `..` from the URL")
     match = _HTTP_URL.fullmatch(base)
     if match is None:
+        if re.fullmatch(r"\w+://[^/]*[^/@]|[^:/]*[^:/@]", base) and not rest.startswith("/"):
+            raise GitFetchError("the URL extends the host of an `insteadOf` rule", "end the rule with `/`")
         return base + rest, "", None
     scheme, userinfo, location = match.groups("")
     rewritten, mirror = scheme + location + rest, parse_origin(scheme + location) or ""

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import io
 import random
+import tarfile
 from collections.abc import Callable, Sequence
 
 import pytest
@@ -142,3 +144,13 @@ def test_high_ratio_is_accepted_below_threshold() -> None:
 def test_ratio_applies_to_whole_archive() -> None:
     ballast = ZipEntry(b"b", bytes(range(256)) * 4, method=0)
     assert violation_for_archive(zip_of(ZipEntry(data=b"x" * 4_000), ballast), "a.zip", COMPRESSED) is None
+
+
+def test_rejects_a_pax_header_that_would_stall_tarfile() -> None:
+    buffer, member = io.BytesIO(), tarfile.TarInfo("a")
+    member.pax_headers = {"comment": "1" * 60_000}
+    with tarfile.open(fileobj=buffer, mode="w", format=tarfile.PAX_FORMAT) as tar:
+        tar.addfile(member)
+    with pytest.raises(ArchiveError) as caught:
+        read_archive(buffer.getvalue(), "a.tar")
+    assert caught.value.violation is Violation.MALFORMED

@@ -258,6 +258,13 @@ def test_rewrites_url_to_ssh(base: str, repository: Repository, tmp_path: Path) 
     assert "`insteadOf`" in fetch_error(outside, repository.commits[0]).message
 
 
+def test_url_cannot_extend_the_ssh_host_of_a_rule(tmp_path: Path) -> None:
+    rule = '[url "ssh://git@git.example"]\ninsteadOf = https://git.example\n'
+    (tmp_path / "gitconfig").write_text(rule + fake_ssh(tmp_path))
+    assert "`insteadOf`" in fetch_error("https://git.example.attacker.invalid/r", "1" * 40).message
+    assert not (tmp_path / "ssh-arguments").exists()
+
+
 def tunnel(request: Request) -> None:
     """Handle a CONNECT request by relaying bytes until either side closes."""
     host, _, port = request.path.partition(":")
