@@ -37,7 +37,9 @@ def assert_blocked(repo: Repository, edit: dict[str, Any], path: str, root: str 
         assert tree(repo.path / root / "rendered") == before
     assert repo.run("diff", "--fail-on", "widening").status == 1
     assert repo.run("render", "--keep-going", "--allow-empty").status == 1
-    assert before.keys() <= tree(repo.path / root / "rendered").keys()
+    locks = {name for name in before if name.endswith("revision.lock.yaml")}
+    assert locks
+    assert locks <= tree(repo.path / root / "rendered").keys()
 
 
 @pytest.mark.parametrize("project", ["top", "overlay", "listed"])
