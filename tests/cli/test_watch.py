@@ -152,7 +152,7 @@ def test_config_edit_updates_watched_files(directory: Path, start: Start) -> Non
     watch.wait_for("← kagent-render.yaml")
     assert (directory / "out/kustomization.yaml").is_file()
     assert watch.drain() == []
-    save_atomically(directory / "late.yaml", "kind: [")
+    save_atomically(directory / "late.yaml", "apiVersion: kagent.dev/v1alpha3\nkind: [")
     assert not any("YAMLInvalid" in line for line in watch.wait_for("← late.yaml"))
     watch.edit(directory / "kagent-render.yaml", ', "!late.yaml"', "")
     assert "YAMLInvalid" in watch.wait_for("← kagent-render.yaml")[0]
@@ -167,7 +167,7 @@ def test_waits_for_deleted_root_to_reappear(directory: Path, start: Start) -> No
         shutil.copytree(directory.with_name("away"), directory)
     watch.wait_for("✓ 3 agents prepared, nothing to write")
     watch.edit(directory / "lead.yaml", "You lead.", "You rule.")
-    watch.wait_for("← lead.yaml")
+    watch.wait_for("prepared, wrote")
     (directory / "kagent-render.yaml").rename(directory / "aside")
     watch.wait_for("waiting for `kagent-render.yaml` to reappear")
     (directory / "aside").rename(directory / "kagent-render.yaml")
