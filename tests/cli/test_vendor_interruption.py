@@ -84,7 +84,7 @@ serve(pytest.MonkeyPatch(), {name: skill(name) for name in ("triage", "review", 
 """
 KILL_AT_STEP = """
 import os, signal, sys
-from kagent_render.compiler.output import disk
+from kagent_render.pipeline import disk
 from tests.properties.test_interruption import CrashingOutput
 CrashingOutput.left = int(sys.argv.pop(1))
 CrashingOutput.die = lambda self: os.kill(os.getpid(), signal.SIGKILL)
