@@ -22,7 +22,7 @@ _ID = r"[0-9a-f]{8}-[0-9a-f-]{27}"
 _VARIABLE_OUTPUT = (
     (_ID, "(id)"),
     (r"\b\d{4}-\d\d-\d\d \d\d:\d\d:\d\d UTC, \d+[sm] ago", "(time)"),
-    (r"(?m)^\d\d:\d\d:\d\d  ", "(time)  "),
+    (r"(?m)^[\d-]+T[\d:.]+Z ", "(time) "),
     (r"127\.0\.0\.1:\d+", "(address)"),
     (r"(?m)(commit=|  )[0-9a-f]{12}( pairs=1|$)", r"\1(commit)\2"),
 )

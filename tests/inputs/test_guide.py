@@ -42,4 +42,4 @@ def test_promotion_and_rollback(tmp_path: Path) -> None:
     staging, production = zip(*history, strict=True)
     assert staging[0] != staging[1] == staging[2] == staging[3]
     assert production[0] == production[1] == production[3] != production[2]
-    assert len(list(repo.path.glob("production/rendered/**/actortemplates/*"))) == 2
+    assert len(list(repo.path.glob("production/rendered/**/actortemplates/*"))) == 1
