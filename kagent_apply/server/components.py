@@ -387,6 +387,7 @@ def _check_store(store: SqlStore) -> str:
 def _check_substrate(driver: ActorDriver) -> str:
     try:
         driver.ping(_PING_TIMEOUT_SECONDS)
-    except DriverError:
-        return "the backend is unavailable"  # Probes are unauthenticated, so omit Substrate's own error text.
+    except DriverError as error:
+        # Probes are unauthenticated, so omit Substrate's own error text, which follows the colon.
+        return error.message.partition(": ")[0]
     return ""
