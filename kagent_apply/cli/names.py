@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from kagent_apply.api.v1alpha1.agent_instances_pb2 import AgentInstance
 from kagent_apply.errors import ConfigError, RequestError
+from kagent_render.common.diagnostics.model import AgentNames, PairRef
 from kagent_render.common.diagnostics.text import printable
 
 if TYPE_CHECKING:
@@ -27,9 +28,17 @@ def choose_agent(name: str, pairs: Sequence[str]) -> str:
         return matches[0]
     if matches:
         message = f"`{name}` matches {len(matches)} agents" if name else f"there are {len(matches)} agents"
-        raise ConfigError(message, _format_choices(matches))
-    hint = _format_choices(pairs) if pairs else "check the namespace, and run `kagent-render check`"
+        raise ConfigError(message, _format_choices(shorten_names(matches)))
+    hint = _format_choices(shorten_names(pairs))
+    if not pairs:
+        hint = "check the namespace, and run `kagent-render check`"
     raise ConfigError(f"there is no agent named `{printable(name)}`" if name else "there are no agents", hint)
+
+
+def shorten_names(pairs: Sequence[str]) -> list[str]:
+    """Shorten each `namespace/harness/name` to `namespace/name`, unless that would be ambiguous."""
+    references = [PairRef(*pair.split("/", 2)) for pair in pairs]
+    return list(map(AgentNames(references).format, references))
 
 
 def resolve_agent(client: Client, namespace: str, name: str) -> list[str]:
@@ -65,7 +74,8 @@ def resolve_instance(client: Client, namespace: str, name: str) -> tuple[str, st
             reason="INSTANCE_NOT_FOUND",
         )
     if len(matches) > 1:
-        choices = [f"{instance.id}  {_agent_name(instance)}" for instance in matches]
+        agents = shorten_names([_agent_name(instance) for instance in matches])
+        choices = [f"{instance.id}  {agent}" for instance, agent in zip(matches, agents, strict=True)]
         raise ConfigError(f"`{name}` matches {len(matches)} instances", _format_choices(choices))
     return matches[0].namespace, matches[0].id
 

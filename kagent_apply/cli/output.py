@@ -21,6 +21,7 @@ from rich.style import Style
 from kagent_apply.api.gitops.v1alpha1 import revisions_pb2
 from kagent_apply.api.v1alpha1 import agent_instances_pb2 as api
 from kagent_apply.api.v1alpha1.checkpoints_pb2 import Checkpoint
+from kagent_apply.cli.names import shorten_names
 from kagent_render.common.diagnostics.text import printable
 
 if TYPE_CHECKING:
@@ -192,12 +193,13 @@ def format_pairs(pairs: Sequence[revisions_pb2.Pair], screen: Screen) -> str:
     if screen.width is None:
         return format_table(headers, rows, screen)
     table = format_table(headers[:-1], [row[:-1] for row in rows], screen, ("COMMIT", "COMMITTED"))
-    return "\n".join([table, *(_format_problem(pair, screen) for pair in pairs if pair.problem)])
+    names = shorten_names([f"{pair.namespace}/{pair.harness}/{pair.agent_template}" for pair in pairs])
+    problems = [(name, pair.problem) for name, pair in zip(names, pairs, strict=True) if pair.problem]
+    return "\n".join([table, *(_format_problem(name, problem, screen) for name, problem in problems)])
 
 
-def _format_problem(pair: revisions_pb2.Pair, screen: Screen) -> str:
-    name = f"{pair.namespace}/{pair.harness}/{pair.agent_template}"
-    return f"\n{_format_cell(Cell(name, 'red'), screen)}\n{_format_paragraph(Cell(pair.problem), screen)}"
+def _format_problem(name: str, problem: str, screen: Screen) -> str:
+    return f"\n{_format_cell(Cell(name, 'red'), screen)}\n{_format_paragraph(Cell(problem), screen)}"
 
 
 def _pair_row(pair: revisions_pb2.Pair) -> list[Cell]:

@@ -14,7 +14,7 @@ import click
 
 import kagent_render
 from kagent_apply.cli.conversations import converse, read_message
-from kagent_apply.cli.names import choose_agent
+from kagent_apply.cli.names import choose_agent, shorten_names
 from kagent_apply.cli.options import color_option, detect_screen, output_option
 from kagent_apply.errors import ConfigError
 from kagent_render.common.console import ExitCode, use_color
@@ -127,7 +127,8 @@ def command(
         if signal.getsignal(number) is signal.SIG_DFL:
             signal.signal(number, lambda received, _frame: sys.exit(128 + received))
     endpoint = f", using {conversation.base_url}" if conversation.base_url else ""
-    click.echo(f"Starting {pair} locally (not a sandbox){printable(endpoint)}", err=True)
+    name = dict(zip(plan.pairs, shorten_names(plan.pairs), strict=True))[pair]
+    click.echo(f"Starting {name} locally (not a sandbox){printable(endpoint)}", err=True)
     with open_session(conversation, revision, secrets) as session:
         instance = session.instance
         if instance.prepared_revision != revision.revision:

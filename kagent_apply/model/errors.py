@@ -85,12 +85,17 @@ class StatusCode(StrEnum):
 
 
 class DriverError(ApplyError):
-    """Base class for `ActorDriver` errors. The message and hint are safe to show to API clients."""
+    """Base class for `ActorDriver` errors. The message and hint are safe to show to API clients.
+
+    The message is `summary`, followed by `detail`, which is Substrate's own description of the error.
+    """
 
     hint: str
 
-    def __init__(self, message: str, hint: str) -> None:
-        super().__init__(message, hint)
+    def __init__(self, summary: str, hint: str, detail: str = "") -> None:
+        super().__init__(f"{summary}: {detail}" if detail else summary, hint)
+        self.summary = summary
+        self.detail = detail
 
 
 class DriverUnavailableError(DriverError):

@@ -12,7 +12,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass, field
+from dataclasses import astuple, dataclass, field
 from functools import partial
 from pathlib import Path
 from typing import Final, Protocol
@@ -37,6 +37,7 @@ from kagent_apply.revisions.status import (
     unready_templates_hint,
 )
 from kagent_apply.revisions.verified import RevisionCache, ServedRevision, VerifiedRevision
+from kagent_render.common.diagnostics.model import AgentNames, PairRef
 from kagent_render.common.diagnostics.redaction import is_ssh_address
 from kagent_render.common.net import Backoff
 from kagent_render.sources.git.access import is_http_url
@@ -111,7 +112,8 @@ class RevisionIndex:
         pair = view.pairs.get(agent)
         if pair is not None and pair.serving is not None:
             return pair.serving
-        name = f"{agent.namespace}/{agent.harness}/{agent.agent_template}"
+        names = AgentNames(PairRef(*astuple(known)) for known in view.pairs)
+        name = names.format(PairRef(*astuple(agent)))
         if pair is not None:
             problem = pair.status.problem or NOT_PREPARED_YET
             hint = _WAIT_HINT if pair.pending else "fix the problem and commit the change"

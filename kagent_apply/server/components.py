@@ -388,6 +388,5 @@ def _check_substrate(driver: ActorDriver) -> str:
     try:
         driver.ping(_PING_TIMEOUT_SECONDS)
     except DriverError as error:
-        # Probes are unauthenticated, so omit Substrate's own error text, which follows the colon.
-        return error.message.partition(": ")[0]
+        return error.summary  # Probes are unauthenticated, so they omit Substrate's own text.
     return ""

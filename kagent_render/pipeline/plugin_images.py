@@ -27,7 +27,6 @@ from kagent_render.manifests.packages.errors import ArtifactError, PlatformMissi
 from kagent_render.manifests.packages.oci_errors import OciError
 from kagent_render.manifests.packages.oci_reference import DigestReference, parse_image, pin_reference
 from kagent_render.manifests.packages.package import Package
-from kagent_render.manifests.source_identity import format_origin
 
 _UNINSPECTED_NOTE: Final = "the image was pinned without being inspected"
 _NO_NETWORK: Final = "network access is disabled"
@@ -96,7 +95,7 @@ def _resolve_offline(
         source = _artifact_source(pin)
         package = packages[source]
         if not isinstance(package, ArtifactError):
-            fetched[pin.reference] = _inspect_image(pin, source, package)
+            fetched[pin.reference] = _inspect_image(pin, package)
         else:
             fetched[pin.reference] = (
                 _not_cached_error(pin.reference) if require_contents else mark_uninspected(pin)
@@ -161,9 +160,7 @@ def _resolve_online(references: Sequence[str], resources: FetchOptions) -> dict[
     sources = {pin.reference: _artifact_source(pin) for pin in digests if isinstance(pin, PluginImage)}
     packages = resolve_sources(sources.values(), resources)
     return {
-        name: _inspect_image(pin, sources[name], packages[sources[name]])
-        if isinstance(pin, PluginImage)
-        else pin
+        name: _inspect_image(pin, packages[sources[name]]) if isinstance(pin, PluginImage) else pin
         for name, pin in zip(references, digests, strict=True)
     }
 
@@ -189,18 +186,14 @@ def _artifact_source(image: PluginImage) -> ArtifactSource:
     return ArtifactSource(OciSource(pin_reference(parse_image(image.reference), image.digest)))
 
 
-def _inspect_image(
-    image: PluginImage, source: ArtifactSource, fetched: Package | ArtifactError
-) -> ImageOutcome:
+def _inspect_image(image: PluginImage, fetched: Package | ArtifactError) -> ImageOutcome:
     if not isinstance(fetched, ArtifactError):
         manifest, note = read_image(fetched)
         return dataclasses.replace(image, manifest=manifest, note=note)
-    cause = fetched.message.removeprefix(format_origin(source.origin))
-    cause = f"it{cause}" if cause.startswith(" ") else cause.lstrip(": ")
     if isinstance(fetched, PlatformMissingError) or fetched.reason in _UNREADABLE:
-        return dataclasses.replace(image, note=cause)
+        return dataclasses.replace(image, note=fetched.cause)
     if fetched.reason is Reason.ARTIFACT_NOT_FOUND:
-        return PullFailure(image.reference, cause, fetched.hint)
+        return PullFailure(image.reference, fetched.cause, fetched.hint)
     return fetched
 
 

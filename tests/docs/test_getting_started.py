@@ -24,7 +24,7 @@ _VARIABLE_OUTPUT = (
     (r"\b\d{4}-\d\d-\d\d \d\d:\d\d:\d\d UTC, \d+[sm] ago", "(time)"),
     (r"(?m)^[\d-]+T[\d:.]+Z ", "(time) "),
     (r"127\.0\.0\.1:\d+", "(address)"),
-    (r"(?m)(commit=|  )[0-9a-f]{12}( pairs=1|$)", r"\1(commit)\2"),
+    (r"(?m)(commit=|  )[0-9a-f]{12}( agents=1|$)", r"\1(commit)\2"),
 )
 """Patterns for the output that differs between runs, with their placeholders."""
 

@@ -79,7 +79,7 @@ def test_kustomization_example(tmp_path: Path) -> None:
 
 def test_readyz_example() -> None:
     shown = _json("Probes")
-    ((name, problem),) = shown["pairs"].items()
+    ((name, problem),) = shown["agents"].items()
     namespace, harness, template = name.split("/")
     broken = pair(template, problem=problem)
     assert (namespace, harness) == ("agent-team", "python-runtime")
@@ -88,8 +88,8 @@ def test_readyz_example() -> None:
         [ReadinessCheck("substrate", lambda: shown["problems"]["substrate"], required=False)], timeout=60
     )
     answer = TestClient(probes.probe_app(new_metrics().registry, checks, index)).get("/readyz").json()
-    assert answer | {"pairs": None} == shown | {"pairs": None}
-    assert list(answer["pairs"].values()) == [problem]
+    assert answer | {"agents": None} == shown | {"agents": None}
+    assert list(answer["agents"].values()) == [problem]
 
 
 def test_log_example() -> None:

@@ -89,7 +89,7 @@ def test_index_links_to_sections(chromium: Browser, review_page: Path) -> None:
         visit.page.keyboard.press("Tab")
         visit.page.keyboard.press("Tab")
         visit.page.keyboard.press("Enter")
-        assert visit.page.url.endswith("#s0")
+        visit.page.wait_for_url("**/review.html#s0")
 
 
 def test_empty_review_renders(chromium: Browser, tmp_path: Path) -> None:

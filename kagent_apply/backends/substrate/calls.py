@@ -198,20 +198,20 @@ def to_driver_error(
     """
     code = error.code if error.code.isascii() and error.code.isidentifier() else "UNKNOWN"
     message = f"`{method}` for {subject} failed with `{code}`"
-    if text := sanitize_text(error.text, secrets):
-        message += f": {text}"
+    detail = sanitize_text(error.text, secrets)
     if code in AMBIGUOUS_CODES or code in _UNAVAILABLE_HINTS:
-        return DriverUnavailableError(message, _hint(code))
+        return DriverUnavailableError(message, _hint(code), detail)
     if code in _DENIED_HINTS:
-        return DriverDeniedError(message, _DENIED_HINTS[code])
-    return DriverRejectedError(message, _REJECTED_HINTS.get(code, _DEFAULT_HINT))
+        return DriverDeniedError(message, _DENIED_HINTS[code], detail)
+    return DriverRejectedError(message, _REJECTED_HINTS.get(code, _DEFAULT_HINT), detail)
 
 
 def unconfirmed_error(
     method: str, subject: str, error: StatusError, secrets: Iterable[str] = ()
 ) -> DriverError:
     """Build a retryable error for a failed write when no time is left to check if it took effect."""
-    return DriverUnavailableError(to_driver_error(method, subject, error, secrets).message, _hint(error.code))
+    failure = to_driver_error(method, subject, error, secrets)
+    return DriverUnavailableError(failure.summary, _hint(error.code), failure.detail)
 
 
 def _hint(code: str) -> str:

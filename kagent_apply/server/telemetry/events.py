@@ -111,7 +111,7 @@ class EventReporter:
                 hint = "commit the rendered output, and check its target, `--ref` and `--root`"
                 log.warning("the commit has no agents to serve", extra={"commit": commit, "hint": hint})
             case revisions.CommitRead(commit, pairs):
-                log.info("loaded commit", extra={"commit": commit, "pairs": pairs})
+                log.info("loaded commit", extra={"commit": commit, "agents": pairs})
             case revisions.ListingProblem(problem, commit):
                 log.warning(
                     "cannot load all agents of the commit", extra={"problem": problem, "commit": commit}
@@ -138,7 +138,7 @@ class EventReporter:
         self._synced = True
         if not event.current and not event.behind:
             return
-        fields: dict[str, object] = {"commit": event.commit, "pairs": event.current + event.behind}
+        fields: dict[str, object] = {"commit": event.commit, "agents": event.current + event.behind}
         if event.example is None:
             _REVISION_LOG.info("all agents are up to date", extra=fields)
         else:

@@ -244,7 +244,7 @@ def pair_state(pair: PairStatus) -> str:
 
 def _collect_pair_states(pairs: Sequence[PairStatus]) -> Metric:
     states = [pair_state(pair) for pair in pairs]
-    family = GaugeMetricFamily(f"{PREFIX}_pairs", "Agents by serving state.", labels=["state"])
+    family = GaugeMetricFamily(f"{PREFIX}_agents", "Agents by serving state.", labels=["state"])
     for state in _PAIR_STATES:
         family.add_metric([state], states.count(state))
     return family

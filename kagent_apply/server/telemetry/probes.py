@@ -138,8 +138,8 @@ def probe_app(registry: CollectorRegistry, checks: ReadinessChecker, revisions: 
             "ready": readiness.ready,
             "missing": readiness.missing,
             "problems": readiness.problems,
-            "pairs": dict(sorted(pairs.items())[:MAX_REPORTED_PAIRS]),
-            "pairsLeftOut": max(0, len(pairs) - MAX_REPORTED_PAIRS),
+            "agents": dict(sorted(pairs.items())[:MAX_REPORTED_PAIRS]),
+            "agentsLeftOut": max(0, len(pairs) - MAX_REPORTED_PAIRS),
         }
         status = HTTPStatus.OK if readiness.ready else HTTPStatus.SERVICE_UNAVAILABLE
         return Response(json.dumps(document, indent=2) + "\n", status, media_type="application/json")

@@ -256,7 +256,7 @@ class FileTree:
 
     def _walk(self) -> Iterator[tuple[str, str, TreeNode]]:
         """Yield (path, resolved path, node) for every entry, descending into linked directories."""
-        pending: list[tuple[str, str, frozenset[str]]] = [("", "", frozenset({""}))]
+        pending: list[tuple[str, str, tuple[str, ...]]] = [("", "", ("",))]
         while pending:
             path, real, ancestors = pending.pop()
             for name in self._children[real]:
@@ -268,7 +268,7 @@ class FileTree:
                         raise ArchiveError(Violation.LINK_CYCLE, child)
                     if len(child.encode()) > _MAX_PATH_BYTES:
                         raise ArchiveError(Violation.PATH_TOO_LONG, child)
-                    pending.append((child, resolved, ancestors | {resolved}))
+                    pending.append((child, resolved, (*ancestors, resolved)))
 
     def _resolve(self, directory: str, name: str) -> str:
         """Resolve all links in `directory/name`, like realpath(3)."""

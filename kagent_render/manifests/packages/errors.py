@@ -13,11 +13,15 @@ _TOO_LARGE: Final = Reason.ARTIFACT_TOO_LARGE
 
 
 class ArtifactError(RenderError):
-    """An artifact cannot be used. `reason` is the reason code for the resulting diagnostic."""
+    """An artifact cannot be used. `reason` is the reason code for the resulting diagnostic.
 
-    def __init__(self, reason: Reason, message: str, hint: str | None = None) -> None:
+    `cause` says the same as the message, but without the artifact's address.
+    """
+
+    def __init__(self, reason: Reason, message: str, hint: str | None = None, cause: str = "") -> None:
         super().__init__(message, hint)
         self.reason = reason
+        self.cause = cause or message
 
 
 class PlatformMissingError(ArtifactError):
@@ -89,7 +93,7 @@ class ArchiveError(ArtifactError):
 
     def with_source(self, source: str) -> ArtifactError:
         """Return an equivalent error whose message starts with `source`."""
-        return ArtifactError(self.reason, f"{source}: {self.message}", self.hint)
+        return ArtifactError(self.reason, f"{source}: {self.message}", self.hint, self.message)
 
 
 def _hint_for(violation: Violation) -> str:

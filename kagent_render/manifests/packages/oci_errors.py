@@ -62,8 +62,8 @@ class OciError(RenderError):
 
     def with_source(self, origin: OciSource) -> ArtifactError:
         """Convert to an ArtifactError whose message starts with the image reference in `origin`."""
-        message = f"{format_origin(origin)} {_SUMMARIES[self.reason]}: {self.message}"
-        return ArtifactError(self.reason, message, self.hint)
+        problem = f"{_SUMMARIES[self.reason]}: {self.message}"
+        return ArtifactError(self.reason, f"{format_origin(origin)} {problem}", self.hint, f"it {problem}")
 
 
 class NoMatchingPlatformError(OciError):
@@ -72,7 +72,7 @@ class NoMatchingPlatformError(OciError):
     def with_source(self, origin: OciSource) -> ArtifactError:
         """Convert to a PlatformMissingError whose message names the image reference in `origin`."""
         failure = super().with_source(origin)
-        return PlatformMissingError(failure.reason, failure.message, failure.hint)
+        return PlatformMissingError(failure.reason, failure.message, failure.hint, failure.cause)
 
 
 def fetch_error(

@@ -105,7 +105,7 @@ def test_problems_follow_table_on_terminal() -> None:
         ["incident-coordinator", "a" * 12, "a" * 12],
         ["x", "none", "b" * 12],
     ]
-    assert shown[3:] == ["", "agent-team/python-runtime/x", f"  {'p ' * 38}p", f"  {'p ' * 21}p"]
+    assert shown[3:] == ["", "agent-team/x", f"  {'p ' * 38}p", f"  {'p ' * 21}p"]
     assert "PROBLEM" in format_pairs([good, bad], screen(None)).splitlines()[0]
 
 

@@ -184,7 +184,7 @@ def test_missing_key_leaves_no_conversation(project: Path, tmp_path: Path) -> No
 @pytest.mark.parametrize(
     ("arguments", "expected"),
     [
-        (["nobody"], "agent-team/python-runtime/assistant"),
+        (["nobody"], "agent-team/assistant"),
         (["--continue"], "no conversation"),
         (["--skill", "oncall"], "NAME=DIR"),
         (["--skill", "oncall=agents"], "SKILL.md"),

@@ -67,7 +67,7 @@ class Healthy:
         return ""
 
 
-DETAILED = f"{SUMMARY}: 10.0.0.1:443 does not answer"
+DETAIL = "10.0.0.1:443 does not answer"
 
 
 @pytest.mark.parametrize(
@@ -75,10 +75,10 @@ DETAILED = f"{SUMMARY}: 10.0.0.1:443 does not answer"
     [
         (None, None, {}, {}),
         (StoreError("the store does not answer"), None, {"store": "the store does not answer"}, {}),
-        (None, DriverUnavailableError(DETAILED, ""), {}, {"substrate": SUMMARY}),
+        (None, DriverUnavailableError(SUMMARY, "", DETAIL), {}, {"substrate": SUMMARY}),
         (
             None,
-            DriverDeniedError(DETAILED, ""),
+            DriverDeniedError(SUMMARY, "", DETAIL),
             {},
             {"substrate": SUMMARY},
         ),

@@ -120,7 +120,7 @@ def test_pair_state(serving: str, committed: str, problem: str, state: str) -> N
     metrics = new_metrics()
     metrics.registry.register(PairMetrics(Index([pair("a", serving, committed, problem)])))
     found = scrape(metrics.registry)
-    states = {name: value(found, "pairs", state=name) for name in ("serving", "behind", "not_serving")}
+    states = {name: value(found, "agents", state=name) for name in ("serving", "behind", "not_serving")}
     assert states == dict.fromkeys(states, 0) | {state: 1}
     labels = {"namespace": "team", "harness": "python", "agent_template": "a"}
     assert value(found, "pair_problem", **labels) == (1 if problem else None)

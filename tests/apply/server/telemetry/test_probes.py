@@ -178,9 +178,9 @@ def test_broken_pairs_do_not_affect_readiness(served: Probes) -> None:
     status, body = served.get("/readyz?verbose")
     document = json.loads(body)
     assert status == 200
-    assert document["pairs"]["team/python/b0"] == "in conflict"
-    assert "team/python/a" not in document["pairs"]
-    assert (len(document["pairs"]), document["pairsLeftOut"]) == (
+    assert document["agents"]["team/python/b0"] == "in conflict"
+    assert "team/python/a" not in document["agents"]
+    assert (len(document["agents"]), document["agentsLeftOut"]) == (
         MAX_REPORTED_PAIRS,
         150 - MAX_REPORTED_PAIRS,
     )
