@@ -98,7 +98,8 @@ class AgentConfiguration:
     """The resolved configuration of one agent, with its Shared agents as `children`.
 
     For the pair's root, `name`, `description` and `provenance` come from the template. For every other
-    agent, they come from the binding. `optional_provider` is None only on a `byo` Harness.
+    agent, they come from the binding. `optional_provider` is None on a `byo` Harness, or if only the name
+    of the ModelConfig is known.
     """
 
     path: str

@@ -46,6 +46,7 @@ from kagent_render.compiler.settings import (
     qualify_service_names,
 )
 from kagent_render.compiler.skills import artifact_fields
+from kagent_render.compiler.stand_ins import add_stand_ins
 from kagent_render.compiler.targets.base import ActorTemplate, Manifest
 from kagent_render.compiler.targets.boundary import CompiledBoundary, compile_boundary, container_command
 from kagent_render.compiler.targets.registry import get_substrate_target, get_target
@@ -58,6 +59,7 @@ from kagent_render.compiler.usage import (
 )
 from kagent_render.manifests.config import EntryPoint, RenderConfig
 from kagent_render.manifests.decoding import DecodedDocument, decode_document, decode_documents
+from kagent_render.manifests.external import STAND_IN_PATH, is_stand_in
 from kagent_render.manifests.hub import (
     AgentTemplate,
     ArtifactSource,
@@ -160,7 +162,11 @@ def prepare(
         decoded, omitted = replace_stock_runtimes(decoded)
         diagnostics += omitted
     policy = build_policy(config)
-    digested, errors = digest_specs(qualify_service_names(decoded, policy))
+    decoded = qualify_service_names(decoded, policy)
+    if config.locks_only:
+        decoded, missing = add_stand_ins(decoded)
+        diagnostics += missing
+    digested, errors = digest_specs(decoded)
     inventory = digested.inventory
     graphs = resolve_pairs(
         inventory, find_invalid_templates(documents, inventory), find_invalid_harnesses(documents, inventory)
@@ -244,7 +250,7 @@ def _check_required_settings(
     graphs: Sequence[PairGraph], inventory: Inventory, config: RenderConfig, policy: Policy
 ) -> list[Diagnostic]:
     used = (graph.candidate.harness for graph in graphs)
-    harnesses = {harness.ref: harness for harness in used if harness is not None}
+    harnesses = {harness.ref: harness for harness in used if harness and not is_stand_in(harness.document)}
     errors = list(check_config(config)) if inventory.harnesses else []
     return [
         *errors,
@@ -343,7 +349,7 @@ def _check_models(graph: PairGraph) -> Iterator[Diagnostic]:
     if graph.tree is None or harness is None or harness.variant is Variant.BYO:
         return
     for node in graph.tree.nodes:
-        if node.template.model_config is None:
+        if node.template.model_config is None and not is_stand_in(node.template.document):
             yield node.template.document.diagnostic(
                 Reason.MODEL_CONFIG_NOT_FOUND,
                 ("spec", "modelConfig"),
@@ -405,7 +411,7 @@ def _compile_boundaries(
             actor = _build_actor_template(compiled, policy)
             manifest = Manifest(partial(substrate.build_manifest, actor, protect=context.protect))
         boundaries.append((compiled, manifest))
-    return tuple(boundaries), diagnostics
+    return tuple(boundaries), [it for it in diagnostics if not it.source or it.source.path != STAND_IN_PATH]
 
 
 def _find_binding(head: AgentNode, tree: AgentTree) -> Provenance | None:

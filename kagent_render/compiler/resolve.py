@@ -18,7 +18,7 @@ from kagent_render.compiler.output_schema import read_output_schema
 from kagent_render.compiler.prompts import Prompt, compose_prompt
 from kagent_render.compiler.providers import Provider, resolve_provider
 from kagent_render.compiler.skills import Packages, PinnedArtifact, pin_artifacts
-from kagent_render.manifests.external import is_external, report_missing
+from kagent_render.manifests.external import is_external, is_stand_in, report_missing
 from kagent_render.manifests.hub import (
     Agent,
     AgentTemplate,
@@ -97,7 +97,7 @@ def resolve_template(
     content, diagnostics = pin_artifacts(template, packages)
     found = (*resolver.diagnostics, *diagnostics)
     failed = resolver.blocked or any(diagnostic.is_error for diagnostic in found)
-    if failed or (template.model_config and provider is None) or prompt is None:
+    if failed or prompt is None:
         return Resolution(None, found, resolver.blocked)
     resolved = ResolvedTemplate(
         template,
@@ -200,6 +200,8 @@ class _Resolver:
             self._report_missing(Reason.MODEL_CONFIG_NOT_FOUND, "ModelConfig", name, field, models)
             return None
         self._record_object(model)
+        if is_stand_in(model.document):
+            return None
         provider = self._providers.get(model.ref) or self._resolve_provider(model)
         if provider is not None and provider.secret_keys is not None:
             secret, keys = provider.secret_keys
@@ -210,6 +212,7 @@ class _Resolver:
 
     def _resolve_provider(self, model: ModelConfig) -> Provider | None:
         provider, diagnostics = resolve_provider(model, self._endpoint, self._inventory_secret)
+        self.blocked |= any(self._caused_by_invalid_secret(it, model) for it in diagnostics if it.is_error)
         self.diagnostics.extend(
             diagnostic for diagnostic in diagnostics if not self._caused_by_invalid_secret(diagnostic, model)
         )
@@ -247,6 +250,8 @@ class _Resolver:
             self._report_missing(Reason.MCP_SERVER_NOT_FOUND, kind, name, field, known)
             return None
         self._record_object(server)
+        if is_stand_in(server.document):
+            return ResolvedServer(server, (), None, ())
         found, diagnostics = resolve_server(server, self._header)
         self.diagnostics.extend(diagnostics)
         return found

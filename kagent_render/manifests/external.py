@@ -17,6 +17,9 @@ from kagent_render.manifests.config import EntryPoint
 
 EXTERNAL_DIRECTORY: Final = ".kagent/external"
 
+STAND_IN_PATH: Final = f"{EXTERNAL_DIRECTORY}/"
+"""The `Document.path` of an external object that has no record, so that only its name is known."""
+
 _CHART_OBJECTS: Final = {
     "ModelConfig": ("default-model-config",),
     "RemoteMCPServer": ("kagent-tool-server", "kagent-api", "kagent-grafana-mcp"),
@@ -35,6 +38,11 @@ _CHART_OBJECTS: Final = {
 def is_external(document: Document) -> bool:
     """Return whether an object was read from `.kagent/external/`."""
     return document.path.startswith(f"{EXTERNAL_DIRECTORY}/")
+
+
+def is_stand_in(document: Document) -> bool:
+    """Return whether only the name of an object is known. See `compiler/stand_ins.py`."""
+    return document.path == STAND_IN_PATH
 
 
 def report_missing(

@@ -451,7 +451,7 @@ def _connection_facts(path: str, tool: McpTool) -> Iterator[Fact]:
 
 
 def _server_facts(path: str, label: str, server: McpServer, parent: str) -> Iterator[Fact]:
-    address = f"{redact_url(server.url)} {server.protocol}"
+    address = f"{redact_url(server.url)} {server.protocol}" if server.url else "(not in the project)"
     yield Fact(topics.SERVER, path, label, address, server.url, parent)
     if server.tls is not None and server.tls.disable_verify:
         yield Fact(topics.TLS, path, label, parent=parent)

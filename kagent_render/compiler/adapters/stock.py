@@ -113,8 +113,7 @@ ADAPTERS: Final[Mapping[Variant, StockAdapter]] = {
 
 def _claude_variables(bundle: Bundle) -> Iterator[EnvVar]:
     """Yield the variables that the controller adds for Claude. They count toward Substrate's size limits."""
-    if bundle.harness.variant is Variant.CLAUDE:
-        provider = bundle.agent.provider
+    if bundle.harness.variant is Variant.CLAUDE and (provider := bundle.agent.optional_provider):
         yield EnvVar("IS_SANDBOX", "1")
         if provider.model.provider == "Bedrock":
             yield EnvVar("CLAUDE_CODE_USE_BEDROCK", "1")
@@ -129,13 +128,14 @@ def _check_claude_or_codex(bundle: Bundle) -> Iterator[Diagnostic]:
         if words:
             field = Provenance(harness.document, ("spec", "workload", name))
             yield _ignored(variant, field, f"`{name}`", "remove the field")
-    for member in root.members():
-        yield from _check_model(variant, member.provider)
+    for provider in bundle.providers:
+        yield from _check_model(variant, provider)
     for child in root.children:
         for tool in child.tools:
             hint = f"move the binding to the parent, or {_OTHER_HARNESS}"
             yield _rejected(variant, tool.provenance, "does not allow a sub-agent to have tools", hint)
-        if _connection_settings(child) != _connection_settings(root):
+        are_known = child.optional_provider and root.optional_provider
+        if are_known and _connection_settings(child) != _connection_settings(root):
             problem = "requires a sub-agent to use its parent's provider settings and credentials"
             hint = f"use a ModelConfig that differs from `{root.provider.model.name}` only in `model`"
             yield _rejected(variant, child.model_choice, problem, hint)
