@@ -16,6 +16,7 @@ from bench.first_reply import first_reply
 from bench.forks import forks
 from bench.gateway import gateway
 from bench.measure import KUBECTL, PROGRAM, PYTHON, SERVICE_PROGRAM, Result, alternate, ratio_result, run
+from bench.wake import wake
 from bench.workspace import kustomize_gateways, make_platform_repository, make_repository
 
 if TYPE_CHECKING:
@@ -256,6 +257,7 @@ BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {
     "agents": agents,
     "store": store,
     "run": first_reply,
+    "wake": wake,
     "fork": forks,
     "create": service_suite.create,
     "leaks": service_suite.leaks,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator, Mapping
 from typing import Any, Final, Literal
 
@@ -174,3 +175,25 @@ def parse_config(variables: Mapping[str, str]) -> AgentConfig:
         field = ".".join(map(str, (CONFIG_VARIABLE, *first["loc"])))
         problem = "this setting is not supported" if first["type"] == "extra_forbidden" else first["msg"]
         raise ConfigError(f"{field}: {problem}", hint) from None
+
+
+def outline_config(variables: Mapping[str, str]) -> str:
+    """Return a configuration, as JSON, that needs the same modules as the one in `variables`.
+
+    It keeps no names, prompts, addresses or headers. It is empty if the configuration is invalid.
+    """
+
+    def outline(agent: AgentConfig) -> dict[str, Any]:
+        return {
+            "name": "outline",
+            "engine": agent.engine,
+            "model": {"type": agent.model.type, "model": ""},
+            "http_tools": [{"params": {"url": ""}}] if agent.http_tools or agent.sse_tools else [],
+            "output": {"json_schema": {}} if agent.output else None,
+            "sub_agents": [outline(child) for child in agent.sub_agents],
+        }
+
+    try:
+        return json.dumps(outline(parse_config(variables)))
+    except ConfigError:
+        return ""

@@ -36,6 +36,13 @@ def run(engine_name: str | None) -> None:
     )
 
 
+def preload(outline: str) -> None:
+    """Import what a result of `config.outline_config` needs, so that forks of this process start quickly."""
+    from kagent_runtime.config import CONFIG_VARIABLE
+
+    load_engine(None, {CONFIG_VARIABLE: outline})
+
+
 def load_engine(name: str | None, variables: Mapping[str, str]) -> Engine:
     """Create the engine `name` from an actor's environment. If `name` is None, the configuration selects it.
 

@@ -238,7 +238,7 @@ def build_environment(
         if name not in unsafe
     }
     variables.update(command.environment)
-    variables.update({name: inherited[name] for name in _INHERITED if name in inherited})
+    variables.update(inherit_variables(inherited))
     return {
         **variables,
         "HOME": str(workspace.data),
@@ -246,6 +246,11 @@ def build_environment(
         "TMPDIR": str(workspace.scratch),
         READYZ_PORT: str(workspace.ports.ready),
     }
+
+
+def inherit_variables(inherited: Mapping[str, str]) -> dict[str, str]:
+    """Return the variables of the server's environment that every process gets. None is a credential."""
+    return {name: inherited[name] for name in _INHERITED if name in inherited}
 
 
 def build_arguments(container: Container, command: Command, variables: Mapping[str, str]) -> Sequence[str]:

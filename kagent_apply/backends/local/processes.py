@@ -31,12 +31,14 @@ from kagent_apply.backends.local.commands import (
     build_environment,
     find_command,
     find_unsafe_variables,
+    inherit_variables,
     runtime_command,
 )
 from kagent_apply.backends.local.directories import Directories
 from kagent_apply.backends.substrate.driver import ActorName, Route
 from kagent_apply.model.errors import DriverUnavailableError
 from kagent_render.common.net import Deadline
+from kagent_runtime.config import outline_config
 
 _LOGGER: Final = logging.getLogger(__name__)
 
@@ -75,7 +77,7 @@ class _Supervisor:
     The supervisor inherits the descriptor `lock`, so no new server can start until all actors have exited.
     """
 
-    def __init__(self, lock: int) -> None:
+    def __init__(self, lock: int, inherited: Mapping[str, str]) -> None:
         self._link, child_end = socket.socketpair()
         with child_end:
             self._process = subprocess.Popen(  # noqa: S603 - fixed command line
@@ -87,6 +89,7 @@ class _Supervisor:
                     str(child_end.fileno()),
                 ],
                 pass_fds=(child_end.fileno(), lock),
+                env=inherit_variables(inherited),
                 stdin=subprocess.DEVNULL,
                 stdout=subprocess.DEVNULL,
                 start_new_session=True,
@@ -98,10 +101,14 @@ class _Supervisor:
         self._reader = threading.Thread(target=self._listen, name="supervisor", daemon=True)
         self._reader.start()
 
-    def start(self, process: _Process, **request: Any) -> None:
-        """Ask for a process to be started. `kagent_apply.backends.local.supervisor` describes `request`."""
+    def start(self, process: _Process, preload: str, **launch: Any) -> None:
+        """Ask for a process to be started. `kagent_apply.backends.local.supervisor` describes the options."""
         self._running[process.id] = process
-        self._send({"start": process.id, **request})
+        stream, child_end = socket.socketpair()
+        with child_end:
+            self._send({"start": process.id, "log": str(process.log), "preload": preload}, child_end.fileno())
+        with stream, contextlib.suppress(OSError):
+            stream.sendall(json.dumps(launch).encode() + b"\n")
         if not self.is_alive:
             self._end(process.id, "the process supervisor exited")
 
@@ -117,9 +124,11 @@ class _Supervisor:
             self._link.shutdown(socket.SHUT_RDWR)
         self._reader.join()
 
-    def _send(self, request: Mapping[str, Any]) -> None:
+    def _send(self, request: Mapping[str, Any], *sockets: int) -> None:
         with self._sending, contextlib.suppress(OSError):  # `_listen` notices if the supervisor is gone.
-            self._link.sendall(json.dumps(request).encode() + b"\n")
+            line = json.dumps(request).encode() + b"\n"
+            sent = socket.send_fds(self._link, [line], sockets) if sockets else 0
+            self._link.sendall(line[sent:])
 
     def _listen(self) -> None:
         with self._link, self._link.makefile("rb") as lines, contextlib.suppress(OSError):
@@ -211,7 +220,7 @@ class ProcessRunner:
         with self._guard:
             self._check_open()
             if self._supervisor is None or not self._supervisor.is_alive:
-                self._supervisor = _Supervisor(self._directories.lock)
+                self._supervisor = _Supervisor(self._directories.lock, self._inherited)
             supervisor = self._supervisor
             taken = {port for it in self._processes.values() for port in (it.ports.agent, it.ports.ready)}
             ports = Ports(*find_free_ports(2, taken))
@@ -220,9 +229,11 @@ class ProcessRunner:
             )
         variables = build_environment(container, command, Workspace(data, scratch, ports), self._inherited)
         arguments = build_arguments(container, command, variables)
-        supervisor.start(
-            process, command=arguments, environment=variables, data=str(data), log=str(process.log)
+        # On macOS, system libraries can crash in a process that was forked without executing a program.
+        preload = (
+            outline_config(variables) if sys.platform == "linux" and self.uses_runtime(container) else ""
         )
+        supervisor.start(process, preload, command=arguments, environment=variables, data=str(data))
         return process
 
 

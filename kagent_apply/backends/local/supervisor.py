@@ -2,33 +2,43 @@
 
 `python -m kagent_apply.backends.local.supervisor FD` reads JSON requests from the socket FD, one per line:
 
-- `{"start": RUN, "command", "environment", "data", "log"}`
+- `{"start": RUN, "log": PATH, "preload": OUTLINE}`, with a socket attached
 - `{"stop": RUN, "grace": SECONDS}`
+
+To start a process, the supervisor forks. The child reads a line with `{"command", "environment", "data"}`
+from the attached socket. With `"stdio": true` in that line, the rest of the stream is its stdin and stdout.
+
+If `preload` is not empty, the supervisor first imports what kagent-runtime needs for that outline of a
+configuration, and the child runs the runtime instead of executing the command. That saves most of the time
+to start. Because actors then inherit the supervisor's memory, it never reads an environment with Secrets.
 
 When a process exits, the supervisor writes `{"ended": RUN, "how": CAUSE}`. When the socket closes, it stops
 all processes and exits. It inherits the directory lock, so a new server cannot start until the old actors are
 gone.
 
 The server cannot rely on Linux's parent-death signal instead: that signal fires when the parent thread exits,
-and does not reach grandchildren. This module must stay single-threaded because it uses `preexec_fn`.
+and does not reach grandchildren. This module must stay single-threaded because it forks.
 """
 
 from __future__ import annotations
 
 import contextlib
 import ctypes
+import gc
 import json
 import os
 import selectors
 import signal
 import socket
-import subprocess
 import sys
+import tempfile
 import time
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections import deque
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, NoReturn
 
 MAX_LOG_BYTES: Final = 1 << 20
 """Size at which a log is rotated. One older file is kept."""
@@ -41,6 +51,10 @@ The supervisor uses it to recognize descendants that have left the actor's proce
 """
 
 _READ_BYTES: Final = 1 << 16
+_SERVER_SIGNALS: Final = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+_STATUS: Final = 3
+"""The descriptor on which a child reports that its command cannot be started."""
+
 _PR_SET_PDEATHSIG: Final = 1
 
 _PR_SET_CHILD_SUBREAPER: Final = 36
@@ -90,7 +104,7 @@ class ChildProcess:
     """
 
     run: str
-    process: subprocess.Popen[bytes]
+    pid: int
     output: int
     log: RotatingLog
     kill_at: float | None = None
@@ -109,7 +123,7 @@ class ChildProcess:
     def signal(self, number: signal.Signals) -> None:
         """Send a signal to the process group."""
         with contextlib.suppress(ProcessLookupError, PermissionError):
-            os.killpg(self.process.pid, number)
+            os.killpg(self.pid, number)
 
     def pump(self) -> bool:
         """Copy available output to the log. Return False at end of file."""
@@ -131,41 +145,108 @@ class ChildProcess:
         self.log.close()
 
 
-def spawn(request: Mapping[str, Any]) -> ChildProcess:
-    """Start the requested process. Raise OSError or ValueError on failure."""
-    reading, writing = os.pipe()
-    os.set_blocking(reading, False)
+def spawn(request: Mapping[str, Any], launch: int) -> ChildProcess:
+    """Start the process that the socket `launch` describes, and close it. Raise OSError on failure."""
+    with contextlib.ExitStack() as cleanup:
+        with contextlib.ExitStack() as child_ends:
+            child_ends.callback(os.close, launch)
+            is_preloaded = bool(request["preload"]) and _preload(request["preload"])
+            output, child_output = os.pipe()
+            cleanup.callback(os.close, output)
+            child_ends.callback(os.close, child_output)
+            status, child_status = os.pipe()
+            child_ends.callback(os.close, child_status)
+            errors = cleanup.enter_context(open(status, "rb"))
+            parent, pid = os.getpid(), os.fork()
+            if pid == 0:
+                _run_child(request["start"], parent, (launch, child_output, child_status), is_preloaded)
+        if reason := errors.read():  # Waits until the child has its process group and runs its command.
+            raise OSError(0, reason.decode())
+        os.set_blocking(output, False)
+        return ChildProcess(request["start"], pid, os.dup(output), RotatingLog(Path(request["log"])))
+
+
+@cache
+def _preload(outline: str) -> bool:
+    """Import the modules that kagent-runtime needs for the outline of a configuration.
+
+    Return False if that fails. The runtime is then started as a command, and reports the error in its log.
+    """
     try:
-        process = subprocess.Popen(  # noqa: S603 - runs the user's command without a shell
-            request["command"],
-            cwd=request["data"],
-            env={**request["environment"], RUN_VARIABLE: request["start"]},
-            stdin=subprocess.DEVNULL,
-            stdout=writing,
-            stderr=writing,
-            start_new_session=True,
-            preexec_fn=_die_with_parent(),  # noqa: PLW1509 - the supervisor is single-threaded
-        )
-    except BaseException:
-        os.close(reading)
-        raise
+        from kagent_runtime.process import preload
+
+        preload(outline)
+    except Exception:
+        return False
+    gc.freeze()  # A collection in a child would otherwise visit, and so copy, all inherited objects.
+    return True
+
+
+def _run_child(run: str, parent: int, files: tuple[int, int, int], is_preloaded: bool) -> NoReturn:
+    """Turn a fork of the supervisor into the requested process."""
+    launch, output, status = files
+    code = 1
+    try:
+        _detach(parent)
+        spec = _read_launch(launch)
+        os.dup2(launch if spec.get("stdio") else os.open(os.devnull, os.O_RDONLY), 0)
+        os.dup2(launch if spec.get("stdio") else output, 1)
+        os.dup2(output, 2)
+        os.dup2(status, _STATUS, inheritable=False)
+        status = _STATUS
+        os.closerange(_STATUS + 1, min(os.sysconf("SC_OPEN_MAX"), 1 << 16))
+        os.chdir(spec["data"])
+        environment = {**spec["environment"], RUN_VARIABLE: run}
+        if not is_preloaded:
+            for number in (signal.SIGPIPE, signal.SIGXFSZ):  # Python ignores these.
+                signal.signal(number, signal.SIG_DFL)
+            os.execvpe(spec["command"][0], spec["command"], environment)  # noqa: S606 - the user's command
+        os.environ.clear()
+        os.environ.update(environment)
+    except (OSError, ValueError) as error:
+        os.write(status, (getattr(error, "strerror", None) or "invalid command").encode())
+    else:
+        os.close(status)
+        code = _run_runtime()
     finally:
-        os.close(writing)
-    return ChildProcess(request["start"], process, reading, RotatingLog(Path(request["log"])))
+        os._exit(code)
 
 
-def _die_with_parent() -> Callable[[], None] | None:
-    """Return a `preexec_fn` that makes Linux kill the child if the supervisor dies."""
-    if sys.platform != "linux":
-        return None
-    prctl, parent = ctypes.CDLL(None).prctl, os.getpid()
-
-    def bind() -> None:
-        prctl(_PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0)
+def _detach(parent: int) -> None:
+    """Start a session with default signal handling, and make Linux kill it if the supervisor dies."""
+    os.setsid()
+    signal.set_wakeup_fd(-1)
+    for number in (*_SERVER_SIGNALS, signal.SIGCHLD):
+        signal.signal(number, signal.SIG_DFL)
+    if sys.platform == "linux":
+        ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0)
         if os.getppid() != parent:  # The supervisor died before prctl took effect.
             os._exit(1)
 
-    return bind
+
+def _read_launch(launch: int) -> Any:
+    """Read one line of JSON from a socket, and leave what follows it for the command."""
+    line = b""
+    with socket.socket(fileno=os.dup(launch)) as stream:
+        while not line.endswith(b"\n") and (waiting := stream.recv(_READ_BYTES, socket.MSG_PEEK)):
+            line += stream.recv(waiting.find(b"\n") + 1 or len(waiting))
+    return json.loads(line)
+
+
+def _run_runtime() -> int:
+    """Run kagent-runtime in this process, and return its exit code."""
+    from kagent_runtime.__main__ import main as run_runtime
+
+    del sys.argv[1:]
+    tempfile.tempdir = None  # These two cache the environment.
+    time.tzset()
+    try:
+        run_runtime()
+    except SystemExit as stop:
+        return int(stop.code or 0)
+    except Exception as error:
+        sys.stderr.write(f"error: kagent-runtime failed with {type(error).__name__}\n")
+    return 1
 
 
 def become_subreaper() -> None:
@@ -218,6 +299,7 @@ class Supervisor:
     def __init__(self, link: socket.socket) -> None:
         self._link = link
         self._buffer = bytearray()
+        self._sockets: deque[int] = deque()
         self._running: dict[str, ChildProcess] = {}
         self._is_closing = False
         self._selector = selectors.DefaultSelector()
@@ -236,9 +318,10 @@ class Supervisor:
 
     def _receive(self) -> None:
         try:
-            data = self._link.recv(_READ_BYTES)
+            data, sockets, _, _ = socket.recv_fds(self._link, _READ_BYTES, 64)
         except OSError:
-            data = b""
+            data, sockets = b"", []
+        self._sockets += sockets
         if not data:
             self._close()
         self._buffer += data
@@ -255,10 +338,9 @@ class Supervisor:
 
     def _start(self, request: dict[str, Any]) -> None:
         try:
-            started = spawn(request)
-        except (OSError, ValueError) as error:
-            reason = error.strerror if isinstance(error, OSError) and error.strerror else "invalid command"
-            self._report_exit(request["start"], f"cannot start the command: {reason}")
+            started = spawn(request, self._sockets.popleft())
+        except OSError as error:
+            self._report_exit(request["start"], f"cannot start the command: {error.strerror}")
             return
         self._running[started.run] = started
         self._selector.register(started.output, selectors.EVENT_READ, lambda: self._pump(started))
@@ -268,7 +350,7 @@ class Supervisor:
             self._selector.unregister(running.output)
 
     def _reap(self) -> None:
-        by_pid = {running.process.pid: running for running in self._running.values()}
+        by_pid = {running.pid: running for running in self._running.values()}
         reaped_orphan = False
         while True:
             try:
@@ -285,10 +367,9 @@ class Supervisor:
             self._kill_orphans()
 
     def _kill_orphans(self) -> None:
-        kill_orphans({running.process.pid for running in self._running.values()}, self._running)
+        kill_orphans({running.pid for running in self._running.values()}, self._running)
 
     def _handle_exit(self, ended: ChildProcess, code: int) -> None:
-        ended.process.returncode = code
         ended.signal(signal.SIGKILL)
         del self._running[ended.run]
         with contextlib.suppress(KeyError, ValueError):
@@ -342,8 +423,8 @@ def _drain(woken: socket.socket) -> None:
 
 def main() -> None:
     """Run the supervisor on the socket descriptor given as the first argument."""
-    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, lambda *_: None)  # Not SIG_IGN, which child processes would inherit.
+    for number in _SERVER_SIGNALS:
+        signal.signal(number, signal.SIG_IGN)
     become_subreaper()
     Supervisor(socket.socket(fileno=int(sys.argv[1]))).serve()
 

@@ -6,13 +6,15 @@ import os
 import signal
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, suppress
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from kagent_apply.backends.local.driver import LocalDriver
-from kagent_apply.backends.local.processes import find_free_ports
+from kagent_apply.backends.local.directories import Directories
+from kagent_apply.backends.local.driver import LocalDriver, LocalOptions
+from kagent_apply.backends.local.processes import ProcessRunner, find_free_ports
 from kagent_apply.backends.substrate.driver import Actor, ActorState
 from kagent_apply.model.errors import DriverRejectedError, DriverUnavailableError
 from tests.apply.backends.local.processes import (
@@ -20,6 +22,7 @@ from tests.apply.backends.local.processes import (
     TIMEOUT,
     create,
     daemons,
+    is_alive,
     living,
     member,
     open_driver,
@@ -56,6 +59,22 @@ def _is_suspended(driver: LocalDriver, actor: Actor) -> bool:
     return driver.actor(actor.name, TIMEOUT) == replace(actor, state=ActorState.SUSPENDED)
 
 
+def _parent(pid: int) -> int:
+    return int(Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[1])
+
+
+def _memory_contains(pid: int, text: str) -> bool:
+    with Path(f"/proc/{pid}/mem").open("rb", buffering=0) as memory:
+        for line in Path(f"/proc/{pid}/maps").read_text().splitlines():
+            addresses, permissions, *_ = line.split()
+            start, end = (int(address, 16) for address in addresses.split("-"))
+            if permissions.startswith("rw") and text.encode() in os.pread(
+                memory.fileno(), end - start, start
+            ):
+                return True
+    return False
+
+
 def _crashes(caplog: pytest.LogCaptureFixture) -> list[str]:
     return [vars(record)["how"] for record in caplog.records]
 
@@ -90,8 +109,7 @@ def test_killed_actor_restarts_on_next_use(
     driver = opened(*PROGRAM, "serve")
     actor = _start(driver)
     (pid,) = living(tmp_path)
-    parent = int(Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[1])
-    os.kill(pid if victim == "actor" else parent, signal.SIGKILL)
+    os.kill(pid if victim == "actor" else _parent(pid), signal.SIGKILL)
     assert until(lambda: _is_suspended(driver, actor) and not living(tmp_path))
     assert _crashes(caplog) == [cause]
     driver.wake(actor, member(), TIMEOUT)
@@ -215,6 +233,35 @@ def test_concurrent_starts_give_each_actor_one_process(opened: Open, tmp_path: P
     with ThreadPoolExecutor(len(actors)) as pool:
         routes = set(pool.map(lambda actor: driver.wake(actor, member(), TIMEOUT), actors))
     assert len(routes) == len(recorded_pids(tmp_path)) == 4
+
+
+def test_runtime_is_forked_from_a_process_without_secrets(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("OPENAI_API_KEY", "key-of-the-server")
+    config = (
+        '{"name": "agent", "model": {"type": "openai", "model": "m", "headers": {"x": "key-in-a-header"}}}'
+    )
+    directories = Directories(tmp_path / "backend", TIMEOUT)
+    with closing(
+        LocalDriver(directories, ProcessRunner(directories, {}, os.environ), LocalOptions())
+    ) as driver:
+        for name in "ab":
+            variables = {"KAGENT_CONFIG_JSON": config, "PORT": "80", "OPENAI_API_KEY": f"key-of-actor-{name}"}
+            assert driver.resume(create(driver, name, **variables), TIMEOUT).state is ActorState.RUNNING
+        pids = {}
+        for process in Path("/proc").glob("[0-9]*"):
+            with suppress(OSError):
+                pids[(process / "cwd").readlink()] = int(process.name)
+        actor = pids[tmp_path / "backend/actors/b/data"]
+        supervisor = _parent(actor)
+        assert Path(f"/proc/{actor}/cmdline").read_text() == Path(f"/proc/{supervisor}/cmdline").read_text()
+        assert _memory_contains(actor, "key-of-actor-b")
+        assert not _memory_contains(actor, "key-of-actor-a")
+        assert not _memory_contains(supervisor, "key-of-")
+        assert not _memory_contains(supervisor, "key-in-a-header")
+        os.kill(supervisor, signal.SIGKILL)
+        assert until(lambda: not is_alive(actor))
 
 
 def test_free_ports_exclude_taken_and_ephemeral_ones() -> None:
