@@ -37,6 +37,8 @@ class ToolCall:
         agent: The Shared agent that made the call. Empty for the actor's main agent.
         id: Identifies the call to the user. It is random, because a model may reuse its own IDs, and a late
             answer must not approve a newer call.
+        server: The name of the tool's MCP server.
+        session: Identifies the MCP session in which the call was prepared. It may run only in that session.
     """
 
     call_id: str
@@ -44,6 +46,8 @@ class ToolCall:
     arguments: dict[str, Any]
     agent: str = ""
     id: str = field(default_factory=lambda: secrets.token_hex(4))
+    server: str = ""
+    session: str = ""
 
     def __str__(self) -> str:
         return f"{self.name} {json.dumps(self.arguments)}"  # JSON escapes make invisible characters visible
@@ -73,6 +77,8 @@ def request_message(calls: Sequence[ToolCall]) -> Message:
             "args": _struct_arguments(call.arguments),
             "args_json": json.dumps(call.arguments),  # protobuf rounds the large integers in `args`
             "agent": call.agent,
+            "server": call.server,
+            "session": call.session,
         }
         for call in calls
     ]
@@ -97,6 +103,8 @@ def requested_calls(message: Message) -> list[ToolCall]:
                 json.loads(tool["args_json"]) if "args_json" in tool else tool.get("args", {}),
                 str(tool.get("agent", "")),
                 str(tool["id"]),
+                str(tool.get("server", "")),
+                str(tool.get("session", "")),
             )
             for tool in _payload(message, _REQUEST)["tools"]
         ]

@@ -95,6 +95,7 @@ class ServerParams(_Connection):
 class ServerConfig(_Strict):
     """An MCP server and the tools that an agent may call on it. An empty `tools` allows all of them."""
 
+    name: str = ""
     params: ServerParams
     tools: list[str] = []
     require_approval: bool = False
@@ -127,6 +128,17 @@ class _Plugins(_Strict):
     skills: list[SkillConfig] = []
 
 
+class Compaction(_Strict):
+    """When to summarize a conversation before it overflows. See docs/reference/runtimes.md."""
+
+    interval: int | None = None
+    overlap_size: int = 0
+    token_threshold: int | None = None
+    event_retention_size: int = 0
+    model: ModelConfig | None = None
+    prompt_template: str = ""
+
+
 class AgentConfig(_Strict):
     """The configuration of an agent and its Shared agents.
 
@@ -144,6 +156,7 @@ class AgentConfig(_Strict):
     agent_plugins: _Plugins = _Plugins()
     sub_agents: list[AgentConfig] = []
     output: OutputConfig | None = None
+    compaction: Compaction = Compaction()
     stream: bool = True
     session_db_url: str = ""
 

@@ -12,10 +12,12 @@ from typing import Final, Protocol
 from kagent_runtime.approvals import Decision, ToolCall
 from kagent_runtime.errors import ActorError
 from kagent_runtime.protocol import Activity, Failure
+from kagent_runtime.usage import Usage
 
 MAX_MODEL_REQUESTS: Final = 50
 """The most model requests allowed for answering one message, including those of Shared sub-agents."""
 
+_MAX_NOTICE_LENGTH: Final = 500
 _SECRET_NAME: Final = re.compile(r"(KEY|TOKEN|SECRET|PASSWORD|CREDENTIAL)S?(?![A-Z])")
 _MIN_SECRET_LENGTH: Final = 8
 """The minimum length of a credential to redact.
@@ -53,6 +55,9 @@ class Turn:
         decisions: If not empty, this turn continues the one that raised ApprovalRequiredError, possibly in
             another process, and `text` is empty. The engine receives each decision at most once.
         media_type: The type of the reply. An engine that replies with JSON sets it before calling `write`.
+        conversation: The A2A context ID. It changes in a fork.
+        usage: The tokens that the task has used so far. The engine adds to it.
+        notices: What `notify` has told the user during this task.
     """
 
     text: str
@@ -62,6 +67,16 @@ class Turn:
     token: str = field(default="", repr=False)
     decisions: Sequence[Decision] = ()
     media_type: str = ""
+    conversation: str = ""
+    usage: Usage = field(default_factory=Usage)
+    notices: list[str] = field(default_factory=list)
+
+    def notify(self, message: str) -> None:
+        """Tell the user, once per task, about a problem that does not stop the turn."""
+        message = redact(message)[:_MAX_NOTICE_LENGTH].encode(errors="replace").decode()
+        if message not in self.notices:
+            self.notices.append(message)
+            self.report(Activity("", "notice", "", "completed", message))
 
 
 @dataclass(slots=True)
@@ -78,6 +93,12 @@ class Progress:
     waiting: list[ToolCall] = field(default_factory=list)
     requests: int = 0
     has_text: bool = False
+
+    def take_decisions(self, agent: str) -> list[Decision]:
+        """Remove and return the decisions on the calls of one Shared agent, or of the main agent if empty."""
+        own = [each for each in self.decisions if each.call.agent == agent]
+        self.decisions = [each for each in self.decisions if each not in own]
+        return own
 
     def count_request(self) -> None:
         """Count one model request. Raise TurnError if the message has needed too many."""

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import contextvars
+import hashlib
 import json
 import os
 import re
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from functools import partial
+from pathlib import Path
 from typing import Any, Final, TypeVar
 from urllib.parse import urlsplit
 from uuid import uuid4
@@ -19,10 +22,14 @@ from mcp import Client, MCPError, types
 from mcp.client.sse import sse_client
 from mcp.client.streamable_http import streamable_http_client
 
-from kagent_runtime.config import AgentConfig, ServerParams
-from kagent_runtime.engine import Turn, TurnError, root_cause
+from kagent_runtime import usage
+from kagent_runtime.config import AgentConfig, ServerConfig, ServerParams
+from kagent_runtime.engine import Progress, Turn, redact, root_cause, write_durably
 from kagent_runtime.protocol import CALL_ID_KEY
 from kagent_runtime.tools import TASK_SCHEMA, AgentTool, ToolError, task_argument
+
+MAX_RESPONSE_BYTES: Final = 16 << 20
+"""The size limit for one response of an MCP server, after decompression."""
 
 _DEDICATED_PREFIX: Final = "http://127.0.0.1:8082/mcp/"
 """A configured MCP URL with this prefix stands for a Dedicated sub-agent, whose binding path follows."""
@@ -34,76 +41,245 @@ _GATEWAY_OUTAGE_SECONDS: Final = 90.0
 
 This leaves time for another replica to take over the task and send the actor a new member token.
 """
+_STATE_LOST: Final = "restarted its session, so any state from earlier calls, such as a selection, is gone"
+
+_STATUSES: Final = contextvars.ContextVar[list[int]]("statuses")
+"""The HTTP statuses of the current tool call. The SDK sends each request in the context of its caller."""
 
 _Result = TypeVar("_Result")
 
 
-async def open_tools(agent: AgentConfig, turn: Turn, stack: contextlib.AsyncExitStack) -> list[AgentTool]:
-    """Connect to an agent's MCP servers, and return the tools that its configuration allows it to call.
-
-    The connections stay open until `stack` is closed.
-    """
-    tools: dict[tuple[str, str], AgentTool] = {}
-    for servers, sse in ((agent.http_tools, False), (agent.sse_tools, True)):
-        for server in servers:
-            url = server.params.url
-            if url.startswith(_DEDICATED_PREFIX):
-                tools[url, "invoke"] = await _DedicatedAgent(server.params, turn).tool()
-                continue
-            headers = {name: _expand(value) for name, value in server.params.headers.items()}
-            session = _Session(server.params, headers, sse=sse)
-            await stack.enter_async_context(session.connect())
-            for tool in await session.select(server.tools):
-                # If two bindings of a server include the same tool, the one that requires approval wins.
-                if server.require_approval or (url, tool.name) not in tools:
-                    call = partial(session.call, tool.name)
-                    tools[url, tool.name] = AgentTool(
-                        "tool",
-                        tool.name,
-                        tool.description or "",
-                        tool.input_schema,
-                        call,
-                        server.require_approval,
-                    )
-    return list(tools.values())
+class _UnavailableError(ToolError):
+    """The server could not be reached, or it refused the request."""
 
 
-def _expand(header: str) -> str:
-    """Resolve a header value such as `__KAGENT_ENV[KAGENT_CREDENTIAL_X]__` from that environment variable.
+class _ExpiredError(_UnavailableError):
+    """The server rejected a request without running it, because it does not know the session."""
 
-    Such placeholders stand for values from Secrets. Any other value is returned unchanged.
-    """
-    match = _PLACEHOLDER.fullmatch(header)
-    if match is None:
-        return header
-    if match[1] not in os.environ:
-        raise TurnError(
-            "MCP_CREDENTIAL_MISSING",
-            f"an MCP header needs {match[1]}, which is not set",
-            "provide the Secret that `headersFrom` names",
+
+class Servers:
+    """The MCP servers of one actor. A conversation keeps one session per server while its actor is awake."""
+
+    def __init__(self) -> None:
+        self._servers: dict[str, _Server] = {}
+        self._conversation = ""
+
+    async def list_tools(self, agent: AgentConfig, progress: Progress) -> tuple[list[AgentTool], list[str]]:
+        """Return the tools that an agent's configuration allows, and the problems that the model must know.
+
+        The tools of an unreachable server are marked as unavailable, and the user is notified.
+        """
+        turn = progress.turn
+        if turn.conversation != self._conversation:  # A fork starts from a snapshot of its source's memory.
+            for server in self._servers.values():
+                server.abandon()
+            self._servers, self._conversation = {}, turn.conversation
+        bindings: dict[_Server, list[ServerConfig]] = {}
+        for configs, sse in ((agent.http_tools, False), (agent.sse_tools, True)):
+            for config in configs:
+                key = hashlib.sha256(f"{sse} {config.params.model_dump_json()}".encode()).hexdigest()
+                if key not in self._servers:
+                    self._servers[key] = _Server(config, turn.directory / "sessions" / key, sse=sse)
+                bindings.setdefault(self._servers[key], []).append(config)
+        problems: list[str] = []
+        found = await asyncio.gather(
+            *(server.select(configs, progress, problems) for server, configs in bindings.items())
         )
-    return os.environ[match[1]].strip()
+        for problem in problems:
+            turn.notify(problem)
+        problems += [f"the MCP server {each.name} {_STATE_LOST}" for each in bindings if each.has_lost_state]
+        return [tool for tools in found for tool in tools], sorted(map(redact, problems))
+
+
+class _Server:
+    """An MCP server with its current session. A call that may have reached the server is never retried.
+
+    The file `last_used` names the session of the latest call. It shows that the model may count on state
+    that no longer exists, also after a restart or in a fork.
+    """
+
+    def __init__(self, config: ServerConfig, last_used: Path, *, sse: bool) -> None:
+        self.name = config.name or _display_name(config.params.url)
+        self._params, self._last_used, self._sse = config.params, last_used, sse
+        self._session: _Session | None = None
+        self._connecting = asyncio.Lock()
+        self._offered: dict[str, types.Tool] = {}
+        self._announced = "", 0
+        """The session that the model knows about, and the number of the request that first tells it."""
+
+    @property
+    def has_lost_state(self) -> bool:
+        return self._last_used.exists() and self._last_used.read_text() != self._identity()
+
+    def abandon(self) -> None:
+        """Drop the connection without ending the session, which belongs to another conversation."""
+        if self._session is not None:
+            self._session.close(terminate=False)
+
+    async def select(
+        self, bindings: list[ServerConfig], progress: Progress, problems: list[str]
+    ) -> list[AgentTool]:
+        """Return the tools that the bindings allow, and add to `problems` what is missing."""
+        is_available = True
+        try:
+            if self._params.url.startswith(_DEDICATED_PREFIX):
+                return [await _DedicatedAgent(self._params, progress.turn).tool()]
+            await self._refresh()
+        except _UnavailableError as error:
+            problems.append(f"{error.message}; its tools are unavailable for this turn")
+            is_available = False
+        self._announced = self._identity(), 0
+        tools = {}
+        # If two bindings include the same tool, the one that requires approval wins.
+        for binding in sorted(bindings, key=lambda binding: binding.require_approval):
+            for name in binding.tools or self._offered:
+                if is_available and name not in self._offered:
+                    problems.append(f"the MCP server {self.name} has no tool `{name}`")
+                tool = self._offered.get(name) or types.Tool(name=name, input_schema={"type": "object"})
+                tools[name] = AgentTool(
+                    "tool",
+                    name,
+                    tool.description or "",
+                    tool.input_schema,
+                    partial(self._call, name, progress, is_approved=binding.require_approval),
+                    needs_approval=binding.require_approval,
+                    server=binding.name or self.name,
+                    session=self._identity,
+                    is_available=is_available and name in self._offered,
+                )
+        return list(tools.values())
+
+    def _identity(self) -> str:
+        return self._session.identity if self._session else ""
+
+    async def _refresh(self) -> None:
+        """List the server's tools. If an open session fails to answer, try a new one."""
+        if self._session is not None and self._session.is_open:
+            with contextlib.suppress(_UnavailableError):
+                self._offered = await self._session.list_tools()
+                return
+            self._session.close()
+        self._offered = await (await self._connect()).list_tools()
+
+    async def _connect(self) -> _Session:
+        async with self._connecting:
+            if self._session is None or not self._session.is_open:
+                headers = {name: self._expand(value) for name, value in self._params.headers.items()}
+                session = _Session(self._params, headers, sse=self._sse)
+                await session.open()
+                self._session = session
+            return self._session
+
+    async def _call(
+        self, name: str, progress: Progress, arguments: dict[str, Any], *, is_approved: bool
+    ) -> str:
+        """Call a tool, unless the model or the user chose the call for a session that has since been lost."""
+        for _ in range(2):
+            session = await self._connect()
+            if session.identity != self._announced[0] and (is_approved or self.has_lost_state):
+                self._announced = session.identity, progress.requests + 1
+            if progress.requests < self._announced[1]:
+                break
+            try:
+                return _result_text(await session.call(name, arguments))
+            except _ExpiredError:
+                continue
+            finally:
+                if session.identity and not session.has_expired:
+                    write_durably(self._last_used, session.identity.encode())
+        raise ToolError(f"The call did not run. The server {_STATE_LOST}. Restore it, then call again.")
+
+    def _expand(self, header: str) -> str:
+        """Resolve a header value such as `__KAGENT_ENV[KAGENT_CREDENTIAL_X]__` from that variable.
+
+        Such placeholders stand for values from Secrets. Any other value is returned unchanged.
+        """
+        match = _PLACEHOLDER.fullmatch(header)
+        if match and match[1] not in os.environ:
+            raise _UnavailableError(f"the Secret in `headersFrom` of the MCP server {self.name} is missing")
+        return os.environ[match[1]].strip() if match else header
 
 
 class _Session:
-    """One connection to an MCP server. Calls are never retried, because they may have side effects."""
+    """One MCP session. A background task owns the SDK's client, so that the session can outlive a turn.
+
+    Attributes:
+        identity: A random name for the session, or empty if the server keeps no sessions.
+        has_expired: Whether the server answered that it does not know the session.
+    """
 
     _client: Client
+    _owner: asyncio.Task[None]
 
     def __init__(self, params: ServerParams, headers: Mapping[str, str], *, sse: bool = False) -> None:
-        self._params = params
-        self._headers = dict(headers)
-        self._sse = sse
-        url = urlsplit(params.url)
-        self._name = f"MCP server {url.netloc}{url.path}"
+        self._params, self._headers, self._sse = params, dict(headers), sse
         self._connect_seconds = params.timeout or _CONNECT_SECONDS
         self._call_seconds = params.sse_read_timeout or max(self._connect_seconds, _CALL_SECONDS)
+        self._closing = asyncio.Event()
+        self._terminate = params.terminate_on_close
         self._status = 0
+        self.identity = ""
+        self.has_expired = False
 
-    @contextlib.asynccontextmanager
-    async def connect(self) -> AsyncIterator[None]:
-        # The SDK raises connection errors when its task group exits. Keep the caller's errors out of it.
-        caller_error = None
+    @property
+    def is_open(self) -> bool:
+        return not self._closing.is_set()
+
+    async def open(self) -> None:
+        connected = asyncio.get_running_loop().create_future()
+        # The task gets an empty context, so that later turns do not join the first turn's trace.
+        self._owner = asyncio.create_task(self._own(connected), context=contextvars.Context())
+        try:
+            error = await asyncio.shield(connected)
+        except asyncio.CancelledError:
+            self._closing.set()
+            raise
+        if error is not None:
+            raise self._unavailable(error)
+
+    def close(self, *, terminate: bool = True) -> None:
+        self._terminate &= terminate
+        self._closing.set()
+
+    async def list_tools(self) -> dict[str, types.Tool]:
+        offered: dict[str, types.Tool] = {}
+        try:
+            async with asyncio.timeout(self._connect_seconds):
+                page = await self._client.list_tools(cache_mode="bypass")
+                offered |= {tool.name: tool for tool in page.tools}
+                while page.next_cursor:
+                    page = await self._client.list_tools(cursor=page.next_cursor, cache_mode="bypass")
+                    offered |= {tool.name: tool for tool in page.tools}
+        except Exception as error:
+            raise self._unavailable(error) from None
+        return offered
+
+    async def call(self, name: str, arguments: dict[str, Any], meta: Any = None) -> types.CallToolResult:
+        try:
+            json.dumps(arguments, allow_nan=False)  # The MCP SDK would send NaN and infinity as null.
+        except ValueError:
+            raise ToolError("Numbers in the arguments must be finite.") from None
+        statuses: list[int] = []
+        _STATUSES.set(statuses)
+        try:
+            return await self._client.call_tool(name, arguments, self._call_seconds, meta=meta)
+        except MCPError as error:
+            if self.has_expired and statuses[:1] in ([400], [404]):
+                raise _ExpiredError("the session has expired") from None
+            if error.code == types.REQUEST_TIMEOUT:
+                message = f"No result within {self._call_seconds:g} seconds. The call may still take effect."
+                raise ToolError(message) from None
+            if self._status > 400 or error.code == types.CONNECTION_CLOSED:
+                raise self._unavailable(error, "; the call may or may not have taken effect") from None
+            raise ToolError(error.message) from None
+        except (RuntimeError, ValueError) as error:  # The SDK validates the result and its output schema.
+            cause = str(error).partition("\n")[0]
+            raise ToolError(f"The call ran, but its result is invalid: {cause}") from None
+        except Exception as error:
+            raise self._unavailable(error) from None
+
+    async def _own(self, connected: asyncio.Future[Exception | None]) -> None:
+        """Hold the client open until `close`. The SDK raises connection errors when its task group exits."""
         try:
             async with contextlib.AsyncExitStack() as stack:
                 client = Client(
@@ -113,79 +289,97 @@ class _Session:
                 )
                 async with asyncio.timeout(self._connect_seconds):
                     self._client = await stack.enter_async_context(client)
-                try:
-                    yield
-                except Exception as error:
-                    caller_error = error
+                if self._sse:
+                    self.identity = uuid4().hex
+                connected.set_result(None)
+                await self._closing.wait()
         except Exception as error:
-            raise caller_error or self._unavailable(error) from None
-        if caller_error is not None:
-            raise caller_error
-
-    async def select(self, names: list[str]) -> list[types.Tool]:
-        try:
-            async with asyncio.timeout(self._connect_seconds):
-                page = await self._client.list_tools()
-                offered = {tool.name: tool for tool in page.tools}
-                while page.next_cursor:
-                    page = await self._client.list_tools(cursor=page.next_cursor)
-                    offered |= {tool.name: tool for tool in page.tools}
-        except Exception as error:
-            raise self._unavailable(error) from None
-        if missing := [name for name in names if name not in offered]:
-            raise TurnError(
-                "MCP_TOOL_MISSING",
-                f"{self._name} has no tool `{missing[0]}`",
-                "correct the tool list in the AgentTemplate",
-            )
-        return [offered[name] for name in names or offered]
-
-    async def call(self, name: str, arguments: dict[str, Any], meta: Any = None) -> str:
-        try:
-            json.dumps(arguments, allow_nan=False)  # The MCP SDK would send NaN and infinity as null.
-        except ValueError:
-            raise ToolError("Numbers in the arguments must be finite.") from None
-        try:
-            result = await self._client.call_tool(name, arguments, self._call_seconds, meta=meta)
-        except MCPError as error:
-            if self._status > 400 or error.code in (types.CONNECTION_CLOSED, types.REQUEST_TIMEOUT):
-                raise self._unavailable(error) from None
-            raise ToolError(error.message) from None
-        except Exception as error:
-            raise self._unavailable(error) from None
-        text = "\n".join(map(_content_text, result.content))
-        if not text and result.structured_content is not None:
-            text = json.dumps(result.structured_content)
-        if result.is_error:
-            raise ToolError(text)
-        return text
+            if not connected.done():
+                connected.set_result(error)
+        finally:
+            self._closing.set()
 
     async def _transport(self, stack: contextlib.AsyncExitStack) -> Any:
         http = httpx2.AsyncClient(
             headers=self._headers,
             timeout=httpx2.Timeout(self._connect_seconds, read=None),
+            # Close an idle connection before a server does, which would make the next call's fate unknown.
+            limits=httpx2.Limits(keepalive_expiry=1.0),
             verify=not self._params.tls_insecure_skip_verify,
-            event_hooks={"response": [self._record_status]},
+            event_hooks={"request": [self._check_request], "response": [self._check_response]},
         )
         if self._sse:
             return sse_client(self._params.url, httpx_client_factory=lambda *_args, **_kwargs: http)
         await stack.enter_async_context(http)
         return streamable_http_client(
-            self._params.url, http_client=http, terminate_on_close=self._params.terminate_on_close
+            self._params.url, http_client=http, max_sse_event_size=MAX_RESPONSE_BYTES
         )
 
-    async def _record_status(self, response: httpx2.Response) -> None:
-        """Save a response's HTTP status for error messages, because the MCP SDK's exceptions omit it."""
-        if self._sse or response.request.method == "POST":
-            self._status = response.status_code
+    async def _check_request(self, request: httpx2.Request) -> None:
+        if request.method == "DELETE" and not self._terminate:
+            raise ConnectionAbortedError("the session is left open")
 
-    def _unavailable(self, error: BaseException) -> TurnError:
+    async def _check_response(self, response: httpx2.Response) -> None:
+        """Record what the SDK's exceptions omit, and limit the size of the body while it is read."""
+        if response.request.method != "POST" and not self._sse:
+            return
+        self._status = response.status_code
+        _STATUSES.get([]).append(response.status_code)
+        if "mcp-session-id" in response.headers and response.is_success:
+            self.identity = self.identity or uuid4().hex
+        elif self.identity and response.status_code in (400, 404):  # The TypeScript SDK's examples send 400.
+            self.has_expired = True
+            self._closing.set()
+        if response.request.method == "POST":
+            response.aiter_bytes = partial(_limit_size, response.aiter_bytes)  # type: ignore[method-assign,assignment]
+
+    def _unavailable(self, error: BaseException, effect: str = "") -> _UnavailableError:
         error = root_cause(error)
         cause = f"HTTP {self._status}" if self._status >= 300 else str(error) or type(error).__name__
-        hint = "check that the server is running and reachable from the actor"
         if self._status in (401, 403):
-            hint = "check the credentials in the server's `headersFrom`"
-        return TurnError("MCP_UNAVAILABLE", f"cannot use {self._name}: {cause}", hint)
+            cause += ", check the credentials in its `headersFrom`"
+        return _UnavailableError(
+            f"cannot use the MCP server {_display_name(self._params.url)} ({cause}){effect}"
+        )
+
+
+async def _limit_size(
+    read: Callable[..., AsyncIterator[bytes]], *args: Any, **kwargs: Any
+) -> AsyncIterator[bytes]:
+    size = 0
+    async for chunk in read(*args, **kwargs):
+        size += len(chunk)
+        if size > MAX_RESPONSE_BYTES:
+            raise httpx2.StreamError(f"the response is larger than {MAX_RESPONSE_BYTES >> 20} MiB")
+        yield chunk
+
+
+def _display_name(url: str) -> str:
+    parts = urlsplit(url)
+    return f"{parts.netloc}{parts.path}"
+
+
+def _result_text(result: types.CallToolResult) -> str:
+    """Return a result as text, adding structured content that the text lacks. Raise a failed result."""
+    texts = [_content_text(content) for content in result.content]
+    data = result.structured_content
+    # The Python SDK wraps a result that is not an object in `{"result": ...}`.
+    plain = data["result"] if isinstance(data, dict) and data.keys() == {"result"} else data
+    parsed = [_parse_json(text) for text in texts]
+    if data is not None and not any(
+        it in texts or it in parsed or it in (texts, parsed) for it in (data, plain)
+    ):
+        texts.append(json.dumps(data, ensure_ascii=False))
+    if result.is_error:
+        raise ToolError("\n".join(texts))
+    return "\n".join(texts)
+
+
+def _parse_json(text: str) -> object:
+    try:
+        return json.loads(text)
+    except (ValueError, RecursionError):
+        return text
 
 
 def _content_text(content: types.ContentBlock) -> str:
@@ -215,22 +409,22 @@ class _DedicatedAgent:
         self._busy = asyncio.Lock()  # the child accepts one task at a time
 
     async def tool(self) -> AgentTool:
-        [invoke] = await self._retry(lambda session: session.select(["invoke"]), long_running=False)
-        return AgentTool("dedicated", self._name, invoke.description or "", TASK_SCHEMA, self._invoke)
+        offered = await self._retry(lambda session: session.list_tools(), long_running=False)
+        return AgentTool(
+            "dedicated", self._name, offered["invoke"].description or "", TASK_SCHEMA, self._invoke
+        )
 
     async def _invoke(self, arguments: dict[str, Any]) -> str:
         task, meta = task_argument(arguments), {CALL_ID_KEY: str(uuid4())}
         try:
             async with self._busy, asyncio.timeout(self._params.sse_read_timeout):
-                return await self._retry(
+                result = await self._retry(
                     lambda session: session.call("invoke", {"task": task}, meta), long_running=True
                 )
         except TimeoutError:
-            raise TurnError(
-                "SUBAGENT_TIMEOUT",
-                f"Dedicated agent `{self._name}` did not answer in time",
-                "give it a smaller task",
-            ) from None
+            raise ToolError("The agent did not answer in time. Give it a smaller task.") from None
+        self._turn.usage.merge((result.meta or {}).get(usage.EXTENSION))
+        return _result_text(result)
 
     async def _retry(
         self, action: Callable[[_Session], Awaitable[_Result]], *, long_running: bool
@@ -245,16 +439,16 @@ class _DedicatedAgent:
             session = _Session(self._params, {"authorization": f"Bearer {self._turn.token}".strip()})
             connected = False
             try:
-                async with session.connect():
-                    connected = True
-                    return await action(session)
-            except TurnError as error:
+                await session.open()
+                connected = True
+                return await action(session)
+            except _UnavailableError as error:
                 if connected and long_running:
                     last_contact = time.monotonic()
                 if time.monotonic() - last_contact > _GATEWAY_OUTAGE_SECONDS:
-                    raise TurnError(
-                        "SUBAGENT_UNAVAILABLE",
-                        f"cannot call Dedicated agent `{self._name}`: {error.message}",
-                        "check that actors can reach RenderConfig's `tools.url` and trust its certificate",
-                    ) from None
+                    hint = "check that it can reach the RenderConfig's `tools.url`"
+                    message = f"cannot call the Dedicated agent `{self._name}`: {error.message}; {hint}"
+                    raise _UnavailableError(message) from None
+            finally:
+                session.close()
             await asyncio.sleep(0.5)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping
 from typing import Any, Final
 
 from jsonschema import Draft202012Validator, ValidationError, validators
@@ -11,7 +11,10 @@ from jsonschema.exceptions import best_match
 from pydantic_core import SchemaValidator, core_schema
 from referencing import Registry
 
-from kagent_runtime.engine import TurnError
+from kagent_runtime.config import OutputConfig
+from kagent_runtime.engine import Turn, TurnError
+
+_RETRIES: Final = 3
 
 
 def _check_pattern(
@@ -41,9 +44,27 @@ def serialize_output(value: object, schema: Mapping[str, Any]) -> str:
     return json.dumps(value, ensure_ascii=False, allow_nan=False)
 
 
-def mismatch_error(problem: str) -> TurnError:
-    """Describe an answer that still does not match the schema after the model was asked to correct it."""
-    return TurnError(
+async def write_output(
+    reply: str, output: OutputConfig, turn: Turn, ask: Callable[[str], Awaitable[str]]
+) -> None:
+    """Write the model's reply as JSON that matches the schema, using `ask` to have the model correct it.
+
+    Raises:
+        TurnError: The reply still does not match after three corrections.
+    """
+    for retries_left in range(_RETRIES, -1, -1):
+        try:
+            value = json.loads(reply.strip().removeprefix("```json").strip("`"))
+            text = serialize_output(value, output.json_schema)
+        except ValueError as error:
+            problem = "it is not JSON" if isinstance(error, json.JSONDecodeError) else str(error)
+            if retries_left:
+                reply = await ask(f"Your answer does not match the schema: {problem}. Answer again.")
+        else:
+            turn.media_type = "application/json"
+            turn.write(text)
+            return
+    raise TurnError(
         "OUTPUT_SCHEMA_MISMATCH",
         f"the model's answer does not match the output schema: {problem}",
         "check that the prompt agrees with `outputSchema`, or use a model that supports structured output",

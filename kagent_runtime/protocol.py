@@ -14,6 +14,9 @@ from uuid import uuid4
 import grpc
 from a2a.types import a2a_pb2, a2a_pb2_grpc
 from google.protobuf import json_format
+from opentelemetry import propagate
+
+from kagent_runtime import usage
 
 ACTOR_HEADER: Final = "ate-target-actor"
 """The gRPC header that names the actor to call, as `ATESPACE/NAME`, when several share one address."""
@@ -25,6 +28,8 @@ NUMBER_KEY: Final = "kagent.dev/event"
 """The event metadata key for the event's position in its task, starting at 1."""
 CALL_ID_KEY: Final = "kagent.dev/call-id"
 """The MCP `_meta` key for the ID of a call to a Dedicated sub-agent. A retry reuses the same ID."""
+NOTICES_KEY: Final = "kagent.dev/notices"
+"""The task metadata key for the list of problems that did not stop the task."""
 REPLY_ARTIFACT: Final = "reply"
 SKILL_SERVICE: Final = "kagent.runtime.v1alpha1.Skills"
 
@@ -47,20 +52,22 @@ _RPC_SECONDS: Final = 30.0
 
 @dataclass(frozen=True, slots=True)
 class Activity:
-    """The start or end of a call to a tool, skill or sub-agent.
+    """The start or end of a call to a tool, skill or sub-agent, or a notice, whose text is in `detail`.
 
     Attributes:
         id: The same for the start and the end of one call.
         detail: A shortened copy of the arguments (at the start) or the result (at the end).
         agent: The Shared agent that made the call. Empty for the actor's main agent.
+        server: The name of a tool's MCP server.
     """
 
     id: str
-    kind: Literal["tool", "skill", "shared", "dedicated"]
+    kind: Literal["tool", "skill", "shared", "dedicated", "notice"]
     name: str
     phase: Literal["started", "completed", "failed"]
     detail: str = ""
     agent: str = ""
+    server: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -161,6 +168,8 @@ def apply_event(task: a2a_pb2.Task, event: a2a_pb2.StreamResponse) -> None:
         task.CopyFrom(event.task)
     elif event.HasField("status_update"):
         task.status.CopyFrom(event.status_update.status)
+        for key in event.status_update.metadata.fields.keys() & {usage.EXTENSION, NOTICES_KEY}:
+            task.metadata.fields[key].CopyFrom(event.status_update.metadata.fields[key])
     elif event.HasField("artifact_update"):
         new = event.artifact_update.artifact
         old = next((each for each in task.artifacts if each.artifact_id == new.artifact_id), None)
@@ -268,7 +277,8 @@ class ActorClient:
     async def _stream(
         self, method: Any, request: object, headers: Mapping[str, str]
     ) -> AsyncGenerator[a2a_pb2.StreamResponse, None]:
-        call = method(request, metadata=(*self._metadata, *headers.items()))
+        propagate.inject(traced := dict(headers))
+        call = method(request, metadata=(*self._metadata, *traced.items()))
         try:
             async for event in call:
                 yield event

@@ -19,11 +19,14 @@ _PROBLEMS: Final = {
     "MODEL_AUTHENTICATION_FAILED": ("rejected the credentials", "check the API key and its permissions"),
     "MODEL_KEY_MISSING": ("has no usable credentials", "provide an API key or cloud credentials"),
     "MODEL_RATE_LIMITED": ("is over its rate limit or quota", "try again later, or raise the limit"),
-    "MODEL_CONTEXT_EXCEEDED": ("exceeded its context window", "send less text, or start a new conversation"),
+    "MODEL_CONTEXT_EXCEEDED": ("exceeded its context window", "send less text, or bind fewer tools"),
     "MODEL_REQUEST_REJECTED": ("rejected the request", "check the model's name, URL and options"),
     "MODEL_UNAVAILABLE": ("is unavailable", "check the URL and the network, or try again later"),
-    "MODEL_TOOL_CALL_INVALID": ("kept making invalid tool calls", "use a model that supports tools"),
-    "MODEL_OUTPUT_LIMIT": ("ran out of output tokens", "raise the token limit in the ModelConfig"),
+    "MODEL_REPLY_FILTERED": ("refused or filtered its reply", "rephrase the message"),
+    "MODEL_OUTPUT_LIMIT": (
+        "ran out of output tokens, so its reply is cut off",
+        "ask it to continue, or raise the token limit in the ModelConfig",
+    ),
     "MODEL_RESPONSE_INVALID": ("sent an invalid response", "check that the URL serves the provider's API"),
 }
 

@@ -12,6 +12,8 @@ import grpc
 from a2a.types import a2a_pb2, a2a_pb2_grpc
 from google.protobuf import json_format
 from grpc.aio import ServicerContext
+from opentelemetry import context as trace_context
+from opentelemetry import propagate
 
 from kagent_runtime import protocol
 from kagent_runtime.approvals import InvalidAnswerError
@@ -131,6 +133,8 @@ class _Service(a2a_pb2_grpc.A2AServiceServicer):
         after = await _read_after(context)
         if after and after > len((await self._attach(message.task_id, context)).events):
             await abort(context, "NOT_FOUND", "the actor has no record of the question")
+        # The turn's task copies the context of this request.
+        trace_context.attach(propagate.extract(dict(context.invocation_metadata())))
         try:
             log = await actor.start(message, read_header(context, protocol.TOKEN_HEADER))
         except InvalidAnswerError as error:

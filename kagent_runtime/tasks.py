@@ -15,7 +15,7 @@ from typing import Final
 
 from a2a.types import a2a_pb2
 
-from kagent_runtime import approvals, protocol
+from kagent_runtime import approvals, protocol, usage
 from kagent_runtime.engine import (
     ApprovalRequiredError,
     Engine,
@@ -100,22 +100,24 @@ class EventLog:
         self._size += len(line)
         self._publish(event)
 
-    def finish(self, state: a2a_pb2.TaskState, failure: Failure | None = None) -> None:
+    def finish(
+        self, state: a2a_pb2.TaskState, failure: Failure | None = None, turn: Turn | None = None
+    ) -> None:
         """End the task in `state`, or as FAILED if the final event cannot be written to disk.
 
         Reporting FAILED keeps the result the same after a restart, when the actor fails any task that has no
         final event on disk.
         """
         try:
-            self.append(protocol.status_event(*self.ids, state, failure))
+            self.append(_add_totals(protocol.status_event(*self.ids, state, failure), turn))
         except OSError as error:
             event = protocol.status_event(*self.ids, a2a_pb2.TASK_STATE_FAILED, _describe(error))
             protocol.set_event_number(event, len(self.events) + 1)
             self._publish(event)
 
-    def pause(self, calls: Sequence[approvals.ToolCall]) -> None:
+    def pause(self, calls: Sequence[approvals.ToolCall], turn: Turn) -> None:
         """Pause the task until the user has approved or denied `calls`."""
-        event = protocol.status_event(*self.ids, a2a_pb2.TASK_STATE_INPUT_REQUIRED)
+        event = _add_totals(protocol.status_event(*self.ids, a2a_pb2.TASK_STATE_INPUT_REQUIRED), turn)
         request = event.status_update.status.message
         request.CopyFrom(approvals.request_message(calls))
         request.task_id, request.context_id = self.ids
@@ -162,10 +164,15 @@ class _Run:
         self.log = log
         self._actor = actor
         text = "" if decisions else "\n".join(part.text for part in message.parts)
+        task = log.task()
         self.turn = Turn(text, actor.directory, self._write, self._report, token, decisions)
+        self.turn.conversation, self.turn.usage = task.context_id, usage.read_usage(task.metadata)
+        if protocol.NOTICES_KEY in task.metadata:
+            notices = task.metadata.fields[protocol.NOTICES_KEY].list_value.values
+            self.turn.notices = [notice.string_value for notice in notices]
         self._pending = ""
         self._decoder = codecs.getincrementaldecoder("utf-16-le")("replace")
-        self._reply_bytes = len(protocol.reply_text(log.task()).encode())
+        self._reply_bytes = len(protocol.reply_text(task).encode())
         self._has_artifact = self._reply_bytes > 0
         self._separator = "\n\n" if self._has_artifact else ""
         self._task = asyncio.create_task(self._run(message))
@@ -183,7 +190,7 @@ class _Run:
             await self._actor.engine.run(self.turn)
         except ApprovalRequiredError as request:
             self._flush()
-            self.log.pause(request.calls)
+            self.log.pause(request.calls, self.turn)
             return True
         finally:
             self._flush()
@@ -192,13 +199,13 @@ class _Run:
     def _finish(self, task: asyncio.Task[bool]) -> None:
         self.turn.token = self._pending = ""
         if task.cancelled():
-            self.log.finish(a2a_pb2.TASK_STATE_CANCELED)
+            self.log.finish(a2a_pb2.TASK_STATE_CANCELED, None, self.turn)
         elif error := task.exception():
             failure = _describe(root_cause(error))
             _logger.error("task %s failed: %s: %s", self.log.ids[0], failure.reason, failure.message)
-            self.log.finish(a2a_pb2.TASK_STATE_FAILED, failure)
+            self.log.finish(a2a_pb2.TASK_STATE_FAILED, failure, self.turn)
         elif not task.result():
-            self.log.finish(a2a_pb2.TASK_STATE_COMPLETED)
+            self.log.finish(a2a_pb2.TASK_STATE_COMPLETED, None, self.turn)
 
     def _write(self, text: str) -> None:
         if self._task.done():  # An event after the final one would make the task appear to run forever.
@@ -228,7 +235,10 @@ class _Run:
         if self._task.done():
             return
         self._flush()
-        _logger.info("%s %s %s", activity.kind, activity.name, activity.phase)
+        if activity.kind == "notice":
+            _logger.warning("%s", activity.detail)
+        else:
+            _logger.info("%s %s %s", activity.kind, activity.name, activity.phase)
         activity = replace(activity, detail=_shorten(activity.detail))
         self.log.append(protocol.status_event(*self.log.ids, a2a_pb2.TASK_STATE_WORKING, activity))
 
@@ -305,6 +315,15 @@ class Actor:
 
     def _path(self, task_id: str) -> Path:
         return self.directory / "tasks" / f"{hashlib.sha256(task_id.encode()).hexdigest()}.log"
+
+
+def _add_totals(event: a2a_pb2.StreamResponse, turn: Turn | None) -> a2a_pb2.StreamResponse:
+    """Add a task's token usage and notices to the status update that ends or pauses it."""
+    if turn and turn.usage.models:
+        event.status_update.metadata[usage.EXTENSION] = turn.usage.payload()
+    if turn and turn.notices:
+        event.status_update.metadata[protocol.NOTICES_KEY] = turn.notices
+    return event
 
 
 def _check_input(message: a2a_pb2.Message) -> None:

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
 import posixpath
 import re
-from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -14,10 +14,12 @@ from uuid import uuid4
 
 import yaml
 
-from kagent_runtime.config import SkillConfig
-from kagent_runtime.engine import Turn, TurnError, redact
+from kagent_runtime.approvals import Decision, ToolCall
+from kagent_runtime.config import AgentConfig, SkillConfig
+from kagent_runtime.engine import ApprovalRequiredError, Progress, TurnError, redact
 from kagent_runtime.protocol import Activity
 from kagent_runtime.skills import read_skill
+from kagent_runtime.tracing import span
 
 TASK_SCHEMA: Final = {
     "type": "object",
@@ -27,7 +29,14 @@ TASK_SCHEMA: Final = {
     "required": ["task"],
 }
 
+MAX_NAME_LENGTH: Final = 64
+"""The longest tool name that all providers accept."""
+
+MAX_RESULT_LENGTH: Final = 100_000
+"""The length, in characters, to which a tool result is cut before it is saved."""
+
 _SKILL_FILE: Final = "SKILL.md"
+_OMISSION: Final = re.compile(r"\n\[… ([0-9]{1,12}) characters were left out …\]\n")
 
 
 class ToolError(Exception):
@@ -42,7 +51,11 @@ class ToolError(Exception):
 class AgentTool:
     """Something that the model can call: an MCP tool, a sub-agent or the skill loader.
 
-    `call` raises ToolError to show an error to the model and continue, or TurnError to fail the whole task.
+    Attributes:
+        name: The tool's real name, which the user sees. The model may know it by another one.
+        call: Runs the tool. It raises ToolError to show an error to the model.
+        server: The name of the tool's MCP server.
+        session: Returns the identity of the server's current session, or an empty string if it has none.
     """
 
     kind: Literal["tool", "skill", "shared", "dedicated"]
@@ -51,22 +64,47 @@ class AgentTool:
     schema: dict[str, Any]
     call: Callable[[dict[str, Any]], Awaitable[str]]
     needs_approval: bool = False
+    server: str = ""
+    session: Callable[[], str] = str
+    is_available: bool = True
 
-    async def invoke(self, arguments: dict[str, Any], turn: Turn, agent: str) -> str:
-        """Run the tool, recording the start and end of the call as task events.
+    async def invoke(
+        self,
+        call_id: str,
+        arguments: dict[str, Any],
+        progress: Progress,
+        agent: str,
+        approval: Decision | None,
+    ) -> str:
+        """Run the tool for the Shared agent `agent`, and record the call's start and end as task events.
 
-        If `needs_approval` is set, the caller must have obtained the user's approval.
+        Returns:
+            The result, without credentials and cut to `MAX_RESULT_LENGTH`.
+
+        Raises:
+            ToolError: The call failed. A failure of a Shared agent's model is reported in this way too.
+            ApprovalRequiredError: This call or one of a Shared agent was added to `progress.waiting`.
         """
+        if self.needs_approval and approval is None:
+            call = ToolCall(call_id, self.name, arguments, agent, server=self.server, session=self.session())
+            progress.waiting.append(call)
+            raise ApprovalRequiredError(progress.waiting)
         name, detail = self._describe_call(arguments)
-        activity = Activity(str(uuid4()), self.kind, name, "started", detail, agent)
-        turn.report(activity)
+        activity = Activity(str(uuid4()), self.kind, name, "started", detail, agent, self.server)
+        progress.turn.report(activity)
         try:
-            result = redact(await self.call(arguments))
+            if approval and (approval.call.server, approval.call.session) != (self.server, self.session()):
+                raise ToolError(
+                    "The call did not run, because the server's session ended while it waited for approval."
+                    " Any state from earlier calls, such as a selection, is gone. Restore it and call again."
+                )
+            with span("execute_tool", self.name):
+                result = shorten(redact(await self.call(arguments)), MAX_RESULT_LENGTH)
         except (ToolError, TurnError) as error:
-            error.message = redact(error.message)
-            turn.report(replace(activity, phase="failed", detail=error.message))
-            raise
-        turn.report(replace(activity, phase="completed", detail=result))
+            message = shorten(redact(error.message), MAX_RESULT_LENGTH)
+            progress.turn.report(replace(activity, phase="failed", detail=message))
+            raise ToolError(message) from None
+        progress.turn.report(replace(activity, phase="completed", detail=result))
         return result
 
     def _describe_call(self, arguments: Mapping[str, Any]) -> tuple[str, str]:
@@ -77,18 +115,33 @@ class AgentTool:
         return self.name, str(arguments.get("task", ""))
 
 
-def require_unique_names(tools: Sequence[AgentTool]) -> None:
-    """Raise TurnError if two tools have the same name.
+def legal_name(name: str) -> str:
+    """Return a tool name that all providers and both CLIs accept. The CLIs reserve the prefix `mcp__`."""
+    legal = re.sub("[^A-Za-z0-9_-]", "_", name)
+    if not re.match("[A-Za-z_]", legal) or legal.partition("__")[0] == "mcp":
+        legal = f"_{legal}"
+    if len(legal) > MAX_NAME_LENGTH:
+        legal = f"{legal[: MAX_NAME_LENGTH - 7]}_{hashlib.sha256(ascii(name).encode()).hexdigest()[:6]}"
+    return legal
 
-    kagent-render cannot check this for a binding that allows all of a server's tools.
-    """
-    for name, count in Counter(tool.name for tool in tools).items():
-        if count > 1:
-            raise TurnError(
-                "TOOL_NAME_CONFLICT",
-                f"the agent has more than one tool named `{name}`",
-                "list the tools of each MCP server in the AgentTemplate, so that each name occurs once",
-            )
+
+def shorten(text: str, length: int) -> str:
+    """Cut the middle out of text that is longer than `length` characters, and say how much is missing."""
+    if len(_OMISSION.sub("", text, count=1)) <= length:
+        return text
+    head, tail = length * 2 // 3, len(text) - length // 3
+    # Text that is cut a second time has its first marker in the middle.
+    missing = tail - head + sum(int(it[1]) - len(it[0]) for it in _OMISSION.finditer(text, head, tail))
+    return f"{text[:head]}\n[… {missing} characters were left out …]\n{text[tail:]}"
+
+
+def shared_tool(child: AgentConfig, answer: Callable[[str], Awaitable[str]]) -> AgentTool:
+    """Build the tool that gives a task to a Shared sub-agent. `answer` runs the sub-agent."""
+
+    async def call(arguments: dict[str, Any]) -> str:
+        return await answer(task_argument(arguments)) or "The agent finished without a reply."
+
+    return AgentTool("shared", child.name, child.description, TASK_SCHEMA, call)
 
 
 def task_argument(arguments: Mapping[str, Any]) -> str:

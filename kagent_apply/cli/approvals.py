@@ -25,9 +25,14 @@ _NO: Final = ("deny", "no", "n")
 
 
 def show_call(call: ToolCall) -> None:
-    """Print a tool call with all of its arguments."""
+    """Print a tool call with all of its arguments.
+
+    Runs of spaces are escaped as in JSON, so that padding cannot imitate a new line or push text out of view.
+    """
+    server = f" on {call.server}" if call.server else ""
     caller = f" (called by {call.agent})" if call.agent else ""
-    click.echo(printable(f"? {call.id} {call}{caller}"), err=True)
+    line = printable(f"? {call.id} {call}{server}{caller}")
+    click.echo(re.sub(" {9,}", lambda run: r"\u0020" * len(run[0]), line), err=True)
 
 
 def ask(calls: Sequence[ToolCall]) -> list[Decision]:
@@ -37,7 +42,7 @@ def ask(calls: Sequence[ToolCall]) -> list[Decision]:
         show_call(call)
         while True:
             termios.tcflush(sys.stdin, termios.TCIFLUSH)  # Keys typed before the question must not answer it.
-            click.echo("  Approve? [y / n / n REASON] ", nl=False, err=True)
+            click.echo(printable(f"  Approve {_name(call)}? [y / n / n REASON] "), nl=False, err=True)
             if not (line := os.read(sys.stdin.fileno(), 4096)):
                 click.echo(err=True)
                 return []
@@ -85,6 +90,12 @@ def is_late_answer(text: str, list_tasks: Callable[[], Sequence[Task]]) -> bool:
 def approval_text(calls: Sequence[ToolCall]) -> str:
     """Return the message that approves exactly these calls."""
     return printable(" ".join(["approve", *(call.id for call in calls)]))
+
+
+def _name(call: ToolCall) -> str:
+    """Name a call in the question, because long arguments can scroll the start of the call off the screen."""
+    size = len(str(call))
+    return f"{call.name[:64]} ({size:,} characters above)" if size > 500 else call.name[:64]
 
 
 def _is_denial(verb: str) -> bool:

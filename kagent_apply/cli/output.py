@@ -94,7 +94,9 @@ def format_instance(instance: api.AgentInstance, now: datetime, screen: Screen) 
 
 def format_tasks(tasks: Sequence[Task], now: datetime, screen: Screen) -> str:
     """Format a table of tasks. Each row shows the first words of the message and of the reply or error."""
-    other_columns = 20 + max([9, *(len(format_task_state(task)) for task in tasks)])
+    from kagent_runtime.usage import read_usage  # Imported late so that --help needs no extra.
+
+    other_columns = 29 + max([9, *(len(format_task_state(task)) for task in tasks)])
     width = max(12, ((screen.width or 160) - other_columns) // 2)
     rows = []
     for task in tasks:
@@ -108,11 +110,12 @@ def format_tasks(tasks: Sequence[Task], now: datetime, screen: Screen) -> str:
                 Cell(task.id[-8:] if screen.width else task.id, "dim"),
                 Cell(state, _STATE_STYLES.get(state, "")),
                 Cell(format_age(_to_datetime(task.status.timestamp), now)),
+                Cell(f"{tokens:,}" if (tokens := read_usage(task.metadata).total["totalTokens"]) else "-"),
                 Cell(_excerpt(message, width)),
                 Cell(_excerpt(lost + (error or reply), width)),
             ]
         )
-    return format_table(["TASK", "STATE", "AGE", "MESSAGE", "REPLY"], rows, screen)
+    return format_table(["TASK", "STATE", "AGE", "TOKENS", "MESSAGE", "REPLY"], rows, screen)
 
 
 def format_task_state(task: Task) -> str:

@@ -31,6 +31,7 @@ from kagent_runtime.protocol import (
     read_failure,
     reply_text,
 )
+from kagent_runtime.usage import read_usage
 
 _KINDS: Final = {"shared": "Shared agent", "dedicated": "Dedicated agent"}
 _PHASES: Final = {"started": ("→", "cyan"), "completed": ("←", "dim"), "failed": ("✗", "red")}
@@ -144,6 +145,9 @@ class Terminal:
         except (KeyboardInterrupt, SystemExit, BrokenPipeError):
             self._cancel(task.id or self._find_task(message_id))
             raise
+        if (used := read_usage(task.metadata).total) and task.status.state not in WAITING_STATES:
+            line = f"tokens: {used['inputTokens']:,} in, {used['totalTokens'] - used['inputTokens']:,} out"
+            click.secho(line, dim=True, err=True, color=self.screen.color)
         return task
 
     def _show_reply(self, view: View, task: a2a_pb2.Task, shown: str) -> str:
@@ -276,6 +280,9 @@ def _prompt(screen: Screen) -> Iterator[str]:
 
 
 def _show_activity(view: View, activity: Activity) -> None:
+    if activity.kind == "notice":
+        view.note(printable(f"! {activity.detail}"), "yellow", wrap=True)
+        return
     if activity.kind == "skill" and activity.phase == "completed":
         return
     symbol, style = _PHASES.get(activity.phase, ("?", ""))

@@ -66,7 +66,7 @@ class PlainView:
             click.echo(text, nl=False)
             self._in_line = not text.endswith("\n")
 
-    def note(self, line: str, _style: str) -> None:
+    def note(self, line: str, style: str, *, wrap: bool = False) -> None:  # noqa: ARG002
         """Print a progress line, such as a tool call, to stderr."""
         click.echo(line, err=True)
 
@@ -102,10 +102,10 @@ class MarkdownView:
                 self._pending = "\n".join(lines[starts[-1] :])
                 self._print("\n".join(lines[: starts[-1]]))
 
-    def note(self, line: str, style: str) -> None:
-        """Print a progress line, such as a tool call, shortened to the terminal's width."""
+    def note(self, line: str, style: str, *, wrap: bool = False) -> None:
+        """Print a progress line, such as a tool call. Without `wrap`, shorten it to the terminal's width."""
         self._flush()
-        self._console.print(Text(line, style), no_wrap=True, overflow="ellipsis")
+        self._console.print(Text(line, style), no_wrap=not wrap, overflow="fold" if wrap else "ellipsis")
 
     def close(self) -> None:
         """Stop the spinner, restore the cursor and print the rest of the reply."""

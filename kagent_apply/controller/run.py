@@ -15,6 +15,7 @@ from typing import Final
 
 from kagent_apply.backends.substrate.driver import Actor, ActorDriver, ActorName, DriverLookup
 from kagent_apply.backends.substrate.v1 import V1Driver
+from kagent_apply.background import FailureLog
 from kagent_apply.controller.client import WATCHED_RESOURCES, KubernetesApi, KubernetesError, connect
 from kagent_apply.controller.commit_check import CommitCheck, RemoteCommitCheck
 from kagent_apply.controller.commit_status import CommitStatus, CommitStatusReader, CommitUnreadableError
@@ -38,6 +39,8 @@ from kagent_apply.revisions.status import CommitRead, RevisionEvent, RevisionPro
 from kagent_apply.settings.model import Settings
 from kagent_apply.store.sql import SqlStore
 from kagent_render.compiler.targets.ate_v1alpha1 import TARGET
+
+_BUGS = FailureLog("unexpected error in reconciliation")
 
 _SERVICE_ACCOUNT: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 _DEFAULT_LEASE_NAME: Final = "kagent-apply-leader"
@@ -156,6 +159,7 @@ class Controller:
         except (KubernetesError, CommitUnreadableError) as error:
             self._report_failure(str(error))
         except Exception as error:  # keep the loop alive after an unexpected error
+            _BUGS.report(error)
             self._report_failure(f"reconciliation failed with `{type(error).__name__}`")
 
     def _write(self) -> None:

@@ -21,7 +21,7 @@ from kagent_apply.backends.substrate.templates import template_variables
 from kagent_apply.conversations import errors
 from kagent_apply.conversations.actors import Actors
 from kagent_apply.conversations.errors import ConversationError
-from kagent_apply.conversations.log import EventLog, build_task, status_of
+from kagent_apply.conversations.log import EventLog, TaskCallback, build_task, status_of
 from kagent_apply.conversations.reader import OpenTask, TaskLimits
 from kagent_apply.conversations.scheduler import Scheduler
 from kagent_apply.model.errors import Reason
@@ -62,11 +62,16 @@ class Conversations:
     """
 
     def __init__(
-        self, tasks: TaskStore, store: SqlStore, actors: Actors, limits: TaskLimits | None = None
+        self,
+        tasks: TaskStore,
+        store: SqlStore,
+        actors: Actors,
+        limits: TaskLimits | None = None,
+        on_end: TaskCallback | None = None,
     ) -> None:
         self._tasks, self._store = tasks, store
         self._limits = limits or TaskLimits()
-        self._log = EventLog(tasks, LeaseRequest(secrets.token_hex(16), self._limits.lease_seconds))
+        self._log = EventLog(tasks, LeaseRequest(secrets.token_hex(16), self._limits.lease_seconds), on_end)
         self._scheduler = Scheduler(self._log, actors, self._limits)
 
     async def start(self) -> None:

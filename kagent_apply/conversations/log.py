@@ -15,6 +15,7 @@ from typing import Final
 from a2a.types.a2a_pb2 import StreamResponse, Task
 
 from kagent_apply.conversations import errors
+from kagent_apply.model.instance import Instance
 from kagent_apply.store.interface import LeaseRequest
 from kagent_apply.store.tasks import Event, Status, StoredTask, TaskStore
 from kagent_runtime.protocol import NUMBER_KEY, apply_event, is_final
@@ -24,6 +25,9 @@ _RECENT_EVENTS: Final = 8
 """How many of a task's earlier events stay in memory for clients when new events are stored."""
 _MAX_BATCH_TASKS: Final = 10_000
 """The most tasks in one SQL statement, because SQLite and PostgreSQL limit the number of parameters."""
+
+TaskCallback = Callable[[Instance, str, Task], None]
+"""Receives a task that has ended, with its instance and its agent's binding path, on any thread."""
 
 
 @dataclass(eq=False, slots=True)
@@ -81,8 +85,9 @@ class _Feed:
 class EventLog:
     """Writes task events to the store, and streams them to the clients connected to this replica."""
 
-    def __init__(self, tasks: TaskStore, lease: LeaseRequest) -> None:
+    def __init__(self, tasks: TaskStore, lease: LeaseRequest, on_end: TaskCallback | None = None) -> None:
         self.tasks = tasks
+        self._on_end = on_end
         self.lease = lease
         self.closed = False
         self._feeds: dict[int, _Feed] = {}
@@ -122,7 +127,7 @@ class EventLog:
                     del appender.queued[: len(events)]
                     appender.flushed.set()
 
-    async def finish(self, appender: Appender, event: StreamResponse) -> None:
+    async def finish(self, appender: Appender, event: StreamResponse, instance: Instance, path: str) -> None:
         """Store the event that ends or pauses a task, and pass it to streaming clients.
 
         Nothing is stored if this replica no longer holds the task's lease.
@@ -132,8 +137,11 @@ class EventLog:
             last = Event(appender.key, appender.last + 1, event.SerializeToString())
             if not is_final(event):
                 return self.tasks.pause(self.lease.holder, last, status_of(event))
-            result = build_task([*self.tasks.events(appender.key), last.data]).SerializeToString()
-            return self.tasks.finish(self.lease.holder, last, status_of(event), result)
+            task = build_task([*self.tasks.events(appender.key), last.data])
+            stored = self.tasks.finish(self.lease.holder, last, status_of(event), task.SerializeToString())
+            if stored and self._on_end:
+                self._on_end(instance, path, task)
+            return stored
 
         await appender.flush()
         if await asyncio.to_thread(write) and (feed := self._feeds.get(appender.key)):

@@ -164,7 +164,7 @@ class TaskReader:
                 final = self._failed(_INTERNAL)
             self.finishing = True
             protocol.set_event_number(final, self._appender.last + 1)
-            await self._log.finish(self._appender, final)
+            await self._log.finish(self._appender, final, self._instance, self._task.path)
         except LeaseLostError:
             pass  # Another replica has taken over the task.
         except StoreError as error:  # The task stays open, and gets a new reader when its lease is renewed.
@@ -296,9 +296,10 @@ class TaskReader:
                         continue  # Some runtimes first repeat the task as it was before the answer.
                     if self._task.path:
                         raise _InvalidOutputError(_CHILD_NEEDS_INPUT)
-                    return self._stopped() if self._stop else event
+                    return self._stopped(event) if self._stop else event
                 if state in protocol.TERMINAL_STATES:
-                    return self._stopped() if self._stop and state == a2a_pb2.TASK_STATE_CANCELED else event
+                    is_stopped = self._stop and state == a2a_pb2.TASK_STATE_CANCELED
+                    return self._stopped(event) if is_stopped else event
                 if not number:
                     protocol.set_event_number(event, expected)
                 self._log.append(appender, event)
@@ -361,9 +362,13 @@ class TaskReader:
     def _failed(self, failure: Failure) -> StreamResponse:
         return protocol.status_event(self._task.id, self._instance.id, a2a_pb2.TASK_STATE_FAILED, failure)
 
-    def _stopped(self) -> StreamResponse:
+    def _stopped(self, last: StreamResponse | None = None) -> StreamResponse:
+        """Build the event that ends a stopped task, with the token usage in the actor's `last` event."""
         state, detail = _STOP_OUTCOMES[self._stop or Stop.DEADLINE]
-        return protocol.status_event(self._task.id, self._instance.id, state, detail)
+        event = protocol.status_event(self._task.id, self._instance.id, state, detail)
+        if last is not None:
+            event.status_update.metadata.CopyFrom(last.status_update.metadata)
+        return event
 
 
 async def _remembers(client: ActorClient, task_id: str) -> bool:

@@ -10,6 +10,7 @@ from contextvars import Context
 from typing import Final
 
 from a2a.types.a2a_pb2 import StreamResponse
+from opentelemetry import context as trace_context
 
 from kagent_apply.background import FailureLog
 from kagent_apply.conversations.actors import Actors
@@ -70,10 +71,10 @@ class Scheduler:
         key = task.stored.key
         # An answer can arrive before the reader that paused the task has exited.
         if (key not in self._readers or self._readers[key].finishing) and not self._log.closed:
-            # The reader outlives the request, so it must not inherit its trace and log context.
-            reader = self._readers[key] = Context().run(
-                TaskReader, task, self._log, self._actors, self._limits
-            )
+            # The reader outlives the request, so it inherits nothing but its trace.
+            context = Context()
+            context.run(trace_context.attach, trace_context.get_current())
+            reader = self._readers[key] = context.run(TaskReader, task, self._log, self._actors, self._limits)
             reader.running.add_done_callback(lambda _: self._remove(key, reader))
 
     def _remove(self, key: int, reader: TaskReader) -> None:

@@ -12,7 +12,7 @@ import uuid
 from dataclasses import dataclass
 from http import HTTPStatus
 from importlib import import_module
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from a2a.types import a2a_pb2
 from starlette.requests import Request
@@ -23,6 +23,7 @@ from kagent_apply.conversations.conversations import Conversations, MemberTask
 from kagent_apply.conversations.errors import ConversationError
 from kagent_apply.model.instance import Instance
 from kagent_apply.store.interface import StoreError
+from kagent_runtime import usage
 from kagent_runtime.protocol import CALL_ID_KEY, read_failure, reply_text
 
 if TYPE_CHECKING:
@@ -115,6 +116,7 @@ class _BindingServer:
     path: str
     description: str
     interrupted: bool = False
+    used: dict[str, Any] | None = None
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         # The SDK is slow to import. Keep that out of the server's startup and off the event loop.
@@ -129,7 +131,8 @@ class _BindingServer:
 
         async def call_tool(_context: object, params: CallToolRequestParams) -> types.CallToolResult:
             text, failed = await self._invoke(params)
-            return types.CallToolResult(content=[types.TextContent(text=text)], is_error=failed)
+            meta = {usage.EXTENSION: self.used} if self.used else None
+            return types.CallToolResult(content=[types.TextContent(text=text)], is_error=failed, _meta=meta)
 
         async def send_result(message: Message) -> None:
             if not self.interrupted:
@@ -170,11 +173,10 @@ class _BindingServer:
         except ConversationError as error:
             self.interrupted = error.status == "UNAVAILABLE"
             return f"The agent did not accept the task: {error.reason}.", True
+        self.used = usage.read_usage(task.metadata).payload()
         if task.status.state == a2a_pb2.TASK_STATE_COMPLETED:
-            return reply_text(task), False
+            return reply_text(task) or "The agent finished without a reply.", False
         if failure := read_failure(task.status):
             # The message may contain addresses or IDs, so the model gets only the reason code.
-            fields = {"instance": instance.id, "member": self.path, "reason": failure.reason}
-            _LOGGER.warning("a Dedicated agent failed: %s", failure.message, extra=fields)
             return f"The agent failed: {failure.reason}.", True
         return "The agent stopped before it finished the task.", True

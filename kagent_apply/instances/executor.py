@@ -47,6 +47,8 @@ from kagent_apply.store.interface import LeaseRequest, StoreError
 from kagent_apply.store.sql import SqlStore
 from kagent_render.common.net import Backoff
 
+_BUGS = FailureLog("unexpected error in an operation")
+
 Submit = Callable[[Callable[[], None]], object]
 """Schedules a function on a worker thread."""
 
@@ -166,6 +168,7 @@ class OperationExecutor:
         try:
             outcome = self._record_outcome(run, lease, revision, claimed=claimed)
         except Exception as unexpected:  # A bug must not leave callers waiting.
+            _BUGS.report(unexpected)
             error = type(unexpected).__name__
         finally:
             self._update_retries(run, outcome)

@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Final, Protocol
 from urllib.parse import unquote
 
+from kagent_apply.background import FailureLog
 from kagent_apply.model.errors import (
     DriverDeniedError,
     DriverError,
@@ -45,6 +46,8 @@ from kagent_render.sources.git.errors import RefError
 from kagent_render.sources.git.local import LocalRepository
 from kagent_render.sources.git.objects import Repository
 from kagent_render.sources.git.remote import RemoteRepository
+
+_BUGS = FailureLog("unexpected error in loading revisions")
 
 PREPARE_SECONDS: Final = 30.0
 """Timeout for one attempt to prepare a revision."""
@@ -201,6 +204,7 @@ class RevisionIndex:
         except RefError as error:
             self._set_ref_problem(str(error))
         except Exception as error:  # An unexpected error must not stop the loader thread.
+            _BUGS.report(error)
             self._set_ref_problem(f"reading the ref failed unexpectedly with `{type(error).__name__}`")
         else:
             self._view = IndexView(self._view.pairs, self._view.commit)
@@ -420,6 +424,7 @@ class ReadinessTracker:
         except DriverError as error:
             return error, False
         except Exception as error:  # A driver bug must not block other revisions.
+            _BUGS.report(error)
             name = type(error).__name__
             return DriverUnavailableError(f"unexpected `{name}`", "report this as a bug"), False
 

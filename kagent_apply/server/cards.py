@@ -12,7 +12,7 @@ from a2a.types.a2a_pb2 import AgentCapabilities, AgentCard
 from kagent_apply.model.instance import Instance
 from kagent_apply.settings.loopback import is_loopback_address
 from kagent_apply.settings.model import Settings
-from kagent_runtime import approvals
+from kagent_runtime import approvals, usage
 from kagent_runtime.protocol import AFTER_HEADER
 
 PROTOCOL_VERSION: Final = "1.0"
@@ -53,6 +53,7 @@ class PublicEndpoint:
             description=f"SubscribeToTask replays events after the number in the `{AFTER_HEADER}` header.",
         )
         card.capabilities.extensions.add(uri=approvals.EXTENSION, description="Approval of tool calls.")
+        card.capabilities.extensions.add(uri=usage.EXTENSION, description="Token usage of each task.")
         self._add_interfaces(card, f"{instance.agent.namespace}/{instance.id}")
         self._add_security(card)
         return card

@@ -159,9 +159,8 @@ def _build_components(
     )
     whole_instances = not settings.embedded  # Only an external Substrate can run out of workers.
     actors = Actors(store, drivers, timeout=settings.substrate_timeout, whole_instances=whole_instances)
-    conversations = Conversations(
-        tasks, store, actors, TaskLimits(idle_timeout=settings.idle_timeout, whole_instances=whole_instances)
-    )
+    task_limits = TaskLimits(idle_timeout=settings.idle_timeout, whole_instances=whole_instances)
+    conversations = Conversations(tasks, store, actors, task_limits, reporter.on_task)
     checkpoint_store = CheckpointStore(database.database, settings.max_checkpoints)
     checkpoints = Checkpoints(operations, instrument_store(checkpoint_store, metrics, NoOpTracer()))
 

@@ -19,7 +19,7 @@ from kagent_apply.model.instance import FailureReason
 from kagent_apply.model.lifecycle import INSTANCE_NOT_FOUND
 from kagent_apply.server.auth.limits import LimitExceededError
 from kagent_apply.server.auth.model import AuthenticationUnavailableError, UnauthenticatedError, Verb
-from kagent_apply.server.telemetry.logs import project_frames
+from kagent_apply.server.telemetry.logs import exception_message, project_frames
 from kagent_apply.store.interface import StoreError
 
 _INCIDENT_HINT: Final = "ask the server's operator to search the log for this ID"
@@ -40,7 +40,7 @@ class RpcFailure:
         status: The name of the gRPC status code.
         violations: The invalid fields of the request.
         incident: For an internal error, an ID that appears in both the response and the log.
-        cause: For an internal error, the exception's type and location. It is logged but not sent.
+        cause: For an internal error, the exception's type, location and message. It is only logged.
         retry_after: The suggested retry delay in seconds, or 0.
     """
 
@@ -149,7 +149,8 @@ def classify_error(error: Exception, incident: str) -> RpcFailure:
 
 
 def _describe_origin(error: Exception) -> str:
-    return " at ".join([type(error).__name__, *project_frames(error.__traceback__)[:1]])
+    origin = " at ".join([type(error).__name__, *project_frames(error.__traceback__)[:1]])
+    return f"{origin}: {exception_message(error)}"
 
 
 @dataclass(frozen=True, slots=True)

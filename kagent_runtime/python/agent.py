@@ -1,267 +1,258 @@
-"""Run an agent and its Shared sub-agents with pydantic-ai, and save their conversations to disk."""
+"""Run an agent and its Shared sub-agents: call the model, run its tool calls and save each step."""
 
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import copy
-from collections.abc import AsyncIterable, Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping
+from functools import cached_property
 from importlib import import_module
-from pathlib import Path
 from typing import Any
 
-import pydantic_ai
-from pydantic import ValidationError
-from pydantic_ai import (
-    Agent,
-    DeferredToolRequests,
-    DeferredToolResults,
-    RunContext,
-    Tool,
-    UsageLimits,
-    exceptions,
-    messages,
-)
-from pydantic_ai.models import Model
+from pydantic_ai import exceptions
+from pydantic_ai.messages import ModelResponse, TextPart, ToolCallPart
+from pydantic_ai.models import Model, ModelRequestParameters
+from pydantic_ai.output import OutputObjectDefinition
+from pydantic_ai.tools import ToolDefinition
 
-from kagent_runtime.approvals import ToolCall
-from kagent_runtime.config import AgentConfig, OutputConfig
-from kagent_runtime.engine import (
-    ApprovalRequiredError,
-    Progress,
-    Turn,
-    TurnError,
-    root_cause,
-    write_durably,
-)
-from kagent_runtime.providers import REJECTED_INPUT
-from kagent_runtime.python.models import create_model, explain_error, import_provider
-from kagent_runtime.tools import (
-    TASK_SCHEMA,
-    AgentTool,
-    ToolError,
-    require_unique_names,
-    skill_tool,
-    task_argument,
-)
+from kagent_runtime.approvals import Decision
+from kagent_runtime.config import AgentConfig, Compaction, OutputConfig
+from kagent_runtime.engine import ApprovalRequiredError, Progress, Turn, TurnError
+from kagent_runtime.providers import REJECTED_INPUT, model_error
+from kagent_runtime.python.compaction import Compactor
+from kagent_runtime.python.history import History, Outcome, read_arguments, record_partial_reply
+from kagent_runtime.python.models import create_model, import_provider
+from kagent_runtime.python.requests import ModelCaller
+from kagent_runtime.toolbox import Toolbox
+from kagent_runtime.tools import AgentTool, ToolError, shared_tool
+from kagent_runtime.tracing import span
 
 
 class PythonEngine:
     """Answers messages for a `python` Harness by calling the agent's model and tools through pydantic-ai."""
 
     def __init__(self, config: AgentConfig) -> None:
-        pydantic_ai.BANNER_ENABLED = False
         self.skills = config.skill_names()
-        self._main = _Agent(config, binding="")
-        self._replies_with_json = config.output is not None
+        self._main = _Agent(config, "", Toolbox(config), config.compaction)
 
     async def run(self, turn: Turn) -> None:
         """Answer a message."""
-        reply = await self._main.answer(turn.text, Progress(turn, list(turn.decisions)))
-        if self._replies_with_json:
-            turn.media_type = "application/json"
-            turn.write(reply)
+        progress = Progress(turn, list(turn.decisions))
+        reply = await self._main.answer(turn.text, progress)
+        if output := self._main.config.output:
+            from kagent_runtime.output import write_output
+
+            await write_output(reply, output, turn, lambda text: self._main.answer(text, progress))
 
 
 class _Agent:
-    """An agent with its own message history.
+    """An agent with its own conversation. `binding` is the name of a Shared sub-agent, or else empty."""
 
-    `binding` is a Shared sub-agent's name, and is empty for the actor's top-level agent.
-    """
-
-    def __init__(self, config: AgentConfig, binding: str) -> None:
-        self._config = config
-        self._binding = binding
-        self._children = [_Agent(child, child.name) for child in config.sub_agents]
-        self._model: Model | None = None
+    def __init__(self, config: AgentConfig, binding: str, toolbox: Toolbox, compaction: Compaction) -> None:
+        self.config = config
+        self.binding = binding
+        self.compaction = compaction
+        self._toolbox = toolbox
+        self._children = [_Agent(child, child.name, toolbox, compaction) for child in config.sub_agents]
         self._busy = asyncio.Lock()  # a model can call one Shared agent twice in parallel
-        self._uses_mcp = bool(config.http_tools or config.sse_tools)
         import_provider(config.model)
+        import_provider(compaction.model or config.model)
         if config.output:
             import_module("kagent_runtime.output")
-        if self._uses_mcp:
-            import_module("kagent_runtime.mcp")
+
+    @cached_property
+    def model(self) -> Model:
+        return create_model(self.config.model, stream=self.config.stream)
+
+    @cached_property
+    def summarizer(self) -> Model:
+        config = self.compaction.model
+        return create_model(config, stream=self.config.stream) if config else self.model
 
     async def answer(self, prompt: str, progress: Progress) -> str:
-        model = self._model = self._model or create_model(self._config.model, stream=self._config.stream)
-        name = f"shared/{self._binding}.json" if self._binding else "main.json"
-        history = _History(progress.turn.directory / "history" / name)
-        async with self._busy, contextlib.AsyncExitStack() as stack:
-            if self._binding and any(map(self._made, progress.waiting)):
+        """Answer `prompt`, or continue after the user's decisions on this agent's calls. Return the text."""
+        async with self._busy:
+            if self.binding and any(self.includes(call.agent) for call in progress.waiting):
                 raise ToolError("The agent is busy with another call. Call it again afterwards.")
-            tools = [self._bind(tool, progress) for tool in await self._tools(progress, stack)]
-            output = self._config.output
-            agent: Agent[None, Any] = Agent(
-                model,
-                name=self._config.name,
-                instructions=self._config.instruction,
-                tools=tools,
-                output_type=[_output_type(output, model, has_tools=bool(tools)), DeferredToolRequests],
-                retries=3,
-            )
-            if output:
-                agent.output_validator(lambda value: _validate_output(output, value))
-            try:
-                return await self._converse(agent, prompt, history, progress)
-            except Exception as error:
-                if isinstance(root_cause(error), TurnError | ApprovalRequiredError | OSError):
-                    raise
-                if self._config.output and isinstance(error, exceptions.OutputRetriesExceeded):
-                    raise _invalid_output(error.__cause__) from None
-                explained = explain_error(root_cause(error), model)
-                if explained.failure.reason in REJECTED_INPUT:
-                    history.drop_unanswered()
-                raise explained from None
+            children = [child.as_tool(progress) for child in self._children]
+            with span("invoke_agent", self.config.name):
+                tools, notes = await self._toolbox.open(self.config, children, progress)
+                return await _Conversation(self, tools, notes, progress).run(prompt)
 
-    async def _converse(
-        self, agent: Agent[None, Any], prompt: str, history: _History, progress: Progress
-    ) -> str:
-        """Run the model and its tools, saving the conversation before and after each round of tool calls.
-
-        `prompt` is saved only after the model has responded. If a prompt that the provider rejects were
-        saved, it would be sent again as history and make every later turn fail.
-        """
-        decisions = self._take_decisions(history, progress)
-        responded = decisions is not None
-        async with agent.iter(
-            None if responded else prompt,
-            message_history=history.read() if responded else history.load(),
-            deferred_tool_results=decisions,
-            usage_limits=UsageLimits(request_limit=None),
-        ) as run:
-            async for node in run:
-                if Agent.is_model_request_node(node):
-                    if responded:
-                        history.save([*run.all_messages(), node.request])
-                    progress.count_request()
-                    if not self._config.stream:
-                        continue  # The next step of `run` sends the request and waits for the whole response.
-                    async with node.stream(run.ctx) as events:
-                        try:
-                            await self._forward_text(events, progress)
-                        except asyncio.CancelledError:
-                            # The next message often refers to the interrupted reply: "Shorter, please."
-                            if text := _join_surrogates(events.response.text or "").strip():
-                                partial = messages.ModelResponse([messages.TextPart(text)])
-                                history.save([*run.all_messages(), partial])
-                            raise
-                elif Agent.is_call_tools_node(node) and node.model_response.parts:
-                    responded = True
-                    _repair_text(node.model_response)
-                    history.save(run.all_messages())
-                    # After an approval, the run begins with a saved response that the user has already seen.
-                    if not self._config.stream and run.usage.requests:
-                        self._show_text(node.model_response.text or "", progress, is_first=True)
-        assert run.result is not None
-        if isinstance(run.result.output, DeferredToolRequests):
-            history.save(run.result.all_messages())
-            raise ApprovalRequiredError(progress.waiting)
-        return str(run.result.output)
-
-    async def _forward_text(self, events: AsyncIterable[object], progress: Progress) -> None:
-        """Show the text of a streamed response as it arrives."""
-        is_first = True
-        async for event in events:
-            match event:
-                case (
-                    messages.PartStartEvent(part=messages.TextPart(content=text))
-                    | messages.PartDeltaEvent(delta=messages.TextPartDelta(content_delta=text))
-                ) if text:
-                    self._show_text(text, progress, is_first=is_first)
-                    is_first = False
-
-    def _show_text(self, text: str, progress: Progress, *, is_first: bool) -> None:
-        """Append text to the reply that the user sees. `is_first` is true if it begins a model response.
-
-        A blank line separates successive model responses. Text from Shared sub-agents is not shown, and an
-        answer that must match a schema is held back until it has been validated.
-        """
-        if text and not self._binding and self._config.output is None:
-            progress.turn.write(f"\n\n{text}" if is_first and progress.has_text else text)
-            progress.has_text = True
-
-    async def _tools(self, progress: Progress, stack: contextlib.AsyncExitStack) -> list[AgentTool]:
-        tools = [child.as_tool(progress) for child in self._children]
-        if skills := self._config.agent_plugins.skills:
-            tools.append(skill_tool(skills, progress.turn.directory))
-        if self._uses_mcp:
-            from kagent_runtime.mcp import open_tools
-
-            tools += await open_tools(self._config, progress.turn, stack)
-        require_unique_names(tools)
-        return tools
-
-    def _bind(self, tool: AgentTool, progress: Progress) -> Tool[None]:
-        """Wrap a tool for pydantic-ai, deferring the calls that need the user's approval."""
-
-        async def call(context: RunContext[None], /, **arguments: Any) -> str:
-            if tool.needs_approval and not context.tool_call_approved:
-                progress.waiting.append(
-                    ToolCall(context.tool_call_id or "", tool.name, arguments, self._binding)
-                )
-                raise exceptions.ApprovalRequired
-            try:
-                return await tool.invoke(arguments, progress.turn, self._binding)
-            except ToolError as error:
-                raise exceptions.ToolFailed(error.message) from None
-            except ApprovalRequiredError:  # A Shared sub-agent has paused, so its caller must pause too.
-                raise exceptions.ApprovalRequired from None
-
-        return Tool.from_schema(call, tool.name, tool.description, tool.schema, takes_ctx=True)
-
-    def _made(self, call: ToolCall) -> bool:
-        """Return whether this agent or one of its Shared sub-agents made a tool call."""
-        return call.agent == self._binding or any(child._made(call) for child in self._children)
-
-    def _take_decisions(self, history: _History, progress: Progress) -> DeferredToolResults | None:
-        """Return what to do with this agent's deferred tool calls, or None if it is starting a new turn."""
-        if not any(self._made(decision.call) for decision in progress.decisions):
-            return None
-        results = DeferredToolResults()
-        for call in history.unanswered_calls():
-            if any(child._binding == call.tool_name for child in self._children):
-                results.approvals[call.tool_call_id] = True  # The sub-agent then takes its own decisions.
-        for decision in [each for each in progress.decisions if each.call.agent == self._binding]:
-            progress.decisions.remove(decision)
-            results.approvals[decision.call.call_id] = decision.approved or pydantic_ai.ToolDenied(
-                decision.denial
-            )
-        return results
+    def includes(self, binding: str) -> bool:
+        """Return whether `binding` is this agent or one of its Shared sub-agents."""
+        return binding == self.binding or any(child.includes(binding) for child in self._children)
 
     def as_tool(self, progress: Progress) -> AgentTool:
-        async def call(arguments: dict[str, Any]) -> str:
-            return await self.answer(task_argument(arguments), progress)
-
-        return AgentTool("shared", self._binding, self._config.description, TASK_SCHEMA, call)
+        return shared_tool(self.config, lambda task: self.answer(task, progress))
 
 
-def _repair_text(response: messages.ModelResponse) -> None:
-    """Make a response valid UTF-8. Some servers split an emoji's two UTF-16 surrogates across chunks."""
-    for part in response.parts:
-        if isinstance(part, messages.TextPart | messages.ThinkingPart):
-            part.content = _join_surrogates(part.content)
-        elif isinstance(part, messages.ToolCallPart) and isinstance(part.args, str):
-            part.args = _join_surrogates(part.args)
+class _Conversation:
+    """One agent's part in answering one message."""
+
+    def __init__(self, agent: _Agent, tools: Mapping[str, AgentTool], notes: str, progress: Progress) -> None:
+        self._agent, self._tools, self._progress = agent, tools, progress
+        name = f"shared/{agent.binding}.json" if agent.binding else "main.json"
+        self._path = progress.turn.directory / "history" / name
+        self._history = History.read(self._path)
+        self._caller = ModelCaller(agent.model, agent.config.stream, progress.turn, self._show)
+        summarizer = ModelCaller(agent.summarizer, agent.config.stream, progress.turn)
+        self._compactor = Compactor(agent.compaction, summarizer)
+        self._instructions = f"{agent.config.instruction}\n\n{notes}" if notes else agent.config.instruction
+        self._parameters = _build_parameters(agent.model, tools, agent.config.output, progress.turn)
+
+    async def run(self, prompt: str) -> str:
+        history, progress = self._history, self._progress
+        has_worked = any(self._agent.includes(each.call.agent) for each in progress.decisions)
+        if has_worked:
+            await self._run_calls()
+        else:
+            history.add_prompt(prompt)
+            history.write(self._path)
+        reply = ""
+        while True:
+            progress.count_request()
+            response = await self._respond()
+            reply = response.text or reply
+            if response.tool_calls:
+                await self._run_calls()
+                has_worked = True
+            elif has_worked or reply.strip():
+                return reply
+            else:
+                raise self._error("MODEL_RESPONSE_INVALID", "it has no text or tool calls")
+
+    async def _respond(self) -> ModelResponse:
+        """Get and save the next response. If it is incomplete, save only its text and raise TurnError."""
+        history = self._history
+        try:
+            await self._compactor.compact_if_due(history)
+            response = await self._send()
+            if reason := {"length": "MODEL_OUTPUT_LIMIT", "content_filter": "MODEL_REPLY_FILTERED"}.get(
+                response.finish_reason or ""
+            ):
+                raise self._error(reason)
+        except (TurnError, asyncio.CancelledError) as error:
+            if self._caller.text:  # The next message often refers to it: "Shorter, please."
+                history.add_response(ModelResponse([TextPart(self._caller.text)]))
+            elif isinstance(error, TurnError) and error.failure.reason in REJECTED_INPUT:
+                history.withdraw_input()
+                history.rejected = True
+            raise
+        else:
+            history.add_response(response)
+            return response
+        finally:
+            self._caller.text = ""
+            history.write(self._path)
+
+    async def _send(self) -> ModelResponse:
+        """Send the conversation, and compact it if it is too large. Keep only a compaction that helped.
+
+        Providers word an overflow in many ways, so the second rejection in a row also counts as one.
+        """
+        history = candidate = self._history
+        first_error = None
+        while True:
+            try:
+                request = candidate.build_request(self._instructions)
+                response = await self._caller.send(request, self._parameters)
+                break
+            except TurnError as error:
+                reason, first_error = error.failure.reason, first_error or error
+                again = reason == "MODEL_REQUEST_REJECTED" and history.rejected
+                if self._caller.text or not (reason == "MODEL_CONTEXT_EXCEEDED" or again):
+                    raise
+                if (smaller := await self._compactor.shrink(candidate)) is None:
+                    raise first_error from None
+                candidate = smaller
+        if candidate is not history:
+            history.messages, history.summary = candidate.messages, candidate.summary
+            self._progress.turn.notify("the conversation was shortened to fit the model's context window")
+        history.rejected = False
+        return response
+
+    def _show(self, text: str) -> None:
+        """Append text to the reply that the user sees, with a blank line between responses.
+
+        Text from Shared sub-agents is not shown, and an answer that must match a schema is held back.
+        """
+        if text and not self._agent.binding and self._agent.config.output is None:
+            record_partial_reply(self._path, text)
+            is_new = self._progress.has_text and not self._caller.text
+            self._progress.turn.write(f"\n\n{text}" if is_new else text)
+            self._progress.has_text = True
+
+    async def _run_calls(self) -> None:
+        """Run the open tool calls in parallel. Raise ApprovalRequiredError if some must wait for the user."""
+        history, progress = self._history, self._progress
+        decisions = {each.call.call_id: each for each in progress.take_decisions(self._agent.binding)}
+        if history.paused:  # From here on, a crash leaves it open whether the calls ran.
+            history.paused = []
+            history.write(self._path)
+        async with asyncio.TaskGroup() as group:
+            for call in history.open_calls():
+                group.create_task(self._run_call(call, decisions.get(call.tool_call_id)))
+        if waiting := history.open_calls():
+            history.paused = [call.tool_call_id for call in waiting]
+            history.write(self._path)
+            raise ApprovalRequiredError(progress.waiting)
+
+    async def _run_call(self, call: ToolCallPart, decision: Decision | None) -> None:
+        """Run one call and save its result at once. A call that waits for approval gets no result."""
+        tool, arguments = self._tools.get(call.tool_name), read_arguments(call)
+        outcome: Outcome = "failed"
+        if decision and not decision.approved:
+            text, outcome = decision.denial, "denied"
+        elif tool is None:
+            text = f"There is no tool named `{call.tool_name}`. Available tools: {', '.join(self._tools)}"
+        elif arguments is None:
+            text = "The arguments must be a valid JSON object."
+        else:
+            try:
+                binding = self._agent.binding
+                text = await tool.invoke(call.tool_call_id, arguments, self._progress, binding, decision)
+                outcome = "success"
+            except ToolError as error:
+                text = error.message
+            except ApprovalRequiredError:
+                return
+        self._history.add_result(call, text, outcome)
+        self._history.write(self._path)
+
+    def _error(self, reason: str, detail: str = "") -> TurnError:
+        model = self._caller.model
+        return model_error(reason, model.model_name, model.base_url or "", 0, detail)
 
 
-def _join_surrogates(text: str) -> str:
-    return text.encode("utf-16-le", "surrogatepass").decode("utf-16-le", "replace")
-
-
-def _output_type(output: OutputConfig | None, model: Model, *, has_tools: bool) -> Any:
-    """Choose how to tell the model its output schema: in the provider's own field, or else in the prompt."""
-    if output is None:
-        return str
-    schema = pydantic_ai.StructuredDict(copy.deepcopy(output.json_schema), name="answer", validate=False)
-    if _has_map(output.json_schema):  # In Anthropic's own field, a map could only ever be empty.
-        return pydantic_ai.PromptedOutput(schema)
-    profile = model.profile
-    if profile.get("supports_json_schema_output") and (
-        not has_tools or profile.get("google_supports_tool_combination", True)
-    ):
-        return pydantic_ai.NativeOutput(schema, strict=output.strict or None)
-    return pydantic_ai.PromptedOutput(schema)
+def _build_parameters(
+    model: Model, tools: Mapping[str, AgentTool], output: OutputConfig | None, turn: Turn
+) -> ModelRequestParameters:
+    """Describe the tools and the output schema. Leave out tools that the provider's format cannot express."""
+    parameters = ModelRequestParameters()
+    for name, tool in tools.items():
+        # In strict mode, a provider would allow no keys in a free-form object.
+        definition = ToolDefinition(
+            name=name, description=tool.description, parameters_json_schema=tool.schema, strict=False
+        )
+        try:
+            if tool.kind == "tool":
+                model.customize_request_parameters(ModelRequestParameters(function_tools=[definition]))
+            parameters.function_tools.append(definition)
+        except (exceptions.UserError, LookupError, TypeError, AttributeError, RecursionError):
+            turn.notify(f"the tool `{tool.name}` is left out, because the model cannot use its input schema")
+    if output is not None:
+        # In Anthropic's own field for a schema, a map could only ever be empty.
+        is_native = (
+            model.profile.get("supports_json_schema_output")
+            and not _has_map(output.json_schema)
+            and (not tools or model.profile.get("google_supports_tool_combination", True))
+        )
+        parameters.output_mode = "native" if is_native else "prompted"
+        parameters.output_object = OutputObjectDefinition(
+            copy.deepcopy(output.json_schema), name="answer", strict=output.strict or None
+        )
+    return parameters
 
 
 def _has_map(schema: dict[str, Any]) -> bool:
@@ -272,69 +263,3 @@ def _has_map(schema: dict[str, Any]) -> bool:
     children = [*schema.get("properties", {}).values(), *schema.get("$defs", {}).values()]
     children += [*schema.get("anyOf", ()), schema.get("items")]
     return any(_has_map(child) for child in children if isinstance(child, dict))
-
-
-def _validate_output(output: OutputConfig, value: object) -> str:
-    from kagent_runtime.output import serialize_output
-
-    try:
-        return serialize_output(value, output.json_schema)
-    except ValueError as error:
-        raise exceptions.ModelRetry(str(error)) from None
-
-
-def _invalid_output(cause: BaseException | None) -> TurnError:
-    from kagent_runtime.output import mismatch_error
-
-    while cause is not None and not isinstance(cause, exceptions.ModelRetry):
-        cause = cause.__cause__
-    problem = cause.message if cause else "it is not a JSON object"
-    return mismatch_error(problem)
-
-
-@dataclass(frozen=True, slots=True)
-class _History:
-    """The messages that one agent has exchanged with its model."""
-
-    path: Path
-
-    def load(self) -> list[messages.ModelMessage]:
-        """Read the saved conversation from disk.
-
-        A tool call that has no result, for example after a crash, is marked as interrupted and is not run
-        again.
-        """
-        return messages.repair_messages(self.read())
-
-    def save(self, history: Sequence[messages.ModelMessage]) -> None:
-        write_durably(self.path, messages.ModelMessagesTypeAdapter.dump_json(list(history)))
-
-    def drop_unanswered(self) -> None:
-        """Remove tool results from the end of the saved conversation after the provider rejected them.
-
-        For example, a result that exceeds the context window would otherwise make every later turn fail too.
-        """
-        history = self.read()
-        if history and isinstance(history[-1], messages.ModelRequest):
-            self.save(history[:-1])
-
-    def unanswered_calls(self) -> list[messages.ToolCallPart]:
-        """Return the tool calls in the model's last response that have no result yet."""
-        calls: dict[str, messages.ToolCallPart] = {}
-        for message in self.read():
-            if isinstance(message, messages.ModelResponse):
-                calls = {call.tool_call_id: call for call in message.tool_calls}
-            else:
-                for part in message.parts:
-                    calls.pop(getattr(part, "tool_call_id", ""), None)
-        return list(calls.values())
-
-    def read(self) -> list[messages.ModelMessage]:
-        try:
-            return messages.ModelMessagesTypeAdapter.validate_json(self.path.read_bytes())
-        except FileNotFoundError:
-            return []
-        except ValidationError:
-            raise TurnError(
-                "STORAGE_FAILED", f"the history file {self.path.name} is corrupt", "create a new instance"
-            ) from None

@@ -9,11 +9,13 @@ instead, so that an option either takes effect or causes an error from the provi
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Mapping
+import re
+from collections.abc import AsyncIterator, Callable, Mapping
 from importlib import import_module
 from typing import Any, Final, cast
 
 import httpx2
+from opentelemetry import propagate
 from pydantic_ai import exceptions
 from pydantic_ai.models import Model
 from pydantic_ai.settings import ModelSettings
@@ -22,6 +24,16 @@ from kagent_runtime.config import ModelConfig, Sampling
 from kagent_runtime.engine import TurnError
 from kagent_runtime.providers import NO_KEY, api_key, model_error
 
+_TOO_LARGE: Final = re.compile(
+    r"context[ _](length|window|size|limit)|max(imum)?[ _](model[ _]len|context|(number of )?(input|prompt))"
+    r"|(prompt|input|request|payload|message)s?( \w+){0,3}[ _]too[ _](long|large|big)"
+    r"|too many (input )?tokens|(input|prompt) (token count|length|tokens)|reduce the (length|number)"
+    r"|must be <= \d+\. given",
+    re.IGNORECASE,
+)
+"""How providers and inference servers say that a request is too large, whatever their HTTP status."""
+
+_END_OF_STREAM: Final = re.compile(rb'\ndata: ?\[DONE\]|"finish_reason": ?"\w')
 _DEFAULT_TIMEOUT: Final = 600.0
 _UNSTREAMED_MAX_TOKENS: Final = 16_384
 """The default output limit for Claude with `stream: false`. Without a limit, pydantic-ai streams anyway."""
@@ -38,13 +50,44 @@ def create_model(config: ModelConfig, *, stream: bool) -> Model:
     model = create(config)
     if not stream and not config.max_tokens and (maximum := model.profile.get("anthropic_max_output_tokens")):
         limit = min(cast(int, maximum), _UNSTREAMED_MAX_TOKENS)
-        return create(config.model_copy(update={"max_tokens": limit}))
+        model = create(config.model_copy(update={"max_tokens": limit}))
+    if hasattr(client := getattr(model, "client", None), "max_retries"):
+        cast(Any, client).max_retries = 0  # `requests.py` has one retry policy for all providers.
     return model
 
 
 def _http_client(config: ModelConfig) -> httpx2.AsyncClient:
     timeout = httpx2.Timeout(config.timeout or _DEFAULT_TIMEOUT, connect=10)
-    return httpx2.AsyncClient(verify=not config.tls_insecure_skip_verify, timeout=timeout)
+    return httpx2.AsyncClient(
+        verify=not config.tls_insecure_skip_verify,
+        timeout=timeout,
+        event_hooks={"request": [_add_trace_headers], "response": [_require_complete_stream]},
+    )
+
+
+async def _add_trace_headers(request: httpx2.Request) -> None:
+    propagate.inject(request.headers)
+
+
+async def _require_complete_stream(response: httpx2.Response) -> None:
+    """Make a Chat Completions stream fail if it breaks off.
+
+    Compatible servers omit either the finish reason or `[DONE]`, and the SDK does not report the latter.
+    """
+    read = response.aiter_bytes
+
+    async def read_checked(*args: Any) -> AsyncIterator[bytes]:
+        tail, has_ended = b"", False
+        async for chunk in read(*args):
+            tail = tail[-32:] + chunk
+            has_ended = has_ended or bool(_END_OF_STREAM.search(tail))
+            yield chunk
+        if not has_ended:
+            raise httpx2.RemoteProtocolError("its response broke off")
+
+    is_stream = response.is_success and "event-stream" in response.headers.get("content-type", "")
+    if is_stream and response.url.path.endswith("/chat/completions"):
+        response.aiter_bytes = read_checked  # type: ignore[method-assign,assignment]
 
 
 def _sampling(config: ModelConfig) -> dict[str, Any]:
@@ -63,9 +106,11 @@ def _settings(config: ModelConfig, **specific: object) -> ModelSettings:
 
 def _openai(config: ModelConfig) -> Model:
     from openai import AsyncOpenAI
-    from pydantic_ai.models.openai import OpenAIChatModel, OpenAIResponsesModel
+    from pydantic_ai.models.openai import OpenAIResponsesModel
     from pydantic_ai.profiles.openai import OpenAIModelProfile
     from pydantic_ai.providers.openai import OpenAIProvider
+
+    from kagent_runtime.python.chat_completions import ChatModel
 
     client = AsyncOpenAI(
         base_url=config.base_url or None,
@@ -88,16 +133,18 @@ def _openai(config: ModelConfig) -> Model:
             config.model, provider=provider, settings=cast(ModelSettings, {**settings, "openai_store": False})
         )
     profile = OpenAIModelProfile(
-        openai_chat_function_tools_require_reasoning_off=False,  # let the server decide
-        openai_chat_streaming_requires_finish_reason=True,  # a truncated reply is an error
-    )
-    return OpenAIChatModel(config.model, provider=provider, settings=settings, profile=profile)
+        openai_chat_function_tools_require_reasoning_off=False
+    )  # The server decides.
+    if client.base_url.host != "api.openai.com":  # Many compatible servers know only `max_tokens`.
+        profile["openai_chat_supports_max_completion_tokens"] = bool(config.max_completion_tokens)
+    return ChatModel(config.model, provider=provider, settings=settings, profile=profile)
 
 
 def _mistral(config: ModelConfig) -> Model:
+    from pydantic_ai.profiles.openai import OpenAIModelProfile
     from pydantic_ai.providers.openai import OpenAIProvider
 
-    from kagent_runtime.python.mistral import PROFILE, MistralModel
+    from kagent_runtime.python.chat_completions import MistralModel
 
     provider = OpenAIProvider(
         base_url=config.base_url or "https://api.mistral.ai/v1",
@@ -105,13 +152,18 @@ def _mistral(config: ModelConfig) -> Model:
         http_client=_http_client(config),
     )
     settings = _settings(config, extra_body=_sampling(config))
-    return MistralModel(config.model, provider=provider, settings=settings, profile=PROFILE)
+    profile = OpenAIModelProfile(
+        openai_chat_supports_max_completion_tokens=False,
+        openai_chat_send_back_thinking_parts=False,
+    )
+    return MistralModel(config.model, provider=provider, settings=settings, profile=profile)
 
 
 def _azure(config: ModelConfig) -> Model:
     from openai import AsyncAzureOpenAI
-    from pydantic_ai.models.openai import OpenAIChatModel
     from pydantic_ai.providers.azure import AzureProvider
+
+    from kagent_runtime.python.chat_completions import ChatModel
 
     client = AsyncAzureOpenAI(
         azure_endpoint=config.endpoint,
@@ -120,19 +172,20 @@ def _azure(config: ModelConfig) -> Model:
         http_client=_http_client(config),
     )
     settings = _settings(config, extra_body=_sampling(config))
-    return OpenAIChatModel(
+    return ChatModel(
         config.deployment or config.model, provider=AzureProvider(openai_client=client), settings=settings
     )
 
 
 def _ollama(config: ModelConfig) -> Model:
-    from pydantic_ai.models.openai import OpenAIChatModel
     from pydantic_ai.providers.ollama import OllamaProvider
+
+    from kagent_runtime.python.chat_completions import ChatModel
 
     host = os.environ["OLLAMA_API_BASE"].rstrip("/").removesuffix("/v1")
     provider = OllamaProvider(f"{host}/v1", NO_KEY, http_client=_http_client(config))
     settings = _settings(config, extra_body=config.options.model_dump(exclude_none=True))
-    return OpenAIChatModel(config.model, provider=provider, settings=settings)
+    return ChatModel(config.model, provider=provider, settings=settings)
 
 
 def _anthropic(config: ModelConfig) -> Model:
@@ -204,6 +257,7 @@ def _bedrock(config: ModelConfig) -> Model:
     from pydantic_ai.models.bedrock import BedrockConverseModel
     from pydantic_ai.providers.bedrock import BedrockProvider
 
+    os.environ["AWS_MAX_ATTEMPTS"] = "1"  # `requests.py` has one retry policy for all providers.
     provider = BedrockProvider(
         region_name=config.region,
         aws_read_timeout=config.read_timeout,
@@ -244,34 +298,41 @@ def explain_error(error: BaseException, model: Model) -> TurnError:
     )
 
 
+def is_temporary(error: BaseException, explained: TurnError) -> bool:
+    """Return whether the same request may succeed a moment later."""
+    is_transient = explained.failure.reason in (
+        "MODEL_UNAVAILABLE",
+        "MODEL_RATE_LIMITED",
+        "MODEL_RESPONSE_INVALID",
+    )
+    return is_transient and not isinstance(error, exceptions.ModelQuotaExceededError)
+
+
 def _classify(error: BaseException, status: int) -> str:
     if status in (401, 403) or isinstance(error, exceptions.ModelAuthenticationError):
         return "MODEL_AUTHENTICATION_FAILED"
     if any("Credential" in type(each).__name__ for each in (error, error.__cause__)):  # botocore, google-auth
         return "MODEL_KEY_MISSING"
-    if status == 429 or isinstance(
-        error, exceptions.ModelRateLimitError | exceptions.ModelQuotaExceededError
-    ):
+    is_too_large = isinstance(error, exceptions.ModelAPIError) and _TOO_LARGE.search(str(error))
+    if status == 429 and "request too large" not in str(error).lower():  # OpenAI's limit of tokens per minute
         return "MODEL_RATE_LIMITED"
-    if status == 413 or isinstance(error, exceptions.ModelContextWindowExceededError):
+    if status == 413 or is_too_large or isinstance(error, exceptions.ModelContextWindowExceededError):
         return "MODEL_CONTEXT_EXCEEDED"
-    if 400 <= status < 500 or isinstance(error, exceptions.UserError | exceptions.ContentFilterError):
+    if isinstance(error, exceptions.ModelRateLimitError | exceptions.ModelQuotaExceededError):
+        return "MODEL_RATE_LIMITED"
+    if (400 <= status < 500 and status not in (408, 409)) or isinstance(
+        error, exceptions.UserError | exceptions.ContentFilterError | exceptions.ModelRequestRejectedError
+    ):
         return "MODEL_REQUEST_REJECTED"
-    if isinstance(error, exceptions.OutputTokenLimitExceeded):
-        return "MODEL_OUTPUT_LIMIT"
-    if isinstance(error, exceptions.ToolRetriesExceeded):
-        return "MODEL_TOOL_CALL_INVALID"
-    if status >= 500 or isinstance(error, exceptions.ModelConnectionError | httpx2.TransportError):
-        return "MODEL_UNAVAILABLE"
-    return "MODEL_RESPONSE_INVALID"
+    if isinstance(error, exceptions.UnexpectedModelBehavior) or isinstance(error.__cause__, ValueError):
+        return "MODEL_RESPONSE_INVALID"
+    # An error inside a stream has no status.
+    is_outage = isinstance(error, exceptions.ModelAPIError | httpx2.TransportError)
+    return "MODEL_UNAVAILABLE" if is_outage else "MODEL_RESPONSE_INVALID"
 
 
 def _detail(error: BaseException) -> str:
     """Return a one-line explanation of a failed model request, using the provider's own text if possible."""
-    if isinstance(error, exceptions.ToolRetriesExceeded):
-        return error.message.partition(". ")[0]  # the rest is advice for pydantic-ai's users
-    if isinstance(error, exceptions.OutputRetriesExceeded):
-        return "it has no text or tool calls"
     if isinstance(error, TypeError | AttributeError | LookupError):  # the SDKs do not validate responses
         return "it has an unexpected structure"
     detail = error.body if isinstance(error, exceptions.ModelHTTPError) else error

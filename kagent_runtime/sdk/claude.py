@@ -31,11 +31,6 @@ _CONTINUE: Final = "<system-reminder>The user has decided on the tool calls. Con
 """Replaces the user message that Claude Code adds when it resumes a turn."""
 
 _STOP_SECONDS: Final = 5.0
-_MAX_RESULT_LENGTH: Final = 400_000
-"""The length, in characters, at which a tool result is cut off.
-
-Claude Code accepts at most 500,000 characters. It writes longer results to a file that the model cannot read.
-"""
 
 _SETTINGS: Final = {
     "CLAUDE_AGENT_SDK_MCP_NO_PREFIX": "1",  # show the model `search` instead of `mcp__kagent__search`
@@ -82,6 +77,10 @@ class ClaudeSession(Session):
             except BaseException:
                 await _interrupt(client)
                 raise
+        used = result.usage or {}
+        cached = used.get("cache_read_input_tokens", 0)
+        sent = used.get("input_tokens", 0) + used.get("cache_creation_input_tokens", 0) + cached
+        self.usage.add(self.config.model.model, sent, used.get("output_tokens", 0), cached=cached)
         if result.is_error and not self.should_stop:
             raise self._explain(result)
 
@@ -91,7 +90,7 @@ class ClaudeSession(Session):
             content = entry.get("message", {}).get("content")
             for block in content if isinstance(content, list) else ():
                 if block.get("tool_use_id") == call_id:
-                    block.update(content=_truncate(result.text), is_error=result.failed)
+                    block.update(content=result.text, is_error=result.failed)
                     entry.pop("toolUseResult", None)  # a second copy of the old result
                     return
 
@@ -151,8 +150,7 @@ class ClaudeSession(Session):
     async def _call_tool(self, _context: object, params: types.CallToolRequestParams) -> types.CallToolResult:
         call_id = cast(dict[str, str], params.meta)["claudecode/toolUseId"]
         result = await self.call_tool(call_id, params.name, params.arguments or {})
-        text = _truncate(result.text)
-        return types.CallToolResult(content=[types.TextContent(text=text)], is_error=result.failed)
+        return types.CallToolResult(content=[types.TextContent(text=result.text)], is_error=result.failed)
 
     async def _allow_tool(self, call: Any, *_: object) -> Any:
         decision = "allow" if call["tool_name"] in self.tools else "deny"
@@ -217,9 +215,3 @@ def _model_variables(model: ModelConfig) -> dict[str, str]:
         variables["CLAUDE_CODE_MAX_OUTPUT_TOKENS"] = str(model.max_tokens)
     headers = "\n".join(f"{name}: {value}" for name, value in model.headers.items())
     return {**variables, "ANTHROPIC_CUSTOM_HEADERS": headers}
-
-
-def _truncate(text: str) -> str:
-    if len(text) <= _MAX_RESULT_LENGTH:
-        return text
-    return f"{text[:_MAX_RESULT_LENGTH]}\n[The rest of this result was too long to show.]"

@@ -104,6 +104,12 @@ class _Client(CodexClient):
     def respond(self, request: dict[str, Any], **response: Any) -> None:
         self._write_message({"id": request["id"], **response})
 
+    def close(self) -> None:
+        if self._proc and self._proc.stdin:
+            with contextlib.suppress(BrokenPipeError):  # The SDK would then leave a killed process unreaped.
+                self._proc.stdin.close()
+        super().close()
+
     def _read_message(self) -> dict[str, Any]:
         try:
             while "method" in (message := super()._read_message()):
@@ -217,6 +223,14 @@ class _TurnReader:
                 self._record(item)
             case {"method": "rawResponse/completed" | "error"}:
                 self._streaming, self._partial_text = False, ""
+            case {"method": "thread/tokenUsage/updated", "params": {"tokenUsage": {"last": used}}}:
+                self._session.usage.add(
+                    self._session.config.model.model,
+                    used["inputTokens"],
+                    used["outputTokens"],
+                    reasoning=used["reasoningOutputTokens"],
+                    cached=used["cachedInputTokens"],
+                )
             case {"method": "item/tool/call"}:
                 self._requests.append(message)
             case {"id": _}:  # any other request, such as one for permission to run a command

@@ -12,17 +12,17 @@ import json
 import os
 import re
 from abc import ABC, abstractmethod
-from collections.abc import Sequence
-from dataclasses import dataclass, field, replace
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, ClassVar, Final
 
-from kagent_runtime.approvals import Decision, ToolCall
+from kagent_runtime.approvals import Decision
 from kagent_runtime.config import AgentConfig
 from kagent_runtime.engine import ApprovalRequiredError, Progress, TurnError, write_durably
 from kagent_runtime.providers import REJECTED_INPUT, model_error
-from kagent_runtime.tools import AgentTool, ToolError, require_unique_names
+from kagent_runtime.tools import AgentTool, ToolError
 
 _INHERITED: Final = re.compile(
     r"PATH|LANG|TZ|(HTTPS?|ALL|NO)_PROXY|SSL_CERT_(FILE|DIR)|(AWS|GOOGLE)_.*|OPENAI_ORGANIZATION",
@@ -66,18 +66,18 @@ class Session(ABC):
     Attributes:
         program: The CLI's name, for error messages.
         tools: The agent's tools, by the name that the model sees.
+        usage: The task's token usage, to which the subclass adds.
     """
 
     program: ClassVar[str]
 
     def __init__(
-        self, config: AgentConfig, binding: str, tools: Sequence[AgentTool], progress: Progress
+        self, config: AgentConfig, binding: str, tools: Mapping[str, AgentTool], progress: Progress
     ) -> None:
         """Load the conversation of the Shared agent `binding`, or of the main agent if that is empty."""
-        renamed = [replace(tool, name=_model_tool_name(tool.name)) for tool in tools]
-        require_unique_names(renamed)
         self.config = config
-        self.tools = {new.name: tool for new, tool in zip(renamed, tools, strict=True)}
+        self.tools = tools
+        self.usage = progress.turn.usage
         self._path = (
             progress.turn.directory / "history" / (f"shared/{binding}.json" if binding else "main.json")
         )
@@ -85,6 +85,7 @@ class Session(ABC):
         self._binding = binding
         self._progress = progress
         self._responded = False
+        self._has_worked = False
         self._reply = ""
         self._error: Exception | None = None
         self._calls: dict[str, asyncio.Task[ToolResult]] = {}  # the latest response's tool calls, by ID
@@ -109,7 +110,7 @@ class Session(ABC):
     async def resume(self, decisions: Sequence[Decision]) -> str:
         """Run or deny the calls that wait for approval, and continue. Return the model's last text."""
         by_call = {decision.call.call_id: decision for decision in decisions}
-        self._responded = True
+        self._responded = self._has_worked = True
         for call_id, (name, arguments) in list(self.history.paused.items()):
             del self.history.paused[call_id]
             self.replace_result(call_id, INTERRUPTED)  # stays if the actor crashes during the call
@@ -160,9 +161,8 @@ class Session(ABC):
             return ToolResult(decision.denial, failed=True)
         if self._error:
             return ToolResult("This call did not run, because an earlier one failed.", failed=True)
-        task = self._calls[call_id] = asyncio.create_task(
-            self._invoke(call_id, name, arguments, approved=decision is not None)
-        )
+        self._has_worked = True
+        task = self._calls[call_id] = asyncio.create_task(self._invoke(call_id, name, arguments, decision))
         try:
             # The SDK may cancel this call repeatedly, which would keep a Shared agent from stopping its CLI.
             return await asyncio.shield(task)
@@ -181,16 +181,15 @@ class Session(ABC):
         return model_error(reason, self.config.model.model, self.config.model.base_url, status, detail)
 
     async def _invoke(
-        self, call_id: str, name: str, arguments: dict[str, Any], *, approved: bool
+        self, call_id: str, name: str, arguments: dict[str, Any], approval: Decision | None
     ) -> ToolResult:
-        tool = self.tools[name]
         try:
-            if approved or not tool.needs_approval:
-                self.save()
-                return ToolResult(await tool.invoke(arguments, self._progress.turn, self._binding))
-            self._progress.waiting.append(ToolCall(call_id, tool.name, arguments, self._binding))
+            self.save()
+            return ToolResult(
+                await self.tools[name].invoke(call_id, arguments, self._progress, self._binding, approval)
+            )
         except ApprovalRequiredError:
-            pass  # A Shared agent has paused, so its caller must pause too.
+            pass
         except ToolError as error:
             return ToolResult(error.message, failed=True)
         except Exception as error:
@@ -223,7 +222,7 @@ class Session(ABC):
             raise self._error
         if self.history.paused:
             raise ApprovalRequiredError(self._progress.waiting)
-        if not self._reply:
+        if not (self._reply or self._has_worked):
             raise self.model_error("MODEL_RESPONSE_INVALID", 0, "it has no text or tool calls")
         return self._reply
 
@@ -237,12 +236,6 @@ def cli_environment(home: Path) -> dict[str, str]:
     (home / "tmp").mkdir()
     hidden = {name: "" for name in os.environ if not _INHERITED.fullmatch(name)}
     return {**hidden, "HOME": str(home), "TMPDIR": str(home / "tmp")}
-
-
-def _model_tool_name(name: str) -> str:
-    """Convert a tool name to one that both CLIs accept. They reserve `mcp` and the prefix `mcp__`."""
-    name = re.sub("[^A-Za-z0-9_-]", "_", name)
-    return (f"_{name}" if name.partition("__")[0] == "mcp" else name)[:128]
 
 
 def _read_history(path: Path) -> History:

@@ -44,6 +44,8 @@ _UNSAFE_VARIABLES: Final = re.compile(
 _NETWORK_VARIABLES: Final = re.compile(r"(HTTPS?|ALL|NO)_PROXY|SSL_CERT_(FILE|DIR)|(AWS|REQUESTS)_CA_BUNDLE")
 """Proxy and trust settings. kagent-runtime takes them from the server, never from the repository."""
 
+_TRACING_VARIABLES: Final = ("OTEL_EXPORTER_OTLP_ENDPOINT", "OTEL_SDK_DISABLED")
+
 _ENDPOINT_VARIABLES: Final = re.compile(r"(?!KAGENT_).*_BASE_URL|AWS_ENDPOINT_URL.*")
 """Variables with which a provider's SDK would send its key to a host that the ModelConfig does not name."""
 
@@ -139,9 +141,10 @@ def find_command(commands: Commands, image: str) -> Command | None:
 def runtime_command(inherited: Mapping[str, str]) -> Command:
     """Return the command that runs kagent-runtime.
 
-    The command gets the proxy and CA certificate variables from `inherited`, the server's environment.
+    The command gets the proxy, CA and tracing variables from `inherited`, the server's environment.
     """
     network = {name: value for name, value in inherited.items() if _NETWORK_VARIABLES.fullmatch(name.upper())}
+    network |= {name: inherited[name] for name in _TRACING_VARIABLES if name in inherited}
     if network:
         direct = network.get("no_proxy") or network.get("NO_PROXY") or ""
         network["no_proxy"] = direct if direct == "*" else f"127.0.0.1,localhost,{direct}".rstrip(",")

@@ -35,7 +35,7 @@ class RpcRecord:
         verb: The permission that was checked, such as `create`.
         name: The instance, share or agent that the request refers to.
         incident: For an internal error, an ID that appears in both the response and the server log.
-        cause: For an internal error, the exception's type and location.
+        cause: For an internal error, the exception's type, location and redacted message.
     """
 
     method: str

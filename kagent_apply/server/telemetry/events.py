@@ -1,4 +1,4 @@
-"""Write logs and metrics for RPCs, instance operations, Git polls and the Kubernetes controller."""
+"""Write logs and metrics for RPCs, tasks, instance operations, Git polls and the Kubernetes controller."""
 
 from __future__ import annotations
 
@@ -6,12 +6,17 @@ import logging
 import time
 from typing import Final
 
+from a2a.types.a2a_pb2 import TASK_STATE_FAILED, TASK_STATE_REJECTED, Task, TaskState
+from google.protobuf.struct_pb2 import Value
+
 from kagent_apply.controller.events import ControllerEvent, EventKind
 from kagent_apply.instances.events import OperationEvent, Phase, PhaseResult
-from kagent_apply.model.instance import AgentName
+from kagent_apply.model.instance import AgentName, Instance
 from kagent_apply.revisions import status as revisions
 from kagent_apply.server.telemetry.logs import Deduplicator
 from kagent_apply.server.telemetry.metrics import Metrics
+from kagent_runtime.protocol import NOTICES_KEY, read_failure
+from kagent_runtime.usage import read_usage
 
 CONTROLLER_MESSAGES: Final = {
     EventKind.SYNCED: (logging.INFO, "watching resource"),
@@ -36,6 +41,7 @@ _NORMAL_OUTCOMES: Final = {
 }
 
 _RPC_LOG: Final = logging.getLogger("kagent_apply.rpc")
+_TASK_LOG: Final = logging.getLogger("kagent_apply.tasks")
 _OPERATION_LOG: Final = logging.getLogger("kagent_apply.instances")
 _REVISION_LOG: Final = logging.getLogger("kagent_apply.revisions")
 _CLUSTER_LOG: Final = logging.getLogger("kagent_apply.cluster")
@@ -62,6 +68,23 @@ class EventReporter:
             _RPC_LOG.error("internal error in RPC", extra=fields | {"incident": incident, "cause": cause})
         else:
             _RPC_LOG.debug("RPC finished", extra=fields)
+
+    def on_task(self, instance: Instance, path: str, task: Task) -> None:
+        """Count a task that has ended and its tokens, and log it if it failed or has notices."""
+        state, failure = (
+            TaskState.Name(task.status.state).removeprefix("TASK_STATE_"),
+            read_failure(task.status),
+        )
+        self._metrics.record_task(state, failure.reason if failure else "")
+        if not path:  # A task's usage includes that of its Dedicated agents.
+            for model, counts in read_usage(task.metadata).models.items():
+                self._metrics.record_tokens(instance.agent, model, counts)
+        fields = _pair_fields(instance.agent) | {"instance": instance.id, "member": path, "task": task.id}
+        for notice in task.metadata.fields.get(NOTICES_KEY, Value()).list_value.values:
+            _TASK_LOG.info("task notice", extra=fields | {"notice": notice.string_value})
+        if task.status.state in (TASK_STATE_FAILED, TASK_STATE_REJECTED):
+            cause = {"reason": failure.reason, "problem": failure.message} if failure else {}
+            _TASK_LOG.warning("task failed", extra=fields | cause)
 
     def on_operation(self, event: OperationEvent) -> None:
         """Record the progress of an operation on an instance in metrics and logs.

@@ -1,7 +1,8 @@
 """Log setup, formatting, redaction and deduplication.
 
 Every record, including those from libraries, passes through `sanitize_record`, which removes credentials and
-limits its size. Exception messages are never logged, because they can quote requests.
+limits its size. Of an exception's message, only the first line is logged, because libraries quote requests
+and SQL parameters below it.
 """
 
 from __future__ import annotations
@@ -141,7 +142,7 @@ def sanitize_record(record: logging.LogRecord) -> dict[str, Any]:
     """Redact and truncate a record, and add the current trace IDs. Never raises.
 
     The result has `time`, `level`, `logger` and `message`, and may have `trace_id`, `span_id` and `fields`.
-    `fields` holds the values passed to the logger as `extra`, and the type and location of any exception.
+    `fields` holds the values passed to the logger as `extra`, and describes any exception.
     """
     created = datetime.fromtimestamp(record.created, UTC)
     line: dict[str, Any] = {
@@ -160,6 +161,7 @@ def sanitize_record(record: logging.LogRecord) -> dict[str, Any]:
     if record.exc_info and (kind := record.exc_info[0]):
         fields |= {
             "exception": kind.__qualname__,
+            "exception_message": exception_message(record.exc_info[1]),
             "raised_at": " < ".join(project_frames(record.exc_info[2])),
         }
     return {**line, "fields": fields} if fields else line
@@ -182,7 +184,7 @@ def _format_message(record: logging.LogRecord) -> str:
 def _hide_exception_text(value: object) -> object:
     """Return the class name if a log argument is an exception, or else the argument unchanged.
 
-    An exception's message must not be logged, because it may contain request data.
+    Libraries log expected exceptions in this way, and their messages may contain request data.
     """
     return type(value).__qualname__ if isinstance(value, BaseException) else value
 
@@ -228,6 +230,12 @@ def redact_field(name: str, value: str) -> str:
     """Remove credentials from a log field's value. Hide the whole value if `name` is, say, `password`."""
     sensitive = _SECRET_NAME.search(name) is not None
     return REDACTED if sensitive or looks_like_credential(name, value) else redact_text(value)
+
+
+def exception_message(error: BaseException | None) -> str:
+    """Return the first line of an exception's message, without credentials."""
+    line = "".join(traceback.format_exception_only(error)).partition("\n")[0].partition(": ")[2]
+    return _redact_and_truncate(_safe_str(line), _MAX_VALUE_CHARS, redact_text)
 
 
 def project_frames(trace: TracebackType | None) -> list[str]:

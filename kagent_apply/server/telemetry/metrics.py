@@ -21,7 +21,7 @@ from prometheus_client import (
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
 from prometheus_client.registry import Collector
 
-from kagent_apply.model.instance import State
+from kagent_apply.model.instance import AgentName, State
 from kagent_apply.revisions.status import PairStatus, Revisions
 
 PREFIX: Final = "kagent_apply"
@@ -42,6 +42,14 @@ _INSTANCE_STATES: Final = tuple(state for state in State if state is not State.D
 MAX_PAIR_SERIES: Final = 100
 """The maximum number of pairs that get their own time series in the `kagent_apply_pair_problem` metric."""
 
+_MAX_REPORTED_LABELS: Final = 200
+_TOKEN_TYPES: Final = {
+    "input": "inputTokens",
+    "cached_input": "cachedInputTokens",
+    "output": "outputTokens",
+    "reasoning": "reasoningTokens",
+}
+
 _PAIR_STATES: Final = ("serving", "behind", "not_serving")
 
 
@@ -57,7 +65,7 @@ class _Registry(CollectorRegistry):
 class Metrics:
     """The thread-safe counters, gauges and histograms of one server.
 
-    Every label value must come from a fixed set in the code, such as an enum, and never from a request.
+    Every label value must come from a limited set, such as an enum, and never from a request.
     """
 
     def __init__(self, version: str) -> None:
@@ -70,6 +78,10 @@ class Metrics:
         ).set(1)
         self._declare_calls()
         self._declare_operations()
+        self._tasks = self._counter("tasks", "Tasks that have ended.", "state", "reason")
+        labels = "namespace", "agent_template", "model", "type"
+        self._tokens = self._counter("tokens", "Model tokens of the tasks that have ended.", *labels)
+        self._reported: set[str] = set()
 
     def _declare_calls(self) -> None:
         method = ("service", "method")
@@ -138,6 +150,22 @@ class Metrics:
         """Record the outcome and duration of one step of a create, suspend, resume or delete operation."""
         self._get_series(self._steps_ended, kind, step, outcome).inc()
         self._get_series(self._step_seconds, kind, step).observe(seconds)
+
+    def record_task(self, state: str, reason: str) -> None:
+        """Count a task that has ended. `reason` is the code of its failure, if any."""
+        self._get_series(self._tasks, state, self._limit_label(reason)).inc()
+
+    def record_tokens(self, agent: AgentName, model: str, counts: Mapping[str, int]) -> None:
+        """Count the tokens that a task used with one model. `counts` has the keys of `usage.COUNTS`."""
+        labels = agent.namespace, agent.agent_template, self._limit_label(model)
+        for kind, key in _TOKEN_TYPES.items():
+            self._get_series(self._tokens, *labels, kind).inc(counts[key])
+
+    def _limit_label(self, value: str) -> str:
+        """Return a label value that an actor reported, or `other` if there have been too many."""
+        if len(self._reported) < _MAX_REPORTED_LABELS:
+            self._reported.add(value[:128])
+        return value if not value or value in self._reported else "other"
 
     def record_takeover(self) -> None:
         """Count an operation that was taken over from another process."""

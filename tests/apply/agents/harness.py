@@ -51,6 +51,7 @@ def commit_agents(
     *objects: dict[str, Any],
     target: str = "ate.dev/v1alpha1",
     variant: str = "python",
+    responses_api: bool = False,
 ) -> None:
     """Render `objects` into the repository `place/repo`, and write `place/secrets.yaml`."""
     harness = _example("python-runtime")
@@ -70,7 +71,7 @@ def commit_agents(
             model="claude-sonnet-4-5",
             anthropic={"baseUrl": model_url.removesuffix("/v1")},
         )
-    elif variant == "codex":
+    elif variant == "codex" or responses_api:
         model["spec"]["openAI"]["apiFormat"] = "responses"
     files = {path: data for path, data in tree(_EXAMPLE).items() if path.startswith(".kagent/")}
     config = yaml.safe_load((_EXAMPLE / "kagent-render.yaml").read_text())

@@ -7,6 +7,7 @@ use the template `worker`.
 from __future__ import annotations
 
 import json
+import os
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -24,8 +25,13 @@ from kagent_apply.conversations import tools
 from kagent_apply.conversations.conversations import Conversations
 from kagent_apply.store.interface import StoreError
 from kagent_runtime.protocol import CALL_ID_KEY
+from kagent_runtime.usage import read_usage
 from tests.apply.agents.harness import API_KEY, TIMEOUT, Chat, binding, commit_agents, open_chat, template
 from tests.apply.backends.local.processes import until
+from tests.apply.cli.calling import call
+from tests.apply.revisions.harness import NAMESPACE
+from tests.apply.server.telemetry.collector import Collector, collecting
+from tests.ports import free_port
 
 pytestmark = pytest.mark.process
 
@@ -35,10 +41,13 @@ class Tree:
     """The instance, and what its actors sent to the model and to the tools listener."""
 
     chat: Chat = field(init=False)
+    address: str = ""
     url: str = ""
     requests: list[ModelRequest] = field(default_factory=list)
     tokens: dict[str, str] = field(default_factory=dict)
     """The latest `Authorization` header that was sent for each URL path."""
+    collector: Collector = field(init=False)
+    metrics: str = field(default_factory=lambda: f"127.0.0.1:{free_port()}")
     blocked: threading.Event = field(default_factory=threading.Event)
     release: threading.Event = field(default_factory=threading.Event)
 
@@ -88,7 +97,12 @@ def tree(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Tree]:
         tree.tokens[request.url.path] = request.headers["authorization"]
         return await route(conversations, request)
 
-    with scripted_model(tree.answer) as model, patch.object(tools, "_route", record_token):
+    with (
+        scripted_model(tree.answer) as model,
+        patch.object(tools, "_route", record_token),
+        collecting() as tree.collector,
+        patch.dict(os.environ, OTEL_EXPORTER_OTLP_ENDPOINT=f"http://127.0.0.1:{tree.collector.port}"),
+    ):
         commit_agents(
             place,
             model.url,
@@ -96,15 +110,18 @@ def tree(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Tree]:
             template("manager", binding("aide", "assistant", "Shared")),
             template("assistant", binding("deep", "worker")),
             template("worker"),
+            responses_api=True,  # Its scripted responses report usage.
         )
         settings = Settings(
             repo=str(place / "repo"),
             state=place / "state",
             secrets=place / "secrets.yaml",
             listen="127.0.0.1:0",
+            metrics_listen=tree.metrics,
         )
         try:
             with serve(settings) as server, open_chat(server.address, "lead") as tree.chat:
+                tree.address = server.address
                 yield tree
         finally:
             tree.release.set()
@@ -195,3 +212,44 @@ def test_runtime_rejoins_the_child_after_a_store_error(tree: Tree) -> None:
         assert tree.chat.ask("left>rejoin") == "left(REJOIN)"
     assert not errors
     assert len(tree.received("rejoin")) == 1
+
+
+def test_one_trace_covers_a_turn_without_its_content(tree: Tree) -> None:
+    tree.chat.ask("mid>aide>deep>private words")
+    trace = bytes.fromhex(tree.received("private words")[0].headers["traceparent"].split("-")[1])
+
+    def ancestry() -> list[str]:
+        """Return the names of the spans from the last agent's model call up to the root."""
+        spans = {span.span_id: span for span in tree.collector.spans if span.trace_id == trace}
+        parent = bytes.fromhex(tree.received("private words")[0].headers["traceparent"].split("-")[2])
+        names = []
+        while span := spans.get(parent):
+            names.append(span.name)
+            parent = span.parent_span_id
+        return names
+
+    assert until(lambda: ancestry()[-1:] == ["lf.a2a.v1.A2AService/SendMessage"]), ancestry()
+    operations = [name.split()[0] for name in ancestry()]
+    assert operations[0] == "chat"
+    assert (operations.count("invoke_agent"), operations.count("execute_tool")) == (4, 3)
+    assert "private words" not in str(tree.collector.spans).lower()
+
+
+def test_usage_and_failures_are_reported(tree: Tree, caplog: pytest.LogCaptureFixture) -> None:
+    def scrape(name: str, label: str) -> float:
+        lines = httpx.get(f"http://{tree.metrics}/metrics", trust_env=False).text.splitlines()
+        return sum(float(it.split()[-1]) for it in lines if it.startswith(name) and label in it)
+
+    tokens = "kagent_apply_tokens_total", 'type="input"'
+    failures = "kagent_apply_tasks_total", 'reason="MODEL_AUTHENTICATION_FAILED"'
+    before = scrape(*tokens), scrape(*failures)
+    task = tree.chat.send("mid>aide>deep>fail")
+    # The three agents above `deep` each make two requests, of one input token and one output token.
+    assert read_usage(task.metadata).total["totalTokens"] == 12
+    assert until(lambda: (scrape(*tokens), scrape(*failures)) == (before[0] + 6, before[1] + 1))
+    [logged] = (vars(record) for record in caplog.records if record.message == "task failed")
+    assert (logged["member"], logged["reason"]) == ("mid/aide/deep", "MODEL_AUTHENTICATION_FAILED")
+
+    options = "--server", tree.address, "-n", NAMESPACE
+    assert " 12 " in call("tasks", tree.chat.id, "--limit", "1", *options).out
+    assert "tokens: 3 in, 3 out" in call("send", tree.chat.id, "left>hello", *options).err

@@ -6,21 +6,18 @@ import io
 import os
 import signal
 import sqlite3
-import threading
 import zipfile
 from collections.abc import Iterator
-from contextlib import closing, contextmanager, suppress
+from contextlib import closing, suppress
 from pathlib import Path
 
 import grpc
 import pytest
-import uvicorn
-from mcp.server import MCPServer
 
 from kagent_apply import Client, RequestError, Settings, serve
 from kagent_apply.cli.conformance.model import Call, ModelRequest, Raw, Reply, scripted_model
+from kagent_runtime.protocol import NOTICES_KEY, reply_text
 from tests.apply.agents.harness import API_KEY, Chat, commit_agents, manifest, open_chat, template
-from tests.apply.backends.local.processes import until
 from tests.apply.e2e.processes import Process, serving
 from tests.apply.revisions.harness import HARNESS, NAMESPACE, Upstream
 from tests.ports import free_port
@@ -123,7 +120,7 @@ def test_oversized_message_is_rejected(chat: Chat) -> None:
     assert chat.ask("next") == "ok"
 
 
-def test_tampered_skill_and_dead_mcp_server_fail_until_repaired(
+def test_tampered_skill_fails_a_task_but_dead_mcp_server_does_not(
     server: Process, place: Path, mcp_port: int
 ) -> None:
     forged = io.BytesIO()
@@ -137,24 +134,9 @@ def test_tampered_skill_and_dead_mcp_server_fail_until_repaired(
         store.execute("UPDATE prepared_skill SET archive = ?", original)
         assert "`code-review`" in failure.message
 
-        assert chat.fail("skill").reason == "MCP_UNAVAILABLE"
-        with _mcp_server(mcp_port):
-            assert "name: code-review" in chat.ask("skill")
-
-
-@contextmanager
-def _mcp_server(port: int) -> Iterator[None]:
-    tickets = MCPServer("tickets")
-    tickets.add_tool(lambda: "none", name="search")
-    server = uvicorn.Server(uvicorn.Config(tickets.streamable_http_app(), port=port, log_config=None))
-    thread = threading.Thread(target=server.run)
-    thread.start()
-    try:
-        assert until(lambda: server.started)
-        yield
-    finally:
-        server.should_exit = True
-        thread.join()
+        task = chat.send("skill")
+        assert "name: code-review" in reply_text(task)
+        assert f"localhost:{mcp_port}" in str(task.metadata[NOTICES_KEY])
 
 
 @pytest.mark.skipif(not Path("/proc/self").exists(), reason="finds the actor through /proc")

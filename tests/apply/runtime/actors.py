@@ -17,6 +17,7 @@ from kagent_runtime import protocol
 from kagent_runtime.process import load_engine
 from kagent_runtime.server import create_server
 from kagent_runtime.tasks import Actor
+from kagent_runtime.usage import read_usage
 
 TOKEN = "member-token-1234"
 
@@ -39,9 +40,11 @@ class Outcome:
             protocol.apply_event(task, event)
         self.text = protocol.reply_text(task)
         self.failure = protocol.read_failure(task.status) or protocol.Failure("", "")
-        activities = filter(
-            None, (protocol.read_activity(event.status_update.status) for event in self.events)
-        )
+        activities = [
+            it for event in self.events if (it := protocol.read_activity(event.status_update.status))
+        ]
+        self.notices = [each.detail for each in activities if each.kind == "notice"]
+        self.usage = read_usage(task.metadata).payload()
         self.activities = [(each.agent, each.kind, each.name, each.phase) for each in activities]
 
 
@@ -94,6 +97,7 @@ def running(env: Mapping[str, str], directory: Path) -> Iterator[Caller]:
     try:
         with (
             mock.patch.dict(os.environ, {**env, "HOME": str(directory)}, clear=True),
+            mock.patch("kagent_runtime.python.requests.RETRY_DELAYS", (0, 0, 0)),
             connect(port) as caller,
         ):
             yield caller

@@ -122,12 +122,6 @@ def test_crash_after_approval_does_not_repeat_the_call(
     assert server.called == ["delete"]
 
 
-def test_duplicate_tool_name_fails_the_task(model: ScriptedModel, server: McpServer, tmp_path: Path) -> None:
-    servers = [{"params": {"url": url}} for url in (server.url, f"{server.url}?other")]
-    with running(environment(model, server, http_tools=servers), tmp_path) as caller:
-        assert caller.ask().failure.reason == "TOOL_NAME_CONFLICT"
-
-
 @pytest.mark.parametrize("provider", ["openai", "mistral", "anthropic"])
 def test_reply_is_only_the_valid_json(
     provider: str, model: ScriptedModel, server: McpServer, tmp_path: Path

@@ -109,7 +109,7 @@ CASES = {
         "llm.test/v1/chat/completions",
         _SAMPLED
         | {
-            "max_completion_tokens": 99,
+            "max_tokens": 99,
             "seed": 7,
             "frequency_penalty": 0.5,
             "presence_penalty": 1.0,

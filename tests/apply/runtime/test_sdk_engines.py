@@ -37,6 +37,7 @@ from kagent_render.compiler.capabilities.loader import load_catalog
 from kagent_render.manifests.hub import ArtifactSource, S3Source
 from kagent_runtime.approvals import Decision, answer_message, pending_calls
 from kagent_runtime.sdk import claude
+from kagent_runtime.tools import MAX_RESULT_LENGTH
 from tests.apply.runtime.actors import TOKEN, Caller, Outcome, running
 from tests.apply.runtime.test_tools import DIGEST, SKILL, archive, call, obey
 from tests.runtimes.environments import actor_environments
@@ -144,22 +145,42 @@ def cli_processes() -> list[int]:
 
 
 def test_each_agent_has_its_own_prompt_model_and_tools(project: Project, tmp_path: Path) -> None:
-    delegated = [call("fetch"), call("load_skill", name="triage"), call("judge", task="from the helper")]
-    calls = [Call("search"), Call("load_skill", {"name": "triage"}), Call("judge", {"task": "from the lead"})]
-    with project.run(
-        tmp_path, calling(*calls, *(Call("helper", {"task": each}) for each in delegated))
-    ) as actor:
-        actor.reply()
+    skill = Call("load_skill", {"name": "triage"})
+    calls = {
+        "Hello": [
+            Call("search", {"task": "word " * 120_000}),
+            skill,
+            Call("judge", {"task": "from the lead"}),
+        ],
+        "Help": [Call("fetch"), skill, Call("judge", {"task": "from the helper"})],
+    }
+    calls["Hello"].append(Call("helper", {"task": "Help"}))
+    with project.run(tmp_path, lambda it: [] if it.results else calls[it.prompt]) as actor:
+        outcome = actor.ask()
+    assert not outcome.failure.reason, "a model may end without text after its work"
+    assert [(it["model"], it["totalTokens"]) for it in outcome.usage["models"]] == [
+        (MODELS[project.engine], 2 * sum(it.body["model"] != "small" for it in project.model.requests)),
+        ("small", 2 * sum(it.body["model"] == "small" for it in project.model.requests)),
+    ]
     lead, helper = project.model.requests[:2]
     assert (lead.system.splitlines()[-1], lead.body["model"]) == ("I am lead", MODELS[project.engine])
     assert (helper.system.splitlines()[-1], helper.body["model"]) == ("I am helper", "small")
     assert set(lead.tools) == {"search", "delete", "helper", "judge", "load_skill"}
     assert set(helper.tools) == {"fetch", "delete", "load_skill"}
-    expected = ["search", "Rank by impact.", "from the lead", '"fetch"', "Rank by impact.", "judge"]
-    for text, result in zip(expected, project.last.results, strict=True):
+    expected = [
+        '"fetch"',
+        "Rank by impact.",
+        "judge",
+        "left out",
+        "Rank by impact.",
+        "from the lead",
+        "finished",
+    ]
+    results = {it.body["model"]: it.results for it in project.model.requests if it.results}
+    for text, result in zip(expected, results["small"] + results[lead.body["model"]], strict=True):
         assert text in result
+    assert len(results[lead.body["model"]][0]) > MAX_RESULT_LENGTH, "the CLI must not cut a result again"
     assert [each.arguments["task"] for each in project.gateway.calls] == ["from the lead"]
-    assert project.model.requests[-2].texts("user") == delegated
     assert project.tools.headers[-1]["authorization"] == SECRETS["mcp", "token"]
 
 
@@ -199,29 +220,21 @@ def test_built_in_tools_never_run(project: Project, tmp_path: Path, bound: bool)
     assert set(project.tools.called) == ({*BUILT_IN, "get.issue", "mcp__x__y"} if bound else set())
 
 
-def test_messages_are_plain_text(project: Project, tmp_path: Path) -> None:
-    (tmp_path / "private").write_text("private text")
-    messages = [f"see @{tmp_path}/private, ünï 😀", "/clear", "!id"]
-    with project.run(tmp_path, instruction="") as actor:
-        for text in messages:
-            actor.reply(text)
-    assert project.last.texts("user") == messages
-    assert "private text" not in json.dumps(project.last.body)
-    assert len(project.last.system) < 100, "an empty prompt must not bring back the CLI's coding instructions"
-
-
-def test_old_copy_of_data_directory_is_an_independent_conversation(project: Project, tmp_path: Path) -> None:
+def test_history_is_plain_text_and_can_be_copied(project: Project, tmp_path: Path) -> None:
     def say(directory: str, text: str) -> list[str]:
-        with project.run(tmp_path / directory) as actor:
+        with project.run(tmp_path / directory, instruction="") as actor:
             actor.reply(text)
         return project.last.texts("user", "assistant")
 
-    say("source", "one")
+    (tmp_path / "private").write_text("private text")
+    first = f"!id @{tmp_path}/private, ünï 😀"
+    say("source", first)
     for path in shutil.copytree(tmp_path / "source", tmp_path / "fork").rglob("*"):
         os.utime(path, (time.time() - 40 * 86400,) * 2)
-    say("source", "two")
-    assert say("fork", "three") == ["one", "Hi", "three"]
-    assert say("source", "four") == ["one", "Hi", "two", "Hi", "four"]
+    assert say("fork", "/clear") == [first, "Hi", "/clear"]
+    assert say("source", "two") == [first, "Hi", "two"]
+    assert "private text" not in json.dumps(project.last.body)
+    assert len(project.last.system) < 100, "an empty prompt must not bring back the CLI's coding instructions"
 
 
 def test_text_streams_and_cancel_keeps_the_partial_reply(project: Project, tmp_path: Path) -> None:
@@ -278,35 +291,39 @@ def test_approvals_survive_a_restart(project: Project, tmp_path: Path) -> None:
         Call("helper", {"task": call("delete", task="c")}),
     )
     with project.run(tmp_path, script) as actor:
+        run_on_loop(actor.cancel(actor.ask(call("delete", task="canceled")).task.id))
         waiting = actor.ask()
     assert [each.agent for each in pending_calls(waiting.task.status)] == ["", "", "helper"], waiting.failure
-    assert (project.tools.called, len(project.model.requests), cli_processes()) == (["search"], 2, [])
+    assert (project.tools.called, len(project.model.requests), cli_processes()) == (["search"], 3, [])
     with project.run(tmp_path, script) as actor:
         outcome = decide(actor, waiting, True, False, True)
     assert outcome.text == '{"tool": "delete", "task": "c"}', outcome.failure
     assert [each.arguments["task"] for each in project.tools.calls] == ["a", "c"]
-    assert project.last.texts("user", "assistant") == ["Hello"]
+    assert project.last.texts("user", "assistant")[-1] == "Hello"
     for text, result in zip(['"a"', "search", "denied", '"c"'], project.last.results, strict=True):
         assert text in result
 
 
-def test_canceled_approval_never_runs(project: Project, tmp_path: Path) -> None:
-    with project.run(tmp_path) as actor:
-        run_on_loop(actor.cancel(actor.ask(call("delete", task="old")).task.id))
-        decide(actor, actor.ask(call("delete", task="new")), True)
-    assert [each.arguments["task"] for each in project.tools.calls] == ["new"]
-
-
-@pytest.mark.parametrize("status", [400, 401, 429, 500])
 def test_model_error_fails_only_that_task(
-    project: Project, tmp_path: Path, status: int, snapshot: SnapshotAssertion
+    project: Project, tmp_path: Path, snapshot: SnapshotAssertion, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    error = Raw(status, json.dumps({"error": {"type": "error", "message": f"no luck with {KEY}"}}))
-    with project.run(tmp_path, lambda request: error if request.results else obey(request)) as actor:
-        failure = actor.ask(call("search")).failure
+    replies: dict[str, Reply] = {"loop": Call("search"), "Hello": "Hi"}
+
+    def script(request: ModelRequest) -> Reply:
+        if not request.prompt.isdecimal():
+            return replies.get(request.prompt, [])
+        error = {"type": "error", "message": f"no luck with {KEY}"}
+        return Raw(int(request.prompt), json.dumps({"error": error})) if request.results else Call("search")
+
+    monkeypatch.setitem(claude._SETTINGS, "CLAUDE_CODE_MAX_RETRIES", "0")
+    monkeypatch.setattr("kagent_runtime.engine.MAX_MODEL_REQUESTS", 3)
+    with project.run(tmp_path, script) as actor:
+        failures = [actor.ask(prompt).failure for prompt in ("400", "401", "429", "empty", "loop")]
         assert actor.reply() == "Hi"
-    assert f"{failure.reason}: {failure.message}".replace(str(project.model.server_port), "PORT") == snapshot
-    assert ("rejected" if status == 400 else "search") in project.last.texts("tool")[0]
+    port = str(project.model.server_port)
+    assert [f"{it.reason}: {it.message}".replace(port, "PORT") for it in failures] == snapshot
+    assert ["rejected" in text for text in project.last.texts("tool")[:3]] == [True, False, False]
+    assert len(project.tools.calls) == 3 + 3
     saved = b"".join(path.read_bytes() for path in tmp_path.rglob("*") if path.is_file())
     assert not [secret for secret in (KEY, "key-of-the-server", TOKEN) if secret.encode() in saved]
 
@@ -320,32 +337,12 @@ def test_rejected_message_is_not_sent_again(project: Project, tmp_path: Path) ->
     assert project.last.texts("user") == ["Hello"]
 
 
-def test_empty_response_is_an_error(project: Project, tmp_path: Path) -> None:
-    with project.run(tmp_path, lambda _: []) as actor:
-        assert actor.ask().failure.reason == "MODEL_RESPONSE_INVALID"
-
-
-def test_tool_loop_is_stopped(project: Project, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("kagent_runtime.engine.MAX_MODEL_REQUESTS", 3)
-    with project.run(tmp_path, lambda _: Call("search")) as actor:
-        assert actor.ask().failure.reason == "TOOL_LOOP_LIMIT"
-    assert len(project.tools.calls) == 3
-
-
-def test_large_tool_result_reaches_the_model(project: Project, tmp_path: Path) -> None:
-    text = "word " * 120_000
-    with project.run(tmp_path, calling(Call("search", {"task": text}))) as actor:
-        assert len(actor.reply()) > 400_000
-
-
 def test_answer_is_corrected_until_it_matches_the_schema(project: Project, tmp_path: Path) -> None:
     answers = iter(["{}", '```json\n{"score": 1}\n```'])
     output = {"json_schema": {"type": "object", "required": ["score"]}, "strict": True}
-    with project.run(tmp_path, lambda _: next(answers, "prose"), output=output) as actor:
+    with project.run(tmp_path, lambda _: next(answers), output=output) as actor:
         assert actor.reply() == '{"score": 1}'
-        assert "score" in project.last.system
-        outcome = actor.ask()
-    assert (outcome.text, outcome.failure.reason) == ("", "OUTPUT_SCHEMA_MISMATCH")
+    assert "score" in project.last.system
 
 
 BEDROCK = "provider: Bedrock, apiKeySecret: aws, bedrock: {region: eu-central-1}"

@@ -223,18 +223,20 @@ def test_tampered_skill_is_rejected_and_can_be_replaced(
 
 
 @pytest.mark.parametrize("transport", ["streamable-http", "sse"])
-def test_dead_server_fails_turns_until_it_returns(project: Project, tmp_path: Path, transport: str) -> None:
+def test_dead_server_loses_its_tools_for_a_turn(project: Project, tmp_path: Path, transport: str) -> None:
     port = free_port()
     original = project.sse if transport == "sse" else project.http
     with project.run(tmp_path, original.url, f"http://127.0.0.1:{port}/x") as actor:
-        failure = actor.ask(call("first", task="a")).failure
-        assert failure.reason == "MCP_UNAVAILABLE"
-        assert f"127.0.0.1:{port}/x" in failure.message
+        outcome = actor.ask(call("first", task="a"))
+        assert outcome.text == "Hi"
+        assert f"127.0.0.1:{port}/x" in outcome.notices[0]
+        [told, *_] = (request for request in project.model.requests if outcome.notices[0] in request.system)
+        assert not told.tools.keys() & {"search", "fetch"}
         with serving_mcp(["search", "fetch"], transport=transport, path="/x", port=port):
-            assert actor.reply(call("first", task="a")) == "Hi"
+            assert not actor.ask(call("first", task="a")).notices
 
 
-def test_server_that_dies_during_a_turn_is_named(
+def test_server_that_dies_during_a_turn_fails_only_the_call(
     project: Project, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with contextlib.ExitStack() as stack:
@@ -246,9 +248,7 @@ def test_server_that_dies_during_a_turn_is_named(
 
         monkeypatch.setattr(project.model, "script", script)
         with project.run(tmp_path, project.http.url, doomed.url) as actor:
-            failure = actor.ask(call("search")).failure
-    assert failure.reason == "MCP_UNAVAILABLE"
-    assert doomed.url.removeprefix("http://") in failure.message
+            assert doomed.url.removeprefix("http://") in actor.reply(call("search"))
 
 
 def test_server_that_rejects_credentials_is_reported(project: Project, tmp_path: Path) -> None:
@@ -256,10 +256,9 @@ def test_server_that_rejects_credentials_is_reported(project: Project, tmp_path:
         scripted_model(lambda _: Raw(401)) as locked,
         project.run(tmp_path, project.http.url, locked.url) as actor,
     ):
-        failure = actor.ask().failure
-    assert (failure.reason, failure.message[-8:]) == ("MCP_UNAVAILABLE", "HTTP 401")
+        assert "HTTP 401" in actor.ask().notices[0]
 
 
-def test_missing_tool_fails_the_turn(project: Project, tmp_path: Path) -> None:
+def test_missing_tool_is_reported(project: Project, tmp_path: Path) -> None:
     with project.run(tmp_path, '"search"', '"serch"') as actor:
-        assert actor.ask().failure.reason == "MCP_TOOL_MISSING"
+        assert "`serch`" in actor.ask().notices[0]

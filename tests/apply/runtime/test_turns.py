@@ -183,7 +183,6 @@ FAILURES: dict[str, tuple[Reply, str]] = {
         "MODEL_UNAVAILABLE",
     ),
     "empty": ([], "MODEL_RESPONSE_INVALID"),
-    "unknown-tool": (Call("shell"), "MODEL_TOOL_CALL_INVALID"),
     "endless-text": (["x" * (MAX_REPLY_BYTES // 16)] * 17, "REPLY_TOO_LARGE"),
     "loop": (Call("helper"), "TOOL_LOOP_LIMIT"),
 }
@@ -191,8 +190,13 @@ FAILURES: dict[str, tuple[Reply, str]] = {
 
 @pytest.mark.parametrize("case", FAILURES)
 def test_model_failure_is_named_and_next_message_works(
-    actor: Caller, model: ScriptedModel, case: str, snapshot: SnapshotAssertion
+    actor: Caller,
+    model: ScriptedModel,
+    case: str,
+    snapshot: SnapshotAssertion,
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
+    monkeypatch.setattr("kagent_runtime.engine.MAX_MODEL_REQUESTS", 5)
     reply, reason = FAILURES[case]
     model.script = lambda request: reply if request.prompt != "next" else "Hi"
     failure = actor.ask().failure

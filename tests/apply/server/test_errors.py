@@ -218,7 +218,8 @@ def test_bug_returns_incident_id_without_exception_text(fakes: Fakes, client: Cl
     assert reply.details["RequestInfo"].request_id == uuid(99) == fakes.records.last.incident
     assert fakes.records.last.cause.startswith(type(bug).__name__)
     assert " at kagent_apply.server.instances:" in fakes.records.last.cause
-    assert "secret" not in repr(fakes.records.last) + reply.text
+    assert "a secret" in fakes.records.last.cause
+    assert "secret" not in reply.text
 
 
 NOT_MESSAGES = [b"\xff", b"\x0a\xff", text(1, "payments")[:-1], b"\x0a\x02\xff\xfe"]

@@ -176,14 +176,14 @@ def test_both_formats_redact_credentials() -> None:
             assert "hunter2" not in text()
 
 
-def test_exception_logs_type_and_location() -> None:
+def test_exception_logs_type_location_and_message() -> None:
     with capture_logs() as text:
         try:
             continue_trace([("too", "many", "items")]).__enter__()  # type: ignore[list-item]
         except ValueError:
             LOGGER.exception("a call failed")
         found = json.loads(text())
-    assert "many" not in json.dumps(found)
+    assert "too many values" in found["fields"]["exception_message"]
     assert found["fields"]["exception"] == "ValueError"
     frames = found["fields"]["raised_at"].split(" < ")
     assert all(re.fullmatch(r"kagent_apply\.server\.telemetry\.tracing:\d+", frame) for frame in frames)
@@ -209,7 +209,7 @@ def test_field_omits_exception_text() -> None:
 
 def test_uncaught_thread_exception_is_logged(capsys: pytest.CaptureFixture[str]) -> None:
     def fail() -> None:
-        raise ValueError("hunter2")
+        raise ValueError("cannot log in with password=hunter2\n[parameters: hunter2]")
 
     with capture_logs() as text:
         thread = threading.Thread(target=fail, name="loader")
@@ -218,6 +218,7 @@ def test_uncaught_thread_exception_is_logged(capsys: pytest.CaptureFixture[str])
         found = json.loads(text())
     assert (found["level"], found["message"]) == ("error", "uncaught exception in thread")
     assert found["fields"]["thread_name"] == "loader"
+    assert found["fields"]["exception_message"] == "cannot log in with password=(withheld)"
     assert "hunter2" not in str(found)
     assert capsys.readouterr().err == ""
 

@@ -18,6 +18,7 @@ from kagent_apply.server.telemetry.metrics import (
     PairMetrics,
 )
 from kagent_apply.store.interface import StoreError
+from kagent_runtime.usage import COUNTS
 from tests.apply.server.telemetry.pairs import Index, pair
 from tests.apply.server.telemetry.scraping import new_metrics, scrape, value
 from tests.docs.markdown import read_page, sections
@@ -176,6 +177,8 @@ def test_guide_lists_every_label() -> None:
     metrics.record_store_call("ping", 1, failed=True)
     metrics.record_operation("CREATE", "done", 1)
     metrics.record_step("CREATE", "resume", "done", 1)
+    metrics.record_task("FAILED", "MODEL_UNAVAILABLE")
+    metrics.record_tokens(pair("a").agent, "model", dict.fromkeys(COUNTS, 1))
     labels: dict[str, set[str]] = {}
     for name, series in scrape(metrics.registry):
         family = re.sub(r"_(bucket|sum|count)$", "", name)

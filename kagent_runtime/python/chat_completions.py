@@ -1,0 +1,50 @@
+"""Adapt the Chat Completions client to the servers that imitate OpenAI's API."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from typing import Any
+
+from openai import omit
+from openai.types.chat.chat_completion_chunk import Choice
+from pydantic_ai.messages import ModelResponseStreamEvent
+from pydantic_ai.models.openai import OpenAIChatModel, OpenAIStreamedResponse
+
+
+@dataclass
+class _Stream(OpenAIStreamedResponse):
+    """Separates streamed tool calls by their IDs, because some servers omit `index` or always send 0."""
+
+    _calls: dict[int, tuple[int, str, str]] = field(default_factory=dict, init=False)
+    """The number, ID and name of the latest call at each of the server's indexes."""
+    _count: int = field(default=0, init=False)
+
+    def _map_tool_call_delta(self, choice: Choice) -> Iterable[ModelResponseStreamEvent]:
+        for delta in choice.delta.tool_calls or ():
+            name = (delta.function and delta.function.name) or ""
+            known = self._calls.get(delta.index)
+            if known is None or (name and delta.id and delta.id != known[1]):
+                self._count += 1
+                known = self._calls[delta.index] = self._count, delta.id or "", name
+            else:
+                delta.id = None
+                if delta.function and name == known[2]:  # The client would append a repeated name.
+                    delta.function.name = None
+            delta.index = known[0]
+        return super()._map_tool_call_delta(choice)
+
+
+class ChatModel(OpenAIChatModel):
+    """A client that tolerates the streaming quirks of OpenAI-compatible servers."""
+
+    @property
+    def _streamed_response_cls(self) -> type[OpenAIStreamedResponse]:
+        return _Stream
+
+
+class MistralModel(ChatModel):
+    """A client that omits `stream_options`, which Mistral rejects."""
+
+    def _get_stream_options(self, model_settings: object) -> Any:  # noqa: ARG002
+        return omit

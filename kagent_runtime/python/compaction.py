@@ -1,0 +1,103 @@
+"""Make a conversation smaller, when a provider rejects its size or the Harness's settings ask for it."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Final
+
+from pydantic_ai.messages import ModelMessage, ModelRequest, ModelResponse
+
+from kagent_runtime.config import Compaction
+from kagent_runtime.engine import TurnError
+from kagent_runtime.python.history import History, measure, transcript
+from kagent_runtime.python.requests import ModelCaller
+from kagent_runtime.tools import shorten
+
+_CHARACTERS_PER_TOKEN: Final = 4
+_OLD_RESULT_LENGTH: Final = 400
+_MIN_RESULT_LENGTH: Final = 200
+_MAX_SUMMARY_LENGTH: Final = 20_000
+_SUMMARIZE: Final = (
+    "Summarize this conversation for the assistant, who will continue it without seeing it. Keep the user's"
+    " goals, decisions, names, identifiers and the actions already taken. Use at most {words} words."
+    "\n\n{{conversation_history}}"
+)
+_DROPPED: Final = "(Some earlier messages were removed, because they did not fit the context window.)"
+
+
+@dataclass(frozen=True, slots=True)
+class Compactor:
+    """Shortens the tool results of a conversation, and has `summarizer` summarize its oldest turns."""
+
+    settings: Compaction
+    summarizer: ModelCaller
+
+    async def compact_if_due(self, history: History) -> None:
+        """Summarize old turns if the Harness's settings call for it. If that fails, change nothing."""
+        if (size := self._size_to_keep(history)) is None:
+            return
+        smaller = history.model_copy(update={"messages": history.messages.copy()})
+        if not (removed := smaller.remove_oldest(size)):
+            return
+        if summary := await self._summarize(history.summary, removed, 2 * history.size, _MAX_SUMMARY_LENGTH):
+            history.messages, history.summary = smaller.messages, summary
+            self.summarizer.turn.notify("earlier turns were summarized for the model")
+
+    async def shrink(self, history: History) -> History | None:
+        """Return a copy of a conversation that has about half its size, or None if nothing can be removed.
+
+        Shorten old results first, then summarize or drop old turns. The newest results are cut last, unless
+        they are most of the conversation.
+        """
+        smaller, target = history.model_copy(deep=True), history.size // 2
+        longest = max(len(str(getattr(part, "content", ""))) for part in smaller.messages[-1].parts)
+        result_length = max(longest // 3, _MIN_RESULT_LENGTH)
+        if measure(smaller.messages[-1:]) > target:
+            smaller.shorten_results(result_length, latest=True)
+        if smaller.size > history.size * 0.8:
+            smaller.shorten_results(_OLD_RESULT_LENGTH)
+        if smaller.size > history.size * 0.8:
+            if removed := smaller.remove_oldest(target * 2 // 3):
+                length = min(target // 3, (len(history.summary) + measure(removed)) // 2, _MAX_SUMMARY_LENGTH)
+                summary = await self._summarize(history.summary, removed, history.size * 3 // 4, length)
+                smaller.summary = summary or f"{shorten(history.summary, length)}\n{_DROPPED}".strip()
+            else:
+                smaller.shorten_results(result_length, latest=True)
+                smaller.summary = shorten(smaller.summary, max(len(smaller.summary) // 3, len(_DROPPED)))
+        is_smaller = len(smaller.messages) < len(history.messages) or smaller.size < history.size * 0.95
+        return smaller if is_smaller else None
+
+    def _size_to_keep(self, history: History) -> int | None:
+        """Return how many characters of the newest messages stay, or None if no summary is due."""
+        settings, messages, turns = self.settings, history.messages, history.turns
+        if settings.token_threshold and _count_tokens(history) > settings.token_threshold:
+            first = max(0, len(messages) - 1 - settings.event_retention_size)
+            if first > turns[-1]:  # A long turn keeps its prompt and its latest steps.
+                return measure([messages[turns[-1]], *messages[first:]])
+            return measure(messages[max(start for start in turns if start <= first) :])
+        overlap = settings.overlap_size if history.summary else 0
+        if settings.interval and len(turns) > settings.interval + overlap:
+            return measure(messages[turns[-1 - settings.overlap_size :][0] :])
+        return None
+
+    async def _summarize(self, summary: str, removed: list[ModelMessage], limit: int, length: int) -> str:
+        """Summarize up to `limit` characters in `length` characters. Return an empty string on failure."""
+        if length <= len(_DROPPED):
+            return ""
+        template = self.settings.prompt_template or _SUMMARIZE.format(words=min(400, length // 8))
+        text = shorten(f"{summary}\n{transcript(removed)}".strip(), limit)
+        prompt = ModelRequest.user_text_prompt(template.replace("{conversation_history}", text))
+        try:
+            response = await self.summarizer.send([prompt])
+        except TurnError as error:
+            self.summarizer.turn.notify(f"cannot summarize earlier turns: {error.message}")
+            return ""
+        return shorten((response.text or "").encode(errors="replace").decode().strip(), length)
+
+
+def _count_tokens(history: History) -> int:
+    """Estimate the size of the next request, starting from what the provider counted for the last one."""
+    match history.messages[-2:]:
+        case [ModelResponse(usage=usage), latest] if usage.input_tokens:
+            return usage.total_tokens + measure([latest]) // _CHARACTERS_PER_TOKEN
+    return history.size // _CHARACTERS_PER_TOKEN

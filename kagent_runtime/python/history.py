@@ -1,0 +1,219 @@
+"""An agent's saved conversation, and the model requests that are derived from it.
+
+This is the model's memory. The history that users see is in the task logs, and is never shortened.
+"""
+
+from __future__ import annotations
+
+import json
+import secrets
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import Any, Final, Literal
+
+from pydantic import BaseModel, ValidationError
+from pydantic_ai.messages import (
+    ModelMessage,
+    ModelRequest,
+    ModelResponse,
+    TextPart,
+    ThinkingPart,
+    ToolCallPart,
+    ToolReturnPart,
+    UserPromptPart,
+    repair_messages,
+)
+
+from kagent_runtime.engine import TurnError, write_durably
+from kagent_runtime.tools import legal_name, shorten
+
+_NO_REPLY: Final = "(This turn ended without a reply.)"
+_SUMMARY: Final = "<summary-of-earlier-conversation>\n{}\n</summary-of-earlier-conversation>\n\n"
+_PARTIAL_REPLY: Final = ".reply"
+
+Outcome = Literal["success", "failed", "denied"]
+
+
+class History(BaseModel):
+    """The messages that one agent has exchanged with its model.
+
+    Attributes:
+        summary: What the model is told in place of the messages that no longer fit its context window.
+        paused: The IDs of the tool calls that wait for an approval and have not started.
+        rejected: Whether the provider rejected the latest request.
+    """
+
+    messages: list[ModelMessage] = []
+    summary: str = ""
+    paused: list[str] = []
+    rejected: bool = False
+
+    @classmethod
+    def read(cls, path: Path) -> History:
+        """Read a saved conversation, or return an empty one. Raise TurnError if the file is corrupt."""
+        try:
+            history = cls.model_validate_json(path.read_bytes())
+        except FileNotFoundError:
+            return cls()
+        except ValidationError:
+            message = f"the history file {path.name} is corrupt"
+            raise TurnError("STORAGE_FAILED", message, "create a new instance") from None
+        partial = path.with_suffix(_PARTIAL_REPLY)
+        if partial.exists() and isinstance(history.messages[-1], ModelRequest):
+            history.add_response(ModelResponse([TextPart(partial.read_text("utf-8", "replace"))]))
+        return history
+
+    def write(self, path: Path) -> None:
+        """Save the conversation durably."""
+        write_durably(path, self.model_dump_json().encode())
+        path.with_suffix(_PARTIAL_REPLY).unlink(missing_ok=True)
+
+    def add_prompt(self, text: str) -> None:
+        """Start a turn, abandoning any calls that wait for approval."""
+        for call in self.open_calls():
+            if call.tool_call_id in self.paused:
+                self.add_result(call, "This call lacks the user's approval and was not completed.", "denied")
+        self.paused = []
+        self.messages.append(ModelRequest([UserPromptPart(text)]))
+
+    def add_response(self, response: ModelResponse) -> None:
+        """Add a response, with valid UTF-8 text and an unused ID for each tool call."""
+        used = {call.tool_call_id for call in _parts(self.messages) if isinstance(call, ToolCallPart)}
+        for part in response.parts:
+            if isinstance(part, TextPart | ThinkingPart):
+                part.content = _join_surrogates(part.content)
+            elif isinstance(part, ToolCallPart):
+                part.tool_name = _join_surrogates(part.tool_name)
+                part.args = _join_surrogates(part.args) if isinstance(part.args, str) else part.args
+                if not part.tool_call_id or part.tool_call_id in used:
+                    part.tool_call_id = secrets.token_hex(5)[:9]  # Mistral requires nine characters.
+                used.add(part.tool_call_id)
+        if response.tool_calls or (response.text or "").strip():
+            self.messages.append(response)
+
+    def add_result(self, call: ToolCallPart, text: str, outcome: Outcome) -> None:
+        """Add the result of a call in the latest response."""
+        part = ToolReturnPart(call.tool_name, _join_surrogates(text), call.tool_call_id, outcome=outcome)
+        earlier = self.messages.pop().parts if isinstance(self.messages[-1], ModelRequest) else ()
+        self.messages.append(ModelRequest([*earlier, part]))
+
+    def open_calls(self) -> list[ToolCallPart]:
+        """Return the tool calls of the latest response that have no result yet."""
+        parts = list(_parts(self.messages[-2:]))
+        answered = {part.tool_call_id for part in parts if isinstance(part, ToolReturnPart)}
+        calls = (part for part in parts if isinstance(part, ToolCallPart))
+        return [call for call in calls if call.tool_call_id not in answered]
+
+    def withdraw_input(self) -> None:
+        """Remove the prompt or tool results that the provider rejected, so that they are not sent again."""
+        for part in self.messages.pop().parts:
+            if isinstance(part, ToolReturnPart):
+                call = ToolCallPart(part.tool_name, tool_call_id=part.tool_call_id)
+                self.add_result(call, "This call ran, but the model provider rejected its result.", "failed")
+
+    def build_request(self, instructions: str) -> list[ModelMessage]:
+        """Return the conversation in a form that every provider and chat template accepts.
+
+        Every call has a legal name, an object as its arguments and a result. A user message follows only a
+        reply. A call that has no result, for example after a crash, is reported as interrupted.
+        """
+        request: list[ModelMessage] = []
+        for message in self.messages:
+            if isinstance(message, ModelResponse):
+                request.append(replace(message, parts=[_legal_part(part) for part in message.parts]))
+                continue
+            if _is_prompt(message) and request and not _is_reply(request[-1]):
+                request = [*repair_messages(request), ModelResponse([TextPart(_NO_REPLY)])]
+            parts = [_legal_part(part) for part in message.parts]
+            if self.summary and not request:
+                parts = [UserPromptPart(_SUMMARY.format(self.summary) + _text(parts[0]))]
+            request.append(ModelRequest(parts, instructions=instructions or None))
+        return request
+
+    @property
+    def size(self) -> int:
+        """The length of the conversation's text, in characters."""
+        return len(self.summary) + measure(self.messages)
+
+    @property
+    def turns(self) -> list[int]:
+        """The position in `messages` at which each turn starts."""
+        return [index for index, message in enumerate(self.messages) if _is_prompt(message)]
+
+    def shorten_results(self, length: int, *, latest: bool = False) -> None:
+        """Cut tool results to `length` characters. Those in the last message are cut only with `latest`."""
+        for part in _parts(self.messages if latest else self.messages[:-1]):
+            if isinstance(part, ToolReturnPart):
+                part.content = shorten(str(part.content), length)
+
+    def remove_oldest(self, size: int) -> list[ModelMessage]:
+        """Remove and return the oldest turns, until at most `size` characters remain.
+
+        The current turn loses its oldest steps last, and always keeps its prompt and its latest step.
+        """
+        starts = self.turns
+        first = next((index for index in starts if measure(self.messages[index:]) <= size), starts[-1])
+        removed, self.messages = self.messages[:first], self.messages[first:]
+        while len(self.messages) > 3 and measure(self.messages) > size and first == starts[-1]:
+            removed += self.messages[1:3]
+            del self.messages[1:3]
+        return removed
+
+
+def record_partial_reply(path: Path, text: str) -> None:
+    """Note text that the user is about to see, so that the conversation in `path` has it after a crash."""
+    with open(path.with_suffix(_PARTIAL_REPLY), "ab") as file:
+        file.write(text.encode(errors="replace"))
+
+
+def measure(messages: Sequence[ModelMessage]) -> int:
+    """Return the length of the messages' text, in characters."""
+    return sum(len(_text(part)) for part in _parts(messages))
+
+
+def transcript(messages: Sequence[ModelMessage]) -> str:
+    """Format messages as plain text, for a model that summarizes them."""
+    labels = {"user-prompt": "User", "text": "Assistant", "tool-call": "Call", "tool-return": "Result"}
+    parts = (part for part in _parts(messages) if part.part_kind in labels)
+    return "\n".join(f"{labels[part.part_kind]}: {_text(part)}" for part in parts)
+
+
+def read_arguments(call: ToolCallPart) -> dict[str, Any] | None:
+    """Return a call's arguments, or None if they are not a JSON object."""
+    try:
+        arguments = json.loads(call.args) if isinstance(call.args, str) and call.args else call.args or {}
+    except (ValueError, RecursionError):
+        return None
+    return arguments if isinstance(arguments, dict) else None
+
+
+def _parts(messages: Sequence[ModelMessage]) -> Iterator[Any]:
+    return (part for message in messages for part in message.parts)
+
+
+def _text(part: Any) -> str:
+    if isinstance(part, ToolCallPart):
+        return f"{part.tool_name} {part.args}"
+    return str(getattr(part, "content", ""))
+
+
+def _is_prompt(message: ModelMessage) -> bool:
+    return isinstance(message.parts[0], UserPromptPart)
+
+
+def _is_reply(message: ModelMessage) -> bool:
+    return isinstance(message, ModelResponse) and not message.tool_calls
+
+
+def _legal_part(part: Any) -> Any:
+    if isinstance(part, ToolCallPart) and read_arguments(part) is None:
+        part = replace(part, args={})
+    if isinstance(part, ToolCallPart | ToolReturnPart) and legal_name(part.tool_name) != part.tool_name:
+        part = replace(part, tool_name=legal_name(part.tool_name))
+    return part
+
+
+def _join_surrogates(text: str) -> str:
+    """Make text valid UTF-8. Some servers split an emoji's two UTF-16 surrogates across chunks."""
+    return text.encode("utf-16-le", "surrogatepass").decode("utf-16-le", "replace")

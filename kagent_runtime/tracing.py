@@ -1,0 +1,62 @@
+"""Continue the gateway's trace in an actor. Spans follow OpenTelemetry's GenAI conventions, without content.
+
+Spans are exported only if the actor's environment has an OTLP endpoint. The trace context reaches models and
+MCP servers either way.
+"""
+
+from __future__ import annotations
+
+import functools
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Literal
+
+from opentelemetry import trace
+
+from kagent_runtime.engine import ApprovalRequiredError
+
+
+@functools.cache
+def is_exporting() -> bool:
+    """Return whether spans are exported. The first call starts the exporter.
+
+    It runs during the first turn, because a connection that is opened at startup would be in the snapshot
+    from which every actor starts.
+    """
+    endpoint = os.environ.get("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT") or os.environ.get(
+        "OTEL_EXPORTER_OTLP_ENDPOINT"
+    )
+    if not endpoint or os.environ.get("OTEL_SDK_DISABLED", "").lower() == "true":
+        return False
+    from opentelemetry.exporter.otlp.proto.grpc.trace_exporter import OTLPSpanExporter
+    from opentelemetry.sdk.trace import TracerProvider
+    from opentelemetry.sdk.trace.export import BatchSpanProcessor
+
+    os.environ.setdefault("OTEL_SERVICE_NAME", "kagent-runtime")
+    provider = TracerProvider(shutdown_on_exit=False)
+    provider.add_span_processor(BatchSpanProcessor(OTLPSpanExporter(), schedule_delay_millis=200))
+    trace.set_tracer_provider(provider)
+    return True
+
+
+@contextmanager
+def span(operation: Literal["invoke_agent", "execute_tool"], name: str) -> Iterator[None]:
+    """Run a block in a span. A failure is recorded by its type only, because its message may hold content."""
+    if not is_exporting():
+        yield
+        return
+    subject = "gen_ai.agent.name" if operation == "invoke_agent" else "gen_ai.tool.name"
+    with trace.get_tracer("kagent-runtime").start_as_current_span(
+        f"{operation} {name}",
+        attributes={"gen_ai.operation.name": operation, subject: name},
+        record_exception=False,
+        set_status_on_exception=False,
+    ) as current:
+        try:
+            yield
+        except Exception as error:
+            if not isinstance(error, ApprovalRequiredError):
+                current.set_attribute("error.type", type(error).__name__)
+                current.set_status(trace.StatusCode.ERROR)
+            raise

@@ -1,0 +1,60 @@
+"""Token usage, in the format of kagent's A2A extension. See docs/reference/a2a.md."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Mapping
+from typing import Any, Final
+
+from google.protobuf import json_format, struct_pb2
+
+EXTENSION: Final = "https://kagent.dev/extensions/usage/v1"
+"""The extension's URI, which is also the key in the metadata of a task and of its last status update."""
+
+COUNTS: Final = ("inputTokens", "outputTokens", "reasoningTokens", "cachedInputTokens", "totalTokens")
+"""`outputTokens` excludes reasoning. `cachedInputTokens` is part of `inputTokens`."""
+
+
+class Usage:
+    """The tokens that a task has used, including those of its sub-agents, by model."""
+
+    def __init__(self) -> None:
+        self.models: defaultdict[str, Counter[str]] = defaultdict(Counter)
+
+    def add(self, model: str, input_: int, output: int, *, reasoning: int = 0, cached: int = 0) -> None:
+        """Count one response. `output` includes `reasoning`, and `input_` includes `cached`."""
+        if input_ or output:
+            values = input_, max(0, output - reasoning), reasoning, cached, input_ + output
+            self.models[model].update(dict(zip(COUNTS, values, strict=True)))
+
+    def merge(self, payload: object) -> None:
+        """Add the counts of an extension payload, ignoring anything that is malformed."""
+        entries = payload.get("models") if isinstance(payload, Mapping) else None
+        for entry in entries if isinstance(entries, list) else ():
+            if isinstance(entry, Mapping):
+                counts = {name: entry.get(name) for name in COUNTS}
+                valid = {
+                    k: int(v) for k, v in counts.items() if isinstance(v, int | float) and 0 <= v < 2**53
+                }
+                self.models[str(entry.get("model", ""))].update(valid)
+
+    @property
+    def total(self) -> Counter[str]:
+        """The counts of all models together."""
+        return sum(self.models.values(), Counter())
+
+    def payload(self) -> dict[str, Any]:
+        """Return the extension's payload, which is empty if no response reported usage."""
+        models = [
+            {"model": model, **{name: counts[name] for name in COUNTS}}
+            for model, counts in sorted(self.models.items())
+        ]
+        return {**{name: self.total[name] for name in COUNTS}, "models": models} if models else {}
+
+
+def read_usage(metadata: struct_pb2.Struct) -> Usage:
+    """Read the usage from the metadata of a task or status update."""
+    usage = Usage()
+    if EXTENSION in metadata.fields:
+        usage.merge(json_format.MessageToDict(metadata.fields[EXTENSION].struct_value))
+    return usage
