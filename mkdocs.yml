@@ -29,6 +29,7 @@ nav:
   - guides/migrating.md
   - guides/kagent-controller.md
   - guides/conversations.md
+  - guides/tools.md
   - guides/approvals.md
   - guides/checkpoints.md
   - guides/review.md

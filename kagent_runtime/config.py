@@ -99,6 +99,7 @@ class ServerConfig(_Strict):
     params: ServerParams
     tools: list[str] = []
     require_approval: bool = False
+    pin: str = ""
 
 
 class OutputConfig(_Strict):

@@ -19,6 +19,7 @@ from typing import Any, Final
 from kagent_apply.model.instance import AgentName, Credential, PreparedMember, PreparedRevision
 from kagent_render import InvalidRevisionError, Revision, load_revision
 from kagent_render.common.diagnostics.model import PairRef
+from kagent_render.compiler.lock.model import LockedSkill
 from kagent_render.compiler.targets.base import manifest_path
 from kagent_render.manifests.paths import LOCK, has_valid_path
 
@@ -63,6 +64,11 @@ def prepare_revision(agent: AgentName, loaded: Revision) -> PreparedRevision:
     egress = {entry.boundary: entry.rules for entry in loaded.lock.egress}
     boundary_of = {binding.path: binding.boundary for binding in loaded.lock.bindings}
     skills = [skill for artifact in loaded.lock.artifacts for skill in artifact.skills]
+    skills += [  # Pinned tools reach an actor in the same way as skills.
+        LockedSkill(f"tools of {pin.server}", path, pin.digest)
+        for pin in loaded.lock.pins
+        for path in pin.used_by
+    ]
     members = tuple(
         PreparedMember(
             boundary.path,

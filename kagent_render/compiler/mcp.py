@@ -12,16 +12,21 @@ from kagent_render.compiler.env import EnvVar, Provenance
 from kagent_render.compiler.origins import url_origin
 from kagent_render.manifests.credentials import looks_like_credential
 from kagent_render.manifests.hub import ConfigMapKeyRef, McpServer, SecretKeyRef
+from kagent_render.manifests.toolpins import ToolPin
 
 
 @value_class
 class ResolvedServer:
-    """An MCP server with resolved headers. `used` lists the ConfigMap keys that were read."""
+    """An MCP server with resolved headers.
+
+    `used` lists the ConfigMap keys that were read. `pin` has the pinned tools that one binding selects.
+    """
 
     server: McpServer
     headers: tuple[tuple[str, str | SecretKeyRef], ...]
     origin: str | None
     used: tuple[ConfigMapKeyRef, ...]
+    pin: ToolPin | None = None
 
 
 def resolve_server(

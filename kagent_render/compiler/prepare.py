@@ -69,6 +69,7 @@ from kagent_render.manifests.hub import (
     Variant,
 )
 from kagent_render.manifests.paths import has_valid_path
+from kagent_render.manifests.toolpins import NO_PINS, ToolPins
 
 if TYPE_CHECKING:
     from kagent_render.compiler.skills import Packages
@@ -136,6 +137,7 @@ def prepare(
     fetch: Fetch,
     resolve: Resolve,
     *,
+    pins: ToolPins = NO_PINS,
     strict: bool = False,
     incomplete: bool = False,
     decode_one: Callable[[Document], DecodedDocument] = decode_document,
@@ -149,6 +151,7 @@ def prepare(
         records: The capability records to check the pairs against.
         fetch: Returns the content of artifacts.
         resolve: Resolves the image references of plugins.
+        pins: The tool pins of the root.
         strict: Treat warnings as errors.
         incomplete: True if some source files were unreadable, so that plugins may be missing.
         decode_one: Validates one document. Callers can pass a caching version.
@@ -166,12 +169,13 @@ def prepare(
     if config.locks_only:
         decoded, missing = add_stand_ins(decoded)
         diagnostics += missing
-    digested, errors = digest_specs(decoded)
+    digested, errors = digest_specs(dataclasses.replace(decoded, tool_pins=pins.by_server))
     inventory = digested.inventory
     graphs = resolve_pairs(
         inventory, find_invalid_templates(documents, inventory), find_invalid_harnesses(documents, inventory)
     )
-    diagnostics += [*errors, *records.errors]
+    diagnostics += [*errors, *records.errors, *pins.errors]
+    diagnostics += pins.check_used({key[1:] for key in (*inventory.mcp_servers, *inventory.broken)})
     diagnostics += check_records_used(records, inventory.harnesses.values(), documents, policy)
     diagnostics += _check_required_settings(graphs, inventory, config, policy)
     diagnostics = escalate_warnings(diagnostics, strict=strict)

@@ -250,11 +250,18 @@ class _Resolver:
             self._report_missing(Reason.MCP_SERVER_NOT_FOUND, kind, name, field, known)
             return None
         self._record_object(server)
-        if is_stand_in(server.document):
-            return ResolvedServer(server, (), None, ())
-        found, diagnostics = resolve_server(server, self._header)
-        self.diagnostics.extend(diagnostics)
-        return found
+        found: ResolvedServer | None = ResolvedServer(server, (), None, ())
+        if not is_stand_in(server.document):
+            found, diagnostics = resolve_server(server, self._header)
+            self.diagnostics.extend(diagnostics)
+        if found is None or (namespace, name) not in self._inventory.tool_pins:
+            return found
+        if (pin := self._inventory.tool_pins[namespace, name]) is None:
+            self.blocked = True
+            return None
+        names = ("spec", "tools", index, "mcp", "tools")
+        self.diagnostics.extend(pin.check_names(self._template.document, names, binding.tools))
+        return replace(found, pin=pin.select(binding.tools))
 
     def _config_map(self, name: str) -> ConfigMap | None:
         """Look up a ConfigMap. If it is invalid, report its errors, which are ignored while it is unused."""

@@ -9,11 +9,14 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, ObjectRef
 from kagent_render.common.formats.document import Document, mark_sensitive, translate_fields
 from kagent_render.common.values import value_class
+
+if TYPE_CHECKING:
+    from kagent_render.manifests.toolpins import ToolPin
 
 KAGENT_V1: Final = "api.kagent.dev/v1alpha3"
 """The API version of kagent 1.0."""
@@ -559,6 +562,7 @@ class Inventory:
         broken: Objects that exist but are invalid. A pair that refers to one fails, but does not
             misleadingly report the object as missing.
         deferred_errors: Errors in ConfigMaps and Secrets, to report if the object is referenced.
+        tool_pins: The pin of each MCP server that has one. It is None if its file is damaged.
     """
 
     harnesses: Mapping[tuple[str, str], Harness]
@@ -573,3 +577,4 @@ class Inventory:
     platform_agents: Mapping[tuple[str, str], PlatformAgent] = field(default_factory=dict)
     agents: Mapping[tuple[str, str], Agent] = field(default_factory=dict)
     egress_policies: Mapping[tuple[str, str], EgressPolicy] = field(default_factory=dict)
+    tool_pins: Mapping[tuple[str, str], ToolPin | None] = field(default_factory=dict)

@@ -22,6 +22,7 @@ from kagent_render.manifests.decoding import KIND_VERSIONS
 from kagent_render.manifests.hub import KAGENT_V1, NAMESPACED_REFERENCES
 from kagent_render.manifests.paths import CONFIG_API_VERSION, CONFIG_KIND
 from kagent_render.manifests.renderconfig import RenderConfigSpec
+from kagent_render.manifests.toolpins import PIN_KIND, ToolPinSpec
 
 Schema = dict[str, Any]
 
@@ -31,6 +32,7 @@ DRAFT: Final = "http://json-schema.org/draft-07/schema#"
 SPEC_MODELS: Final[Mapping[tuple[str, str], type[StrictModel]]] = {
     **{key: version.model for key, version in KIND_VERSIONS.items()},
     (CONFIG_API_VERSION, CONFIG_KIND): RenderConfigSpec,
+    (CONFIG_API_VERSION, PIN_KIND): ToolPinSpec,
 }
 """The model of each kind's `spec`, keyed by `(apiVersion, kind)`."""
 

@@ -22,6 +22,7 @@ from kagent_render.compiler.records import read_records
 from kagent_render.compiler.settings import build_policy
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.hub import ArtifactSource
+from kagent_render.manifests.toolpins import read_pins
 from kagent_render.pipeline.cache import CompileCache, open_render_cache, read_sources, root_cache_key
 from kagent_render.pipeline.drift import Drift
 from kagent_render.pipeline.guards import (
@@ -133,6 +134,7 @@ def prepare_root(root: Root, config: RenderConfig, options: RunOptions, progress
             read_records(root.files, config, load_catalog(stock=config.locks_only)),
             fetch,
             resolve,
+            pins=read_pins(root.reader),
             strict=options.strict,
             incomplete=any(diagnostic.is_error for diagnostic in unread),
             decode_one=decode,

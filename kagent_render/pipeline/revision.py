@@ -22,6 +22,7 @@ from kagent_render.compiler.targets.base import identity_hash
 from kagent_render.compiler.targets.registry import get_substrate_target
 from kagent_render.manifests.config import CONTROLLER_TARGET, TARGETS
 from kagent_render.manifests.paths import LOCK
+from kagent_render.manifests.toolpins import digest_definitions
 
 MAX_BOUNDARIES: Final = 64
 """The maximum number of boundaries in a pair, which equals the maximum number of agents in its tree."""
@@ -93,6 +94,8 @@ def _check_lock(lock: Lock, pair: str) -> str | None:
     paths = [boundary.path for boundary in lock.boundaries]
     if "" not in paths or len(set(paths)) < len(paths) or len(paths) > MAX_BOUNDARIES:
         return f"expected a root boundary and at most {MAX_BOUNDARIES - 1} others, without duplicates"
+    if any(digest_definitions(pin.tools) != pin.digest for pin in lock.pins):
+        return "the pinned tools do not match their digest"
     if len(lock.labels) > MAX_LABELS or any(len(template.labels) > MAX_LABELS for template in lock.templates):
         return f"an AgentTemplate has more than {MAX_LABELS} labels"
     return None

@@ -14,6 +14,7 @@ from kagent_render.manifests.packages.plugin import skill_directory
 from kagent_render.manifests.packages.skill import SKILL_FILE, validate_skill
 from kagent_render.manifests.renderconfig import read_config
 from kagent_render.manifests.source_identity import parse_safe_identity
+from kagent_render.manifests.toolpins import pack_definitions
 from kagent_render.pipeline.fetch import digest_mismatch_error, fetch_artifacts
 from kagent_render.pipeline.options import RunOptions, no_progress
 from kagent_render.pipeline.roots import Root
@@ -21,7 +22,7 @@ from kagent_render.sources.readers import WorkTree
 
 
 def load_skills(lock: Lock, project: Path | Reader) -> Mapping[str, MemoryFiles]:
-    """Return the verified files of each skill in a lock, by digest.
+    """Return the verified files of each skill in a lock, and of each selection of pinned tools, by digest.
 
     Skills are read from the vendored store, the cache or their source, with the same credentials as `render`.
 
@@ -32,8 +33,9 @@ def load_skills(lock: Lock, project: Path | Reader) -> Mapping[str, MemoryFiles]
     Raises:
         RenderError: A skill is unavailable or does not match the lock.
     """
+    skills = {it.digest: _to_files(pack_definitions(it.tools)) for it in lock.pins}
     if not lock.artifacts:
-        return {}
+        return skills
     files = WorkTree(project) if isinstance(project, Path) else project
     config, diagnostics = read_config(files)
     if config is None:
@@ -45,7 +47,6 @@ def load_skills(lock: Lock, project: Path | Reader) -> Mapping[str, MemoryFiles]
     root = Root(directory, "", files, files, files, files, None, "", config, ())
     packages = fetch_artifacts(root, config, RunOptions(directory), sources, no_progress)
 
-    skills = {}
     for artifact, source in zip(lock.artifacts, sources, strict=True):
         package = packages[source]
         if isinstance(package, ArtifactError):

@@ -131,6 +131,7 @@ class Change:
         note: Explains why part of the change cannot be shown.
         lock_only: The committed locks differ in this way, but the source manifests do not.
         detail: Extra context from the manifests. Like the values, it must be escaped for display.
+        is_critical: The change widens a destructive tool that needs no approval, and is shown first.
     """
 
     topic: Topic
@@ -144,6 +145,7 @@ class Change:
     note: str = ""
     lock_only: bool = False
     detail: str = ""
+    is_critical: bool = False
 
     @property
     def widens(self) -> bool:
@@ -170,8 +172,9 @@ def compare_facts(before: Iterable[Fact], after: Iterable[Fact]) -> tuple[Change
         *(
             _classify_removed(fact, new_scopes)
             for fact in _unmatched_facts(old, new, new_scopes)
-            # Nobody needs to read the prompt or description of an agent that is gone.
-            if fact.parent or fact.scope in new_scopes or not fact.topic.is_text
+            # Nobody needs to read the prompt of an agent that is gone, or the definition of such a tool.
+            if (fact.parent or fact.scope in new_scopes or not fact.topic.is_text)
+            and fact.topic != topics.DEFINITION
         ),
         *_classify_changed(old, new),
     ]
@@ -187,7 +190,8 @@ def _expand_all_tools(facts: FactsByKey, others: FactsByKey) -> dict[tuple[str, 
     for key, fact in others.items():
         if fact.topic in (topics.TOOL, topics.APPROVAL) and key not in facts:
             server = fact.name.partition(": ")[0]
-            if whole := facts.get((fact.topic.name, fact.path, server + ALL_TOOLS_SUFFIX)):
+            whole = facts.get((fact.topic.name, fact.path, server + ALL_TOOLS_SUFFIX))
+            if whole and (topics.PIN.name, fact.path, server) not in facts:  # A pin lists its tools itself.
                 expanded[key] = replace(fact, value=whole.value)
     return expanded
 
@@ -237,8 +241,8 @@ def _unmatched_facts(facts: FactsByKey, others: FactsByKey, scopes: set[str]) ->
 
 
 def change_sort_key(change: Change) -> tuple[object, ...]:
-    """Sort widening changes first, then by binding path, category and name."""
-    return change.effect is not Effect.WIDENS, change.path, RANK[change.topic.name], change.name
+    """Sort critical and other widening changes first, then by binding path, category and name."""
+    return not change.widens, not change.is_critical, change.path, RANK[change.topic.name], change.name
 
 
 def _classify_added(fact: Fact, old_scopes: set[str], credentials: Collection[tuple[str, str]]) -> Change:
@@ -287,9 +291,8 @@ def _make_change(old: Fact | None, new: Fact | None, kind: ChangeKind, effect: E
     note = HIDDEN_CHANGE_NOTE if same and before != REDACTED else ""
     if adds_redacted_text:
         effect, note = Effect.WIDENS, REDACTED_ADDITION_NOTE
-    return Change(
-        fact.topic, fact.path, fact.name, kind, effect, before, after, patches, note, detail=fact.detail
-    )
+    change = Change(fact.topic, fact.path, fact.name, kind, effect, before, after, patches, note)
+    return replace(change, detail=fact.detail, is_critical=fact.is_critical and change.widens)
 
 
 def _needs_line_diff(topic: Topic, *facts: Fact | None) -> bool:

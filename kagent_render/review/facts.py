@@ -45,11 +45,15 @@ from kagent_render.manifests.hub import (
 )
 from kagent_render.manifests.providers import fields_in_category
 from kagent_render.manifests.source_identity import format_source, parse_safe_identity
+from kagent_render.manifests.toolpins import PinnedTool
 from kagent_render.review import topics
 from kagent_render.review.topics import DEDICATED, EGRESS_ENFORCED, MOUNTED, PLACEHOLDER_SUFFIX, READY, Topic
 
 REDACTED: Final = "(not shown)"
 ALL_TOOLS_SUFFIX: Final = " (all tools)"
+
+PinnedTools = Mapping[tuple[str, str], PinnedTool]
+"""Pinned tools by the `KIND NAME` of their server and their own name."""
 
 _BOOLEANS: Final = ("true", "false")
 _DEFAULT_MEMORY_DAYS: Final = 15
@@ -107,6 +111,7 @@ class Fact:
         parent: The server, boundary, skill or plugin that the fact belongs to, if any.
         detail: Displayed but not compared.
         project_wide: The value comes from the project's configuration, so it says nothing about a new agent.
+        is_critical: The fact is about a destructive tool that needs no approval.
     """
 
     topic: Topic
@@ -117,6 +122,7 @@ class Fact:
     parent: str = ""
     detail: str = ""
     project_wide: bool = False
+    is_critical: bool = False
 
     @property
     def key(self) -> tuple[str, str, str]:
@@ -323,7 +329,7 @@ def pair_facts(compiled: CompiledPair, policy: Policy) -> Iterator[Fact]:
         yield from _memory_and_compaction_facts(boundary.bundle)
         for agent in boundary.bundle.agent.members():
             yield from _member_facts(agent, policy)
-            yield from _tool_facts(agent, boundary.bundle)
+            yield from approval_facts(agent.path, tool_approvals(agent, boundary.bundle), pinned_tools(agent))
     for name, words in (("", harness.command), ("args", harness.args)):
         if words:
             yield Fact(topics.COMMAND, "", name, format_command(words), _hash_nested(words))
@@ -430,15 +436,53 @@ def tool_approvals(agent: AgentConfiguration, bundle: Bundle) -> dict[tuple[str,
         if any(flags) and not all(flags) and not bundle.on_kagent_runtime:
             value = topics.APPROVAL_AMBIGUOUS  # Only kagent-runtime promises that the stricter binding wins.
         result[label, name] = value
+    return expand_pinned(result, pinned_tools(agent), is_enforced=not bundle.stock)
+
+
+def pinned_tools(agent: AgentConfiguration) -> PinnedTools:
+    """Return the pinned tools that an agent's bindings select."""
+    return {
+        (f"{tool.server.server.ref.kind} {tool.server.server.name}", name): pinned
+        for tool in agent.tools
+        if isinstance(tool, McpTool) and tool.server.pin
+        for name, pinned in tool.server.pin.tools.items()
+    }
+
+
+def expand_pinned(
+    approvals: Mapping[tuple[str, str | None], str], pinned: PinnedTools, *, is_enforced: bool
+) -> dict[tuple[str, str | None], str]:
+    """Add each pinned tool that "all tools" stands for. Where pins are enforced, it stands for no others."""
+    replaced = {(label, None) for label, _ in pinned} if is_enforced else set()
+    result = {key: value for key, value in approvals.items() if key not in replaced}
+    for label, name in pinned:
+        result[label, name] = approvals.get((label, name)) or approvals[label, None]
     return result
 
 
-def _tool_facts(agent: AgentConfiguration, bundle: Bundle) -> Iterator[Fact]:
-    for (label, name), value in tool_approvals(agent, bundle).items():
+def approval_facts(
+    path: str, approvals: Mapping[tuple[str, str | None], str], pinned: PinnedTools
+) -> Iterator[Fact]:
+    """Yield the facts of each tool, its approval and its pin. `tool_approvals` describes `approvals`."""
+    for (label, name), value in approvals.items():
         title = label + ALL_TOOLS_SUFFIX if name is None else f"{label}: {name}"
-        detail = "needs approval" if value == topics.APPROVAL_REQUIRED else ""
-        yield Fact(topics.TOOL, agent.path, title, parent=f"server {agent.path} {label}", detail=detail)
-        yield Fact(topics.APPROVAL, agent.path, title, value, parent=f"tool {agent.path} {title}")
+        is_guarded, tool = value == topics.APPROVAL_REQUIRED, pinned.get((label, name or ""))
+        details: list[str] = [tool.access] if tool else []
+        if is_guarded or (tool and tool.access != "read-only"):
+            details.append("needs approval" if is_guarded else "no approval")
+        is_critical = tool is not None and tool.access == "destructive" and not is_guarded
+        server = f"server {path} {label}"
+        fact = Fact(
+            topics.TOOL, path, title, parent=server, detail=", ".join(details), is_critical=is_critical
+        )
+        yield fact
+        fact = replace(fact, parent=f"tool {path} {title}", detail=tool.access if tool else "")
+        yield replace(fact, topic=topics.APPROVAL, value=value)
+        if tool:
+            yield Fact(topics.PIN, path, label, parent=server)
+            yield replace(fact, topic=topics.DEFINITION, value=PinnedTool(tool.definition).to_yaml())
+        if tool and tool.marked_read_only:
+            yield replace(fact, topic=topics.READ_ONLY, detail="")
 
 
 def _connection_facts(path: str, tool: McpTool) -> Iterator[Fact]:

@@ -73,7 +73,12 @@ def build_sections(review: Review) -> list[Section]:
             singles.append(Section(subject, _arrange(rest), note=note))
     grouped = [_group_section(review.subjects, places, changes) for places, changes in groups.items()]
     return sorted(
-        [*grouped, *singles], key=lambda it: (it.subject.effect is not Effect.WIDENS, not it.has_priority)
+        [*grouped, *singles],
+        key=lambda it: (
+            it.subject.effect is not Effect.WIDENS,
+            not any(change.is_critical for change in it.changes),
+            not it.has_priority,
+        ),
     )
 
 

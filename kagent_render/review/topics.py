@@ -197,6 +197,17 @@ APPROVAL: Final = Topic(
     EffectRule(NEUTRAL, NEUTRAL, APPROVAL_CHANGE),
     implied_by_scope=True,
 )
+PIN: Final = Topic(
+    "pin", "tool pin", "whether a server's tools are pinned", EffectRule(NEUTRAL, WIDENS, NEUTRAL)
+)
+READ_ONLY: Final = Topic("readOnly", "read-only mark", "your claim that a pinned tool changes nothing", GRANT)
+DEFINITION: Final = Topic(
+    "definition",
+    "tool definition",
+    "a pinned tool's description, annotations and schema",
+    EffectRule(NEUTRAL, NEUTRAL, WIDENS),
+    is_text=True,
+)
 BUILTIN_TOOLS: Final = Topic(
     "builtinTools", "built-in tools", "the shell and file tools of a stock runtime", GRANT
 )
@@ -293,7 +304,19 @@ EDIT: Final = Topic("edit", "edit", "an edit with no effect, such as reordering"
 TOPICS: Final = tuple(topic for topic in tuple(globals().values()) if isinstance(topic, Topic))
 """All categories of change, most important first."""
 
-PRIORITY: Final = (SKILL, SOURCE, S3_ENDPOINT, TOOL, APPROVAL, BUILTIN_TOOLS, CREDENTIAL, BINDING)
+PRIORITY: Final = (
+    SKILL,
+    SOURCE,
+    S3_ENDPOINT,
+    TOOL,
+    APPROVAL,
+    PIN,
+    READ_ONLY,
+    DEFINITION,
+    BUILTIN_TOOLS,
+    CREDENTIAL,
+    BINDING,
+)
 """The categories of change that a review shows first and always names in a summary."""
 
 RANK: Final = {topic.name: rank for rank, topic in enumerate(TOPICS)}

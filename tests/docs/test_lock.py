@@ -16,7 +16,7 @@ import yaml
 
 from kagent_render.compiler.agentplugin.lock import to_document as agent_document
 from kagent_render.compiler.lock.io import to_document
-from kagent_render.compiler.lock.model import LockedAgent
+from kagent_render.compiler.lock.model import LockedAgent, LockedPin
 from tests.compiler.agentplugin.locks import full_lock as full_agent_lock
 from tests.compiler.lock.locks import full_lock
 from tests.docs.embedded import embedded
@@ -167,6 +167,7 @@ def test_artifact_digests() -> None:
 
 def test_every_pair_lock_field_is_documented() -> None:
     lock = dataclasses.replace(full_lock(), agent=LockedAgent("api.kagent.dev/v1alpha3", "planner", {}))
+    lock = dataclasses.replace(lock, pins=(LockedPin("search", "", (), ()),))
     listed = re.findall(_ROW, sections(read_page("docs/reference/lock.md"), 2)["Pair lock"], re.MULTILINE)
     assert list(dict.fromkeys(listed)) == list(to_document(lock)["spec"])
 

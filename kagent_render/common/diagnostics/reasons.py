@@ -53,6 +53,8 @@ class Reason(StrEnum):
     OVERLAY_UNSUPPORTED = "OverlayUnsupported"
     CREDENTIAL_LITERAL = "CredentialLiteral"
     CAPABILITY_RECORD_UNUSED = "CapabilityRecordUnused"
+    TOOL_PIN_INVALID = "ToolPinInvalid"
+    TOOL_PIN_UNUSED = "ToolPinUnused"
     MIGRATION_LOSSY = "MigrationLossy"
     MIGRATION_BLOCKED = "MigrationBlocked"
     MIGRATION_INCOMPLETE = "MigrationIncomplete"
@@ -87,6 +89,7 @@ class Reason(StrEnum):
     DUPLICATE_BINDING_NAME = "DuplicateBindingName", Condition.RESOLVED_REFS
     MODEL_CONFIG_NOT_FOUND = "ModelConfigNotFound", Condition.RESOLVED_REFS
     MCP_SERVER_NOT_FOUND = "MCPServerNotFound", Condition.RESOLVED_REFS
+    TOOL_NOT_FOUND = "ToolNotFound", Condition.RESOLVED_REFS
     EGRESS_POLICY_NOT_FOUND = "EgressPolicyNotFound", Condition.RESOLVED_REFS
     CONFIG_MAP_NOT_FOUND = "ConfigMapNotFound", Condition.RESOLVED_REFS
     CONFIG_MAP_KEY_NOT_FOUND = "ConfigMapKeyNotFound", Condition.RESOLVED_REFS

@@ -41,6 +41,7 @@ from kagent_render.compiler.policy import Policy
 from kagent_render.compiler.providers import Provider
 from kagent_render.manifests.hub import McpProtocol
 from kagent_render.manifests.providers import PROVIDERS
+from kagent_render.manifests.toolpins import digest_definitions
 
 __all__ = [
     "CREDENTIAL_PREFIX",
@@ -84,7 +85,7 @@ def build_output(
     """
     diagnostics = list(problems)
     members = bundle.agent.members()
-    config = _agent_config(bundle.agent, policy, diagnostics)
+    config = _agent_config(bundle.agent, bundle, policy, diagnostics)
     if engine != NAME:
         config["engine"] = engine
     for member in members:
@@ -138,7 +139,9 @@ def _mcp_env(agent: AgentConfiguration) -> list[EnvVar]:
     return [variable for server in servers for variable in credential_env(server)]
 
 
-def _agent_config(agent: AgentConfiguration, policy: Policy, diagnostics: list[Diagnostic]) -> dict[str, Any]:
+def _agent_config(
+    agent: AgentConfiguration, bundle: Bundle, policy: Policy, diagnostics: list[Diagnostic]
+) -> dict[str, Any]:
     config: dict[str, Any] = {}
     if provider := agent.optional_provider:
         config["model"], model_diagnostics = model_settings(provider)
@@ -149,7 +152,7 @@ def _agent_config(agent: AgentConfiguration, policy: Policy, diagnostics: list[D
             diagnostics.extend(check_ignored_server_fields(tool.server.server))
     for key, tools in tools_by_key(agent.tools).items():
         if tools:
-            config[key] = [_tool_entry(tool) for tool in tools]
+            config[key] = [_tool_entry(tool, bundle) for tool in tools]
     config["stream"] = provider is None or provider.model.spec.get("stream", True)
     if output := agent.output_schema:
         config["output"] = {"json_schema": output.schema, **({"strict": True} if output.strict else {})}
@@ -158,7 +161,7 @@ def _agent_config(agent: AgentConfiguration, policy: Policy, diagnostics: list[D
     config["session_db_url"] = _SESSION_DATABASE
     config["name"] = runtime_name(agent.name)
     if agent.children:
-        config["sub_agents"] = [_agent_config(child, policy, diagnostics) for child in agent.children]
+        config["sub_agents"] = [_agent_config(child, bundle, policy, diagnostics) for child in agent.children]
     return config
 
 
@@ -172,7 +175,7 @@ def tools_by_key(
     }
 
 
-def _tool_entry(tool: McpTool | DedicatedTool) -> dict[str, Any]:
+def _tool_entry(tool: McpTool | DedicatedTool, bundle: Bundle) -> dict[str, Any]:
     if isinstance(tool, DedicatedTool):
         params = {
             "url": invoke_url(tool),
@@ -183,8 +186,11 @@ def _tool_entry(tool: McpTool | DedicatedTool) -> dict[str, Any]:
         }
         return {"params": params, "tools": [INVOKE]}
     entry: dict[str, Any] = {"params": _connection_params(tool.server)}
-    if tool.tools:
-        entry["tools"] = list(tool.tools)
+    pin = None if bundle.stock else tool.server.pin
+    if names := tool.tools or (pin and sorted(pin.tools)):
+        entry["tools"] = list(names)
+    if pin and bundle.on_kagent_runtime:
+        entry["pin"] = digest_definitions(pin.lines)
     if tool.require_approval:
         entry["require_approval"] = True
     return entry

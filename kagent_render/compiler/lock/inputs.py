@@ -79,6 +79,7 @@ class CompiledPair:
             ],
             [[dict(pin.identity), pin.tree_digest, pin.manifest] for pin in resolved.artifacts],
             [[skill.name, skill.digest] for skill in resolved.skills],
+            [server.pin and server.pin.lines for server in resolved.servers.values()],
         ]
 
     @cached_property

@@ -41,6 +41,7 @@ from kagent_render.compiler.lock.model import (
     LockedEgress,
     LockedHarness,
     LockedInput,
+    LockedPin,
     LockedPrompt,
     LockedTemplate,
     LockSchema,
@@ -356,6 +357,7 @@ class _PairSpec(LockSection):
     bindings: Annotated[tuple[LockedBinding, ...], sorted_by("path")]
     prompts: Annotated[tuple[LockedPrompt, ...], sorted_by("path")]
     inputs: Annotated[tuple[LockedInput, ...], sorted_by("kind", "name", "key", "apiVersion")]
+    pins: Annotated[tuple[LockedPin, ...], sorted_by("server", "digest")] = ()
     artifacts: tuple[LockedArtifact, ...]
     credentials: Annotated[tuple[LockedCredential, ...], sorted_by("boundary", "name", "key", "env")]
     egress: Annotated[tuple[LockedEgress, ...], sorted_by("boundary")]
@@ -406,6 +408,8 @@ def document_revision(spec: Mapping[str, Any]) -> str:
     content["templates"] = [_drop_informational(template) for template in spec["templates"]]
     if spec.get("agent"):
         content["agent"] = _drop_informational(spec["agent"])
+    if spec.get("pins"):
+        content["pins"] = spec["pins"]
     content["boundaries"] = [
         {"path": boundary["path"], "specDigest": boundary.get("specDigest")}
         for boundary in spec["boundaries"]

@@ -170,6 +170,19 @@ class LockedArtifact:
 
 
 @value_class
+class LockedPin:
+    """The pinned tools that a binding selects from an MCP server, each as one line of JSON.
+
+    `used_by` lists the binding paths of the agents with this selection. An actor requests it by `digest`.
+    """
+
+    server: str
+    digest: str
+    used_by: SortedStrings
+    tools: tuple[str, ...]
+
+
+@value_class
 class LockedHeader:
     """An HTTP header that the egress gateway adds to requests to one host.
 
@@ -272,6 +285,7 @@ class Lock:
     schema: LockSchema = LockSchema()
     revision: str = ""
     agent: LockedAgent | None = None
+    pins: tuple[LockedPin, ...] = ()
 
     @property
     def labels(self) -> Mapping[str, str]:

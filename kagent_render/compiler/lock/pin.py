@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from kagent_render.common.formats.json import json_digest, text_digest
@@ -25,6 +25,7 @@ from kagent_render.compiler.lock.model import (
     LockedHarness,
     LockedHeader,
     LockedInput,
+    LockedPin,
     LockedPluginManifest,
     LockedPrompt,
     LockedSkill,
@@ -40,6 +41,7 @@ from kagent_render.manifests.config import SNAPSHOT_LOCATION_GATE
 from kagent_render.manifests.external import is_external
 from kagent_render.manifests.hub import Agent, OciSource, S3Source, SecretKeyRef
 from kagent_render.manifests.packages.oci_reference import registry_host
+from kagent_render.manifests.toolpins import ToolPin, digest_definitions
 
 CONFIG_API_VERSION = "render.kagent.dev/v1alpha1"
 CONFIG_KIND = "RenderConfig"
@@ -66,6 +68,12 @@ def pin_pair(compiled: CompiledPair, digests: SpecDigests, policy: Policy) -> Lo
         bindings=tuple(_pin_binding(node) for node in compiled.nodes if node.path),
         prompts=tuple(_pin_prompt(node, compiled.resolved) for node in compiled.nodes),
         inputs=_pin_inputs(compiled, policy),
+        pins=lock_pins(
+            (node.path, server.pin.server, server.pin)
+            for node in compiled.nodes
+            for server in compiled.resolved[node.template.key].servers.values()
+            if server.pin
+        ),
         artifacts=_pin_artifacts(compiled),
         credentials=tuple(_pin_credentials(compiled)),
         egress=tuple(
@@ -139,6 +147,17 @@ def _pin_inputs(compiled: CompiledPair, policy: Policy) -> tuple[LockedInput, ..
             api_version, kind, name, content, tuple(paths), key=key, external=(kind, name) in external
         )
         for (api_version, kind, name, key, content), paths in used.items()
+    )
+
+
+def lock_pins(selections: Iterable[tuple[str, str, ToolPin]]) -> tuple[LockedPin, ...]:
+    """List the different selections of pinned tools, given as (binding path, server name, selection)."""
+    users: defaultdict[tuple[str, tuple[str, ...]], set[str]] = defaultdict(set)
+    for path, server, pin in selections:
+        users[server, pin.lines].add(path)
+    return tuple(
+        LockedPin(server, digest_definitions(lines), tuple(sorted(paths)), lines)
+        for (server, lines), paths in users.items()
     )
 
 

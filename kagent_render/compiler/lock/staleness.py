@@ -69,6 +69,7 @@ def _source_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
     yield from _harness_causes(old.harness, new.harness)
     yield from _template_causes(old.templates, new.templates)
     yield from _input_causes(old, new)
+    yield from _pin_causes(old, new)
     before = external_flags(old)
     for (kind, name), external in external_flags(new).items():
         if before.get((kind, name), external) != external:
@@ -185,6 +186,12 @@ def _input_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
                 yield api_version_cause(entry.kind, entry.name)
             if previous.digest != entry.digest:
                 yield StaleCause(f"{entry.kind} `{entry.name}` was edited", entry.kind, entry.name, ("spec",))
+
+
+def _pin_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
+    before, after = ({(pin.server, pin.digest) for pin in lock.pins} for lock in (old, new))
+    for server in sorted({server for server, _ in before ^ after}):
+        yield StaleCause(f"the pinned tools of the MCP server `{server}` changed")
 
 
 def _secret_causes(lock: Lock, other: Lock, change: str) -> Iterator[StaleCause]:

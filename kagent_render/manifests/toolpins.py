@@ -1,0 +1,246 @@
+"""Tool pins: the reviewed definitions of an MCP server's tools, in `.kagent/tools/NAMESPACE/SERVER.yaml`.
+
+`kagent-apply tools pin` writes these files, and the renderer only reads them. See docs/guides/tools.md.
+"""
+
+import json
+import re
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import field, replace
+from typing import Annotated, Any, Final, Literal
+
+from pydantic import Field, ValidationError
+
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity, SourcePosition
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.wording import suggest
+from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.json import CanonicalFormError
+from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
+from kagent_render.common.formats.yaml_writer import dump_yaml
+from kagent_render.common.fs import Reader, ReadError
+from kagent_render.common.values import value_class
+from kagent_render.manifests.base import Name, StrictModel
+from kagent_render.manifests.packages.package import Package, PackageFile, tree_digest
+from kagent_render.manifests.paths import CONFIG_API_VERSION, NAME_PATTERN, NAMESPACE_PATTERN
+from kagent_render.manifests.validation import translate_errors
+
+PIN_DIRECTORY: Final = ".kagent/tools"
+PIN_KIND: Final = "ToolPin"
+
+_PATH: Final = re.compile(rf"{PIN_DIRECTORY}/({NAMESPACE_PATTERN.pattern})/({NAME_PATTERN.pattern})\.yaml")
+_HEADER: Final = f"""\
+# Written by `kagent-apply tools pin`. You may add `readOnly: true` to a tool that has no annotations.
+apiVersion: {CONFIG_API_VERSION}
+kind: {PIN_KIND}
+spec:
+  tools:
+"""
+_REPAIR: Final = "restore the file from Git, or write it again with `kagent-apply tools pin`"
+
+
+class ToolDefinition(StrictModel):
+    """A tool, as its MCP server described it."""
+
+    name: Name
+    """The tool's name on its server."""
+    read_only: bool = False
+    """Your own statement that a tool without annotations changes nothing."""
+    description: str = ""
+    """The text that the model gets."""
+    annotations: dict[str, Any] | None = None
+    """The server's claims about the tool, such as `readOnlyHint` and `destructiveHint`."""
+    input_schema: dict[str, Any]
+    """JSON Schema of the tool's arguments."""
+
+
+class ToolPinSpec(StrictModel):
+    """The tools of the MCP server that the file is named after."""
+
+    tools: Annotated[list[ToolDefinition], Field(min_length=1)]
+    """The tools that agents may get from the server."""
+
+
+class _PinFile(StrictModel):
+    api_version: Literal["render.kagent.dev/v1alpha1"]
+    kind: Literal["ToolPin"]
+    spec: ToolPinSpec
+
+
+@value_class
+class PinnedTool:
+    """One tool of a pin.
+
+    Attributes:
+        definition: The tool's `name`, `description`, `annotations` and `inputSchema`, in MCP's JSON format.
+        marked_read_only: Whether the user has marked the tool as read-only.
+    """
+
+    definition: Mapping[str, Any]
+    marked_read_only: bool = False
+
+    @property
+    def name(self) -> str:
+        """The tool's name on its server."""
+        return str(self.definition["name"])
+
+    @property
+    def is_annotated(self) -> bool:
+        """Whether the server says what the tool may change."""
+        return bool({"readOnlyHint", "destructiveHint"} & self.definition.get("annotations", {}).keys())
+
+    @property
+    def access(self) -> Literal["read-only", "additive", "destructive"]:
+        """What the tool may change. As in the MCP specification, a tool without hints is destructive."""
+        hints = self.definition.get("annotations", {})
+        if self.marked_read_only or hints.get("readOnlyHint") is True:
+            return "read-only"
+        return "additive" if hints.get("destructiveHint") is False else "destructive"
+
+    @property
+    def entry(self) -> dict[str, Any]:
+        """The tool as it is written in a pin."""
+        return {"name": self.name, **({"readOnly": True} if self.marked_read_only else {}), **self.definition}
+
+    def to_yaml(self) -> str:
+        """Format the tool as an item of a YAML list."""
+        try:
+            return dump_yaml([self.entry])
+        except CanonicalFormError:  # Some schemas use the largest float as a maximum. JSON is YAML too.
+            return f"- {json.dumps(self.entry, indent=2, ensure_ascii=False)}".replace("\n", "\n  ") + "\n"
+
+
+@value_class
+class ToolPin:
+    """The pinned tools of one MCP server, by name."""
+
+    namespace: str
+    server: str
+    tools: Mapping[str, PinnedTool]
+
+    @property
+    def path(self) -> str:
+        """The pin's file, relative to the project directory."""
+        return f"{PIN_DIRECTORY}/{self.namespace}/{self.server}.yaml"
+
+    @property
+    def lines(self) -> tuple[str, ...]:
+        """Each tool as one line of JSON, sorted by name. This is the form in a lock."""
+        return tuple(json.dumps(self.tools[name].entry, separators=(",", ":")) for name in sorted(self.tools))
+
+    def select(self, names: Collection[str]) -> "ToolPin":
+        """Return the part of the pin that a binding selects. If `names` is empty, that is all of it."""
+        return replace(
+            self, tools={name: it for name, it in self.tools.items() if name in names or not names}
+        )
+
+    def check_names(self, document: Document, field: FieldPath, names: Sequence[str]) -> Iterator[Diagnostic]:
+        """Report each name in the list at `field` that is not a pinned tool."""
+        for index, name in enumerate(names):
+            if name not in self.tools:
+                near = suggest(name, self.tools)
+                yield document.diagnostic(
+                    Reason.TOOL_NOT_FOUND,
+                    (*field, index),
+                    f"the pin of the MCP server `{self.server}` has no tool `{name}`",
+                    hint=f"did you mean `{near}`?"
+                    if near
+                    else f"see `{self.path}`; if the tool is new, run `kagent-apply tools pin {self.server}`",
+                )
+
+    def to_yaml(self) -> str:
+        """Return the content of the pin's file."""
+        items = "".join(self.tools[name].to_yaml() for name in sorted(self.tools))
+        return _HEADER + re.sub(r"(?m)^(?=.)", "  ", items)
+
+
+def digest_definitions(lines: Iterable[str]) -> str:
+    """Return the digest under which an actor requests `ToolPin.lines`."""
+    return tree_digest(pack_definitions(lines))
+
+
+def pack_definitions(lines: Iterable[str]) -> Package:
+    """Return the package in which an actor receives `ToolPin.lines`. It is delivered like a skill."""
+    return Package({"tools.jsonl": PackageFile("\n".join(lines).encode())})
+
+
+@value_class
+class ToolPins:
+    """The pins of a project, by namespace and server name. A pin that is damaged is None."""
+
+    by_server: Mapping[tuple[str, str], ToolPin | None] = field(default_factory=dict)
+    errors: tuple[Diagnostic, ...] = ()
+
+    def check_used(self, servers: Collection[tuple[str, str]]) -> Iterator[Diagnostic]:
+        """Warn about each pin whose namespace and name are not among `servers`."""
+        for key, pin in self.by_server.items():
+            if pin is not None and key not in servers:
+                yield Diagnostic(
+                    Reason.TOOL_PIN_UNUSED,
+                    f"this pin has no effect, because the project has no MCP server `{'/'.join(key)}`",
+                    severity=Severity.WARNING,
+                    hint="rename the file after its server, or delete it",
+                    source=SourcePosition(pin.path, 1, 1),
+                )
+
+
+NO_PINS: Final = ToolPins()
+
+
+def read_pins(reader: Reader) -> ToolPins:
+    """Read all pins of a project. Each file that is not a valid pin gets one error."""
+    listing = reader.files(PIN_DIRECTORY)
+    errors = [_error(it.path, str(it), "correct its permissions") for it in listing.unreadable]
+    errors += [_error(it.path, f"a pin {it.reason.value}", "use a regular file") for it in listing.skipped]
+    pins: dict[tuple[str, str], ToolPin | None] = {}
+    for path in listing.paths:
+        if not (match := _PATH.fullmatch(path)):
+            hint = f"move it to `{PIN_DIRECTORY}/NAMESPACE/SERVER.yaml`"
+            errors.append(_error(path, "the file is not named after an MCP server", hint))
+            continue
+        try:
+            pin = parse_pin(match[1], match[2], reader.read(path))
+        except ReadError as error:
+            pin = _error(path, str(error))
+        pins[match[1], match[2]] = pin if isinstance(pin, ToolPin) else None
+        errors += [pin] if isinstance(pin, Diagnostic) else []
+    return ToolPins(pins, tuple(errors))
+
+
+def parse_pin(namespace: str, server: str, data: bytes) -> ToolPin | Diagnostic:
+    """Parse the content of a pin's file, and return the pin or its first problem."""
+    tools: dict[str, PinnedTool] = {}
+    pin = ToolPin(namespace, server, tools)
+    try:
+        documents = read_yaml(data)
+    except YAMLInvalidError as error:
+        position = SourcePosition(pin.path, error.line, error.column)
+        return replace(_error(pin.path, f"the pin is not valid YAML: {error.message}"), source=position)
+    if len(documents) != 1 or not isinstance(documents[0].value, dict):
+        return _error(pin.path, f"expected exactly one {PIN_KIND}")
+    document = Document(pin.path, documents[0].value, documents[0].locator)
+    try:
+        spec = _PinFile.model_validate(document.value).spec
+    except ValidationError as invalid:
+        problem = translate_errors(_PinFile, invalid.errors(), ())[0]
+        return document.diagnostic(Reason.TOOL_PIN_INVALID, problem.field, problem.message, hint=_REPAIR)
+    for index, entry in enumerate(spec.tools):
+        definition = entry.model_dump(by_alias=True, exclude={"read_only"}, exclude_defaults=True)
+        definition = json.loads(json.dumps(definition), parse_int=_parse_integer)
+        tool, at = PinnedTool(definition, entry.read_only), ("spec", "tools", index)
+        if tools.setdefault(tool.name, tool) is not tool:
+            message = f"the tool `{tool.name}` is pinned twice"
+            return document.diagnostic(Reason.TOOL_PIN_INVALID, (*at, "name"), message, hint=_REPAIR)
+        if tool.marked_read_only and tool.is_annotated:
+            message, hint = f"the server has annotated `{tool.name}` itself", "remove `readOnly`"
+            return document.diagnostic(Reason.TOOL_PIN_INVALID, (*at, "readOnly"), message, hint=hint)
+    return pin
+
+
+def _parse_integer(text: str) -> int | float:
+    """Undo the YAML reader's conversion of a float such as `1e308` to an integer that no provider accepts."""
+    return int(text) if abs(int(text)) < 2**63 else float(text)
+
+
+def _error(path: str, message: str, hint: str = _REPAIR) -> Diagnostic:
+    return Diagnostic(Reason.TOOL_PIN_INVALID, message, hint=hint, source=SourcePosition(path, 1, 1))
