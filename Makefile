@@ -1,9 +1,9 @@
 # Needs Python 3.11 or newer, git and make. Everything else is installed into .venv.
 PYTHON ?= $(shell command -v python3.11 || command -v python3)
 BIN := .venv/bin
-PIP := $(BIN)/pip install --quiet --disable-pip-version-check
+INSTALL := $(BIN)/uv pip install --quiet --python .venv --no-deps
 # With `--dist loadfile`, pytest-xdist can hang after it replaces a crashed worker.
-PYTEST := $(BIN)/pytest -n auto --dist loadfile --max-worker-restart 0
+PYTEST := $(BIN)/pytest -n auto --dist loadfile --no-loadscope-reorder --max-worker-restart 0
 # Integration tests often wait for other processes, so they get one more worker than there are cores.
 WORKERS ?= $(shell $(PYTHON) -c 'import os; print(os.cpu_count() + 1)')
 COMPILE := $(BIN)/uv pip compile --quiet --universal --generate-hashes --no-annotate --no-header \
@@ -28,14 +28,17 @@ help: ## List the targets
 .venv/.ready .venv/.demo: requirements.lock pyproject.toml
 	@echo "Installing dependencies into .venv"
 	$(PYTHON) -m venv .venv
-	$(PIP) --no-compile --no-deps --require-hashes --requirement $(LOCK)
-	$(PIP) --no-deps --no-build-isolation --editable .
+	sed -n '/^uv==/,/[^\]$$/p' requirements.lock > .venv/uv.lock
+	$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes --requirement .venv/uv.lock
+	$(INSTALL) --require-hashes --requirement $(LOCK)
+	$(INSTALL) --no-build-isolation --editable .
 	touch $@
 
 demo: .venv/.demo ## Render an example, review a change and talk to an agent
 	@examples/demo.sh $(BIN)
 
-test: lint unit ## Run the linters and the tests that need only Python packages and git
+test: .venv/.ready ## Run the linters and the tests that need only Python packages and git
+	@$(MAKE) --no-print-directory --keep-going --jobs 2 lint unit
 
 lint: .venv/.ready ## Check formatting, style, package layers and types
 	$(BIN)/ruff format --check .

@@ -14,6 +14,9 @@ from hypothesis import HealthCheck, settings
 settings.register_profile("loaded", settings(), deadline=None, suppress_health_check=[HealthCheck.too_slow])
 settings.load_profile("loaded")
 
+# Collect garbage rarely, as the programs do. Collecting and running the tests creates millions of objects.
+gc.set_threshold(100_000, 10, 20)
+
 
 _SLOW = (
     "tests/apply/checkpoints/",

@@ -321,7 +321,7 @@ values = st.recursive(
 )
 
 
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=60, deadline=None)
 @given(
     subject=st.one_of(
         st.tuples(

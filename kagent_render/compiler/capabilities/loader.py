@@ -10,6 +10,7 @@ import dataclasses
 import hashlib
 import re
 from collections.abc import Mapping
+from functools import cache
 from importlib.resources import files
 from typing import Annotated, Any, Literal, TypeVar, get_args
 
@@ -111,6 +112,7 @@ class _DerivedSpec(_CommonSpec):
     capabilities: dict[str, _Entry] | None = None
 
 
+@cache
 def load_catalog(*, stock: bool = False) -> tuple[CapabilityRecord, ...]:
     """Load the built-in records, sorted by name. `stock` selects those of kagent's own runtimes."""
     directory = files(__package__) / ("catalog/stock" if stock else "catalog")

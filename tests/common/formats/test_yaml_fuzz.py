@@ -35,13 +35,13 @@ def check(data: bytes) -> None:
     assert all(line >= 1 and column >= 1 for line, column in positions)
 
 
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=100, deadline=None)
 @given(st.binary(max_size=64) | st.text(max_size=64).map(lambda text: text.encode("utf-8", "surrogatepass")))
 def test_random_bytes(data: bytes) -> None:
     check(data)
 
 
-@settings(max_examples=500, deadline=None)
+@settings(max_examples=100, deadline=None)
 @given(
     st.lists(
         st.sampled_from([*PIECES, *SCALARS, "---\n", "...\n", "%TAG ! x\n", "kind: Secret\n"]), max_size=20

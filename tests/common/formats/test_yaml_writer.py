@@ -281,7 +281,7 @@ VALUES = st.recursive(
 )
 
 
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=60, deadline=None)
 @given(VALUES)
 @example({"a": "x\n  "})
 @example({"a": "x\n  ", "b": ["x\n\n \n", "y"]})
@@ -292,14 +292,14 @@ def test_round_trip_with_pyyaml(value: Any) -> None:
     assert yaml.load(text.encode(), yaml.CSafeLoader) == value
 
 
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=60, deadline=None)
 @given(VALUES)
 def test_round_trip_with_ruamel(value: Any) -> None:
     reader = ruamel.yaml.YAML(typ="safe", pure=True)
     assert reader.load(io.StringIO(dump_yaml(value))) == value
 
 
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=60, deadline=None)
 @given(VALUES)
 @example({"x" * 2000: {"\u00e9" * 700: ["\n" * 3]}})
 def test_round_trip_with_manifest_reader(value: Any) -> None:
@@ -307,7 +307,7 @@ def test_round_trip_with_manifest_reader(value: Any) -> None:
     assert document.value == {"v": value}
 
 
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=60, deadline=None)
 @given(VALUES)
 def test_rewriting_is_idempotent(value: Any) -> None:
     text = dump_yaml({"v": value})

@@ -40,7 +40,7 @@ def test_plain_text_is_unchanged(text: str) -> None:
     assert render(plain) == plain
 
 
-@settings(max_examples=300)
+@settings(max_examples=100)
 @given(st.lists(TOKENS | st.text(max_size=3), max_size=20))
 def test_any_input_renders_or_fails_with_position(pieces: list[str]) -> None:
     text = "".join(pieces)

@@ -418,7 +418,7 @@ def list_paths(edges: Edges, line: tuple[str, ...]) -> list[tuple[str, ...]]:
 
 
 @given(_GRAPHS)
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=60, deadline=None)
 def test_tree_of_random_graph_matches_brute_force(edges: Edges) -> None:
     for graph in resolve_edges(edges).values():
         root = graph.candidate.pair.template

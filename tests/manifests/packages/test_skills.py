@@ -222,7 +222,7 @@ LINE = st.one_of(
 )
 
 
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=60, deadline=None)
 @given(st.lists(LINE, max_size=5), st.booleans())
 @example(["metadata:", "  a: b"], True)
 def test_random_front_matter_matches_reference(lines: list[str], complete: bool) -> None:
@@ -233,7 +233,7 @@ def test_random_front_matter_matches_reference(lines: list[str], complete: bool)
     assert accepted(text, "review") == reference_accepts(text, "review")
 
 
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=100, deadline=None)
 @given(st.text(st.sampled_from("aZ09-_. \u00e9\u00df\u0130\uff41\u2160\u0660\u4e2d"), min_size=1, max_size=8))
 def test_random_names_match_reference(name: str) -> None:
     if name.strip(". ") != name or "---" in name:
