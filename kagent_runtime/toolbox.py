@@ -45,7 +45,12 @@ class Toolbox:
             tools += remote
         # Unavailable tools are counted, so that an outage never moves a name to another server.
         counts = Counter(legal_name(tool.name) for tool in tools)
-        named = dict(_adapt(tool, is_unique=counts[legal_name(tool.name)] == 1) for tool in tools)
+        named: dict[str, AgentTool] = {}
+        for tool in tools:
+            name, adapted = _adapt(tool, is_unique=counts[legal_name(tool.name)] == 1)
+            while name in named:  # Servers in two namespaces can have the same name.
+                name = legal_name(f"{name}_")
+            named[name] = adapted
         notes = "\n".join(f"Note: {problem}." for problem in problems)
         return {name: tool for name, tool in named.items() if tool.is_available}, notes
 

@@ -68,16 +68,15 @@ def replace_stock_runtimes(inventory: Inventory) -> tuple[Inventory, list[Diagno
     for key, harness in inventory.harnesses.items():
         if harness.variant is Variant.BYO:
             continue
-        harnesses[key] = replace(harness, image=_IMAGE, command=(), args=(), memory=None, compaction=None)
-        warnings += [
-            harness.document.diagnostic(
-                Reason.CAPABILITY_UNSUPPORTED,
-                ("spec", "kagent", name),
-                f"kagent-runtime does not support {name}, so local runs go without it",
-                hint=f"to try {name}, deploy the agent to a cluster with kagent",
-                severity=Severity.WARNING,
+        harnesses[key] = replace(harness, image=_IMAGE, command=(), args=(), memory=None)
+        if harness.memory is not None:
+            warnings.append(
+                harness.document.diagnostic(
+                    Reason.CAPABILITY_UNSUPPORTED,
+                    ("spec", "kagent", "memory"),
+                    "kagent-runtime does not support memory, so local runs go without it",
+                    hint="to try memory, deploy the agent to a cluster with kagent",
+                    severity=Severity.WARNING,
+                )
             )
-            for name, settings in (("memory", harness.memory), ("compaction", harness.compaction))
-            if settings is not None
-        ]
     return replace(inventory, harnesses=harnesses), warnings

@@ -44,7 +44,7 @@ _HINTS: Mapping[str, str] = {
     "modelProviders": f"use a different model provider, or {_USE_OTHER_HARNESS}",
     "outputSchema": "use a `kagent` Harness, or remove the schema",
     "memory": f"remove `memory`, or {_USE_CONTROLLER}",
-    "compaction": f"remove `compaction`, or {_USE_CONTROLLER}",
+    "compaction": "remove `compaction`, or use a runtime image that supports it",
     "tokenPassthrough": f"use a credential from a Secret, or {_USE_CONTROLLER}",
     "actorJwt": f"use a credential from a Secret, or {_USE_CONTROLLER}",
     "modelOptions": f"remove the option, or {_USE_OTHER_HARNESS}",

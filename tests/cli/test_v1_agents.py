@@ -261,9 +261,6 @@ ERRORS: dict[str, Callable[[Shop], object]] = {
     "CapabilityUnsupported spec.kagent.memory": _edit(
         "Harness-runtime", kagent={"memory": {"modelConfigRef": {"name": "model"}}}
     ),
-    "CapabilityUnsupported spec.kagent.compaction": _edit(
-        "Harness-runtime", kagent={"compaction": {"compactionInterval": 5}}
-    ),
     "CapabilityUnsupported spec.tokenPassthrough": lambda shop: shop.add(
         "ModelConfig", "model", model="gpt", tokenPassthrough=True
     ),

@@ -54,7 +54,7 @@ def render_agents(
 
     `urls` has the URLs of the MCP servers `http`, `sse` and `dedicated`.
     """
-    _write_project(root, adapter, [*_infrastructure(adapter, model, urls), *_agents()])
+    _write_project(root, adapter, [*_infrastructure(adapter, model, urls), *_agents(adapter)])
     plan = kagent_render.Project.open(root).plan()
     for problem in plan.diagnostics:
         if problem.severity is Severity.ERROR:
@@ -76,7 +76,7 @@ def render_agents(
     return agents
 
 
-def _agents() -> list[dict[str, Any]]:
+def _agents(adapter: str) -> list[dict[str, Any]]:
     reviewer = _sub_agent("reviewer", "child", "Dedicated")
     schema = {"type": "object", "properties": {"replicas": {"type": "integer"}}, "required": ["replicas"]}
     return [
@@ -93,6 +93,7 @@ def _agents() -> list[dict[str, Any]]:
         # has no Dedicated agents.
         _v1_agent("approval", tools=[_mcp("http", "delete_pod", requireApproval=True)]),
         _v1_agent("output", outputSchema=schema),
+        *([_v1_agent("compaction", "compacting")] if adapter == "python" else []),
     ]
 
 
@@ -111,6 +112,7 @@ def _infrastructure(adapter: str, model: ScriptedModel, urls: Mapping[str, str])
         }
     workload = {"image": f"registry.example.com/runtime@{_DIGEST}"}
     substrate = {"workerPoolRef": {"name": "unused"}, "snapshotPolicy": {"location": "s3://unused/unused"}}
+    compaction = {"compactionInterval": 2, "summarizer": {"modelConfigRef": {"name": CHILD_MODEL}}}
     header = {"name": "X-Api-Key", "valueFrom": {"type": "Secret", "name": "keys", "key": "mcp"}}
     return [
         _object(
@@ -122,6 +124,12 @@ def _infrastructure(adapter: str, model: ScriptedModel, urls: Mapping[str, str])
             "Harness",
             "runtime-v1",
             {"kagent" if adapter == "python" else adapter: {}, "workload": workload, "substrate": substrate},
+            _V1,
+        ),
+        _object(
+            "Harness",
+            "compacting",
+            {"kagent": {"compaction": compaction}, "workload": workload, "substrate": substrate},
             _V1,
         ),
         *(_object("ModelConfig", name, provider | {"model": name}) for name in ("root-model", CHILD_MODEL)),
@@ -173,11 +181,9 @@ def _template(
     return _object("AgentTemplate", name, {**spec, "harnesses": {"include": [{"name": "runtime"}]}})
 
 
-def _v1_agent(name: str, **fields: object) -> dict[str, Any]:
+def _v1_agent(name: str, harness: str = "runtime-v1", **fields: object) -> dict[str, Any]:
     template = {"modelConfig": {"name": "root-model"}, "systemPrompt": ROOT_PROMPT, **fields}
-    return _object(
-        "Agent", name, {"harnessRef": {"name": "runtime-v1"}, "template": {"inline": template}}, _V1
-    )
+    return _object("Agent", name, {"harnessRef": {"name": harness}, "template": {"inline": template}}, _V1)
 
 
 def _mcp(server: str, tool: str, **fields: object) -> object:

@@ -358,6 +358,17 @@ async def _output_schema(context: Context) -> None:
     )
 
 
+async def _compaction(context: Context) -> None:
+    first, summary = _marker(), _marker()
+    context.model.script = lambda request: summary if request.body["model"] == CHILD_MODEL else "Noted."
+    for text in (first, "Go on.", "Go on."):
+        await context.runtime.ask(text)
+    summarized = [it.messages for it in context.model.requests if it.body["model"] == CHILD_MODEL]
+    require(first in str(summarized), "the summarizer did not receive the first turn")
+    require(summary in str(context.request().messages), "the summary did not reach the model")
+    require(first not in str(context.request().messages), "the model still receives a summarized turn")
+
+
 @dataclass(frozen=True, slots=True)
 class Check:
     """A test of one capability.
@@ -399,5 +410,6 @@ CHECKS: Final = (
     Check("inputRequired", "approval", _input_required),
     Check("approvals", "approval", _approvals),
     Check("outputSchema", "output", _output_schema),
+    Check("compaction", "compaction", _compaction),
 )
 """Consecutive checks of the same agent share one process, because runtimes are slow to start."""

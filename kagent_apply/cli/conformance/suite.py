@@ -51,6 +51,7 @@ def run_checks(
         }
         urls = {name: server.url for name, server in servers.items()}
         agents = render_agents(directory / "project", adapter, model, urls)
+        checks = [check for check in checks if check.agent in agents]  # Only `kagent` has compaction.
         return asyncio.run(_Runner(command, agents, model, servers, directory, timeout).run(checks, on_start))
 
 

@@ -6,6 +6,7 @@ Key names and their order match the output of the kagent controller.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
 from typing import Any
 
 from kagent_render.common.diagnostics.model import Diagnostic
@@ -39,7 +40,7 @@ from kagent_render.compiler.env import EnvVar, Provenance
 from kagent_render.compiler.mcp import CREDENTIAL_PREFIX, ResolvedServer, credential_env, format_headers
 from kagent_render.compiler.policy import Policy
 from kagent_render.compiler.providers import Provider
-from kagent_render.manifests.hub import McpProtocol
+from kagent_render.manifests.hub import Compaction, McpProtocol
 from kagent_render.manifests.providers import PROVIDERS
 from kagent_render.manifests.toolpins import digest_definitions
 
@@ -86,6 +87,8 @@ def build_output(
     diagnostics = list(problems)
     members = bundle.agent.members()
     config = _agent_config(bundle.agent, bundle, policy, diagnostics)
+    if bundle.harness.compaction:
+        config["compaction"] = _compaction_config(bundle.harness.compaction, bundle, diagnostics)
     if engine != NAME:
         config["engine"] = engine
     for member in members:
@@ -165,6 +168,17 @@ def _agent_config(
     return config
 
 
+def _compaction_config(settings: Compaction, bundle: Bundle, diagnostics: list[Diagnostic]) -> dict[str, Any]:
+    names = "interval", "overlap_size", "token_threshold", "event_retention_size", "prompt_template"
+    config = {name: value for name in names if (value := getattr(settings, name))}
+    for model in bundle.harness_models:
+        if model.purpose == "compaction":
+            config["model"], problems = model_settings(model.provider)
+            summarizer = replace(bundle.agent, optional_provider=model.provider, tools=(), output_schema=None)
+            diagnostics += [*problems, *check_runtime_limits(summarizer, NAME)]
+    return config
+
+
 def tools_by_key(
     tools: tuple[McpTool | DedicatedTool, ...],
 ) -> dict[str, list[McpTool | DedicatedTool]]:
@@ -191,6 +205,8 @@ def _tool_entry(tool: McpTool | DedicatedTool, bundle: Bundle) -> dict[str, Any]
         entry["tools"] = list(names)
     if pin and bundle.on_kagent_runtime:
         entry["pin"] = digest_definitions(pin.lines)
+    if bundle.on_kagent_runtime:
+        entry["name"] = tool.server.server.name
     if tool.require_approval:
         entry["require_approval"] = True
     return entry
@@ -316,15 +332,15 @@ def check_tool_names(agent: AgentConfiguration, bundle: Bundle) -> Iterator[Diag
 
 
 def _tool_names(agent: AgentConfiguration, bundle: Bundle) -> Iterator[tuple[str, str, Provenance]]:
-    """Yield the name, description and source field of each tool."""
+    """Yield the name, description and source field of each tool, except those that the runtime can rename."""
     for tool in agent.tools:
-        if isinstance(tool, McpTool):
+        if isinstance(tool, McpTool) and not bundle.on_kagent_runtime:
             origin = tool.provenance
             for index, name in enumerate(tool.tools):
                 field = (*origin.field, "tools", index)
                 description = f"a tool of the MCP server `{tool.server.server.name}`"
                 yield name, description, Provenance(origin.document, field)
-        elif bundle.on_kagent_runtime:
+        elif isinstance(tool, DedicatedTool) and bundle.on_kagent_runtime:
             origin = Provenance(tool.provenance.document, (*tool.provenance.field, "name"))
             yield runtime_name(tool.name), f"the Dedicated agent `{tool.name}`", origin
     for child in agent.children:

@@ -72,6 +72,9 @@ spec:
     outputSchema:
       value: true
       evidence: kagent-apply conformance
+    compaction:
+      value: true
+      evidence: kagent-apply conformance
     modelProviders:
       value: [OpenAI, Anthropic, AzureOpenAI, Ollama, Gemini, Bedrock, Foundry, Mistral]
       others: unproven
