@@ -84,7 +84,7 @@ def test_selector_of_an_older_harness_ignores_new_templates(shop: Shop) -> None:
 
 def test_tool_options_and_output_schema_reach_the_runtime(full: Shop) -> None:
     config = full.document()
-    assert config["http_tools"][0].keys() == {"params", "require_approval"}
+    assert config["http_tools"][0].keys() == {"params", "name", "require_approval"}
     assert config["output"] == {"json_schema": SCHEMA}
     assert full.document("KAGENT_AGENT_CARD_JSON")["defaultOutputModes"] == ["application/json"]
 

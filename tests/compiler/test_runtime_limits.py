@@ -39,12 +39,12 @@ def test_unsupported_model_setting_is_an_error(tmp_path: Path, model: str, field
     assert errors(tmp_path, model, template("lead")) == {("CapabilityUnsupported", f"spec.{field}")}
 
 
-def test_dedicated_agent_cannot_share_a_name_with_a_tool(tmp_path: Path) -> None:
-    server = manifest("RemoteMCPServer", "server", "{description: d, url: 'https://mcp.test'}")
-    lead = template("lead", mcp("server", "peer_review"), agent("peer-review", "helper", "Dedicated"))
-    assert errors(tmp_path, "", server, lead, template("helper")) == {
-        ("NameInvalid", "spec.tools[1].agent.name")
-    }
+def test_tools_may_share_a_name_because_the_runtime_renames_them(tmp_path: Path) -> None:
+    servers = [
+        manifest("RemoteMCPServer", it, f"{{description: d, url: 'https://{it}.test'}}") for it in "ab"
+    ]
+    lead = template("lead", mcp("a", "review"), mcp("b", "review"), agent("review", "helper", "Dedicated"))
+    assert errors(tmp_path, "", *servers, lead, template("helper")) == set()
 
 
 def test_only_other_runtimes_reach_the_controller_and_skill_sources() -> None:

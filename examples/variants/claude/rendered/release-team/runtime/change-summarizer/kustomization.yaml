@@ -2,4 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/change-summarizer-runtime-76ee3dbd4e68.yaml
+- actortemplates/change-summarizer-runtime-3aaa72ad7863.yaml

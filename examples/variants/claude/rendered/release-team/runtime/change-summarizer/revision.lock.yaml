@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:38fcec8f9ac9bc42ad0e053d0433624a96229c439ff1dfa8d0da5b2869674b65
+  revision: sha256:c55150ee6cbfa5b59159a15f8d75689b2c23b98a141600680e6ea9c2d61d6079
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -114,6 +114,6 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=Anthropic
     - outputModalities=text
-    actorTemplate: change-summarizer-runtime-76ee3dbd4e68
-    specDigest: sha256:97144bdc18499cd1672577d7188070f08e655159e122572da9c19edb886d1eec
-    manifest: actortemplates/change-summarizer-runtime-76ee3dbd4e68.yaml
+    actorTemplate: change-summarizer-runtime-3aaa72ad7863
+    specDigest: sha256:9d4d810cfd096c0b53284ec9cef5b4a8dcaf70112a4f7b91b0c750d2078a4646
+    manifest: actortemplates/change-summarizer-runtime-3aaa72ad7863.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:a2b9dd7de86dbce4c026c09f60dec62baccb6e206c5f23faa846d5b80fb61995
+  revision: sha256:f7e520ec84c6a986e1968c84cc141d5dc3f0b2d964d8122520615cf716c66f2a
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -199,9 +199,9 @@ spec:
     - nativeAgentTools
     - outputModalities=text
     - privateDedicatedTools
-    actorTemplate: release-manager-runtime-6c226afc17e4
-    specDigest: sha256:7ca9a5eda4b76ccdc2377611460f320b64d98628a9afe91d2d86d1b3545b46ac
-    manifest: actortemplates/release-manager-runtime-6c226afc17e4.yaml
+    actorTemplate: release-manager-runtime-30fc92e28f6a
+    specDigest: sha256:ce75497eeb1436a85312da70325ff5fc773a1a7b1276f9c2f6b5368626477e91
+    manifest: actortemplates/release-manager-runtime-30fc92e28f6a.yaml
   - path: reviewer
     adapter:
       name: claude

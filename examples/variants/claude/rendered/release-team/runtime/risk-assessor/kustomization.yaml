@@ -2,4 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/risk-assessor-runtime-45f2a67421d9.yaml
+- actortemplates/risk-assessor-runtime-0b3e646d9121.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:3e4e6fccac393ebafe866a0dfe278f895452db7b73e323b03401cfb49d824157
+  revision: sha256:2eac360f3eb52efd1953c06b227df689cdd33bd94d0497bb219278cea3faee13
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -114,6 +114,6 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=Anthropic
     - outputModalities=text
-    actorTemplate: risk-assessor-runtime-45f2a67421d9
-    specDigest: sha256:fb8457e94692caf7c28f49ae301a2f7c00836ef2fc936e975ae218800b646f3b
-    manifest: actortemplates/risk-assessor-runtime-45f2a67421d9.yaml
+    actorTemplate: risk-assessor-runtime-0b3e646d9121
+    specDigest: sha256:9d2f2dc5fb8a6e849f708a2caf6e0325aa7bf8420b6dae13b91ec3e2e94132ac
+    manifest: actortemplates/risk-assessor-runtime-0b3e646d9121.yaml

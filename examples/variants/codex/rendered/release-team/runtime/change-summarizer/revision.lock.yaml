@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:2ab1c120e1602ca6b22fc1c5e9cca08ee7c0da8f6e30ee975e55b12c0b8a0718
+  revision: sha256:81d11fbd8ce61723f7e38e57cd60c6bcd69e26867e87345353c68d92e2d3c157
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -114,6 +114,6 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: change-summarizer-runtime-29f324d2574e
-    specDigest: sha256:55e8efe152adff42f95c3cd3df40f318cea8815c0192a5516ca7e02085c46db3
-    manifest: actortemplates/change-summarizer-runtime-29f324d2574e.yaml
+    actorTemplate: change-summarizer-runtime-28dd424b45ee
+    specDigest: sha256:617d3823198bb5823167aeae0fe954476f38177004938876f6a1e4c2b0d3bea1
+    manifest: actortemplates/change-summarizer-runtime-28dd424b45ee.yaml

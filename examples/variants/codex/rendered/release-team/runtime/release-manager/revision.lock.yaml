@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:7270a5ef6b6a8c43a425fcb36543c4a527c09e143202591abde395964bb9142a
+  revision: sha256:0c94070db3e423722c8535edee35b3b4e2bf0fa1fa34470ce2094679cb882967
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -199,9 +199,9 @@ spec:
     - nativeAgentTools
     - outputModalities=text
     - privateDedicatedTools
-    actorTemplate: release-manager-runtime-6fd39f0a490b
-    specDigest: sha256:02fd968fd13e708b2d1c7527edaca1fb97c178a7c3e21cd30b2062140da2f76d
-    manifest: actortemplates/release-manager-runtime-6fd39f0a490b.yaml
+    actorTemplate: release-manager-runtime-e6436fd0d29e
+    specDigest: sha256:4a6f435851f51e0e823c98d962d0ecc54526679870403cfa5bbc719d844cbe0a
+    manifest: actortemplates/release-manager-runtime-e6436fd0d29e.yaml
   - path: reviewer
     adapter:
       name: codex

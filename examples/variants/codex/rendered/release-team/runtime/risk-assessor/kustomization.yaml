@@ -2,4 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/risk-assessor-runtime-aecf71ac6479.yaml
+- actortemplates/risk-assessor-runtime-77602c4c90d2.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:44763f34ba2b366cc46fcddc507073f621c0dafc1f7b38d78ce99468114f8065
+  revision: sha256:a920bd17bbc506bf67c76de92f0a2df52cf35722360a54a87c9e6cee6580493c
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -114,6 +114,6 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: risk-assessor-runtime-aecf71ac6479
-    specDigest: sha256:099a47253f040156a0aefc31f2e8fdafc8d78c7620ef94acfe7916bff36393b4
-    manifest: actortemplates/risk-assessor-runtime-aecf71ac6479.yaml
+    actorTemplate: risk-assessor-runtime-77602c4c90d2
+    specDigest: sha256:a97ad6bfcadb953cb6a79d4899c295011220f6583ba322f3bcfc666a56585cea
+    manifest: actortemplates/risk-assessor-runtime-77602c4c90d2.yaml

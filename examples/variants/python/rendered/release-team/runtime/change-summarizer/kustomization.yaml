@@ -2,4 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/change-summarizer-runtime-dcc7cdfbd497.yaml
+- actortemplates/change-summarizer-runtime-86827727f409.yaml

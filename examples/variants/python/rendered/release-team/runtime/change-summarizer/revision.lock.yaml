@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:a9e6efcf4ab39cec4a73063868225ffd979ff7c44e27909bb64174ba331d277a
+  revision: sha256:ef1797e781eaaedf7d4e530dc1a71de6e16fa2cbf8cb779209b49a28b63f2443
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -101,7 +101,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:99911d9395f82e80dfc744ca3a901167a5812b9208d47a17dbe73a1e1705acf2
+    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
   - path: ""
     adapter:
@@ -114,6 +114,6 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: change-summarizer-runtime-dcc7cdfbd497
-    specDigest: sha256:d36fbef2dbc01a2db72c9569b52e92614b24744afd9e35b00a92c210490e9c22
-    manifest: actortemplates/change-summarizer-runtime-dcc7cdfbd497.yaml
+    actorTemplate: change-summarizer-runtime-86827727f409
+    specDigest: sha256:935a43dad370d0bd1e7d0ededd0d15ead3cb8588b8a1958038c8f9add235b2bb
+    manifest: actortemplates/change-summarizer-runtime-86827727f409.yaml

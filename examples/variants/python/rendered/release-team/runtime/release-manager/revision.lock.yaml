@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:f4fc051c5a7dccbab992b225b28c77347d9fa78009252c41bf52f9aec7e74884
+  revision: sha256:8096f8f0d3f320d3e37c8c6046fbb1e8aa0a49e4793b1c308b20482ded4e429d
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -182,7 +182,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:99911d9395f82e80dfc744ca3a901167a5812b9208d47a17dbe73a1e1705acf2
+    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
   - path: ""
     adapter:
@@ -199,9 +199,9 @@ spec:
     - nativeAgentTools
     - outputModalities=text
     - privateDedicatedTools
-    actorTemplate: release-manager-runtime-41686fdd59e1
-    specDigest: sha256:8a15821d172f2f8aa180e14181915694e8e5631232cb89956168679007baf22d
-    manifest: actortemplates/release-manager-runtime-41686fdd59e1.yaml
+    actorTemplate: release-manager-runtime-a86c232968f9
+    specDigest: sha256:e806d01a0016f98877e4f8bf6376749b9ce4f43c0a67f6a5c4f9e23559410ea3
+    manifest: actortemplates/release-manager-runtime-a86c232968f9.yaml
   - path: reviewer
     adapter:
       name: python

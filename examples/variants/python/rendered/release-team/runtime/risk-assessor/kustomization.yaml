@@ -2,4 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/risk-assessor-runtime-d2ed19c09d35.yaml
+- actortemplates/risk-assessor-runtime-e430da5982dd.yaml

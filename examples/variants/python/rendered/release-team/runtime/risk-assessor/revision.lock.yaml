@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:dd282c749e1c64d9f6f5c4e8de8404011b5356f5a9594d3adbfce175df2d611c
+  revision: sha256:ec530f28932958ed5e587ac0c51f3a208d7580f10b0d5018a85bc56c4a7ac11e
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -101,7 +101,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:99911d9395f82e80dfc744ca3a901167a5812b9208d47a17dbe73a1e1705acf2
+    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
   - path: ""
     adapter:
@@ -114,6 +114,6 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: risk-assessor-runtime-d2ed19c09d35
-    specDigest: sha256:bfed657fdcfb9b9a4b3d2867ae06cda61e13c8c9ae8cf8db222b398e39011e5d
-    manifest: actortemplates/risk-assessor-runtime-d2ed19c09d35.yaml
+    actorTemplate: risk-assessor-runtime-e430da5982dd
+    specDigest: sha256:e4beef9ce6d1cc56e6fe3c9f437c0786a71afed03829375b29755c7cd54e25c2
+    manifest: actortemplates/risk-assessor-runtime-e430da5982dd.yaml

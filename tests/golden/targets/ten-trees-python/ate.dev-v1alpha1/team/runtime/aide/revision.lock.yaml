@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:85794742825a4d1ea42bdf0cd244dcc2fcbef3ae4e7e083ceb3b23638dd8255f
+  revision: sha256:620849a65ffa7f30225f2190d773e60d4440d637191cbef8a39dad4bac10d40a
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -136,7 +136,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:99911d9395f82e80dfc744ca3a901167a5812b9208d47a17dbe73a1e1705acf2
+    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
   - path: ""
     adapter:
@@ -162,6 +162,6 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: aide-runtime-judge-929994662582
-    specDigest: sha256:172a22be672ecfed25c151c4784a1360d0a17e6e45fedcce23df0cb6b7062f3a
-    manifest: actortemplates/aide-runtime-judge-929994662582.yaml
+    actorTemplate: aide-runtime-judge-f8086331043c
+    specDigest: sha256:da4151587e1843f1d920bc9d2858fb828b3a53be0a2c21953712a574122e4869
+    manifest: actortemplates/aide-runtime-judge-f8086331043c.yaml

@@ -3,4 +3,4 @@ apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
 - actortemplates/caller-runtime-50d6611c3d8e.yaml
-- actortemplates/caller-runtime-judge-4c5db01b200c.yaml
+- actortemplates/caller-runtime-judge-5f7bbab0f38b.yaml

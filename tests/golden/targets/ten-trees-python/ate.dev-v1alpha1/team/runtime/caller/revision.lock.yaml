@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:a3583634c9af2acbad67e1318eccafee4c6c62f0dd1d384e835434b59484148d
+  revision: sha256:eff52e1d482e4ddcca7ff84b32a4c0800c5039b043e39c23cc9de3d9bc6fa356
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -136,7 +136,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:99911d9395f82e80dfc744ca3a901167a5812b9208d47a17dbe73a1e1705acf2
+    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
   - path: ""
     adapter:
@@ -162,6 +162,6 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: caller-runtime-judge-4c5db01b200c
-    specDigest: sha256:8e0f24d4c32dd79aacfa38f0648e85efc35a72579f9fad710471d6132755a868
-    manifest: actortemplates/caller-runtime-judge-4c5db01b200c.yaml
+    actorTemplate: caller-runtime-judge-5f7bbab0f38b
+    specDigest: sha256:5bd2fdd4f3c0f0673f9b323a4b7bfd70165e5c4384a590b758a942c74ca76969
+    manifest: actortemplates/caller-runtime-judge-5f7bbab0f38b.yaml

@@ -3,5 +3,5 @@ apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
 - actortemplates/chief-runtime-4813b202acae.yaml
-- actortemplates/chief-runtime-aide-judge-17dd90f61214.yaml
-- actortemplates/chief-runtime-team-8af0e0eb74d8.yaml
+- actortemplates/chief-runtime-aide-judge-c87ccb96cb2c.yaml
+- actortemplates/chief-runtime-team-59c3c22a3bfb.yaml

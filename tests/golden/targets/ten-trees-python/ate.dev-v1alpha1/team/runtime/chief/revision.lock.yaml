@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:6b7527c2d30ab3ca5de9d27dd862911f756db1058d36a9efe84e4afb567e03aa
+  revision: sha256:ed02401069cc775fbe89852b7e0c51b8d442e0e28e1cad838fcba71096faaf94
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -205,7 +205,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:99911d9395f82e80dfc744ca3a901167a5812b9208d47a17dbe73a1e1705acf2
+    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
   - path: ""
     adapter:
@@ -235,9 +235,9 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: chief-runtime-aide-judge-17dd90f61214
-    specDigest: sha256:a6df2ee0510e705c094967a9e307ab417d87aad4c2239737fc20fef7524384fa
-    manifest: actortemplates/chief-runtime-aide-judge-17dd90f61214.yaml
+    actorTemplate: chief-runtime-aide-judge-c87ccb96cb2c
+    specDigest: sha256:52f33a4e63f11168f85b1daefa3e93d1ce4e33c7cb3dae3bc52bd2ffda277b58
+    manifest: actortemplates/chief-runtime-aide-judge-c87ccb96cb2c.yaml
   - path: team
     adapter:
       name: python
@@ -251,6 +251,6 @@ spec:
     - modelProviders=OpenAI
     - nativeAgentTools
     - outputModalities=text
-    actorTemplate: chief-runtime-team-8af0e0eb74d8
-    specDigest: sha256:03da5d3831ddb204ed2797922e4b4e1764c24ab4ed6459d13fad03577741481f
-    manifest: actortemplates/chief-runtime-team-8af0e0eb74d8.yaml
+    actorTemplate: chief-runtime-team-59c3c22a3bfb
+    specDigest: sha256:7166d39e11d2792c7d2fb75ac0a00459cb73daf9f2d6d11e8581a72e67ec1586
+    manifest: actortemplates/chief-runtime-team-59c3c22a3bfb.yaml

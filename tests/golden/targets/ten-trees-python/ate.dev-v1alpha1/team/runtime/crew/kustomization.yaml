@@ -2,4 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/crew-runtime-e774c357b0d4.yaml
+- actortemplates/crew-runtime-10ab9fba3b86.yaml

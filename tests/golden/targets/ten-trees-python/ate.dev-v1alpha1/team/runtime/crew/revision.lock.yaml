@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:2efa2e806d1e087112fca77e63db8402552391839c9a4fd17dac9efc76b05f3f
+  revision: sha256:dfea6e0c821d88f592a86c9a27ac1cfd1e424aa4281b177383a8fd87b787158a
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -117,7 +117,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:99911d9395f82e80dfc744ca3a901167a5812b9208d47a17dbe73a1e1705acf2
+    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
   - path: ""
     adapter:
@@ -132,6 +132,6 @@ spec:
     - modelProviders=OpenAI
     - nativeAgentTools
     - outputModalities=text
-    actorTemplate: crew-runtime-e774c357b0d4
-    specDigest: sha256:3c3a403fcca19a21458305b0ae2288928f1df8a2a560e140eb8eb912b4be7d16
-    manifest: actortemplates/crew-runtime-e774c357b0d4.yaml
+    actorTemplate: crew-runtime-10ab9fba3b86
+    specDigest: sha256:a939f76b3825ff8e77611063d06c8f824d18ec8848aa64a3a3e37e3ddb32fb0c
+    manifest: actortemplates/crew-runtime-10ab9fba3b86.yaml

@@ -2,4 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/different-runtime-cdc344551748.yaml
+- actortemplates/different-runtime-54983f4c280e.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:5bd683933042a6ef3fdb27d6b14102952993777dbc39d95f37f3c7efebcb526e
+  revision: sha256:89e6ea1760c6f3cc21cf1b17a678b7c2565f214dac15958939c1fb319bc1ea32
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -151,7 +151,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:99911d9395f82e80dfc744ca3a901167a5812b9208d47a17dbe73a1e1705acf2
+    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
   - path: ""
     adapter:
@@ -171,6 +171,6 @@ spec:
     - modelProviders=OpenAI
     - nativeAgentTools
     - outputModalities=text
-    actorTemplate: different-runtime-cdc344551748
-    specDigest: sha256:ee958ecb1cb3f76f182c5c03946da88bf9720cb274af17f5d0a39ab1796865b0
-    manifest: actortemplates/different-runtime-cdc344551748.yaml
+    actorTemplate: different-runtime-54983f4c280e
+    specDigest: sha256:39a60b7cb53068be7966f894011a3c24ecf1f1c090178e93a51b674a87df35ac
+    manifest: actortemplates/different-runtime-54983f4c280e.yaml

@@ -2,4 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/headers-runtime-c94f03b290a0.yaml
+- actortemplates/headers-runtime-418e1b0ad33e.yaml

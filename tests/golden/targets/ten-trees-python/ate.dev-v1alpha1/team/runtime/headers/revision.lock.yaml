@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:d126698b65f8cb7e7109350b72bdfeba06f3d6c15270daa2c0641218bcc95108
+  revision: sha256:a2c3237daf9a56db4194f239134f27a1a424c1140c14d6d0e915b066f94f8d4e
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -109,7 +109,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:99911d9395f82e80dfc744ca3a901167a5812b9208d47a17dbe73a1e1705acf2
+    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
   - path: ""
     adapter:
@@ -122,6 +122,6 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: headers-runtime-c94f03b290a0
-    specDigest: sha256:08a944f937bf1e973adb86bcc863839e30fcba08e09f66537d8017fe98dd0bd5
-    manifest: actortemplates/headers-runtime-c94f03b290a0.yaml
+    actorTemplate: headers-runtime-418e1b0ad33e
+    specDigest: sha256:c2a671f66c69698c28c82059d75745020ab3bc55444e2e6e3a43310576a09cfd
+    manifest: actortemplates/headers-runtime-418e1b0ad33e.yaml

@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/incident-runtime-fb2dc8eaf725.yaml
-- actortemplates/incident-runtime-reviewer-9f57e4aa6322.yaml
+- actortemplates/incident-runtime-5c646c23ea16.yaml
+- actortemplates/incident-runtime-reviewer-8b05aa7e6c49.yaml

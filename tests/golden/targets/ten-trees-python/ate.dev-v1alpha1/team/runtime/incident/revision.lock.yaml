@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:e4a0188c93dd971a852862124f0037bdff826bf7abfb13c2c7911615ad2482c9
+  revision: sha256:08ccbf1d28203a4050a648d1306d1831ba78c8bd3c15484e2dc6448391cc8e03
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -191,7 +191,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:99911d9395f82e80dfc744ca3a901167a5812b9208d47a17dbe73a1e1705acf2
+    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
   - path: ""
     adapter:
@@ -213,9 +213,9 @@ spec:
     - nativeAgentTools
     - outputModalities=text
     - privateDedicatedTools
-    actorTemplate: incident-runtime-fb2dc8eaf725
-    specDigest: sha256:c82ec27bc5efb7374f3b716daee492abc79d4caf2048f19579d0f203873f023e
-    manifest: actortemplates/incident-runtime-fb2dc8eaf725.yaml
+    actorTemplate: incident-runtime-5c646c23ea16
+    specDigest: sha256:e83c0f9e11c634135a9cf1c0dee7f6b5c87077993e246edfa6272d322303e9a1
+    manifest: actortemplates/incident-runtime-5c646c23ea16.yaml
   - path: reviewer
     adapter:
       name: python
@@ -226,6 +226,6 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: incident-runtime-reviewer-9f57e4aa6322
-    specDigest: sha256:e093f03e4c921ab18bfa89db207fb9b13f147c496bf1e1d6706c1040e6185f1b
-    manifest: actortemplates/incident-runtime-reviewer-9f57e4aa6322.yaml
+    actorTemplate: incident-runtime-reviewer-8b05aa7e6c49
+    specDigest: sha256:8701ef7dc60d5692cad1de3f784bff705b0c2e9a07de4c04d11b0df6600a088a
+    manifest: actortemplates/incident-runtime-reviewer-8b05aa7e6c49.yaml

@@ -2,4 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/judge-runtime-edc9c7a78d77.yaml
+- actortemplates/judge-runtime-af1ef12b57ae.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:f3338df90d2f43d6af3a28b8519f44d16dd937bca2abd556f7425ab1bed51f39
+  revision: sha256:1ae316f6af40cb8a70c0f9de17c7e33e15b9dd8fba307f1e25a71a30c6bd97ac
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -98,7 +98,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:99911d9395f82e80dfc744ca3a901167a5812b9208d47a17dbe73a1e1705acf2
+    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
   - path: ""
     adapter:
@@ -110,6 +110,6 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: judge-runtime-edc9c7a78d77
-    specDigest: sha256:794d2eab7bf5578f723d75c349be6d2af196b56f4ec651164ada6e0c75dfb8a8
-    manifest: actortemplates/judge-runtime-edc9c7a78d77.yaml
+    actorTemplate: judge-runtime-af1ef12b57ae
+    specDigest: sha256:42b0070a450374a50355e084c5daa19e50d6e144008c077a28221398d9fdd6f9
+    manifest: actortemplates/judge-runtime-af1ef12b57ae.yaml

@@ -2,4 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/opener-runtime-158d38575742.yaml
+- actortemplates/opener-runtime-d73407d4b41c.yaml

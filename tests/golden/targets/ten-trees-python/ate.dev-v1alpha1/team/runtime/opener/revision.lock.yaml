@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:659aed697775d5372a358b933eda5e0eb4806575bebbac6228a348cff84cd60f
+  revision: sha256:8ba7916cb43c89add152e9a2e67428f4d876b134dba6e9080445e1eaf3dbcb73
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -105,7 +105,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:99911d9395f82e80dfc744ca3a901167a5812b9208d47a17dbe73a1e1705acf2
+    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
   - path: ""
     adapter:
@@ -118,6 +118,6 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: opener-runtime-158d38575742
-    specDigest: sha256:db2390e5ef86f322b3d6333fe3dc603706a03380885091bebe50c0c6fb6e23ec
-    manifest: actortemplates/opener-runtime-158d38575742.yaml
+    actorTemplate: opener-runtime-d73407d4b41c
+    specDigest: sha256:20b5c5e2444f4d27a7abd4c66a3a1de1a6666e5694d861708dbc39a2b41c3f0b
+    manifest: actortemplates/opener-runtime-d73407d4b41c.yaml

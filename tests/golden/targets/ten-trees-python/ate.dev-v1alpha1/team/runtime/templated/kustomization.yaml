@@ -2,4 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/templated-runtime-c55dd2686e83.yaml
+- actortemplates/templated-runtime-ec86a70159b5.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:360180516d664b112413e6b66faafbf8ffc3c90272817fc139f9bfafaa76d678
+  revision: sha256:107fa385bf69f15268675fec82506ec305c5a0c20adb748f2b86427b803eb3db
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -106,7 +106,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:99911d9395f82e80dfc744ca3a901167a5812b9208d47a17dbe73a1e1705acf2
+    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
   - path: ""
     adapter:
@@ -118,6 +118,6 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: templated-runtime-c55dd2686e83
-    specDigest: sha256:835d017f26202500c2e8d2d45a332842d738f3c5b84b462adce69c798b562a52
-    manifest: actortemplates/templated-runtime-c55dd2686e83.yaml
+    actorTemplate: templated-runtime-ec86a70159b5
+    specDigest: sha256:f3afb0551866c8f8a7a94172d7b6c92c5240006de6b385fe37dfb7517a8f2fb2
+    manifest: actortemplates/templated-runtime-ec86a70159b5.yaml

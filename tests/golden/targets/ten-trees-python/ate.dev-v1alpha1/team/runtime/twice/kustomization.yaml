@@ -2,4 +2,4 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/twice-runtime-f39b04d65ac9.yaml
+- actortemplates/twice-runtime-895806a8c168.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:5cc917ab2f695e0cfaf34c4a7fa000df724aa6c41f1069d814ce191cd5bec238
+  revision: sha256:64c77c50819de244c639cdeb5e0233304aa61ea70615e0e5380ff6fc2baffb8c
   target: ate.dev/v1alpha1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -116,7 +116,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:99911d9395f82e80dfc744ca3a901167a5812b9208d47a17dbe73a1e1705acf2
+    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
   - path: ""
     adapter:
@@ -129,6 +129,6 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: twice-runtime-f39b04d65ac9
-    specDigest: sha256:01c7e04119b72341aa289a4a20ae3e9b254463fadde59c01ef9362e5ac753d3b
-    manifest: actortemplates/twice-runtime-f39b04d65ac9.yaml
+    actorTemplate: twice-runtime-895806a8c168
+    specDigest: sha256:91e1db6753041c1d9b31eb72f9e4a008ff6ce6741ed68ca7b2b40b536947176e
+    manifest: actortemplates/twice-runtime-895806a8c168.yaml

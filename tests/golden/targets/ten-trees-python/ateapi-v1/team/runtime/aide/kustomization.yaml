@@ -16,5 +16,5 @@ configMapGenerator:
       render.kagent.dev/pair: team/runtime/aide
   files:
   - actortemplates/aide-runtime-785598e263e7.yaml
-  - actortemplates/aide-runtime-judge-b5c0d5434771.yaml
+  - actortemplates/aide-runtime-judge-054330a3467b.yaml
   - revision.lock.yaml

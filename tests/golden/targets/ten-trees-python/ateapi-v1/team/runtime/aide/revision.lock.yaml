@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:b5bbf68997428324b14221ffa33aa105179e69d3ccece2886bf91f84877860c6
+  revision: sha256:8b5f2923aaeb434846eed53786dbf9135fcc0ef39f3f6c94d36b2718d9f5a49b
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -196,7 +196,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:99911d9395f82e80dfc744ca3a901167a5812b9208d47a17dbe73a1e1705acf2
+    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
   - path: ""
     adapter:
@@ -222,6 +222,6 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: aide-runtime-judge-b5c0d5434771
-    specDigest: sha256:e6b93ce67d265e116e78305de491ed8dd2912474984327a4b918ad2773f62e8f
-    manifest: actortemplates/aide-runtime-judge-b5c0d5434771.yaml
+    actorTemplate: aide-runtime-judge-054330a3467b
+    specDigest: sha256:053063d53f74cc5b8535a207ff9e967ce1d0c5e313afaa2def8fd12b966ebafe
+    manifest: actortemplates/aide-runtime-judge-054330a3467b.yaml

@@ -16,5 +16,5 @@ configMapGenerator:
       render.kagent.dev/pair: team/runtime/caller
   files:
   - actortemplates/caller-runtime-5300ed9e1ed1.yaml
-  - actortemplates/caller-runtime-judge-603060664bf6.yaml
+  - actortemplates/caller-runtime-judge-449f893f2499.yaml
   - revision.lock.yaml

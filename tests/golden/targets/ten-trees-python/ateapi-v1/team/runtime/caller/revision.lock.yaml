@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:365e30c615e74b013f5894f66f5208c3f1d1f23c48a9174e745d058ed2fbd55d
+  revision: sha256:047435b5965846e4e557788ad7b355f567f614c69fbe4341e698e65bc0e815fd
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -196,7 +196,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:99911d9395f82e80dfc744ca3a901167a5812b9208d47a17dbe73a1e1705acf2
+    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
   - path: ""
     adapter:
@@ -222,6 +222,6 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: caller-runtime-judge-603060664bf6
-    specDigest: sha256:77ee95492f82f0890a988462000df1d48efc145fb0a763f860806906d1144b47
-    manifest: actortemplates/caller-runtime-judge-603060664bf6.yaml
+    actorTemplate: caller-runtime-judge-449f893f2499
+    specDigest: sha256:6fe5969c238dfcbba6421f449bcf8c521b6b71f6e8bc7dd0e6564a25ef33d42a
+    manifest: actortemplates/caller-runtime-judge-449f893f2499.yaml

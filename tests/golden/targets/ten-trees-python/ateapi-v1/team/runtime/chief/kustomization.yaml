@@ -15,7 +15,7 @@ configMapGenerator:
       argocd.argoproj.io/sync-options: ServerSideApply=true
       render.kagent.dev/pair: team/runtime/chief
   files:
-  - actortemplates/chief-runtime-aide-judge-d3a333aa7476.yaml
+  - actortemplates/chief-runtime-aide-judge-87bc1d36d20f.yaml
   - actortemplates/chief-runtime-dbe9c2854268.yaml
-  - actortemplates/chief-runtime-team-d5abae2abbce.yaml
+  - actortemplates/chief-runtime-team-4db40d2a5b42.yaml
   - revision.lock.yaml

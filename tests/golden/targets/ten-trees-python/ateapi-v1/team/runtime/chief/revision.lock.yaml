@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:cf7394919e5b9abaea19cea8f81f679faa53c60e3b654ea838d9da41c6106e8d
+  revision: sha256:79e34b1f617f770b42514f87a1801332e2a2f26fb95d5108515f71a95ea6c0a9
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -289,7 +289,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:99911d9395f82e80dfc744ca3a901167a5812b9208d47a17dbe73a1e1705acf2
+    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
   - path: ""
     adapter:
@@ -319,9 +319,9 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: chief-runtime-aide-judge-d3a333aa7476
-    specDigest: sha256:244d9f63d6749e686bd7e4b6e0e61e80924d5f1fff044e3827ce62c7dd83695e
-    manifest: actortemplates/chief-runtime-aide-judge-d3a333aa7476.yaml
+    actorTemplate: chief-runtime-aide-judge-87bc1d36d20f
+    specDigest: sha256:5197ce4ac1114a9cf060b5f36cd7dea8819f1daeec4f7ff75015ea2d8ec485db
+    manifest: actortemplates/chief-runtime-aide-judge-87bc1d36d20f.yaml
   - path: team
     adapter:
       name: python
@@ -335,6 +335,6 @@ spec:
     - modelProviders=OpenAI
     - nativeAgentTools
     - outputModalities=text
-    actorTemplate: chief-runtime-team-d5abae2abbce
-    specDigest: sha256:7add6bdd8d4ee63e81bf356bb7e62d879f6aaa5a3e2ea69e52d41bef1fa03617
-    manifest: actortemplates/chief-runtime-team-d5abae2abbce.yaml
+    actorTemplate: chief-runtime-team-4db40d2a5b42
+    specDigest: sha256:4694f1adc8ac71faa8d2804d35c7dfcaa4b06a3ca8e80823b9f5a38e58e0ceaf
+    manifest: actortemplates/chief-runtime-team-4db40d2a5b42.yaml

@@ -15,5 +15,5 @@ configMapGenerator:
       argocd.argoproj.io/sync-options: ServerSideApply=true
       render.kagent.dev/pair: team/runtime/crew
   files:
-  - actortemplates/crew-runtime-d0222c355b0a.yaml
+  - actortemplates/crew-runtime-701d50c38cbc.yaml
   - revision.lock.yaml

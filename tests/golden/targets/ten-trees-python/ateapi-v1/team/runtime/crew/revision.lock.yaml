@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:4011f89b4ea0cfe36d6e94517596fe3ffdca63af47bfe2b6bd343d1df8035e62
+  revision: sha256:a9082713691504a655aa187e54f096d9f2dca390075f3f7616131690473988f5
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -153,7 +153,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:99911d9395f82e80dfc744ca3a901167a5812b9208d47a17dbe73a1e1705acf2
+    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
   - path: ""
     adapter:
@@ -168,6 +168,6 @@ spec:
     - modelProviders=OpenAI
     - nativeAgentTools
     - outputModalities=text
-    actorTemplate: crew-runtime-d0222c355b0a
-    specDigest: sha256:5d1d188e2cae8df27046b9be8dfd0fa76fff96d238ab8fd0533ba69ca6102971
-    manifest: actortemplates/crew-runtime-d0222c355b0a.yaml
+    actorTemplate: crew-runtime-701d50c38cbc
+    specDigest: sha256:3dbcd1860562343687b8895f4efc7ff84f97ef160db13b8472fcd6b4b912fcf9
+    manifest: actortemplates/crew-runtime-701d50c38cbc.yaml

@@ -15,5 +15,5 @@ configMapGenerator:
       argocd.argoproj.io/sync-options: ServerSideApply=true
       render.kagent.dev/pair: team/runtime/different
   files:
-  - actortemplates/different-runtime-6c0c6f792256.yaml
+  - actortemplates/different-runtime-ebd799bcd684.yaml
   - revision.lock.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:de469655dd912e3d3c5ed941e853196118ad3594f8f67ee535e54e6a0a5eb2c7
+  revision: sha256:b8addb1fc0e8cf6765bce133242a420115733aa0a2bf35440ad9ed70a9f3c0fd
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -212,7 +212,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:99911d9395f82e80dfc744ca3a901167a5812b9208d47a17dbe73a1e1705acf2
+    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
   - path: ""
     adapter:
@@ -232,6 +232,6 @@ spec:
     - modelProviders=OpenAI
     - nativeAgentTools
     - outputModalities=text
-    actorTemplate: different-runtime-6c0c6f792256
-    specDigest: sha256:966d0537c2e39045a4ff531fcf44626ba65c81ebf603806a616547fa05f66282
-    manifest: actortemplates/different-runtime-6c0c6f792256.yaml
+    actorTemplate: different-runtime-ebd799bcd684
+    specDigest: sha256:9ba3608e492a397554c6426fa3387a616e674e6380172cab9891bcbe8aa1a879
+    manifest: actortemplates/different-runtime-ebd799bcd684.yaml

@@ -15,5 +15,5 @@ configMapGenerator:
       argocd.argoproj.io/sync-options: ServerSideApply=true
       render.kagent.dev/pair: team/runtime/headers
   files:
-  - actortemplates/headers-runtime-e0d7d668c1ba.yaml
+  - actortemplates/headers-runtime-a4fadbf504d3.yaml
   - revision.lock.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:cfdf472d6b6823e4a1ac600843cdd9e61e06f7d80ce42e94d9180013d98a0d93
+  revision: sha256:575c740652834eb45dde173c70b077153e4f5634911d6ef2aa74bd4e0e594d30
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -152,7 +152,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:99911d9395f82e80dfc744ca3a901167a5812b9208d47a17dbe73a1e1705acf2
+    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
   - path: ""
     adapter:
@@ -165,6 +165,6 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: headers-runtime-e0d7d668c1ba
-    specDigest: sha256:bf4ca40ad9e946442153448bff316f92fc759b8cb6b307fec633757481b90f37
-    manifest: actortemplates/headers-runtime-e0d7d668c1ba.yaml
+    actorTemplate: headers-runtime-a4fadbf504d3
+    specDigest: sha256:f34ef8d8c5f51007344ece39e6c4779e3b9569374931549970b0605f7018e0c9
+    manifest: actortemplates/headers-runtime-a4fadbf504d3.yaml

@@ -15,6 +15,6 @@ configMapGenerator:
       argocd.argoproj.io/sync-options: ServerSideApply=true
       render.kagent.dev/pair: team/runtime/incident
   files:
-  - actortemplates/incident-runtime-07fad13dba63.yaml
-  - actortemplates/incident-runtime-reviewer-e307b7e2becc.yaml
+  - actortemplates/incident-runtime-2798e9b2fd51.yaml
+  - actortemplates/incident-runtime-reviewer-f91324c89680.yaml
   - revision.lock.yaml

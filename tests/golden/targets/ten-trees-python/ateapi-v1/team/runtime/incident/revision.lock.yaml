@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:60007ffb5fdfbc2154ca8cb17fc10eef85db20bc5cb684aa90ab0e1ec343109c
+  revision: sha256:1e77b861c7a2eeadb96a833ef0e5c34e6adbc2f64cf4f96ad7746455972632fa
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -282,7 +282,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:99911d9395f82e80dfc744ca3a901167a5812b9208d47a17dbe73a1e1705acf2
+    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
   - path: ""
     adapter:
@@ -304,9 +304,9 @@ spec:
     - nativeAgentTools
     - outputModalities=text
     - privateDedicatedTools
-    actorTemplate: incident-runtime-07fad13dba63
-    specDigest: sha256:777cd04e5f0ec62830521f7aadea68ba9ce912c685aa49a7f3a4a3e4e6742a6d
-    manifest: actortemplates/incident-runtime-07fad13dba63.yaml
+    actorTemplate: incident-runtime-2798e9b2fd51
+    specDigest: sha256:54e31724c4d57d1ed0c3afba82ffdf6a7868bc248371dd6b9cfdae5ccc6d210b
+    manifest: actortemplates/incident-runtime-2798e9b2fd51.yaml
   - path: reviewer
     adapter:
       name: python
@@ -317,6 +317,6 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: incident-runtime-reviewer-e307b7e2becc
-    specDigest: sha256:02c7022d1913168f57f9d0085a7e88005057b3a336fa9c76e4345a87dca24c84
-    manifest: actortemplates/incident-runtime-reviewer-e307b7e2becc.yaml
+    actorTemplate: incident-runtime-reviewer-f91324c89680
+    specDigest: sha256:669b878b19bfdbc182ae58a455c5e569aa7572ded107c02b6422338264063d40
+    manifest: actortemplates/incident-runtime-reviewer-f91324c89680.yaml

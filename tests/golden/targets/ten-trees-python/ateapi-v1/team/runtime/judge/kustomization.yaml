@@ -15,5 +15,5 @@ configMapGenerator:
       argocd.argoproj.io/sync-options: ServerSideApply=true
       render.kagent.dev/pair: team/runtime/judge
   files:
-  - actortemplates/judge-runtime-53db0b408d6e.yaml
+  - actortemplates/judge-runtime-6525dcb35b6e.yaml
   - revision.lock.yaml

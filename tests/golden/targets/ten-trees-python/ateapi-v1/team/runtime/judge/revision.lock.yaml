@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:ea8efb1be52b80b61bd666f9f9eda5e7d74db7138a49c0bf8f10de400f19a986
+  revision: sha256:b1c48fbfea6a71510dda19eb36e864a115d9ab834e3c56afa806f4eb91e72814
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -134,7 +134,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:99911d9395f82e80dfc744ca3a901167a5812b9208d47a17dbe73a1e1705acf2
+    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
   - path: ""
     adapter:
@@ -146,6 +146,6 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: judge-runtime-53db0b408d6e
-    specDigest: sha256:3cbfeb5c30b1137181e6a05b277e7ff8d44e397e22ed006ecd4c2b9045d13bd0
-    manifest: actortemplates/judge-runtime-53db0b408d6e.yaml
+    actorTemplate: judge-runtime-6525dcb35b6e
+    specDigest: sha256:e20bfc54946985487a8b9f63e314057cac8a8b691fa9a4da60600657619739cd
+    manifest: actortemplates/judge-runtime-6525dcb35b6e.yaml

@@ -15,5 +15,5 @@ configMapGenerator:
       argocd.argoproj.io/sync-options: ServerSideApply=true
       render.kagent.dev/pair: team/runtime/opener
   files:
-  - actortemplates/opener-runtime-32edafc47860.yaml
+  - actortemplates/opener-runtime-820d34a26baa.yaml
   - revision.lock.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:a973177844708dd4bfea81ebb50ad3e16164ceb47743f03f60695f83c2777a0c
+  revision: sha256:00f93cf2820b8ee2d420e956f9d09c0c7e5d45f16f9a7a23a789d4609cfc3d29
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -147,7 +147,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:99911d9395f82e80dfc744ca3a901167a5812b9208d47a17dbe73a1e1705acf2
+    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
   - path: ""
     adapter:
@@ -160,6 +160,6 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: opener-runtime-32edafc47860
-    specDigest: sha256:a8b839c468a4efbc7a10b7125a19e2324b1d3fd80a1db64284612ed7bea5c59c
-    manifest: actortemplates/opener-runtime-32edafc47860.yaml
+    actorTemplate: opener-runtime-820d34a26baa
+    specDigest: sha256:53ec5fdba02e90610b47aa60d4f8152df938b537a4d804c6e92cfbbc2705e838
+    manifest: actortemplates/opener-runtime-820d34a26baa.yaml

@@ -15,5 +15,5 @@ configMapGenerator:
       argocd.argoproj.io/sync-options: ServerSideApply=true
       render.kagent.dev/pair: team/runtime/templated
   files:
-  - actortemplates/templated-runtime-003948d7e3a7.yaml
+  - actortemplates/templated-runtime-9f1b5b2db8dc.yaml
   - revision.lock.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:9ebb943aec287c1233a4ee8d2353fbcc93ea35619b9169ccb06170a135add7c9
+  revision: sha256:60a8c015ae6372933833693eec187c1e3d4d4148be27b7dafaaef8a91e2b8534
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -142,7 +142,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:99911d9395f82e80dfc744ca3a901167a5812b9208d47a17dbe73a1e1705acf2
+    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
   - path: ""
     adapter:
@@ -154,6 +154,6 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: templated-runtime-003948d7e3a7
-    specDigest: sha256:fb3c72294542d3970b6e2272b33530373199978c531f9b4d3637b132e630078e
-    manifest: actortemplates/templated-runtime-003948d7e3a7.yaml
+    actorTemplate: templated-runtime-9f1b5b2db8dc
+    specDigest: sha256:1a1ac4750a5132952857212e7c447dde96f9eebaefc8e092a10821c575e9a228
+    manifest: actortemplates/templated-runtime-9f1b5b2db8dc.yaml

@@ -15,5 +15,5 @@ configMapGenerator:
       argocd.argoproj.io/sync-options: ServerSideApply=true
       render.kagent.dev/pair: team/runtime/twice
   files:
-  - actortemplates/twice-runtime-ce2a52de505d.yaml
+  - actortemplates/twice-runtime-c8bd9d32539a.yaml
   - revision.lock.yaml

@@ -7,7 +7,7 @@ spec:
   schema:
     version: 1
     revision: 1
-  revision: sha256:199f2cf9a147a383523e33601003644cbf34ea8284731464b9583ace222469e8
+  revision: sha256:c7a23c5aa34ad055a0d6d7558ecdd6e9d08f0a38d62d8f6e0854ae1637ceb079
   target: ateapi/v1
   harness:
     apiVersion: kagent.dev/v1alpha2
@@ -165,7 +165,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:99911d9395f82e80dfc744ca3a901167a5812b9208d47a17dbe73a1e1705acf2
+    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
   - path: ""
     adapter:
@@ -178,6 +178,6 @@ spec:
     - mcpTransports=streamable-http
     - modelProviders=OpenAI
     - outputModalities=text
-    actorTemplate: twice-runtime-ce2a52de505d
-    specDigest: sha256:377b48f878386c0c8e8521a12f5cc20cc7cbc4285894f73ea22a3844981eba91
-    manifest: actortemplates/twice-runtime-ce2a52de505d.yaml
+    actorTemplate: twice-runtime-c8bd9d32539a
+    specDigest: sha256:78e34d614c9d68e3f8507706fec334a435359a06df3d60112ac9e9933b9a059e
+    manifest: actortemplates/twice-runtime-c8bd9d32539a.yaml

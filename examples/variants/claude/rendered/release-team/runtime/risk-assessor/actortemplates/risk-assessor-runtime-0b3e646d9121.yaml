@@ -1,0 +1,68 @@
+apiVersion: ate.dev/v1alpha1
+kind: ActorTemplate
+metadata:
+  name: risk-assessor-runtime-0b3e646d9121
+  namespace: release-team
+  labels:
+    app.kubernetes.io/managed-by: kagent
+    kagent.dev/agent-template: risk-assessor
+    kagent.dev/harness: runtime
+    kagent.dev/revision: "0b3e646d9121"
+  annotations:
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
+    argocd.argoproj.io/sync-options: Prune=false
+    kustomize.toolkit.fluxcd.io/prune: disabled
+spec:
+  pauseImage: registry.k8s.io/pause:3.10.2@sha256:f548e0e8e3dc1896ca956272154dde3314e8cc4fde0a57577ee9fa1c63f5baf4
+  sandboxClass: gvisor
+  containers:
+  - name: kagent
+    image: registry.example.com/claude-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
+    command:
+    - /opt/kagent-runtime/bin/kagent-runtime
+    env:
+    - name: ANTHROPIC_API_KEY
+      valueFrom:
+        secretKeyRef:
+          name: model-credentials
+          key: token
+    - name: KAGENT_CREDENTIAL_74079E65FEE32ADD
+      valueFrom:
+        secretKeyRef:
+          name: repository-tools
+          key: authorization
+    - name: KAGENT_NAME
+      value: risk-assessor-runtime
+    - name: KAGENT_NAMESPACE
+      value: release-team
+    - name: KAGENT_URL
+      value: http://kagent-controller.kagent:8083
+    - name: KAGENT_GRPC_URL
+      value: kagent-controller.kagent:8084
+    - name: PORT
+      value: "80"
+    - name: KAGENT_A2A_GRPC_ADDRESS
+      value: "[::]:80"
+    - name: KAGENT_PRE_RESPONSE_TRACE_FLUSH
+      value: "true"
+    - name: KAGENT_CONFIG_JSON
+      value: '{"model":{"type":"anthropic","model":"claude-sonnet-5-5"},"description":"","instruction":"Say what the changes may break, and how one would notice.","http_tools":[{"params":{"url":"https://repository-tools.example.com/mcp","headers":{"Authorization":"__KAGENT_ENV[KAGENT_CREDENTIAL_74079E65FEE32ADD]__"},"timeout":30,"terminate_on_close":true},"tools":["list_commits","read_file"],"name":"repository"}],"stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"risk_assessor","engine":"claude"}'
+    - name: KAGENT_AGENT_CARD_JSON
+      value: '{"name":"risk_assessor","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+    readyz:
+      httpGet:
+        path: /readyz
+        port: 8081
+    volumeMounts:
+    - name: data
+      mountPath: /data
+  volumes:
+  - name: data
+    durableDir: {}
+  workerSelector:
+    matchLabels:
+      kagent.dev/worker-pool: shared-pool
+  snapshotsConfig:
+    location: s3://agent-snapshots/release-team
+    onPause: Full
+    onCommit: Data
