@@ -16,7 +16,7 @@ from kagent_render.common.diagnostics.model import PairRef
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.common.fs import CONFIG_FILE
-from kagent_render.compiler.targets import kagent_v1
+from kagent_render.manifests.config import LOCK_ONLY_TARGETS
 from kagent_render.manifests.paths import (
     AGENT_PLUGINS,
     BRANCH_CONFIG,
@@ -259,7 +259,7 @@ class PairLister:
         output, locks_only = self._outputs.get(blob, lambda: _parse_config(location, self._trees.blob(blob)))
         if locks_only:
             listing.skipped.append(
-                f"`{location}` has the target `{kagent_v1.TARGET}`, whose agents only kagent's controller"
+                f"`{location}` has a lock-only target, whose agents only kagent's controller"
                 " can serve; try them with `kagent-apply run`, or render for `ateapi/v1`"
             )
         return output
@@ -355,7 +355,7 @@ def _parse_config(path: str, data: bytes) -> tuple[str, bool]:
         raise ValueError(f"`{path}` is not a `{CONFIG_API_VERSION}` `{CONFIG_KIND}`")
     spec = value.get("spec")
     output = spec.get("output") if isinstance(spec, dict) else None
-    locks_only = isinstance(spec, dict) and spec.get("target") == kagent_v1.TARGET
+    locks_only = isinstance(spec, dict) and spec.get("target") in LOCK_ONLY_TARGETS
     if output is None:
         return _DEFAULT_OUTPUT, locks_only
     if not isinstance(output, str) or not is_valid_output(output):

@@ -15,6 +15,7 @@ from kagent_render.common.console import ExitCode, use_color
 from kagent_render.common.diagnostics.model import serialize_diagnostic
 from kagent_render.common.diagnostics.text import Style, printable
 from kagent_render.common.errors import RenderError
+from kagent_render.migrate.adopt import assume_roots
 from kagent_render.pipeline.results import RootReport, exit_code_for
 from kagent_render.review.diff import diff_revisions
 from kagent_render.review.markdown import format_markdown
@@ -79,7 +80,7 @@ def command(
         options = dataclasses.replace(options, path=Path(last))
         base, head = (base if head else None), None
     with show_progress(options) as progress:
-        review = diff_revisions(base, head, options, progress, output_branch)
+        review = diff_revisions(base, head, options, progress, assume_roots, output_branch)
     if options.format == "json":
         _print_json(review)
     else:

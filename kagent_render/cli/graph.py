@@ -86,7 +86,7 @@ def command(options: CliOptions, arguments: tuple[str, ...], query: str | None, 
 def _build_overview(project: Selection, *, labeled: bool) -> Overview:
     assert project.root.config is not None
     overview = build_overview(project.preparation, project.root.config, project.agents)
-    return replace(overview, root=os.path.relpath(project.root.directory) if labeled else "")
+    return replace(overview, root=project.title if labeled else "")
 
 
 def _query_impact(projects: Sequence[Selection], overviews: Sequence[Overview], query: str) -> list[Impact]:
@@ -141,7 +141,7 @@ def _pair_lines(pair: PairView, name: str, style: Style, *, brief: bool) -> Iter
         if not brief:
             margin = "│  " if pair.children_of("") else "   "
             rows = (
-                _row("Harness", pair.harness.label),
+                *([_row("Harness", pair.harness.label)] if pair.harness.name else []),
                 *_dependency_lines(pair.harness.uses),
                 *_runtime_lines(pair, ""),
                 *([_row("Template", root.template)] if root.template != root.name else []),

@@ -22,6 +22,7 @@ from kagent_render.common.diagnostics.wording import plural
 from kagent_render.common.errors import RenderError
 from kagent_render.common.fs import CONFIG_FILE
 from kagent_render.compiler.output.plan import ATTRIBUTES_TEXT
+from kagent_render.manifests.config import V0_TARGET
 from kagent_render.manifests.syntax import is_dns_label
 from kagent_render.migrate.adopt import Survey, propose_config, survey_directory
 from kagent_render.pipeline.results import RootReport
@@ -29,6 +30,7 @@ from kagent_render.pipeline.results import RootReport
 TARGETS = {
     "ateapi/v1": "kagent-apply runs the agents, locally or on Substrate 1.0",
     "kagent/v1": "kagent 1.0's controller runs the agents; only locks are written",
+    "kagent/v0": "the controller of kagent 0.9 or 0.10 runs the agents; only locks are written",
     "ate.dev/v1alpha1": "kagent-apply runs the agents on the Substrate of June 2026",
 }
 """The description of each target. The first one is the default."""
@@ -42,7 +44,7 @@ _ATTRIBUTES = "rendered/.gitattributes"
 @click.option(
     "--target",
     type=click.Choice(list(TARGETS)),
-    help="What runs the agents. Defaults to kagent/v1 if PATH has kagent Agents, and to ateapi/v1 otherwise.",
+    help="What runs the agents. Defaults to the kagent version of the Agents in PATH, or else to ateapi/v1.",
 )
 @click.option("--namespace", help="The namespace for objects that have none, or for the example agent.")
 def command(path: Path, target: str | None, namespace: str | None) -> None:
@@ -62,6 +64,10 @@ def command(path: Path, target: str | None, namespace: str | None) -> None:
 
 def _create_example(path: Path, target: str | None, namespace: str) -> None:
     chosen = target or _prompt_for_target(next(iter(TARGETS)))
+    if chosen == V0_TARGET:
+        raise RenderError(
+            f"`{path}` has no kagent 0.x agents", "add their manifests first, or choose another target"
+        )
     texts = example_files(chosen, namespace)
     texts[_ATTRIBUTES] = ATTRIBUTES_TEXT
     _create_project(path, texts, chosen)
@@ -74,7 +80,7 @@ def _create_example(path: Path, target: str | None, namespace: str) -> None:
 
 
 def _adopt(path: Path, survey: Survey, target: str) -> None:
-    configs = {directory: propose_config(survey, directory, target) for directory in survey.environments}
+    configs = {name: propose_config(survey, name, target, it) for name, it in survey.environments.items()}
     if len(configs) > 1:
         click.echo("some entry points define the same objects, so each environment gets a project", err=True)
     _create_project(path, {posixpath.join(name, CONFIG_FILE): it[0] for name, it in configs.items()}, target)
@@ -89,7 +95,7 @@ def _adopt(path: Path, survey: Survey, target: str) -> None:
         problem = "belong to no environment" if len(configs) > 1 else "are also defined elsewhere"
         lines.append(f"some objects {problem}; give their directories separate projects:")
         lines += [f"  kagent-render init {shlex.quote(str(path / it))}" for it in directories]
-    step = "migrate --dry-run" if survey.needs_migration else "render"
+    step = "migrate --dry-run" if survey.needs_migration and target != V0_TARGET else "render"
     lines.append(f"next: kagent-render {step} {shlex.quote(str(path))}")
     click.echo("\n".join(map(printable, lines)), err=True)
 

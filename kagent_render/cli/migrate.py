@@ -21,6 +21,7 @@ from kagent_render.common.diagnostics.wording import plural
 from kagent_render.common.errors import RenderError
 from kagent_render.manifests.credentials import looks_like_credential, redact_credentials
 from kagent_render.manifests.external import is_external
+from kagent_render.migrate.losses import is_shell_warning
 from kagent_render.migrate.plan import Migration, plan_migration
 from kagent_render.pipeline.results import RootReport
 from kagent_render.sources.edits import write_edits
@@ -32,12 +33,19 @@ from kagent_render.sources.git.repository import find_work_tree_root
     "path", default=".", type=click.Path(exists=True, file_okay=False, path_type=Path), metavar="[PATH]"
 )
 @click.option("--dry-run", is_flag=True, help="Print the changes as a diff instead of writing them.")
+@click.option("--allow-shell", is_flag=True, help="Accept only the shell that kagent 1.0 gives every agent.")
 @click.option("--allow-lossy", is_flag=True, help="Accept dropped fields and changes that widen access.")
 @click.option("--keep-going", is_flag=True, help="Convert the other Agents if some cannot be converted.")
 @click.option("--expand-charts", is_flag=True, help="Replace Helm templates with their converted output.")
 @click.option("--offline", is_flag=True, help="Do not look up image tags or download skills.")
 def command(
-    path: Path, dry_run: bool, allow_lossy: bool, keep_going: bool, expand_charts: bool, offline: bool
+    path: Path,
+    dry_run: bool,
+    allow_shell: bool,
+    allow_lossy: bool,
+    keep_going: bool,
+    expand_charts: bool,
+    offline: bool,
 ) -> None:
     """Convert kagent 0.x Agents, with their models, MCP servers and patches, to the 1.0 API.
 
@@ -52,6 +60,8 @@ def command(
         )
     options = CliOptions(path, offline=offline, verbose=True)
     migration = plan_migration(options, keep_going=keep_going, expand_charts=expand_charts)
+    if allow_shell:
+        migration.findings = [it for it in migration.findings if not is_shell_warning(it.diagnostic)]
     if dry_run:
         click.echo(
             "".join(line for edit in migration.edits for line in _hide_credentials(edit.diff())), nl=False
@@ -69,9 +79,11 @@ def command(
         click.echo("nothing to migrate: found no `kagent.dev/v1alpha2` Agents", err=True)
         return
     warnings = [it.diagnostic for it in migration.findings if it.diagnostic.severity is Severity.WARNING]
-    if not allow_lossy and any(it.reason is Reason.MIGRATION_LOSSY for it in warnings):
+    losses = [it for it in warnings if it.reason is Reason.MIGRATION_LOSSY]
+    if losses and not allow_lossy:
+        flag = "--allow-shell" if all(map(is_shell_warning, losses)) else "--allow-lossy"
         message = "nothing was migrated, because the conversion drops settings or widens access"
-        print_error(message, "review the warnings above, then pass `--allow-lossy`")
+        print_error(message, f"review the warnings above, then pass `{flag}`")
         raise SystemExit(ExitCode.FINDINGS)
     if not dry_run:
         write_edits(migration.edits, recovery_file)
@@ -101,9 +113,12 @@ def _print_findings(migration: Migration, options: CliOptions) -> None:
     roots = {it.root.directory: it.root for it in migration.findings}
     for directory, root in roots.items():
         diagnostics = [it.diagnostic for it in migration.findings if it.root.directory == directory]
-        # One missing object can affect every Agent, and is reported only once.
+        # A missing object or the stock runtime's shell can affect every Agent, and is reported only once.
         unique = {
-            (it.message, None if it.is_error and it.object else (it.source, it.field)): it
+            (
+                it.message,
+                None if (it.is_error and it.object) or is_shell_warning(it) else (it.source, it.field),
+            ): it
             for it in diagnostics
         }
         report = RootReport(root, (), list(unique.values()), ())

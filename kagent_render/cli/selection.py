@@ -15,6 +15,7 @@ from kagent_render.cli.progress import show_progress
 from kagent_render.cli.report import print_diagnostics, print_json
 from kagent_render.common.console import ExitCode, use_color
 from kagent_render.common.diagnostics.model import AgentNames, PairRef, deduplicate
+from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.text import Style, printable
 from kagent_render.common.diagnostics.wording import suggest_sorted_name
 from kagent_render.common.errors import RenderError
@@ -22,7 +23,7 @@ from kagent_render.compiler.output.layout import Owner
 from kagent_render.compiler.prepare import Preparation
 from kagent_render.pipeline.check import prepare_root
 from kagent_render.pipeline.results import RootReport
-from kagent_render.pipeline.roots import Root, open_roots
+from kagent_render.pipeline.roots import Root, open_existing_roots, open_roots
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,11 +35,18 @@ class Selection:
     agents: Mapping[Owner, str]
 
     @property
+    def title(self) -> str:
+        """The name that tells the project apart from the others."""
+        return self.root.assumed or os.path.relpath(self.root.directory)
+
+    @property
     def report(self) -> RootReport:
-        """The errors of the project and of the selected agents. Warnings are left to `render` and `check`."""
+        """The errors of the project and of the selected agents, and the warnings about omitted agents."""
         general = (item for item in self.preparation.all_diagnostics if item.pair is None)
-        own = (item for it in self.preparation.pairs if it.pair in self.agents for item in it.diagnostics)
-        errors = deduplicate([item for item in (*general, *own) if item.is_error])
+        own = (item for it in self.preparation.outcomes if it.pair in self.agents for item in it.diagnostics)
+        errors = deduplicate(
+            [item for item in (*general, *own) if item.is_error or item.reason is Reason.AGENT_NOT_COMPILED]
+        )
         return RootReport(self.root, (), [*self.root.diagnostics, *errors], ())
 
 
@@ -51,7 +59,7 @@ def select_agents(options: CliOptions, arguments: Sequence[str]) -> list[Selecti
         RenderError: An argument is neither an agent nor a directory.
     """
     paths = [Path(text) for text in arguments if Path(text).is_dir()] or [options.path]
-    roots = {root.directory: root for path in paths for root in open_roots(replace(options, path=path))}
+    roots = {(it.directory, it.assumed): it for path in paths for it in _open(replace(options, path=path))}
     projects = [_compile(root, options) for root in roots.values()]
     known = {owner: name for project in projects for owner, name in project.agents.items()}
     selected: set[Owner] = set()
@@ -67,6 +75,14 @@ def select_agents(options: CliOptions, arguments: Sequence[str]) -> list[Selecti
     ]
 
 
+def _open(options: CliOptions) -> list[Root]:
+    if roots := open_existing_roots(options):
+        return roots
+    from kagent_render.migrate.adopt import assume_roots  # slow to import
+
+    return assume_roots(options) or open_roots(options)
+
+
 def _compile(root: Root, options: CliOptions) -> Selection:
     if root.config is None:
         report = RootReport(root, (), root.diagnostics, (), aborted=True)
@@ -77,7 +93,7 @@ def _compile(root: Root, options: CliOptions) -> Selection:
         sys.exit(ExitCode.USAGE)
     with show_progress(options) as progress:
         preparation = prepare_root(root, root.config, options, progress)
-    pairs = [outcome.pair for outcome in preparation.pairs]
+    pairs = [outcome.pair for outcome in preparation.outcomes]
     owners: list[Owner] = [*pairs, *(outcome.ref for outcome in preparation.agents.outcomes)]
     names = AgentNames(pairs)
     return Selection(root, preparation, {owner: names.format(owner) for owner in owners})
@@ -103,7 +119,7 @@ def print_projects(
     style = Style(color)
     for index, project in enumerate(projects):
         if len(projects) > 1 and project.agents:
-            click.echo(style.bold(f"# {printable(os.path.relpath(project.root.directory))}"), color=color)
+            click.echo(style.bold(f"# {printable(project.title)}"), color=color)
         for line in lines(index, style):
             click.echo(line, color=color)
     if not any(project.agents for project in projects):

@@ -16,16 +16,24 @@ from kagent_render.cli.selection import Selection, print_projects, select_agents
 from kagent_render.common.diagnostics.text import Style, printable
 from kagent_render.common.diagnostics.wording import plural
 from kagent_render.compiler.capabilities import Capability, CapabilityValue, format_capability
+from kagent_render.compiler.v0.agents import V0Agent
 from kagent_render.manifests.source_identity import abbreviate_hashes
 from kagent_render.pipeline.results import exit_code_for
 from kagent_render.review import topics
-from kagent_render.review.description import describe_pair, describe_platform_agent
+from kagent_render.review.description import describe_pair, describe_platform_agent, describe_v0_agent
 from kagent_render.review.facts import REDACTED
 
 _VALUE_COLUMN: Final = 17
 _PROMPT_LINES: Final = 4
+_UNKNOWN: Final = "not in the project"
 _TITLES: Final = {topic.name: topic.title for topic in topics.TOPICS}
-_NOTABLE_SETTINGS: Final = (topics.COMMAND.name, topics.MEMORY.name, topics.TLS.name, topics.VARIABLE.name)
+_NOTABLE_SETTINGS: Final = (
+    topics.COMMAND.name,
+    topics.MEMORY.name,
+    topics.TLS.name,
+    topics.VARIABLE.name,
+    topics.POD_VOLUME.name,
+)
 """The settings that are shown without `--verbose`."""
 
 _Json = dict[str, Any]
@@ -55,19 +63,22 @@ def command(options: CliOptions, arguments: tuple[str, ...]) -> None:
 
 def _describe(project: Selection) -> Iterator[_Json]:
     """Yield the JSON for each selected agent. One that does not compile is described as far as possible."""
-    preparation, directory = project.preparation, project.root.prefix or "."
-    for outcome in preparation.pairs:
-        if outcome.pair in project.agents:
+    preparation, directory = project.preparation, project.root.assumed or project.root.prefix or "."
+    for outcome in (it for it in preparation.outcomes if it.pair in project.agents):
+        if isinstance(outcome, V0Agent):
+            details = describe_v0_agent(outcome) if outcome.members[0].document else {}
+        else:
             compiled = outcome.compiled or outcome.attempted
-            yield {
-                "kind": "Agent",
-                "name": project.agents[outcome.pair],
-                "project": directory,
-                "namespace": outcome.pair.namespace,
-                "harness": outcome.pair.harness,
-                "valid": outcome.compiled is not None,
-                **(describe_pair(compiled, preparation.policy) if compiled else {}),
-            }
+            details = describe_pair(compiled, preparation.policy) if compiled else {}
+        yield {
+            "kind": "Agent",
+            "name": project.agents[outcome.pair],
+            "project": directory,
+            "namespace": outcome.pair.namespace,
+            "harness": outcome.pair.harness,
+            "valid": outcome.compiled is not None,
+            **details,
+        }
     for platform in preparation.agents.outcomes:
         if platform.ref in project.agents:
             yield {
@@ -100,7 +111,9 @@ def _format_agent(agent: _Json, style: Style, verbose: bool) -> Iterator[str]:
         rows = [*_member_rows(member, verbose), *_boundary_rows(boundaries.get(path))]
         rows.append(("Settings", _format_settings(member["settings"], verbose)))
         if path:
-            runtime = "its own runtime" if path in boundaries else "its parent's runtime, Secrets and hosts"
+            runtime = (
+                "its own runtime" if member["boundary"] == path else "its parent's runtime, Secrets and hosts"
+            )
             note = style.dim(f"{member['isolation']}: uses {runtime}")
             yield from ("", f"  {style.bold(f'Sub-agent {printable(path)}')}  {note}")
         else:
@@ -112,7 +125,7 @@ def _member_rows(member: _Json, verbose: bool) -> Iterator[_Row]:
     yield "Description", member["description"].splitlines()
     if model := member["model"]:
         endpoint = f" at {model['endpoint']}" if model["endpoint"] else ""
-        yield "Model", [f"{model['name']} ({model['provider']}{endpoint})"]
+        yield "Model", [f"{model['name']} ({model['provider'] or _UNKNOWN}{endpoint})"]
     prompt = member["prompt"].strip().splitlines()
     if not verbose and len(prompt) > _PROMPT_LINES + 1:
         prompt[_PROMPT_LINES:] = [f"… {plural(len(prompt) - _PROMPT_LINES, 'more line')} with -v"]
@@ -122,7 +135,7 @@ def _member_rows(member: _Json, verbose: bool) -> Iterator[_Row]:
 
 
 def _format_server(server: _Json) -> Iterator[str]:
-    yield f"{server['name']} at {server['url']}"
+    yield f"{server['name']} at {server['url']}" if server["url"] else f"{server['name']} ({_UNKNOWN})"
     for approval, prefix in ((False, ""), (True, "with approval: ")):
         names = [tool["name"] for tool in server["tools"] if tool["requireApproval"] is approval]
         if names:
@@ -140,12 +153,15 @@ def _boundary_rows(boundary: _Json | None) -> Iterator[_Row]:
 def _format_secret(secret: _Json) -> str:
     hosts = dict.fromkeys(header["host"] for header in secret["headers"])
     use = f"sent to {', '.join(hosts)}" if hosts else f"in {', '.join(secret['variables'])}"
-    return f"{secret['name']}/{secret['key']} {use}"
+    return f"{secret['name']}/{secret['key']}" + (f" {use}" if hosts or secret["variables"] else "")
 
 
 def _runtime_rows(agent: _Json, verbose: bool) -> Iterator[_Row]:
     runtime = agent["runtime"]
     image = [abbreviate_hashes(agent["image"])] if agent["image"] else []
+    if runtime is None:  # kagent 0.x has no Harnesses.
+        yield "Image", image
+        return
     yield "Harness", [f"{agent['harness']} ({agent['variant']}, {runtime['name']})", *image]
     marks = {True: "", False: " (unsupported)", None: " (unproven)"}
     needs = [name + marks[met] for name, met in runtime["requirements"].items() if verbose or not met]
@@ -178,7 +194,7 @@ def _format_platform_agent(agent: _Json, style: Style, verbose: bool) -> Iterato
 
 def _format_settings(settings: Iterable[_Json], verbose: bool) -> Iterator[str]:
     for setting in settings:
-        if verbose or setting["topic"] in _NOTABLE_SETTINGS:
+        if verbose or setting["topic"] in _NOTABLE_SETTINGS or setting["name"].endswith("serviceAccountName"):
             name = f"{_TITLES[setting['topic']]} {setting['name']}".strip()
             value = abbreviate_hashes(" ".join(setting["value"].split()))
             yield name if value in ("", REDACTED) else f"{name}: {value}"

@@ -57,6 +57,9 @@ from kagent_render.compiler.usage import (
     find_invalid_harnesses,
     find_invalid_templates,
 )
+from kagent_render.compiler.v0.agents import V0Agent
+from kagent_render.compiler.v0.agents import compile_agents as compile_v0_agents
+from kagent_render.compiler.v0.preview import add_templates
 from kagent_render.manifests.config import EntryPoint, RenderConfig
 from kagent_render.manifests.decoding import DecodedDocument, decode_document, decode_documents
 from kagent_render.manifests.external import STAND_IN_PATH, is_stand_in
@@ -70,6 +73,7 @@ from kagent_render.manifests.hub import (
 )
 from kagent_render.manifests.paths import has_valid_path
 from kagent_render.manifests.toolpins import NO_PINS, ToolPins
+from kagent_render.manifests.v0 import FIRST_VERSION
 
 if TYPE_CHECKING:
     from kagent_render.compiler.skills import Packages
@@ -113,11 +117,17 @@ class Preparation:
     records: RecordSet
     agents: PlatformAgents
     entrypoints: tuple[EntryPoint, ...] = ()
+    v0_agents: tuple[V0Agent, ...] = ()
 
     @property
     def inventory(self) -> Inventory:
         """The Harnesses, AgentTemplates and other objects that were parsed from the manifests."""
         return self.digested.inventory
+
+    @property
+    def outcomes(self) -> tuple[PairOutcome | V0Agent, ...]:
+        """The pairs, followed by the kagent 0.x agents."""
+        return (*self.pairs, *self.v0_agents)
 
     @property
     def failed(self) -> bool:
@@ -158,6 +168,13 @@ def prepare(
         diagnose: Returns the diagnostics of a pair's boundaries. Callers can pass a caching version.
     """
     decoded, diagnostics = decode_documents(documents, decode_one)
+    v0_agents: tuple[V0Agent, ...] = ()
+    if config.locks_only or config.replaces_runtimes:
+        v0_agents = tuple(compile_v0_agents(documents, strict=strict))
+        diagnostics = [it for it in diagnostics if not _is_about_v0_support(it)]
+    if config.replaces_runtimes:
+        decoded, omitted = add_templates(decoded, v0_agents)
+        diagnostics, v0_agents = [*diagnostics, *omitted], ()
     if config.preview:
         decoded, renamed = use_localhost(decoded)
         diagnostics += renamed
@@ -190,8 +207,19 @@ def prepare(
         compile_pair(graph, resolutions[graph.candidate.pair.namespace], context)
         for graph in _mark_blocked(graphs, resolutions, config, diagnostics, block_all=bool(records.errors))
     )
-    combined = deduplicate([*diagnostics, *(diagnostic for pair in pairs for diagnostic in pair.diagnostics)])
-    return Preparation(tuple(documents), digested, policy, pairs, tuple(combined), records, agents)
+    outcomes: tuple[PairOutcome | V0Agent, ...] = (*pairs, *v0_agents)
+    combined = deduplicate([*diagnostics, *(diagnostic for it in outcomes for diagnostic in it.diagnostics)])
+    return Preparation(
+        tuple(documents), digested, policy, pairs, tuple(combined), records, agents, v0_agents=v0_agents
+    )
+
+
+def _is_about_v0_support(diagnostic: Diagnostic) -> bool:
+    """Return whether a diagnostic says only that the other targets do not support a kagent 0.x object."""
+    is_first_version = diagnostic.object is not None and diagnostic.object.api_version == FIRST_VERSION
+    return diagnostic.reason is Reason.AGENT_NOT_COMPILED or (
+        diagnostic.reason is Reason.UNSUPPORTED_VERSION and is_first_version and not diagnostic.is_error
+    )
 
 
 def _prepare_agents(

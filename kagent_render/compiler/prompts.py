@@ -112,7 +112,12 @@ def _render(text: str, template: AgentTemplate, sources: dict[str, str]) -> tupl
     # Most prompts are plain text, so import the template engine only when needed.
     from kagent_render.compiler.gotemplate.exec import TemplateContext, parse_template
 
-    context = TemplateContext(template.name, template.namespace, template.description, tool_names(template))
+    context: TemplateContext = {
+        "AgentTemplateName": template.name,
+        "AgentTemplateNamespace": template.namespace,
+        "Description": template.description,
+        "ToolNames": tool_names(template),
+    }
     rendering = parse_template(text).render(context, sources)
     return rendering.text, rendering.included
 

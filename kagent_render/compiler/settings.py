@@ -14,17 +14,24 @@ from kagent_render.compiler.policy import Policy
 from kagent_render.compiler.targets import ateapi_v1, kagent_v1
 from kagent_render.compiler.targets.base import Setting
 from kagent_render.compiler.targets.registry import get_target
-from kagent_render.manifests.config import DEFAULT_TOOLS_URL, SNAPSHOT_LOCATION_GATE, TARGETS, RenderConfig
+from kagent_render.manifests.config import (
+    DEFAULT_TOOLS_URL,
+    LOCK_ONLY_TARGETS,
+    SNAPSHOT_LOCATION_GATE,
+    TARGETS,
+    RenderConfig,
+)
 from kagent_render.manifests.hub import Harness, Inventory
 
 
 def build_policy(config: RenderConfig) -> Policy:
     """Extract the settings that the compiler needs from a RenderConfig."""
     # Behind the egress gateway, DNS answers only for full names.
-    suffix = SERVICE_SUFFIX if get_target(config.target or "").INJECTS_CREDENTIALS else ""
+    target = kagent_v1.TARGET if config.locks_only else config.target or ""
+    suffix = SERVICE_SUFFIX if get_target(target).INJECTS_CREDENTIALS else ""
     tools_url, gates = config.tools_url, config.substrate.preview_gates
     return Policy(
-        target=config.target or "",
+        target=target,
         controller_name=config.controller.name,
         controller_namespace=config.controller.namespace,
         tools_url=append_to_host(tools_url, suffix) if tools_url == DEFAULT_TOOLS_URL else tools_url,
@@ -64,7 +71,7 @@ def check_config(config: RenderConfig) -> Iterator[Diagnostic]:
             f"set `spec.target` to {format_choices(TARGETS)}",
         )
         return
-    target_api, substrate = get_target(config.target), config.substrate
+    target_api, substrate = get_target(build_policy(config).target), config.substrate
     if needs_pause_image(config.target) and substrate.pause_image is None:
         yield _config_error(
             config,
@@ -106,7 +113,7 @@ def _check_addresses(config: RenderConfig) -> Iterator[Diagnostic]:
 
 def needs_pause_image(target: str | None) -> bool:
     """Return True if this Substrate API version requires `spec.substrate.pauseImage` to be set."""
-    return Setting.PAUSE_IMAGE in get_target(target or "").SETTINGS
+    return target not in LOCK_ONLY_TARGETS and Setting.PAUSE_IMAGE in get_target(target or "").SETTINGS
 
 
 def check_harness(harness: Harness, policy: Policy) -> Iterator[Diagnostic]:

@@ -21,6 +21,7 @@ from kagent_render.compiler.tree.attachment import (
     find_candidates,
     resolve_pairs,
 )
+from kagent_render.compiler.v0.agents import compile_agents
 from kagent_render.manifests.decoding import DecodedDocument, decode_document, decode_documents
 from kagent_render.manifests.hub import KAGENT_V1, AgentTemplate, ArtifactSource, Inventory, LabelSelector
 from kagent_render.manifests.objects import PRIMARY_KINDS
@@ -36,6 +37,7 @@ def find_declared_owners(documents: Sequence[Document]) -> set[Owner]:
         inventory, find_invalid_templates(documents, inventory), find_invalid_harnesses(documents, inventory)
     )
     owners: set[Owner] = {candidate.pair for candidate in candidates}
+    owners |= {agent.pair for agent in compile_agents(documents)}
     owners |= {PlatformAgentRef(*key) for key in inventory.platform_agents}
     owners |= {
         PlatformAgentRef(namespace, name)

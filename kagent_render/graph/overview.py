@@ -17,6 +17,8 @@ from kagent_render.compiler.prepare import PairOutcome, Preparation
 from kagent_render.compiler.providers import Provider
 from kagent_render.compiler.resolve import ResolvedTemplate
 from kagent_render.compiler.settings import effective_image, needs_pause_image
+from kagent_render.compiler.v0.agents import Member, V0Agent
+from kagent_render.compiler.v0.lock import pin_skills
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.hub import (
     Agent,
@@ -34,6 +36,8 @@ from kagent_render.manifests.hub import (
     Origin,
     SecretKeyRef,
 )
+from kagent_render.manifests.objects import get_list
+from kagent_render.manifests.source_identity import parse_safe_identity
 from kagent_render.pipeline.results import derive_conditions
 
 ALL_TOOLS = "all tools"
@@ -109,7 +113,10 @@ class RuntimeView:
 
 @dataclass(frozen=True, slots=True)
 class HarnessView:
-    """A pair's Harness. `variant` is empty if the Harness is missing or invalid."""
+    """A pair's Harness. `variant` is empty if the Harness is missing or invalid.
+
+    A kagent 0.x agent has no Harness, so `name` is empty too.
+    """
 
     name: str
     variant: str = ""
@@ -210,7 +217,11 @@ class Overview:
 def build_overview(preparation: Preparation, config: RenderConfig, names: Mapping[Owner, str]) -> Overview:
     """Build the overview of the pairs and PlatformAgents in `names`, which has their display names."""
     return Overview(
-        tuple(_pair_view(it, preparation) for it in preparation.pairs if it.pair in names),
+        tuple(
+            _v0_view(it) if isinstance(it, V0Agent) else _pair_view(it, preparation)
+            for it in preparation.outcomes
+            if it.pair in names
+        ),
         tuple(_platform_view(it, preparation) for it in preparation.agents.outcomes if it.ref in names),
         config.document.path,
         tuple(image_dependency(_pause_image(config))),
@@ -270,6 +281,45 @@ def _pair_view(outcome: PairOutcome, preparation: Preparation) -> PairView:
         _runtime_views(outcome, compiled),
         agent.document.path if (agent := outcome.graph.candidate.agent) else None,
     )
+
+
+def _v0_view(agent: V0Agent) -> PairView:
+    return PairView(
+        agent.pair,
+        "" if agent.compiled else _failure_reason(agent.diagnostics, blocked=False),
+        HarnessView(""),
+        tuple(
+            AgentView(
+                it.path,
+                it.path.rpartition("/")[2] or it.name,
+                it.name,
+                Isolation.DEDICATED if it.path else Isolation.SHARED,
+                it.path.rpartition("/")[0] if it.path else None,
+                it.path,
+                it.document.path if it.document else "",
+                _merge_duplicates(_v0_dependencies(it)),
+                it.document.ref.kind if it.document else "Agent",
+            )
+            for it in agent.members
+        ),
+        tuple(RuntimeView(it.path) for it in agent.members),
+    )
+
+
+def _v0_dependencies(member: Member) -> Iterator[Dependency]:
+    yield from image_dependency(member.image)
+    for use in (it for it in member.uses if it.referrer is member.document and "agent" not in it.tool):
+        tools = tuple(get_list(use.tool, "mcpServer", "toolNames") or [ALL_TOOLS]) if use.is_server else ()
+        indirect = (it for it in member.uses if it.referrer in use.definitions)
+        for it, details, through in (
+            (use, tools, ""),
+            *((it, (), f"{use.kind}/{use.name}") for it in indirect),
+        ):
+            path = it.definitions[0].path if it.definitions else None
+            yield Dependency(it.kind, it.name, details, it.keys, through, path)
+    for artifact in pin_skills(member):
+        if source := parse_safe_identity(dict(artifact.source)):
+            yield _artifact(source, (artifact.skills[0].name,))
 
 
 def _harness_view(outcome: PairOutcome, preparation: Preparation) -> HarnessView:

@@ -26,9 +26,15 @@ DEFAULT_OUTPUT: Final = "rendered"
 DEFAULT_TOOLS_URL: Final = "https://kagent-apply.kagent:8085"
 
 CONTROLLER_TARGET: Final = "kagent/v1"
-"""The target for agents that kagent's controller runs."""
+"""The target for agents that kagent 1.0's controller runs."""
 
-TARGETS: Final = ("ateapi/v1", CONTROLLER_TARGET, "ate.dev/v1alpha1")
+V0_TARGET: Final = "kagent/v0"
+"""The target for agents that the controller of kagent 0.9 or 0.10 runs."""
+
+LOCK_ONLY_TARGETS: Final = (CONTROLLER_TARGET, V0_TARGET)
+"""The targets on which the cluster gets the source manifests. Both compile the agents of both APIs."""
+
+TARGETS: Final = ("ateapi/v1", *LOCK_ONLY_TARGETS, "ate.dev/v1alpha1")
 """Valid values of `spec.target`."""
 
 SNAPSHOT_LOCATION_GATE: Final = "PerTemplateSnapshotLocation"
@@ -219,7 +225,7 @@ class RenderConfig:
     @property
     def locks_only(self) -> bool:
         """Whether kagent's controller runs the agents, so that no ActorTemplates are rendered."""
-        return self.target == CONTROLLER_TARGET
+        return self.target in LOCK_ONLY_TARGETS
 
 
 def find_roots(reader: Reader, directory: str = "") -> tuple[str, ...]:

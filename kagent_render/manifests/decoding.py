@@ -195,7 +195,7 @@ def _decode_supporting(
 
 
 def _decode_primary(document: Document, kind_version: KindVersion) -> DecodedDocument:
-    if errors := _check_not_encrypted(document) + _check_variables(document) + _check_secret_names(document):
+    if errors := _check_not_encrypted(document) + check_variables(document) + _check_secret_names(document):
         return DecodedDocument(document, None, errors)
     errors = list(
         _check_envelope(
@@ -208,7 +208,13 @@ def _decode_primary(document: Document, kind_version: KindVersion) -> DecodedDoc
     return DecodedDocument(document, kind_version.convert(document, spec, validated), diagnostics)
 
 
-def _check_variables(document: Document) -> list[Diagnostic]:
+def check_readable(document: Document) -> list[Diagnostic]:
+    """Report an object that is encrypted, or whose name, namespace or labels are invalid."""
+    envelope = (it for it in _check_envelope(document) if it.reason is Reason.INVALID_SPEC)
+    return [*_check_not_encrypted(document), *envelope]
+
+
+def check_variables(document: Document) -> list[Diagnostic]:
     """Report the Flux variables in an object whose values are unknown."""
     unresolved = document.locator.unresolved if isinstance(document.locator, BuildOrigin) else ()
     hint = "set it in `postBuild.substitute` or in a ConfigMap in Git, or write `$${` for a literal `${`"
@@ -235,16 +241,11 @@ def _check_not_encrypted(document: Document) -> list[Diagnostic]:
 
 def _foreign_agent_warning(document: Document) -> Diagnostic:
     ref = document.ref
-    fix = {
-        ("kagent.dev/v1alpha2", "Agent"): "convert it with `kagent-render migrate`",
-        ("kagent.dev/v1alpha1", "Agent"): "rewrite it as `kagent.dev/v1alpha2`, which `migrate` converts",
-        (KAGENT_V1, "SandboxTemplate"): "review its image and EgressPolicies yourself",
-    }.get((ref.api_version, ref.kind), "rewrite it as an `api.kagent.dev/v1alpha3` Agent")
     return document.diagnostic(
         Reason.AGENT_NOT_COMPILED,
         ("kind",),
         f"{ref.kind} `{ref.name}` of `{ref.api_version}` is not compiled, locked or reviewed",
-        hint=f"{fix}, or exclude the file in `spec.sources`",
+        hint="use the target `kagent/v0`, run `kagent-render migrate`, or exclude the file in `spec.sources`",
         severity=Severity.WARNING,
     )
 
@@ -454,7 +455,7 @@ def _check_annotations(document: Document, annotations: object) -> Iterator[Diag
 
 
 def _decode_config_map(document: Document) -> ConfigMap | list[Diagnostic]:
-    if errors := _check_not_encrypted(document) + _check_variables(document):
+    if errors := _check_not_encrypted(document) + check_variables(document):
         return errors
     data, binary = _read_data_field(document, "data"), _read_data_field(document, "binaryData")
     errors = _check_string_values(document, ("data",), data) + _check_string_values(

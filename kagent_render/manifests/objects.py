@@ -22,6 +22,7 @@ PRIMARY_KINDS: Final = frozenset(
             ("kagent.dev", kind)
             for kind in ("Harness", "AgentTemplate", "ModelConfig", "RemoteMCPServer", "MCPServer")
         ),
+        *(("kagent.dev", kind) for kind in ("ToolServer", "Memory")),  # only `v1alpha1` Agents use these
         *(
             ("api.kagent.dev", kind)
             for kind in (
@@ -119,7 +120,8 @@ def find_config_map_names(documents: Iterable[Document]) -> set[str]:
         text
         for document in filter(is_primary, documents)
         for field, text in walk_fields(document.value.get("spec"))
-        if field[-1:] == ("name",) and any(str(key).endswith(("From", "dataSources")) for key in field)
+        if field[-1:] == ("name",)
+        and any(str(key).endswith(("From", "dataSources", "volumes")) for key in field)
     }
 
 
@@ -138,6 +140,11 @@ def as_list(value: object) -> list[Any]:
     return value if isinstance(value, list) else []
 
 
+def get_list(value: Any, *field: str | int) -> list[Any]:
+    """Return the list at a path in unvalidated data, or an empty list if there is none."""
+    return as_list(get_field(value, *field))
+
+
 def as_mapping(value: object) -> Mapping[str, Any]:
     """Return `value` if it is a mapping, or else an empty mapping."""
     return value if isinstance(value, dict) else {}
@@ -154,7 +161,7 @@ def walk_fields(value: object, field: FieldPath = ()) -> Iterator[tuple[FieldPat
 
 def suggest_kind(group: str, kind: str) -> str | None:
     """Return the supported kind that `kind` is likely a typo of, such as `Harness` for `Harnes`, or None."""
-    kinds = (*PRIMARY_KINDS, ("kagent.dev", "Agent"))  # `migrate` converts kagent 0.x Agents
+    kinds = (*PRIMARY_KINDS, ("kagent.dev", "Agent"))
     if len(kind) > _MAX_KIND_LENGTH or (group, kind) in kinds:
         return None
     known = sorted(name for known_group, name in kinds if known_group == group)
@@ -162,7 +169,7 @@ def suggest_kind(group: str, kind: str) -> str | None:
 
 
 def is_foreign_agent(group: str, kind: str) -> bool:
-    """Return whether this is a kagent agent kind that the renderer does not compile, such as a 0.x Agent.
+    """Return whether this is an agent kind that only lock-only targets compile, such as a 0.x Agent.
 
     SandboxTemplates count too, because agents can run code in sandboxes that have their own egress.
     """

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import itertools
-import os
 import posixpath
 import re
 from collections import defaultdict
@@ -18,15 +17,34 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.document import Document
-from kagent_render.common.fs import CONFIG_FILE
-from kagent_render.manifests.config import DEFAULT_OUTPUT, EntryPoint, EntryPointConfig
+from kagent_render.common.fs import CONFIG_FILE, MemoryFiles
+from kagent_render.manifests.config import (
+    CONTROLLER_TARGET,
+    DEFAULT_OUTPUT,
+    LOCK_ONLY_TARGETS,
+    V0_TARGET,
+    EntryPoint,
+    EntryPointConfig,
+)
 from kagent_render.manifests.external import is_external
-from kagent_render.manifests.objects import find_config_map_names, get_field, is_primary, walk_fields
+from kagent_render.manifests.objects import (
+    find_config_map_names,
+    get_field,
+    is_foreign_agent,
+    is_primary,
+    walk_fields,
+)
 from kagent_render.manifests.paths import CONFIG_API_VERSION, CONFIG_KIND
+from kagent_render.manifests.renderconfig import read_config
 from kagent_render.manifests.syntax import is_dns_label
-from kagent_render.migrate.fields import OLD_GROUP, OLD_VERSION
+from kagent_render.manifests.v0 import (
+    OLD_GROUP,
+    OLD_VERSION,
+)
+from kagent_render.migrate.fields import NEW_GROUP
 from kagent_render.migrate.generated import SUBSTRATE_PLACEHOLDERS
 from kagent_render.migrate.rewrite import format_document
+from kagent_render.pipeline.options import RunOptions
 from kagent_render.pipeline.roots import Root, open_directory
 from kagent_render.sources.checkout import CHART_FILE, is_within, parent_paths
 from kagent_render.sources.discovery import Sources, discover_sources
@@ -36,7 +54,7 @@ from kagent_render.sources.parsing import mentions_agent, mentions_deployer
 _DEFAULT_NAMESPACE: Final = "kagent"
 _ZEROS: Final = "0" * 64
 _VARIANTS: Final = ("kagent", "python", "claude", "codex")
-_AGENT_IN_TEMPLATE: Final = re.compile(rb"""^kind: ["']?Agent\b""", re.MULTILINE)
+_AGENT_IN_TEMPLATE: Final = re.compile(rb"""^kind: ["']?(Sandbox)?Agent\b""", re.MULTILINE)
 
 
 @dataclass(frozen=True)
@@ -50,7 +68,7 @@ class Survey:
             directory, and the Helm charts that define agents.
         diagnostics: The files and entry points that could not be read or built.
         namespace: The namespace for objects that have none, or None if no default is needed.
-        has_chart_agents: Whether a Helm template defines an Agent, even if its chart cannot be built.
+        chart_agents: The group and kind of the agents in Helm templates, even if they cannot be built.
     """
 
     root: Root
@@ -58,7 +76,7 @@ class Survey:
     entrypoints: Sequence[EntryPoint]
     diagnostics: Sequence[Diagnostic]
     namespace: str | None
-    has_chart_agents: bool = False
+    chart_agents: frozenset[tuple[str, str]] = frozenset()
 
     @property
     def agents(self) -> list[Document]:
@@ -72,13 +90,16 @@ class Survey:
 
     @property
     def target(self) -> str:
-        """The target to propose: `kagent/v1` if there are Agents and no `kagent.dev` Harnesses.
+        """The target to propose: the lock-only one for the API of the agents, or else `ateapi/v1`.
 
-        kagent's controller cannot run those Harnesses. In all other cases, the target is `ateapi/v1`.
+        kagent's controller cannot run `kagent.dev` Harnesses, so these need `ateapi/v1` too.
         """
-        kinds = {(it.ref.group, it.ref.kind) for it in self.objects}
-        has_agents = self.has_chart_agents or any(kind == "Agent" for _, kind in kinds)
-        return "kagent/v1" if has_agents and (OLD_GROUP, "Harness") not in kinds else "ateapi/v1"
+        kinds = {(it.ref.group, it.ref.kind) for it in self.objects} | self.chart_agents
+        if (OLD_GROUP, "Harness") in kinds:
+            return "ateapi/v1"
+        if (NEW_GROUP, "Agent") in kinds:
+            return CONTROLLER_TARGET
+        return V0_TARGET if any(itertools.starmap(is_foreign_agent, kinds)) else "ateapi/v1"
 
     @cached_property
     def environments(self) -> dict[str, list[EntryPoint]]:
@@ -127,7 +148,11 @@ class Survey:
         names = itertools.chain(
             [DEFAULT_OUTPUT], (f"rendered-agents{f'-{n}' if n else ''}" for n in itertools.count())
         )
-        return next(it for it in names if not os.path.lexists(self.root.directory / directory / it))
+        listing = self.root.files.files(hidden=True, without=(".git",))
+        paths = (*listing.paths, *(it.path for it in listing.skipped))
+        return next(
+            it for it in names if not any(is_within(path, posixpath.join(directory, it)) for path in paths)
+        )
 
 
 def survey_directory(path: Path, namespace: str | None) -> Survey | None:
@@ -138,8 +163,35 @@ def survey_directory(path: Path, namespace: str | None) -> Survey | None:
     Raises:
         RenderError: Deployers conflict in a way that projects in this directory cannot resolve.
     """
-    root = open_directory(path)
-    if not path.is_dir() or root.config is None:
+    survey = _survey(open_directory(RunOptions(path)), namespace) if path.is_dir() else None
+    if survey:
+        _check_separable(survey.entrypoints)
+    return survey
+
+
+def assume_roots(options: RunOptions) -> list[Root]:
+    """Open `options.path` with the configurations that `init` would write. Return [] if it has no agents.
+
+    kagent 0.x agents get a single project, in which each environment's definition is an agent of its own.
+    An agent then keeps its name when a change makes two environments differ.
+    """
+    root = open_directory(options)
+    survey = _survey(root, options.namespace) if options.path.is_dir() or options.revision else None
+    if survey is None:
+        return []
+    environments = survey.environments
+    if survey.target == V0_TARGET:
+        environments = {"": list(_merge_nested(survey.entrypoints))}
+    roots = []
+    for name, entrypoints in environments.items():
+        text, _ = propose_config(survey, "", survey.target, entrypoints)
+        config, diagnostics = read_config(MemoryFiles({CONFIG_FILE: text.encode()}))
+        roots.append(replace(root, config=config, diagnostics=tuple(diagnostics), assumed=name))
+    return roots
+
+
+def _survey(root: Root, namespace: str | None) -> Survey | None:
+    if root.config is None:
         return None
     config = root.config
 
@@ -152,9 +204,8 @@ def survey_directory(path: Path, namespace: str | None) -> Survey | None:
     sources = read()
     if listed := _list_outside_deployers(root, sources):
         sources = read(entrypoints=listed)
-    _check_separable(sources.entrypoints)
     objects = [*filter(is_primary, sources.documents), *_read_unbuilt(root, sources)]
-    has_chart_agents = False
+    chart_agents: frozenset[tuple[str, str]] = frozenset()
     entrypoints, diagnostics = list(sources.entrypoints), list(sources.diagnostics)
     used = sorted(it.ref.namespace for it in objects if it.ref.namespace and is_dns_label(it.ref.namespace))
     if sources.charts or not all(it.ref.namespace for it in objects):
@@ -165,7 +216,10 @@ def survey_directory(path: Path, namespace: str | None) -> Survey | None:
         diagnostics += (it for it in built.diagnostics if it.is_error and it not in sources.diagnostics)
         files = (root.checkout.to_repository(path) for it in built.entrypoints for path in it.inputs)
         texts = filter(mentions_agent, map(root.checkout.peek, filter(root.checkout.find_chart, files)))
-        has_chart_agents = any(map(_AGENT_IN_TEMPLATE.search, texts))
+        chart_agents = frozenset(
+            (NEW_GROUP if NEW_GROUP.encode() in it else OLD_GROUP, "Agent")
+            for it in filter(_AGENT_IN_TEMPLATE.search, texts)
+        )
         charts = [it for it in built.entrypoints if any(map(is_primary, it.documents))]
         # A `file://` dependency is built as part of the chart that depends on it.
         for chart in (it for it in charts if not any(it.inputs < other.inputs for other in charts)):
@@ -173,7 +227,7 @@ def survey_directory(path: Path, namespace: str | None) -> Survey | None:
             objects += filter(is_primary, chart.documents)
             diagnostics = [it for it in diagnostics if not (it.source and it.source.path in chart.inputs)]
     may_hide_agents = any(it.is_error or it.reason is Reason.AGENT_NOT_COMPILED for it in diagnostics)
-    survey = Survey(root, objects, entrypoints, diagnostics, namespace, has_chart_agents)
+    survey = Survey(root, objects, entrypoints, diagnostics, namespace, chart_agents)
     return survey if objects or may_hide_agents else None
 
 
@@ -241,16 +295,18 @@ def _is_outside(entry: EntryPoint) -> bool:
     return entry.path.startswith("../")
 
 
-def propose_config(survey: Survey, directory: str, target: str) -> tuple[str, list[str]]:
-    """Return the RenderConfig for one of `survey.environments`, and the settings that are placeholders."""
+def propose_config(
+    survey: Survey, directory: str, target: str, entrypoints: Sequence[EntryPoint]
+) -> tuple[str, list[str]]:
+    """Return the RenderConfig for a project in `directory`, and the settings that are placeholders."""
     spec: dict[str, Any] = {"target": target}
     if survey.namespace:
         spec["namespace"] = survey.namespace
     if (output := survey.output(directory)) != DEFAULT_OUTPUT:
         spec["output"] = output
-    entrypoints = survey.environments[directory]
     # Listing entry points turns discovery off, so they are listed only if discovery would not find them.
-    if directory or any(it.kind == "helm" or _is_outside(it) for it in entrypoints):
+    is_partial = entrypoints in survey.environments.values() and len(survey.environments) > 1
+    if is_partial or any(it.kind == "helm" or _is_outside(it) for it in entrypoints):
         paths = dict.fromkeys(
             (it.kind, posixpath.relpath(it.path, directory) if directory else it.path) for it in entrypoints
         )
@@ -270,7 +326,7 @@ def propose_config(survey: Survey, directory: str, target: str) -> tuple[str, li
 def _list_placeholders(survey: Survey, target: str) -> dict[str, dict[str, str]]:
     """Return the required settings that the manifests do not supply, with made-up values."""
     harnesses = [it.value.get("spec") for it in survey.objects if it.ref.kind == "Harness"]
-    harnesses += [{"kagent": {}}] if survey.needs_migration else []
+    harnesses += [{"kagent": {}}] if survey.needs_migration and target != V0_TARGET else []
     substrate = {}
     if not all(get_field(it, "substrate") for it in harnesses):
         substrate = dict(SUBSTRATE_PLACEHOLDERS)
@@ -284,7 +340,7 @@ def _list_placeholders(survey: Survey, target: str) -> dict[str, dict[str, str]]
         variant: f"registry.example.com/agent-runtime@sha256:{_ZEROS}"
         for variant in _VARIANTS
         for it in harnesses
-        if target != "kagent/v1"
+        if target not in LOCK_ONLY_TARGETS
         and get_field(it, variant) is not None
         and not get_field(it, "workload", "image")
     }

@@ -9,30 +9,21 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Final
 
-from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
+from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document
+from kagent_render.compiler.origins import SERVICE_SUFFIX
 from kagent_render.manifests.external import is_external, report_missing
-from kagent_render.manifests.objects import get_field, walk_fields
-from kagent_render.manifests.unused import find_references
-from kagent_render.migrate.fields import (
+from kagent_render.manifests.objects import get_field, get_list, walk_fields
+from kagent_render.manifests.v0 import (
     DECLARATIVE,
-    DEFAULT_MODEL,
-    NEW_GROUP,
-    NEW_VERSION,
     OLD_GROUP,
-    AgentConverter,
-    Converter,
-    get_list,
-    server_key,
-)
-from kagent_render.migrate.generated import (
-    BlockedError,
-    Pinner,
-    dependency_converter,
-    harness_spec,
+    Reference,
+    list_references,
     service_server_spec,
 )
+from kagent_render.migrate.fields import NEW_GROUP, NEW_VERSION, AgentConverter, Converter, server_key
+from kagent_render.migrate.generated import BlockedError, Pinner, dependency_converter, harness_spec
 from kagent_render.migrate.losses import blocked, check_agent, check_child, check_dependency, lossy
 from kagent_render.migrate.objects import Build, Catalog, SourceObject
 from kagent_render.migrate.rewrite import add_styles
@@ -74,14 +65,6 @@ class Converted:
     converter: Converter
     generated: list[dict[str, Any]] = field(default_factory=list)
     expected: list[Expectation] = field(default_factory=list)
-
-
-@dataclass(frozen=True, slots=True)
-class _Reference:
-    field: FieldPath
-    kind: str
-    name: str
-    namespace: str | None = None
 
 
 class Conversion:
@@ -165,7 +148,7 @@ class Conversion:
         yield from found
         if any(it.is_error for it in found):
             return
-        for it in (_Reference(("metadata", "name"), "Agent", agent.ref.name or ""), *_list_references(agent)):
+        for it in (Reference(("metadata", "name"), "Agent", agent.ref.name or ""), *_list_references(agent)):
             definitions = self._catalog.find(build, it.kind, it.name, it.namespace)
             if it.kind not in _NOT_FOUND:
                 hint = "use `RemoteMCPServer`, `MCPServer` or `Service`"
@@ -201,7 +184,7 @@ class Conversion:
             return "which cannot be migrated", "fix that Agent first"
         return None
 
-    def _find(self, build: Build, it: _Reference) -> Document | None:
+    def _find(self, build: Build, it: Reference) -> Document | None:
         if it.kind == "Service":
             # kmcp creates a Service with the name of each MCPServer.
             service = self._catalog.find_service(build, it.name, it.namespace or build.document.ref.namespace)
@@ -276,13 +259,14 @@ class Conversion:
                 continue
             tool = get_field(agent.value, *it.field[:4])
             headers = get_list(tool, "headersFrom")
+            host = f"{it.name}.{it.namespace or agent.ref.namespace}{SERVICE_SUFFIX}"
             if it.kind in _DEPENDENCIES:
                 owner = self._catalog.find(build, it.kind, it.name, it.namespace)[0][0]
                 is_new = owner in self.converted or used.ref.group == NEW_GROUP
                 if is_new and not headers and used.ref.namespace == agent.ref.namespace:
                     continue
                 spec = self._copy_spec(source, build, it, used)
-            elif (spec := service_server_spec(used, it.namespace or agent.ref.namespace)) is None:
+            elif (spec := service_server_spec(used, host)) is None:
                 hint = "set the annotation `kagent.dev/mcp-service-port` on the Service"
                 raise BlockedError(blocked(agent, it.field, f"Service `{it.name}` has no MCP port", hint))
             if headers:
@@ -295,7 +279,7 @@ class Conversion:
             else:
                 yield ("RemoteMCPServer", server_key(tool), it.name), spec
 
-    def _copy_spec(self, source: SourceObject, build: Build, reference: _Reference, used: Document) -> Any:
+    def _copy_spec(self, source: SourceObject, build: Build, reference: Reference, used: Document) -> Any:
         """Return the spec for an Agent's own copy of a model or server, and record its losses."""
         spec = dependency_converter(used, self._catalog.namespaces).convert_patch(used.value)["spec"]
         spec.pop("allowedNamespaces", None)
@@ -360,20 +344,7 @@ def _least_patched(source: SourceObject, builds: Collection[Build]) -> Build:
     return min(builds, key=lambda it: len(written.symmetric_difference(walk_fields(it.document.value))))
 
 
-def _list_references(agent: Document) -> Iterator[_Reference]:
-    """Yield the objects that a `kagent.dev` agent of any kind or version uses. The agent may be invalid."""
-    spec = agent.value.get("spec")
-    yield from (_Reference(("spec",), kind, name) for kind, name in find_references(spec))
-    if get_field(spec, "declarative") and not get_field(spec, "declarative", "modelConfig"):
-        yield _Reference(DECLARATIVE, "ModelConfig", DEFAULT_MODEL)
-    for path, name in walk_fields(spec, ("spec",)):
-        parent = get_field(agent.value, *path[:-1])
-        namespace = str(get_field(parent, "namespace") or "") or None
-        if path[-1] in ("modelConfig", "modelConfigRef") and name:
-            yield _Reference(path, "ModelConfig", name)
-        elif path[-2:] == ("mcpServer", "name"):
-            yield _Reference(path, str(parent.get("kind") or "MCPServer"), name, namespace)
-        elif path[-2:] == ("agent", "name") and namespace in (None, agent.ref.namespace):
-            yield _Reference(path, str(parent.get("kind") or "Agent"), name)
-        elif path[-1] == "name" and ("systemMessageFrom" in path or "dataSources" in path):
-            yield _Reference(path, "ConfigMap", name)
+def _list_references(agent: Document) -> Iterator[Reference]:
+    """Yield the objects that an agent uses, except for agents in other namespaces, which are dropped."""
+    local = (None, agent.ref.namespace)
+    return (it for it in list_references(agent) if "agent" not in it.field or it.namespace in local)

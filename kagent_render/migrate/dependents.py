@@ -7,21 +7,98 @@ from __future__ import annotations
 
 import os
 import posixpath
+import re
 import shlex
 from collections.abc import Collection, Iterator, Sequence
+from dataclasses import replace
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
-from kagent_render.common.diagnostics.model import Diagnostic, Severity
+from kagent_render.common.diagnostics.model import Diagnostic, Severity, SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.formats.document import Document
 from kagent_render.manifests.config import compile_filter
-from kagent_render.manifests.objects import get_field, walk_fields, walk_strings
-from kagent_render.migrate.fields import OLD_VERSION, get_list
+from kagent_render.manifests.objects import get_field, get_list, walk_fields, walk_strings
+from kagent_render.manifests.paths import LOCK, MANIFEST_SUFFIXES
+from kagent_render.manifests.v0 import (
+    OLD_VERSION,
+)
 from kagent_render.migrate.objects import Catalog, SourceObject
 from kagent_render.pipeline.roots import Root
 from kagent_render.sources.checkout import Checkout
 from kagent_render.sources.entrypoints import Candidate, Finder
 from kagent_render.sources.selectors import may_select
+
+_OLD_API: Final = (
+    r"(?<![\w./-])((agents|modelconfigs|remotemcpservers)\.)?kagent\.dev(/v1alpha2(/\w+)?|/\*)?(?![\w./-])"
+    r"|\bspec\.\??(declarative|byo)\b"
+)
+"""Matches the API group of kagent 0.x outside URLs and label keys, or a field that only 0.x has."""
+_OWN_OBJECT: Final = re.compile(
+    r"""(?m)^[ -]{0,4}"?(apiVersion"?: *["']?(api\.)?kagent\.dev/"""
+    r"""|kind"?: *["']?CustomResourceDefinition|healthCheck)"""
+)
+
+
+def check_installation(checkout: Checkout) -> Diagnostic:
+    """Warn that kagent 0.x cannot read the result. Name the version, if the repository installs the chart."""
+    warning = Diagnostic(
+        Reason.MIGRATION_INCOMPLETE,
+        "kagent 0.x cannot read the converted manifests",
+        severity=Severity.WARNING,
+        hint="do not merge or apply them until the cluster runs kagent 1.0; a deployer that prunes would "
+        "delete the running agents",
+    )
+    for document in (it for path in _list_manifests(checkout) for it in _read_if(checkout, path, b"kagent")):
+        for field, name in walk_fields(document.value):
+            # A HelmRelease, OCIRepository, Application, chart dependency or entry of `helmCharts`
+            if field[-1] in ("chart", "name", "url", "repoURL") and name.rpartition("/")[2] == "kagent":
+                source = get_field(document.value, *field[:-1])
+                keys = (("version",), ("targetRevision",), ("ref", "tag"), ("ref", "semver"))
+                for version in (str(get_field(source, *it)) for it in keys):
+                    if re.fullmatch(r"[v^~=> ]*0\.[\w.*<>= -]+", version):
+                        message = f"{warning.message}, and this repository installs kagent {version}"
+                        return replace(warning, message=message, source=document.position(field))
+    return warning
+
+
+def _list_manifests(checkout: Checkout) -> list[str]:
+    return [it for it in checkout.files("") if it.endswith(MANIFEST_SUFFIXES) and not it.endswith(LOCK)]
+
+
+def _read_if(checkout: Checkout, path: str, word: bytes) -> Sequence[Document]:
+    return checkout.documents(path) if word in checkout.peek(path) else ()
+
+
+def check_selectors(checkout: Checkout, converted: Collection[SourceObject]) -> Iterator[Diagnostic]:
+    """Warn about other objects that select the 0.x API, or the pod or ServiceAccount of a converted Agent.
+
+    Examples are admission policies, RBAC rules and NetworkPolicies. The search is textual, so that it also
+    covers Helm templates and the expressions in policies.
+    """
+    agents = (build.document.ref.name for it in converted if it.ref.kind == "Agent" for build in it.builds)
+    name = rf"""["']?({"|".join(re.escape(it or "") for it in agents)})(?![\w.-])"""
+    pod = rf"\bkagent: {name}|- \{{?kind: ServiceAccount,?\s+name: {name}"
+    patterns = {
+        "the API of kagent 0.x": _OLD_API,
+        "the pod or ServiceAccount of a 0.x Agent": pod,
+    }
+    for path in _list_manifests(checkout):
+        text = checkout.peek(path).decode(errors="replace")
+        text = re.sub(r"(?m)^\s*?#.*", lambda it: "\n" * it[0].count("\n"), text)
+        for document in re.finditer(r"(?ms)^(?!---).*?(?=^---|\Z)", text):
+            if "api.kagent.dev" in document[0] or _OWN_OBJECT.search(document[0]):
+                continue
+            for what, pattern in patterns.items():
+                if match := re.search(pattern, document[0]):
+                    line = text.count("\n", 0, document.start() + match.start()) + 1
+                    yield Diagnostic(
+                        Reason.MIGRATION_INCOMPLETE,
+                        f"`{path}` refers to {what}, and will not apply to the converted objects",
+                        severity=Severity.WARNING,
+                        hint="update it; kagent 1.0 has the group `api.kagent.dev`, and no pod per agent",
+                        source=SourcePosition(checkout.to_project(path), line, 1),
+                    )
 
 
 def check_health_checks(checkout: Checkout, converted: Collection[SourceObject]) -> Iterator[Diagnostic]:

@@ -13,16 +13,14 @@ from dataclasses import dataclass, field
 from typing import Any, Final, cast
 
 from kagent_render.common.diagnostics.model import FieldPath
-from kagent_render.manifests.objects import as_list, get_field
+from kagent_render.manifests.objects import get_field, get_list
+from kagent_render.manifests.v0 import (
+    DECLARATIVE,
+    DEFAULT_MODEL,
+)
 
-OLD_GROUP: Final = "kagent.dev"
-OLD_VERSION: Final = f"{OLD_GROUP}/v1alpha2"
 NEW_GROUP: Final = "api.kagent.dev"
 NEW_VERSION: Final = f"{NEW_GROUP}/v1alpha3"
-
-DECLARATIVE: Final[FieldPath] = ("spec", "declarative")
-DEFAULT_MODEL: Final = "default-model-config"
-"""The ModelConfig that kagent 0.x uses for an Agent that names none."""
 
 _TEMPLATE_FIELDS: Final = {
     "description": "description",
@@ -57,11 +55,6 @@ REMOVED_FIELDS: Final[tuple[FieldPath, ...]] = (
 
 _CLUSTER_METADATA: Final = ("uid", "generation", "resourceVersion", "creationTimestamp", "managedFields")
 _TEMPLATE_ACTION: Final = re.compile(r"\{\{.*?\}\}", re.DOTALL)
-
-
-def get_list(value: Any, *path: str | int) -> list[Any]:
-    """Return the list at `path` in nested mappings, or an empty list if there is none."""
-    return as_list(get_field(value, *path))
 
 
 def server_key(tool: Any) -> str:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import posixpath
 import re
 from collections.abc import Callable, Collection, Iterator
 from functools import cache
@@ -16,10 +15,15 @@ from kagent_render.common.formats.document import Document
 from kagent_render.compiler.origins import DEFAULT_S3_REGION, SERVICE_SUFFIX
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.hub import S3Source
-from kagent_render.manifests.objects import get_field, walk_fields
+from kagent_render.manifests.objects import get_field, get_list, walk_fields
 from kagent_render.manifests.packages.errors import ArtifactError
-from kagent_render.migrate.fields import DECLARATIVE, Converter, get_list
-from kagent_render.migrate.losses import blocked, deployment_field, is_portable_variable
+from kagent_render.manifests.v0 import (
+    DECLARATIVE,
+    deployment_field,
+    list_skills,
+)
+from kagent_render.migrate.fields import Converter
+from kagent_render.migrate.losses import blocked, is_portable_variable
 from kagent_render.migrate.rewrite import add_styles
 
 if TYPE_CHECKING:
@@ -59,22 +63,14 @@ class Pinner:
 
     def skills(self, agent: Document) -> Iterator[dict[str, Any]]:
         """Yield an Agent's skills as entries for a 1.0 template."""
-        for key, convert in (
-            ("refs", self._oci_skill),
-            ("gitRefs", self._git_skill),
-            ("s3Refs", self._s3_skill),
-        ):
-            for index, skill in enumerate(get_list(agent.value, "spec", "skills", key)):
-                location, source = convert(agent, ("spec", "skills", key, index), skill)
-                name = re.sub(
-                    r"[:@].*|\.(git|zip|tgz|tar\.gz)$", "", posixpath.basename(location.rstrip("/"))
-                )
-                yield {"name": get_field(skill, "name") or name, "source": source}
+        converters = {"refs": self._oci_skill, "gitRefs": self._git_skill, "s3Refs": self._s3_skill}
+        for field, name, skill in list_skills(agent):
+            yield {"name": name, "source": converters[str(field[2])](agent, field, skill)}
 
-    def _oci_skill(self, agent: Document, field: FieldPath, skill: Any) -> tuple[str, dict[str, Any]]:
-        return skill, {"oci": self.image(agent, field)}
+    def _oci_skill(self, agent: Document, field: FieldPath, _skill: Any) -> dict[str, Any]:
+        return {"oci": self.image(agent, field)}
 
-    def _git_skill(self, agent: Document, field: FieldPath, skill: Any) -> tuple[str, dict[str, Any]]:
+    def _git_skill(self, agent: Document, field: FieldPath, skill: Any) -> dict[str, Any]:
         url, ref, path = (
             skill.get("url") or "",
             skill.get("ref") or "main",
@@ -84,9 +80,9 @@ class Pinner:
         if not re.fullmatch(r"[0-9a-f]{40}|[0-9a-f]{64}", ref):
             git["commit"] = add_styles(self._look_up(agent, field, lambda it: it.git_commit(url, ref)))
             git.yaml_add_eol_comment(ref, "commit")
-        return path or url, {"git": git, **({"path": path} if path else {})}
+        return {"git": git, **({"path": path} if path else {})}
 
-    def _s3_skill(self, agent: Document, field: FieldPath, skill: Any) -> tuple[str, dict[str, Any]]:
+    def _s3_skill(self, agent: Document, field: FieldPath, skill: Any) -> dict[str, Any]:
         bucket, _, key = (skill.get("uri") or "").removeprefix("s3://").partition("/")
         region = skill.get("region") or self._config.s3.region or DEFAULT_S3_REGION
         endpoint = self._config.s3.endpoint or f"https://s3.{region}.amazonaws.com"
@@ -94,7 +90,7 @@ class Pinner:
             agent, field, lambda it: it.s3_version(S3Source(bucket, key, "", endpoint, region))
         )
         s3 = {"endpoint": endpoint, "region": region, "bucket": bucket, "key": key, "versionId": version}
-        return key, {"bucket": {"s3": add_styles(s3)}}
+        return {"bucket": {"s3": add_styles(s3)}}
 
     def _look_up(self, agent: Document, field: FieldPath, ask: Callable[[PinResolver], str]) -> str:
         key = repr(get_field(agent.value, *field))
@@ -151,32 +147,6 @@ def _convert_model_references(options: dict[str, Any], model_name: Callable[[str
                 _convert_model_references(value, model_name) if isinstance(value, dict) else value
             )
     return converted
-
-
-def service_server_spec(server: Document, namespace: str | None) -> dict[str, Any] | None:
-    """Return the spec of a RemoteMCPServer that reaches a kmcp MCPServer or a Service as kagent 0.x does.
-
-    Return None if the server is a Service and it is unclear which port serves MCP.
-    """
-    ref, spec = server.ref, server.value.get("spec")
-
-    def annotation(name: str) -> Any:
-        key = f"kagent.dev/mcp-service-{name}"
-        return get_field(server.value, "metadata", "annotations", key) if ref.kind == "Service" else None
-
-    if ref.kind == "MCPServer":
-        port = get_field(spec, "deployment", "port") or 3000
-    else:
-        ports = get_list(spec, "ports")
-        ports = [it for it in ports if len(ports) == 1 or str(get_field(it, "appProtocol")).lower() == "mcp"]
-        port = annotation("port") or get_field(ports, 0, "port")
-    result = {
-        "description": f"The {ref.kind} {ref.name}.",
-        "url": f"http://{ref.name}.{namespace}{SERVICE_SUFFIX}:{port}{annotation('path') or '/mcp'}",
-        "protocol": "SSE" if annotation("protocol") == "SSE" else None,
-        "timeout": get_field(spec, "timeout"),
-    }
-    return {key: value for key, value in result.items() if value} if port else None
 
 
 def dependency_converter(document: Document, namespaces: Collection[str | None]) -> Converter:

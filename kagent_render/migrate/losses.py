@@ -15,50 +15,16 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document
 from kagent_render.compiler.targets.ateapi_v1 import RESERVED
 from kagent_render.manifests.external import is_external
-from kagent_render.manifests.objects import get_field
-from kagent_render.migrate.fields import DECLARATIVE, REMOVED_FIELDS, get_list
+from kagent_render.manifests.objects import get_field, get_list
+from kagent_render.manifests.v0 import (
+    AGENT_SHAPE,
+    DECLARATIVE,
+    check_shape,
+    deployment_field,
+    format_pattern,
+)
+from kagent_render.migrate.fields import REMOVED_FIELDS
 
-_REFERENCE: Final = {"name": str, "namespace": str, "kind": str, "apiGroup": str}
-_ENV: Final = [{"name": str, "value": str, "valueFrom": dict}]
-_CONVERTED: Final = {
-    "type": str,
-    "description": str,
-    "declarative": {
-        "runtime": str,
-        "systemMessage": str,
-        "systemMessageFrom": {"type": str, "name": str, "key": str},
-        "modelConfig": str,
-        "promptTemplate": {"dataSources": [{"name": str, "alias": str, "kind": str, "apiGroup": str}]},
-        "tools": [
-            {
-                "type": str,
-                "agent": _REFERENCE,
-                "mcpServer": {**_REFERENCE, "toolNames": [str], "requireApproval": [str]},
-                "headersFrom": [{"name": str, "value": str, "valueFrom": dict}],
-            }
-        ],
-        "memory": {"modelConfig": str, "ttlDays": int},
-        "context": {
-            "compaction": {
-                **dict.fromkeys(
-                    ("compactionInterval", "overlapSize", "tokenThreshold", "eventRetentionSize"), int
-                ),
-                "summarizer": {"modelConfig": str, "promptTemplate": str},
-            }
-        },
-        "deployment": {"env": _ENV},
-    },
-    "byo": {"deployment": {"image": str, "cmd": str, "args": [str], "env": _ENV}},
-    "skills": {
-        "refs": [str],
-        "gitRefs": [{"url": str, "ref": str, "path": str, "name": str}],
-        "s3Refs": [{"uri": str, "region": str, "name": str}],
-    },
-    "sandbox": {"network": {"allowedDomains": [str]}},
-}
-"""The fields in an Agent's spec that are converted, with their types. Any other field is reported as lost."""
-
-_TYPE_NAMES: Final[dict[type, str]] = {str: "a string", int: "an integer", list: "a list", dict: "an object"}
 _FIX: Final = "correct the manifest; kagent 0.x cannot run it either"
 
 
@@ -73,9 +39,9 @@ def lossy(document: Document, field: FieldPath, message: str, hint: str | None =
     return document.diagnostic(Reason.MIGRATION_LOSSY, field, message, hint=hint, severity=Severity.WARNING)
 
 
-def deployment_field(agent: Document) -> FieldPath:
-    """Return the path of an Agent's pod settings, which depends on its type."""
-    return ("spec", "byo" if get_field(agent.value, "spec", "type") == "BYO" else "declarative", "deployment")
+def is_shell_warning(diagnostic: Diagnostic) -> bool:
+    """Return whether a diagnostic is the warning about the stock runtime's shell, which every Agent gets."""
+    return diagnostic.reason is Reason.MIGRATION_LOSSY and diagnostic.field == format_pattern(DECLARATIVE)
 
 
 def is_portable_variable(variable: dict[str, Any]) -> bool:
@@ -90,7 +56,7 @@ def check_dependency(document: Document) -> Iterator[Diagnostic]:
 
 def check_agent(agent: Document, target: str | None) -> list[Diagnostic]:
     """Return an Agent's errors and losses. If there is no error, all converted fields have the right type."""
-    found = list(_check_fields(agent, ("spec",), agent.value.get("spec"), _CONVERTED))
+    found = list(_check_fields(agent))
     if any(it.is_error for it in found):
         return found
     found += [*_check_identity(agent), *_check_type(agent), *_check_tools(agent), *_check_pod(agent)]
@@ -106,7 +72,7 @@ def check_child(agent: Document) -> Iterator[Diagnostic]:
         ("spec", "sandbox", "network", "allowedDomains"),
     ):
         if get_field(agent.value, *field) not in (None, []):
-            message = f"`{_describe(field)}` does not apply when this Agent runs as a sub-agent"
+            message = f"`{format_pattern(field)}` does not apply when this Agent runs as a sub-agent"
             yield lossy(agent, field, message, "a sub-agent uses its parent's Harness and EgressPolicies")
 
 
@@ -123,24 +89,15 @@ def _check_runtime(agent: Document, target: str | None) -> Iterator[Diagnostic]:
         message = "widens access: kagent 1.0's stock runtime gives every agent shell and file tools"
         hint = (
             "with a shell, an agent can call its MCP servers directly, bypassing tool lists and approvals; "
-            "the target `ateapi/v1` adds no shell"
+            "pass `--allow-shell` to accept this, or use the target `ateapi/v1`, which adds no shell"
         )
         yield lossy(agent, DECLARATIVE, message, hint)
 
 
-def _check_fields(agent: Document, field: FieldPath, value: Any, shape: Any) -> Iterator[Diagnostic]:
-    expected: Any = shape if isinstance(shape, type) else type(shape)
-    if not isinstance(value, expected):
-        yield blocked(agent, field, f"`{_describe(field)}` must be {_TYPE_NAMES[expected]}", _FIX)
-    elif isinstance(shape, list):
-        for index, item in enumerate(value):
-            yield from _check_fields(agent, (*field, index), item, shape[0])
-    elif isinstance(shape, dict):
-        for key, item in value.items():
-            if key in shape and item is not None:
-                yield from _check_fields(agent, (*field, key), item, shape[key])
-            elif item not in (None, [], {}):
-                yield _dropped(agent, (*field, key))
+def _check_fields(agent: Document) -> Iterator[Diagnostic]:
+    for field, expected in check_shape(agent.value.get("spec"), AGENT_SHAPE, ("spec",)):
+        message = f"`{format_pattern(field)}` must be {expected}"
+        yield blocked(agent, field, message, _FIX) if expected else _dropped(agent, field)
 
 
 def _check_identity(agent: Document) -> Iterator[Diagnostic]:
@@ -242,8 +199,4 @@ def _check_pod(agent: Document) -> Iterator[Diagnostic]:
 
 
 def _dropped(document: Document, field: FieldPath) -> Diagnostic:
-    return lossy(document, field, f"`{_describe(field)}` has no equivalent in kagent 1.0 and is dropped")
-
-
-def _describe(field: FieldPath) -> str:
-    return ".".join(step for step in field if isinstance(step, str))
+    return lossy(document, field, f"`{format_pattern(field)}` has no equivalent in kagent 1.0 and is dropped")

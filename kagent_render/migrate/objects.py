@@ -20,7 +20,9 @@ from kagent_render.common.diagnostics.model import ObjectRef
 from kagent_render.common.formats.document import Document
 from kagent_render.manifests.config import EntryPoint, RenderConfig
 from kagent_render.manifests.external import EXTERNAL_DIRECTORY
-from kagent_render.migrate.fields import OLD_VERSION
+from kagent_render.manifests.v0 import (
+    OLD_VERSION,
+)
 from kagent_render.pipeline.roots import Root
 from kagent_render.sources.built import source_document, with_default_namespace
 from kagent_render.sources.checkout import Checkout

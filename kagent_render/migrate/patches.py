@@ -16,18 +16,14 @@ from typing import Any, Final
 
 from ruamel.yaml.scalarstring import LiteralScalarString
 
-from kagent_render.manifests.objects import as_mapping, get_field
-from kagent_render.migrate.conversion import Converted
-from kagent_render.migrate.fields import (
+from kagent_render.manifests.objects import as_mapping, get_field, get_list
+from kagent_render.manifests.v0 import (
     DECLARATIVE,
-    NEW_GROUP,
-    NEW_VERSION,
     OLD_GROUP,
     OLD_VERSION,
-    AgentConverter,
-    Converter,
-    get_list,
 )
+from kagent_render.migrate.conversion import Converted
+from kagent_render.migrate.fields import NEW_GROUP, NEW_VERSION, AgentConverter, Converter
 from kagent_render.migrate.files import Workspace
 from kagent_render.migrate.objects import Catalog, SourceObject, Unit
 from kagent_render.migrate.rewrite import Replacement, add_styles, rewrite_documents

@@ -15,18 +15,25 @@ from typing import Any, Final
 
 from kagent_render.common.diagnostics.model import Diagnostic, ObjectRef, Severity
 from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.fs import CONFIG_FILE
+from kagent_render.manifests.config import CONTROLLER_TARGET, V0_TARGET
 from kagent_render.manifests.decoding import decode_document
 from kagent_render.manifests.objects import get_field, is_foreign_agent, is_primary
 from kagent_render.migrate.charts import can_expand, check_leftover_agents, find_disabled
 from kagent_render.migrate.conversion import Conversion, Expectation
-from kagent_render.migrate.dependents import UnbuiltUsers, check_health_checks
+from kagent_render.migrate.dependents import (
+    UnbuiltUsers,
+    check_health_checks,
+    check_installation,
+    check_selectors,
+)
 from kagent_render.migrate.fields import NEW_GROUP, NEW_VERSION
 from kagent_render.migrate.files import Workspace, convert_manifests
 from kagent_render.migrate.generated import SUBSTRATE_PLACEHOLDERS, Pinner
 from kagent_render.migrate.losses import blocked, lossy
 from kagent_render.migrate.objects import Catalog, SourceObject, Unit, read_units
 from kagent_render.migrate.patches import add_patches, convert_patches
-from kagent_render.migrate.rewrite import format_document
+from kagent_render.migrate.rewrite import Replacement, format_document
 from kagent_render.pipeline.check import prepare_root
 from kagent_render.pipeline.options import RunOptions, no_progress
 from kagent_render.pipeline.roots import Root, list_nested_roots, open_roots, open_roots_at
@@ -122,10 +129,14 @@ def plan_migration(
         *UnbuiltUsers(root, catalog, [it.path for it in workspace.edits]).check(),
         *check_leftover_agents(edited, conversion.converted, {it.file for it in remaining}),
         *check_health_checks(edited.checkout, conversion.converted),
+        *check_selectors(edited.checkout, conversion.converted),
+        check_installation(root.checkout),
     )
     findings += [Finding(root, it) for it in dependents]
     if _errors(findings) and not keep_going:
         return Migration(findings)
+    for directory in {build.unit.root.directory for it in conversion.converted for build in it.builds}:
+        workspace.rewrite(directory / CONFIG_FILE, _edit_config)
     return Migration(findings, workspace.edits, list(conversion.converted), remaining)
 
 
@@ -140,13 +151,13 @@ def _fingerprint(finding: Finding) -> object:
 
 def _open_projects(options: RunOptions) -> tuple[list[Root], list[Unit], list[Finding]]:
     """Read the selected projects, and every other project that converting their files would affect."""
-    selected = open_roots(options, nested=True)
+    selected = list(map(_switch_target, open_roots(options, nested=True)))
     if invalid := [Finding(root, it) for root in selected if root.config is None for it in root.diagnostics]:
         return [], [], invalid
     top = replace(options, path=selected[0].repository or options.path)
     others = open_roots_at(top, set(list_nested_roots(top)) - {it.repo_path for it in selected})
     pending = [(root, *read_units(root)) for root in selected]
-    unrelated = [(root, *read_units(root)) for root in others if root.config]
+    unrelated = [(root, *read_units(root)) for root in map(_switch_target, others) if root.config]
     roots: list[Root] = []
     units: list[Unit] = []
     findings: list[Finding] = []
@@ -161,6 +172,25 @@ def _open_projects(options: RunOptions) -> tuple[list[Root], list[Unit], list[Fi
         pending += [it for it in unrelated if any(unit.inputs & files for unit in it[2])]
         unrelated = [it for it in unrelated if not any(unit.inputs & files for unit in it[2])]
     return roots, units, findings
+
+
+def _switch_target(root: Root) -> Root:
+    """Give a `kagent/v0` project the target `kagent/v1`, and placeholders for what Harnesses need."""
+    config = root.config
+    if config is None or config.target != V0_TARGET:
+        return root
+    substrate = replace(
+        config.substrate,
+        worker_pool=config.substrate.worker_pool or SUBSTRATE_PLACEHOLDERS["workerPool"],
+        snapshot_location=config.substrate.snapshot_location or SUBSTRATE_PLACEHOLDERS["snapshotLocation"],
+    )
+    return replace(root, config=replace(config, target=CONTROLLER_TARGET, substrate=substrate))
+
+
+def _edit_config(value: Any) -> Replacement | None:
+    if get_field(value, "spec", "target") != V0_TARGET:
+        return None
+    return Replacement([{**value, "spec": {**value["spec"], "target": CONTROLLER_TARGET}}])
 
 
 def _check_settings(root: Root, agents: Sequence[SourceObject]) -> Iterator[Finding]:
@@ -211,7 +241,7 @@ def _check_placeholders(conversion: Conversion) -> Iterator[Finding]:
                     Reason.MIGRATION_INCOMPLETE,
                     ("spec", "substrate", key),
                     f"the placeholder `{value}` is copied into the new Harnesses",
-                    hint="set the real value before you migrate; "
+                    hint=f"set `spec.substrate.{key}` before you migrate; "
                     f"afterwards, edit `spec.substrate.{target}` of each Harness in {names}",
                     severity=Severity.WARNING,
                 )

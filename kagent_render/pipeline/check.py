@@ -141,7 +141,7 @@ def prepare_root(root: Root, config: RenderConfig, options: RunOptions, progress
             diagnose=CompileCache(cache, root_cache_key(build_policy(config), config)).diagnose,
         )
     declared: list[Owner] = [
-        *(it.pair for it in preparation.pairs),
+        *(it.pair for it in preparation.outcomes),
         *(it.ref for it in preparation.agents.outcomes),
     ]
     unread = escalate_unread_sources(

@@ -136,8 +136,11 @@ class Drift:
         old = existing.lock if isinstance(existing, LockProblem) else existing
         new, compiled = agent.build_lock and agent.build_lock(), agent.outcome.compiled
         assert isinstance(new, Lock)
-        assert isinstance(compiled, CompiledPair)
-        mismatches = list(_check_artifact_digests(old, new, compiled)) if old is not None else []
+        mismatches = (
+            list(_check_artifact_digests(old, new, compiled))
+            if old and isinstance(compiled, CompiledPair)
+            else []
+        )
         if mismatches:
             self.blocked[agent.owner] = mismatches
         yield from mismatches
@@ -204,7 +207,12 @@ class Drift:
         resource = inventory.mcp_servers.get((cause.kind, namespace, cause.name))
         if cause.kind not in ("RemoteMCPServer", "MCPServer"):
             resource = by_kind.get(cause.kind, inventory.secrets).get((namespace, cause.name))
-        return resource.document if resource is not None else None
+        if resource is not None and resource.ref.kind == cause.kind:
+            return resource.document
+        wanted = (cause.kind, namespace, cause.name)  # The inventory has no kagent 0.x agents.
+        documents = self._preparation.documents
+        found = (it for it in documents if (it.ref.kind, it.ref.namespace, it.ref.name) == wanted)
+        return next(found, None)
 
     def _check_manifests(self, agent: AgentResult) -> Iterator[Diagnostic]:
         """Report an agent's missing or changed output files when its lock is up to date."""

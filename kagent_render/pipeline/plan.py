@@ -18,8 +18,9 @@ from kagent_render.compiler.output.layout import FileRole, Owner, classify_path
 from kagent_render.compiler.output.plan import Files, OutputPlan, pair_files, plan_output
 from kagent_render.compiler.prepare import PairOutcome, Preparation
 from kagent_render.compiler.targets import ateapi_v1
+from kagent_render.compiler.v0.agents import V0Agent
 from kagent_render.manifests.config import RenderConfig
-from kagent_render.manifests.paths import KUSTOMIZATION
+from kagent_render.manifests.paths import KUSTOMIZATION, LOCK
 from kagent_render.pipeline.cache import RenderCache, decode_pair, encode_pair, root_cache_key
 from kagent_render.pipeline.results import AgentResult
 from kagent_render.pipeline.sync import keep_kustomization
@@ -33,6 +34,7 @@ def render_agents(preparation: Preparation, config: RenderConfig, cache: RenderC
     root_key = root_cache_key(preparation.policy, config)
     return [
         *(_render_pair(it, preparation, config, cache, root_key) for it in preparation.pairs),
+        *map(_render_v0_agent, preparation.v0_agents),
         *(_render_platform_agent(it, preparation, config) for it in preparation.agents.outcomes),
     ]
 
@@ -64,6 +66,17 @@ def _build_lock(compiled: CompiledPair, preparation: Preparation) -> tuple[Lock,
     from kagent_render.compiler.lock.pin import pin_pair
 
     return seal_with_document(pin_pair(compiled, preparation.digested.digests, preparation.policy))
+
+
+def _render_v0_agent(agent: V0Agent) -> AgentResult:
+    from kagent_render.compiler.lock.io import seal_with_document  # slow to import
+    from kagent_render.compiler.v0.lock import pin_agent
+
+    if agent.compiled is None:
+        return AgentResult(agent.pair, agent, agent.diagnostics)
+    lock, document = seal_with_document(pin_agent(agent))
+    files = {LOCK: dump_yaml(document).encode()}
+    return AgentResult(agent.pair, agent, agent.diagnostics, lock.revision, files, lambda: lock)
 
 
 def _render_platform_agent(

@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from kagent_render.compiler.output.layout import Owner
     from kagent_render.compiler.output.plan import OutputPlan
     from kagent_render.compiler.prepare import PairOutcome
+    from kagent_render.compiler.v0.agents import V0Agent
     from kagent_render.pipeline.check import RootRun
     from kagent_render.pipeline.roots import Root
 
@@ -48,7 +49,7 @@ class AgentResult:
     """
 
     owner: Owner
-    outcome: PairOutcome | AgentOutcome
+    outcome: PairOutcome | V0Agent | AgentOutcome
     diagnostics: tuple[Diagnostic, ...]
     revision: str | None = None
     files: Mapping[str, bytes] = field(default_factory=dict, repr=False)

@@ -20,7 +20,7 @@ from kagent_render.compiler.targets.ate_v1alpha1 import validate_resource
 from kagent_render.compiler.targets.ateapi_validation import validate_rules, validate_template
 from kagent_render.compiler.targets.base import identity_hash
 from kagent_render.compiler.targets.registry import get_substrate_target
-from kagent_render.manifests.config import CONTROLLER_TARGET, TARGETS
+from kagent_render.manifests.config import LOCK_ONLY_TARGETS, TARGETS, V0_TARGET
 from kagent_render.manifests.paths import LOCK
 from kagent_render.manifests.toolpins import digest_definitions
 
@@ -73,7 +73,7 @@ def load_revision(reader: Callable[[str], bytes | None], pair: str) -> Revision:
         raise InvalidRevisionError(f"`{LOCK}`: {lock.diagnostic.message}")
     if problem := _check_lock(lock, pair):
         raise InvalidRevisionError(f"`{LOCK}`: {problem}")
-    if lock.target == CONTROLLER_TARGET:
+    if lock.target in LOCK_ONLY_TARGETS:
         return Revision(lock, {})
     egress = {entry.boundary: entry.rules for entry in lock.egress}
     manifests = {}
@@ -92,7 +92,8 @@ def _check_lock(lock: Lock, pair: str) -> str | None:
     if lock.target not in TARGETS:
         return f"the target `{sanitize_text(lock.target)}` is not supported by this version"
     paths = [boundary.path for boundary in lock.boundaries]
-    if "" not in paths or len(set(paths)) < len(paths) or len(paths) > MAX_BOUNDARIES:
+    has_root = "" in paths or lock.target == V0_TARGET
+    if not has_root or len(set(paths)) < len(paths) or len(paths) > MAX_BOUNDARIES:
         return f"expected a root boundary and at most {MAX_BOUNDARIES - 1} others, without duplicates"
     if any(digest_definitions(pin.tools) != pin.digest for pin in lock.pins):
         return "the pinned tools do not match their digest"

@@ -77,6 +77,8 @@ class Root:
         diagnostics: The problems found in the RenderConfig.
         merge_sides: The files of the root on each side of an unfinished merge, rebase or cherry-pick.
         top: Outside Git, the directory of `repository_files` that entry points must not leave.
+        assumed: None unless the root has no `kagent-render.yaml`, and `config` is what `init` would write.
+            It is then the name of the environment, or "" if there is only one.
     """
 
     directory: Path
@@ -91,6 +93,7 @@ class Root:
     diagnostics: tuple[Diagnostic, ...]
     merge_sides: tuple[Reader, ...] = ()
     top: str = ""
+    assumed: str | None = None
 
     @property
     def checkout(self) -> Checkout:
@@ -99,12 +102,15 @@ class Root:
         return Checkout(self.reader, repository, self.repo_path.removeprefix(self.top).lstrip("/"))
 
 
-def open_directory(path: Path) -> Root:
-    """Open a directory of the working tree as a root, with default settings if it has no configuration."""
-    options = RunOptions(path)
+def open_directory(options: RunOptions) -> Root:
+    """Open the directory `options.path` as a root, with default settings if it has no configuration."""
     repository, base = _find_repository(options)
     root = _open_root(
-        options, base, "/".join(path.resolve().relative_to(base).parts), WorkTree(base), repository
+        options,
+        base,
+        "/".join(options.path.resolve().relative_to(base).parts),
+        _open_reader(options, base),
+        repository,
     )
     if root.files.exists(CONFIG_FILE):
         return root

@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from kagent_render.common.diagnostics.redaction import redact_url
@@ -14,16 +14,20 @@ from kagent_render.compiler.agentplugin.model import DEFAULT_PROFILE, CompiledAg
 from kagent_render.compiler.bundle import AgentConfiguration, Bundle, McpTool
 from kagent_render.compiler.capabilities import CAPABILITY_TYPES
 from kagent_render.compiler.lock.inputs import CompiledPair
+from kagent_render.compiler.lock.model import Lock
 from kagent_render.compiler.policy import Policy
 from kagent_render.compiler.targets.boundary import CompiledBoundary
 from kagent_render.compiler.targets.registry import get_target
 from kagent_render.compiler.tree.tree import AgentNode
-from kagent_render.manifests.hub import SecretKeyRef
+from kagent_render.compiler.v0.agents import Member, V0Agent
+from kagent_render.compiler.v0.lock import pin_agent
+from kagent_render.manifests.hub import Isolation, SecretKeyRef
 from kagent_render.manifests.source_identity import format_source
 from kagent_render.review import topics
 from kagent_render.review.changes import display_value
-from kagent_render.review.facts import Fact, agent_facts, pair_facts, tool_approvals
+from kagent_render.review.facts import Fact, agent_facts, lock_facts, pair_facts, tool_approvals
 from kagent_render.review.textdiff import redact_lines
+from kagent_render.review.v0 import list_approvals, v0_facts
 
 _OMITTED_SETTINGS: Final = (topics.SERVER, topics.TOOL, topics.APPROVAL, topics.MERGED)
 """Facts that have keys of their own, or that repeat others."""
@@ -75,17 +79,19 @@ def _redact(text: str) -> str:
 def _describe_servers(agent: AgentConfiguration, bundle: Bundle) -> Iterator[dict[str, Any]]:
     approvals = tool_approvals(agent, bundle)
     servers = (tool.server.server for tool in agent.tools if isinstance(tool, McpTool))
-    for label, server in {f"{server.ref.kind} {server.name}": server for server in servers}.items():
-        yield {
-            "kind": server.ref.kind,
-            "name": server.name,
-            "url": redact_url(server.url),
-            "tools": [
-                {"name": name or "*", "requireApproval": approval == topics.APPROVAL_REQUIRED}
-                for (owner, name), approval in approvals.items()
-                if owner == label
-            ],
-        }
+    for kind, name, url in dict.fromkeys((it.ref.kind, it.name, it.url) for it in servers):
+        yield _describe_server(kind, name, redact_url(url), approvals)
+
+
+def _describe_server(
+    kind: str, name: str, url: str, approvals: Mapping[tuple[str, str | None], str]
+) -> dict[str, Any]:
+    tools = [
+        {"name": tool or "*", "requireApproval": approval == topics.APPROVAL_REQUIRED}
+        for (owner, tool), approval in approvals.items()
+        if owner == f"{kind} {name}"
+    ]
+    return {"kind": kind, "name": name, "url": url, "tools": tools}
 
 
 def _describe_settings(facts: Iterable[Fact], path: str) -> list[dict[str, Any]]:
@@ -153,3 +159,65 @@ def describe_platform_agent(compiled: CompiledAgent) -> dict[str, Any]:
         for status in compiled.statuses
     ]
     return {"settings": _describe_settings(facts, ""), "plugins": plugins}
+
+
+def describe_v0_agent(agent: V0Agent) -> dict[str, Any]:
+    """Return what a kagent 0.x agent and each agent that it calls can use, in the form of `describe_pair`."""
+    lock, facts = pin_agent(agent), list(v0_facts(agent))
+    return {
+        "target": lock.target,
+        "variant": lock.harness.variant,
+        "image": lock.harness.image or None,
+        "members": [_describe_v0_member(member, lock, facts) for member in agent.members],
+        "boundaries": [_describe_pod(it.path, lock, facts) for it in agent.members if it.document],
+        "runtime": None,
+    }
+
+
+def _describe_v0_member(member: Member, lock: Lock, facts: Sequence[Fact]) -> dict[str, Any]:
+    values = {(it.topic, it.name): it.value for it in facts if it.path == member.path}
+    named = next((it.name for it in member.uses if it.kind == "ModelConfig"), None)
+    provider, _, name = values.get((topics.MODEL, ""), f" {named}").partition(" ")
+    model = {
+        "provider": provider or None,
+        "name": name,
+        "endpoint": values.get((topics.ENDPOINT, "")) or None,
+    }
+    approvals = list_approvals(member)
+    return {
+        "path": member.path,
+        "template": member.name,
+        "isolation": Isolation.DEDICATED.value if member.path else None,
+        "boundary": member.path,
+        "description": _redact(member.description),
+        "prompt": _redact(member.prompt),
+        "model": model if named else None,
+        "servers": [
+            _describe_server(
+                it.kind, it.name, values.get((topics.SERVER, it.label), "").split(" ")[0], approvals
+            )
+            for it in {it.label: it for it in member.uses if it.is_server}.values()
+        ],
+        "skills": [
+            {"name": it.name, "source": it.value, "digest": None}
+            for it in lock_facts(lock)
+            if (it.topic, it.path) == (topics.SOURCE, member.path)
+        ],
+        "settings": _describe_settings(facts, member.path),
+    }
+
+
+def _describe_pod(path: str, lock: Lock, facts: Sequence[Fact]) -> dict[str, Any]:
+    return {
+        "path": path,
+        "secrets": [
+            {"name": it.name, "key": it.key, "variables": [it.env] if it.env else [], "headers": []}
+            for it in lock.credentials
+            if it.boundary == path
+        ],
+        "hosts": ["any"],
+        "hostsEnforced": False,
+        "builtinTools": [
+            it.value or it.name for it in facts if (it.topic, it.path) == (topics.BUILTIN_TOOLS, path)
+        ],
+    }

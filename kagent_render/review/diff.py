@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import dataclasses
-from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -31,7 +31,16 @@ from kagent_render.review.deployed import (
     find_unread_submodules,
 )
 from kagent_render.review.entrypoints import UncompiledOverlays, find_changed_entrypoints
-from kagent_render.review.model import Review, SideErrors, SideRef, Subject, SubjectType, compare_subject
+from kagent_render.review.model import (
+    LockState,
+    Review,
+    SideErrors,
+    SideRef,
+    Subject,
+    SubjectSnapshot,
+    SubjectType,
+    compare_subject,
+)
 from kagent_render.review.snapshot import (
     RootSnapshot,
     SkillReader,
@@ -39,6 +48,7 @@ from kagent_render.review.snapshot import (
     find_orphaned_locks,
     load_snapshot,
 )
+from kagent_render.review.tolerated import tolerate_old_errors
 from kagent_render.sources.git.repository import RepositoryError, is_bare, merge_base, resolve_commit_id
 from kagent_render.sources.overlays import Kustomizations
 
@@ -48,6 +58,7 @@ def diff_revisions(
     head: str | None,
     options: RunOptions,
     progress: Progress,
+    assume_roots: Callable[[RunOptions], list[Root]],
     output_branch: str | None = None,
 ) -> Review:
     """Compare two Git revisions of the projects that `options.path` selects in either revision.
@@ -57,6 +68,7 @@ def diff_revisions(
         head: A revision. Defaults to the working tree, or to the index if `options.staged` is set.
         options: Where to look for roots and how to compile them.
         progress: Called with a description of each step.
+        assume_roots: Opens a version that has no `kagent-render.yaml`.
         output_branch: Where to read pinned artifact and image digests for projects whose output is not
             committed beside their manifests.
 
@@ -68,12 +80,13 @@ def diff_revisions(
     if output_branch is not None:
         commit = _resolve_revision(_nearest_existing_directory(options.path), output_branch)
         branch = _make_side(SideRef(output_branch, commit), options).files.reader
-    roots = list(_match_roots(before, after))
+    roots = list(_match_roots(before, after, assume_roots))
     kustomizations = (
         before.files.kustomizations(old for old, _ in roots if old),
         after.files.kustomizations(new for _, new in roots if new),
     )
     all_roots = open_roots_at(after.options, after.files.roots(), after.files.reader)
+    all_roots += (new for _, new in roots if new and new.assumed is not None)
     overlays = UncompiledOverlays(before.files.reader, after.files.reader, all_roots)
     builder = _ReviewBuilder(before, after, kustomizations, overlays, branch, progress)
     for old, new in roots:
@@ -159,7 +172,9 @@ def _nearest_existing_directory(path: Path) -> Path:
     return next(directory for directory in (absolute, *absolute.parents) if directory.is_dir())
 
 
-def _match_roots(base: _Side, head: _Side) -> Iterator[tuple[Root | None, Root | None]]:
+def _match_roots(
+    base: _Side, head: _Side, assume_roots: Callable[[RunOptions], list[Root]]
+) -> Iterator[tuple[Root | None, Root | None]]:
     """Match the projects in the base and the head by path. An added or removed one is matched with None."""
     paths = {
         root.repo_path for side in (base, head) for root in open_existing_roots(side.options, nested=True)
@@ -168,6 +183,10 @@ def _match_roots(base: _Side, head: _Side) -> Iterator[tuple[Root | None, Root |
         {root.repo_path: root for root in open_roots_at(side.options, paths, side.files.reader)}
         for side in (base, head)
     )
+    if not old and all(it.config and it.config.locks_only for it in new.values()):
+        # The cluster runs the agents of the base, although it has no configuration.
+        old = {it.assumed or it.repo_path: it for it in assume_roots(base.options)}
+        new = new or {it.assumed or it.repo_path: it for it in assume_roots(head.options)}
     if not old and not new:
         raise RenderError(
             f"no `kagent-render.yaml` found in, above or below `{head.options.path}` on either side",
@@ -199,14 +218,24 @@ class _ReviewBuilder:
             for root in (old, new)
             if root is not None and root.config is not None
         )
+        is_configured = any(root and root.assumed is None for root in (old, new))
         before, after = self._load(old, self.base, sources_only), self._load(new, self.head, sources_only)
+        if before and after and not is_configured:
+            before, after = tolerate_old_errors(before, after, self.overlays.has_changed)
+        for side, snapshot in ((self.base, before), (self.head, after)):
+            if snapshot and (errors := [it for it in snapshot.diagnostics if it.is_error]):
+                self.errors.append(SideErrors(side.ref, snapshot.root, errors))
+        if after and after.tolerated:
+            self.errors.append(SideErrors(self.head.ref, after.root, after.tolerated))
         snapshots = [snapshot for snapshot in (before, after) if snapshot is not None]
-        path = snapshots[0].root.repo_path
+        path = snapshots[0].root.assumed or snapshots[0].root.repo_path
         # If a side's configuration is invalid, its agents and output are unknown. That counts as widening.
         comparable = all(snapshot.run is not None for snapshot in snapshots)
         old_run, new_run = (side.run if side else None for side in (before, after))
         output = (
-            find_unexplained_output(self.base.files, self.head.files, old_run, new_run) if comparable else {}
+            find_unexplained_output(self.base.files, self.head.files, old_run, new_run)
+            if comparable and is_configured
+            else {}
         )
         changes = list(output.get(None, ()))
         if new_run:
@@ -217,6 +246,11 @@ class _ReviewBuilder:
             if sources_only:
                 changes += find_unread_submodules(self.base.files, self.head.files, new_run)
         old_config, new_config = (side.root_subject if side else None for side in (before, after))
+        if not is_configured:  # Nobody wrote these settings, and they follow from the manifests.
+            old_config, new_config = (
+                dataclasses.replace(it or SubjectSnapshot(LockState.CURRENT), files={}, prepared=tuple)
+                for it in (old_config, new_config)
+            )
         if subject := compare_subject(SubjectType.ROOT, path or ".", path, old_config, new_config, changes):
             self.subjects.append(subject)
         if comparable:
@@ -227,10 +261,8 @@ class _ReviewBuilder:
             return None
         if sources_only and self.output_branch is not None:
             root = dataclasses.replace(root, output_files=Subdirectory(self.output_branch, root.repo_path))
-        snapshot = load_snapshot(root, side.options, self.progress, sources_only=sources_only)
-        if errors := [diagnostic for diagnostic in snapshot.diagnostics if diagnostic.is_error]:
-            self.errors.append(SideErrors(side.ref, root, errors))
-        return snapshot
+        sources_only = sources_only or root.assumed is not None
+        return load_snapshot(root, side.options, self.progress, sources_only=sources_only)
 
     def _add_agents(
         self,
@@ -248,18 +280,44 @@ class _ReviewBuilder:
         old_skills = SkillReader(before, self.base.options, self.progress)
         new_skills = SkillReader(after, self.head.options, self.progress)
         owners = {*old, *new, *(owner for owner in output if owner is not None)}
-        names = AgentNames(owner for owner in owners if isinstance(owner, PairRef))
-        for owner in sorted(owners, key=lambda owner: (not isinstance(owner, PairRef), str(owner))):
-            subject = compare_subject(
-                _subject_type(owner), str(owner), path, old.get(owner), new.get(owner), output.get(owner, ())
-            )
+        matches = _match_agents(old, new, owners)
+        names = AgentNames(owner for _, owner in matches if isinstance(owner, PairRef))
+        for previous, owner in sorted(
+            matches, key=lambda it: (not isinstance(it[1], PairRef), str(it[::-1]))
+        ):
+            kind, earlier = _subject_type(owner), old.get(previous) if previous else None
+            subject = compare_subject(kind, str(owner), path, earlier, new.get(owner), output.get(owner, ()))
             if subject is None:
-                self.unchanged[_subject_type(owner)] += 1
+                self.unchanged[kind] += 1
             elif isinstance(owner, PairRef):
                 subject = dataclasses.replace(subject, display_name=names.format(owner))
-                self.subjects.append(add_skill_patches(subject, owner, old_skills, new_skills))
+                old_pair = previous if isinstance(previous, PairRef) else owner
+                self.subjects.append(add_skill_patches(subject, old_pair, owner, old_skills, new_skills))
             else:
                 self.subjects.append(subject)
+
+
+def _match_agents(
+    old: Mapping[Owner, SubjectSnapshot], new: Mapping[Owner, SubjectSnapshot], owners: set[Owner]
+) -> list[tuple[Owner | None, Owner]]:
+    """Return the names in the base and in the head of each agent to compare.
+
+    An Agent object keeps its identity if its Harness or API version changes. If it has several definitions,
+    each is compared with those that were deployed from the same place.
+    """
+    namesakes: defaultdict[tuple[str, str], list[PairRef]] = defaultdict(list)
+    for pair in (it for it in owners if isinstance(it, PairRef)):
+        namesakes[pair.namespace, pair.template].append(pair)
+    matches: list[tuple[Owner | None, Owner]] = []
+    for pairs in namesakes.values():
+        before = [it for it in pairs if it in old and old[it].state is not LockState.ORPHANED]
+        after = [it for it in pairs if it in new and new[it].places]
+        is_unique = len(before) == len(after) == 1
+        matches += [(a, b) for a in before for b in after if is_unique or old[a].places & new[b].places]
+    used, matched = {it for it, _ in matches}, {it for _, it in matches}
+    return matches + [
+        (None if it in used else it, it) for it in owners - matched if it in new or it not in used
+    ]
 
 
 def _subject_type(owner: Owner) -> SubjectType:

@@ -16,14 +16,13 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError
 from kagent_render.common.fs import MAX_READ_BYTES, Listing, Reader, ReadError
-from kagent_render.manifests.config import CONTROLLER_TARGET, EntryPoint, compile_filter, output_path
+from kagent_render.manifests.config import EntryPoint, compile_filter, output_path
 from kagent_render.manifests.objects import (
     as_mapping,
     find_config_map_names,
     is_foreign_agent,
     is_primary,
     read_objects,
-    walk_strings,
 )
 from kagent_render.pipeline.check import RootRun
 from kagent_render.pipeline.roots import Root
@@ -45,7 +44,6 @@ def find_changed_entrypoints(before: RootRun, after: RootRun) -> Iterator[Change
 
     Without this check, a pull request could hide a change by compiling a new overlay that reverts the change
     but is never deployed. Files that the renderer can no longer follow completely are reported too.
-    On `kagent/v1`, so are edits to kagent 0.x Agents and to the objects that they reference.
     So are new agents that are not compiled.
     """
     existed, exists = ({it.label for it in run.preparation.entrypoints} for run in (before, after))
@@ -64,28 +62,6 @@ def find_changed_entrypoints(before: RootRun, after: RootRun) -> Iterator[Change
     for it in after.diagnostics:
         if it.reason is Reason.AGENT_NOT_COMPILED and it.source and it.message not in known:
             yield _widening(convert(it.source.path), ChangeKind.CHANGED, it.message)
-    if after.config.locks_only:
-        note = "this changes an agent that is not compiled; review it by hand, or migrate the agent"
-        for path in sorted(
-            _find_unmigrated_changes(before.preparation.documents, after.preparation.documents)
-        ):
-            yield _widening(convert(path), ChangeKind.CHANGED, note)
-
-
-def _find_unmigrated_changes(before: Sequence[Document], after: Sequence[Document]) -> set[str]:
-    """Return the files that add or change a kagent 0.x Agent or an object that such an Agent references."""
-    agents = [it for it in after if is_foreign_agent(it.ref.group, it.ref.kind)]
-    if not agents:
-        return set()
-    names = {"default-model-config", *_possible_names(agents)}  # the model of an Agent that names none
-    names |= _possible_names(it for it in after if it.ref.name in names)  # such as an MCP server's ConfigMap
-    old = _values_by_ref(before)
-    return {it.path for it in _used_objects(after) if it.ref.name in names and it.value not in old[it.ref]}
-
-
-def _possible_names(documents: Iterable[Document]) -> set[str]:
-    """Return every string in the documents, without any `namespace/` prefix."""
-    return {text.rpartition("/")[2] for it in documents for text in walk_strings(it.value)}
 
 
 def _find_gaps(diagnostics: Iterable[Diagnostic]) -> set[str]:
@@ -168,7 +144,7 @@ class UncompiledOverlays:
         Changes that they only inherit from compiled files are left out, because the review shows those.
         On `kagent/v1`, also report uncompiled Agents and edits whose effect the renderer cannot compute.
         """
-        if run.config.target == CONTROLLER_TARGET:
+        if run.config.locks_only:
             changes = (
                 *self._find_unparsable(run),
                 *self._find_hidden_agents(run),
@@ -189,6 +165,10 @@ class UncompiledOverlays:
             if not self._compiled.covers(candidate) and self._has_changed(candidate, manifests, run):
                 note = "this changes agents, but no project compiles it; list it in spec.entrypoints"
                 yield _widening(candidate.path, self._classify(candidate.path), note)
+
+    def has_changed(self, path: str) -> bool:
+        """Return whether a file differs between the base and the head."""
+        return self._unverified.has_changed(path)
 
     def _find_unparsable(self, run: RootRun) -> Iterator[Change]:
         """Report new or edited manifests that were skipped because they are not valid YAML.

@@ -43,6 +43,7 @@ from kagent_render.manifests.hub import (
     SecretKeyRef,
     Variant,
 )
+from kagent_render.manifests.objects import get_field
 from kagent_render.manifests.providers import fields_in_category
 from kagent_render.manifests.source_identity import format_source, parse_safe_identity
 from kagent_render.manifests.toolpins import PinnedTool
@@ -56,7 +57,7 @@ PinnedTools = Mapping[tuple[str, str], PinnedTool]
 """Pinned tools by the `KIND NAME` of their server and their own name."""
 
 _BOOLEANS: Final = ("true", "false")
-_DEFAULT_MEMORY_DAYS: Final = 15
+DEFAULT_MEMORY_DAYS: Final = 15
 _MAX_DEPTH: Final = 32
 _TOO_DEEP: Final = "(nested too deeply to display)"
 _PLAIN_KEY: Final = re.compile(r"[^.\[\]\"\\]+")
@@ -364,7 +365,7 @@ def _memory_and_compaction_facts(bundle: Bundle) -> Iterator[Fact]:
     if memory := bundle.harness.memory:
         yield Fact(topics.MEMORY, "", "", "kept across conversations", parent="memory")
         yield Fact(
-            topics.LIMIT, "", "memory ttlDays", str(memory.ttl_days or _DEFAULT_MEMORY_DAYS), parent="memory"
+            topics.LIMIT, "", "memory ttlDays", str(memory.ttl_days or DEFAULT_MEMORY_DAYS), parent="memory"
         )
     if bundle.harness.compaction:
         for field, value in flatten(bundle.harness.spec["kagent"]["compaction"]):
@@ -400,13 +401,16 @@ def _member_facts(agent: AgentConfiguration, policy: Policy) -> Iterator[Fact]:
 
 
 def _model_facts(path: str, provider: Provider) -> Iterator[Fact]:
-    model = provider.model
-    name, _ = provider.model_name
-    yield Fact(topics.MODEL, path, "", f"{model.provider} {name}")
-    yield _url_fact(topics.ENDPOINT, path, "", provider.endpoint or "")
-    if (model.spec.get("tls") or {}).get("disableVerify"):
+    return model_facts(path, provider.model.spec, provider.model_name[0], provider.endpoint or "")
+
+
+def model_facts(path: str, spec: Mapping[str, Any], name: str, endpoint: str) -> Iterator[Fact]:
+    """Yield the facts of a ModelConfig, given its spec with defaults, its model's name and its URL."""
+    yield Fact(topics.MODEL, path, "", f"{spec.get('provider')} {name}")
+    yield _url_fact(topics.ENDPOINT, path, "", endpoint)
+    if get_field(spec, "tls", "disableVerify"):
         yield Fact(topics.TLS, path, "model")
-    for field, value in flatten(model.spec):
+    for field, value in flatten(spec):
         last = field.rpartition(".")[2]
         if field in _MODEL_FIELDS_WITH_TOPIC:
             continue
@@ -489,12 +493,13 @@ def _connection_facts(path: str, tool: McpTool) -> Iterator[Fact]:
     server = tool.server.server
     parent = f"server {path} {server.ref.kind} {server.name}"
     label = f"{server.ref.kind} {server.name}"
-    yield from _server_facts(path, label, server, parent)
+    yield from server_facts(path, label, server, parent)
     for name, value in tool.server.headers:
-        yield _header_fact(path, f"{label}: {name}", value, parent)
+        yield header_fact(path, f"{label}: {name}", value, parent)
 
 
-def _server_facts(path: str, label: str, server: McpServer, parent: str) -> Iterator[Fact]:
+def server_facts(path: str, label: str, server: McpServer, parent: str) -> Iterator[Fact]:
+    """Yield the facts of an MCP server's connection, except for its headers."""
     address = f"{redact_url(server.url)} {server.protocol}" if server.url else "(not in the project)"
     yield Fact(topics.SERVER, path, label, address, server.url, parent)
     if server.tls is not None and server.tls.disable_verify:
@@ -515,7 +520,8 @@ def _server_facts(path: str, label: str, server: McpServer, parent: str) -> Iter
             yield literal_fact(topics.SETTING, path, f"{label}: {field}", value, parent)
 
 
-def _header_fact(path: str, name: str, value: str | SecretKeyRef | ConfigMapKeyRef, parent: str) -> Fact:
+def header_fact(path: str, name: str, value: str | SecretKeyRef | ConfigMapKeyRef, parent: str) -> Fact:
+    """Describe a header that is sent to an MCP server."""
     if isinstance(value, str):
         return literal_fact(topics.HEADER, path, name, value, parent)
     return Fact(topics.HEADER, path, name, f"{value.name}, key {value.key}", parent=parent)

@@ -27,6 +27,7 @@ from kagent_render.review.changes import (
 )
 from kagent_render.review.facts import Fact
 from kagent_render.review.topics import Effect
+from kagent_render.review.v0 import align_migration
 
 FactLoader = Callable[[], tuple[Fact, ...]]
 
@@ -79,6 +80,7 @@ class SubjectSnapshot:
         committed: Loads facts from the committed lock. None if it is missing or unreadable.
         description: Overrides the default description of `state`.
         fields: Loads the digests of the subject's manifest fields.
+        places: For an Agent object, the entry points that build it, or else its file.
     """
 
     state: LockState
@@ -89,6 +91,7 @@ class SubjectSnapshot:
     revision: str | None = None
     description: str = ""
     fields: Callable[[], Mapping[str, TrackedField]] | None = None
+    places: frozenset[str] = frozenset()
 
     @property
     def is_current(self) -> bool:
@@ -270,7 +273,7 @@ def compare_subject(
         return None
     caveats = (*_collect_caveats(BASE, before), *_collect_caveats(HEAD, after))
     old, new = _source_facts(before), _source_facts(after)
-    changes = compare_facts(old, new) if old is not None and new is not None else ()
+    changes = compare_facts(*align_migration(old, new)) if old is not None and new is not None else ()
     changes = (*changes, *output_changes)
     changes = (*changes, *_unexplained_changes(before, after, changes))
     changes = tuple(sorted((*changes, *_lock_only_changes(before, after, changes)), key=change_sort_key))
@@ -409,7 +412,13 @@ class Review:
     @property
     def head_errors(self) -> list[Diagnostic]:
         """The errors that prevent the head from being compiled completely."""
-        return [error for group in self.errors if group.side == self.head for error in group.errors]
+        return [
+            error
+            for group in self.errors
+            if group.side == self.head
+            for error in group.errors
+            if error.is_error
+        ]
 
     @property
     def uncertain(self) -> Sequence[Subject]:

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import dataclasses
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cache, cached_property, partial
 from typing import Any
 
-from kagent_render.common.diagnostics.model import Diagnostic, PairRef, deduplicate
+from kagent_render.common.diagnostics.model import Diagnostic, ObjectRef, PairRef, deduplicate
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.fs import MemoryFiles, OutputEntryKind, OutputReader, Reader
 from kagent_render.compiler.agentplugin.lock import AgentLock, agent_inputs_unchanged, read_agent_lock
@@ -18,9 +19,11 @@ from kagent_render.compiler.lock.model import Lock
 from kagent_render.compiler.lock.staleness import only_renderer_changed
 from kagent_render.compiler.output.layout import FileRole, Owner, classify_path, lock_path
 from kagent_render.compiler.prepare import Preparation
+from kagent_render.compiler.v0.agents import V0Agent
 from kagent_render.manifests.hub import AgentTemplate, ArtifactSource
 from kagent_render.manifests.packages.package import Package, tree_digest
 from kagent_render.manifests.packages.plugin import skill_directory
+from kagent_render.manifests.v0 import as_v1alpha2
 from kagent_render.pipeline.check import RootRun, compile_root, plan_and_compare
 from kagent_render.pipeline.fetch import fetch_artifacts
 from kagent_render.pipeline.options import Progress, RunOptions
@@ -32,6 +35,7 @@ from kagent_render.review.changes import (
     UNVERIFIED_SOURCE_NOTE,
     Change,
     ChangeKind,
+    TrackedField,
     agent_fields,
     change_sort_key,
     compare_skill_files,
@@ -45,12 +49,14 @@ from kagent_render.review.facts import (
     pair_facts,
 )
 from kagent_render.review.model import FactLoader, LockState, Subject, SubjectSnapshot, classify_lock
+from kagent_render.review.v0 import v0_facts
+from kagent_render.sources.built import with_default_namespace
 
 _MAX_LOCK_BYTES = 64 * 1024 * 1024
 
 _INVALID_CONFIG = "the configuration is invalid, so no agents can be compared"
 _INCOMPLETE = "some files cannot be read or compiled"
-_BLOCKED = "the agent depends on an invalid manifest"
+BLOCKED = "the agent depends on an invalid manifest"
 _OUTPUT_MODIFIED = "the output directory differs from what `kagent-render render` would write"
 
 
@@ -113,6 +119,7 @@ class RootSnapshot:
         root_subject: The root's own configuration and errors.
         subjects: Its pairs and PlatformAgents.
         run: The compiler's result, or None if the configuration is invalid.
+        tolerated: The errors that do not affect the review, as warnings.
     """
 
     root: Root
@@ -120,6 +127,7 @@ class RootSnapshot:
     subjects: Mapping[Owner, SubjectSnapshot] = field(default_factory=dict)
     diagnostics: Sequence[Diagnostic] = ()
     run: RootRun | None = None
+    tolerated: Sequence[Diagnostic] = ()
 
     @property
     def preparation(self) -> Preparation | None:
@@ -209,6 +217,20 @@ def _error_messages(diagnostics: Iterable[Diagnostic]) -> tuple[str, ...]:
     return tuple(dict.fromkeys(diagnostic.message for diagnostic in diagnostics if diagnostic.is_error))
 
 
+def _find_places(run: RootRun) -> dict[Owner, frozenset[str]]:
+    """Return the entry points that build each Agent object, or else its file."""
+    built: defaultdict[ObjectRef, list[tuple[str, object]]] = defaultdict(list)
+    for entry in run.preparation.entrypoints:
+        for it in (with_default_namespace(it, run.config.namespace) for it in entry.documents):
+            built[it.ref].append((entry.label, as_v1alpha2(it).value))
+    agents = {it.pair: agent.document for it in run.preparation.pairs if (agent := it.graph.candidate.agent)}
+    agents |= {it.pair: it.document for it in run.preparation.v0_agents}
+    return {
+        pair: frozenset([label for label, value in built[it.ref] if value == it.value] or [it.path])
+        for pair, it in agents.items()
+    }
+
+
 class _SubjectLoader:
     """Collects what the review compares for each pair and PlatformAgent in a compiled project.
 
@@ -222,7 +244,11 @@ class _SubjectLoader:
     def load_all(self) -> dict[Owner, SubjectSnapshot]:
         """Return every pair and PlatformAgent, even if it failed to compile or only its lock remains."""
         run = self._run
-        declared = {agent.owner: self._load_agent(agent) for agent in run.agents}
+        places = _find_places(run)
+        declared = {
+            it.owner: dataclasses.replace(self._load_agent(it), places=places.get(it.owner, frozenset()))
+            for it in run.agents
+        }
         kept = {owner: self._load_failed(owner) for owner in run.plan.kept if owner not in declared}
         return {**declared, **kept, **{owner: self._load_orphan(owner) for owner in self._orphans()}}
 
@@ -247,6 +273,14 @@ class _SubjectLoader:
                 lambda: tuple(lock_facts(lock())),
                 agent.revision,
                 fields=lambda: lock_fields(lock()),
+            )
+        elif isinstance(compiled, V0Agent):
+            side = describe(
+                lambda: (*lock_facts(lock()), *v0_facts(compiled)),
+                lambda: tuple(lock_facts(lock())),
+                agent.revision,
+                # The facts cover every field, so an edit that changes none of them has no effect.
+                fields=lambda: {"the manifests": TrackedField(lock().revision, topics.TOPICS)},
             )
         else:
             assert compiled is not None
@@ -283,7 +317,7 @@ class _SubjectLoader:
         self, owner: Owner, diagnostics: Iterable[Diagnostic] = (), *, blocked: bool = True
     ) -> SubjectSnapshot:
         committed = self._locks.read(owner)
-        messages = (*_error_messages(diagnostics), *((_BLOCKED,) if blocked else ()))
+        messages = (*_error_messages(diagnostics), *((BLOCKED,) if blocked else ()))
         return SubjectSnapshot(
             LockState.FAILED, messages, committed=committed.facts, revision=committed.revision
         )
@@ -360,13 +394,17 @@ def _skill_sources(template: AgentTemplate, name: str) -> Iterator[tuple[Artifac
             yield plugin.source, skill_directory(name)
 
 
-def add_skill_patches(subject: Subject, pair: PairRef, before: SkillReader, after: SkillReader) -> Subject:
+def add_skill_patches(
+    subject: Subject, old: PairRef, pair: PairRef, before: SkillReader, after: SkillReader
+) -> Subject:
     """Return a copy of a pair's review result with file diffs added for its changed skills.
+
+    `old` is the name that the agent has in the base.
 
     Moving a skill to another source, such as a new registry, counts as widening. This function makes the
     change neutral if a download from the new source matches the skill's pinned digest.
     """
-    patched = _patch_skill_changes(subject.changes, pair, before, after)
+    patched = _patch_skill_changes(subject.changes, old, pair, before, after)
     changes = sorted((_verify_source(change, pair, after) for change in patched), key=change_sort_key)
     widening = {change.path for change in changes if change.widens}
     tree = tuple(dataclasses.replace(node, widens=node.path in widening) for node in subject.tree)
@@ -382,14 +420,16 @@ def _verify_source(change: Change, pair: PairRef, skills: SkillReader) -> Change
 
 
 def _patch_skill_changes(
-    changes: Iterable[Change], pair: PairRef, before: SkillReader, after: SkillReader
+    changes: Iterable[Change], old_pair: PairRef, pair: PairRef, before: SkillReader, after: SkillReader
 ) -> Iterator[Change]:
     for change in changes:
-        if change.topic != topics.SKILL or change.kind is ChangeKind.REMOVED:
+        if change.topic != topics.SKILL or not change.after:  # removed, or not downloaded on `kagent/v0`
             yield change
             continue
         path, name = change.path, change.name
-        old = before.find(pair, path, name, change.before) if change.kind is not ChangeKind.ADDED else None
+        old = (
+            before.find(old_pair, path, name, change.before) if change.kind is not ChangeKind.ADDED else None
+        )
         new = after.find(pair, path, name, change.after)
         available = new is not None and (old is not None or change.kind is ChangeKind.ADDED)
         if available:

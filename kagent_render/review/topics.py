@@ -245,6 +245,17 @@ MERGED: Final = Topic(
     "merged", "merged value", "a config key or variable after all plugins are merged", ALWAYS_WIDENS
 )
 VOLUME: Final = Topic("volume", "mount path", "where a plugin's image is mounted", GRANT)
+POD_VOLUME: Final = Topic("podVolume", "volume", "a volume of a kagent 0.x agent's pod", GRANT)
+DATA: Final = Topic(
+    "data",
+    "data",
+    "ConfigMap content in a 0.x agent's variables, headers or volumes",
+    ALWAYS_WIDENS,
+    is_text=True,
+)
+UNDEPLOYED: Final = Topic(
+    "undeployed", "unknown", "a reference to something that is not in the project", GRANT
+)
 IMAGE_VOLUMES: Final = Topic(
     "imageVolumes",
     "image volumes",
@@ -262,7 +273,7 @@ RECORD: Final = Topic(
 )
 OUTPUT: Final = Topic("output", "output", "the output directory", ALWAYS_WIDENS)
 COVERAGE: Final = Topic(
-    "coverage", "reviewed files", "which deployed manifests a `kagent/v1` project reads", ALWAYS_WIDENS
+    "coverage", "reviewed files", "which deployed manifests a lock-only project reads", ALWAYS_WIDENS
 )
 UNEXPLAINED: Final = Topic(
     "unexplained", "unexplained output", "output that the manifests do not produce", GRANT
@@ -284,6 +295,9 @@ OUTPUT_SCHEMA: Final = Topic(
 MODEL: Final = Topic("model", "model", "provider and name of the model", ALWAYS_NEUTRAL)
 TUNING: Final = Topic(
     "tuning", "tuning", "sampling, reasoning, streaming and compaction parameters", ALWAYS_NEUTRAL
+)
+HARMLESS: Final = Topic(
+    "harmless", "detail", "a 0.x agent's card, replicas, resources, streaming or compaction", ALWAYS_NEUTRAL
 )
 DESCRIPTION: Final = Topic(
     "description", "description", "a template or binding description", ALWAYS_NEUTRAL, is_text=True

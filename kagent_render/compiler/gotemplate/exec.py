@@ -66,14 +66,8 @@ _ENTRY_STEPS: Final = 4
 _Term = Constant | Nil | Dot | Field | Variable | Chain
 
 
-@dataclass(frozen=True, slots=True)
-class TemplateContext:
-    """The data that a prompt template accesses through `.`."""
-
-    agent_template_name: str
-    agent_template_namespace: str
-    description: str
-    tool_names: tuple[str, ...]
+TemplateContext = Mapping[str, str | tuple[str, ...]]
+"""The fields that a prompt template accesses through `.`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,10 +131,8 @@ def _too_deep_error() -> EvaluationError:
 def _context_struct(context: TemplateContext) -> Struct:
     return Struct(
         {
-            "AgentTemplateName": context.agent_template_name.encode(),
-            "AgentTemplateNamespace": context.agent_template_namespace.encode(),
-            "Description": context.description.encode(),
-            "ToolNames": Strings.of(tuple(name.encode() for name in context.tool_names)),
+            name: value.encode() if isinstance(value, str) else Strings.of(tuple(map(str.encode, value)))
+            for name, value in context.items()
         }
     )
 

@@ -17,6 +17,7 @@ from kagent_render.compiler.lock.model import (
     LockedTemplate,
     external_flags,
 )
+from kagent_render.manifests.hub import KAGENT_V1
 
 _SECRET_KINDS: Final = ("Secret", "SealedSecret", "ExternalSecret")
 
@@ -103,9 +104,8 @@ def _template_causes(old: Iterable[LockedTemplate], new: Iterable[LockedTemplate
         if version_changed:
             yield api_version_cause("AgentTemplate", name)
         if previous.spec_digest != current.spec_digest and inline:
-            yield from field_causes(
-                "Agent", name, previous.fields, current.fields, ("spec", "template", "inline")
-            )
+            parent = ("spec", "template", "inline") if current.api_version == KAGENT_V1 else ("spec",)
+            yield from field_causes("Agent", name, previous.fields, current.fields, parent)
         elif previous.spec_digest != current.spec_digest:
             yield from _spec_causes(
                 "AgentTemplate", name, previous.fields, current.fields, version_changed=version_changed
@@ -149,7 +149,7 @@ def field_causes(
         verb = (
             "edited in" if field in old and field in new else "added to" if field in new else "removed from"
         )
-        path = (*parent, field)
+        path = (*parent, *field.split("."))
         yield StaleCause(f"`{format_field(path)}` was {verb} {kind} `{name}`", kind, name, path)
     if not edited:
         yield StaleCause(f"{kind} `{name}` was edited", kind, name, ("spec",))
@@ -176,13 +176,13 @@ def _input_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
                 entry.name,
                 tuple((entry.key or "").split(".")),
             )
-        elif entry.kind == "ConfigMap":
+        elif entry.kind == "ConfigMap" and entry.key:
             message = f"the key `{entry.key}` of ConfigMap `{entry.name}` was edited"
-            yield StaleCause(message, entry.kind, entry.name, ("data", entry.key or ""))
+            yield StaleCause(message, entry.kind, entry.name, ("data", entry.key))
         elif entry.kind in _SECRET_KINDS:
             yield StaleCause(f"the keys of {entry.kind} `{entry.name}` changed", entry.kind, entry.name)
         else:
-            if previous.api_version != entry.api_version:
+            if previous.api_version != entry.api_version and previous.digest and entry.digest:
                 yield api_version_cause(entry.kind, entry.name)
             if previous.digest != entry.digest:
                 yield StaleCause(f"{entry.kind} `{entry.name}` was edited", entry.kind, entry.name, ("spec",))

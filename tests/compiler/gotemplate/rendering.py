@@ -15,8 +15,14 @@ from kagent_render.compiler.gotemplate.errors import (
 from kagent_render.compiler.gotemplate.exec import TemplateContext, parse_template
 from tests.support import TESTS
 
-CONTEXT = TemplateContext("incident", "team", 'Coordinates <b> & "x" — naïve', ("k8s_get", "prom", "slack"))
-EMPTY = TemplateContext("a", "b", "", ())
+
+def make_context(name: str, namespace: str, description: str, tools: tuple[str, ...]) -> TemplateContext:
+    names = {"AgentTemplateName": name, "AgentTemplateNamespace": namespace}
+    return {**names, "Description": description, "ToolNames": tools}
+
+
+CONTEXT = make_context("incident", "team", 'Coordinates <b> & "x" — naïve', ("k8s_get", "prom", "slack"))
+EMPTY = make_context("a", "b", "", ())
 SOURCES = {"p/a": "text {{.X}}\n", "q/b": "é"}
 
 
@@ -55,7 +61,7 @@ def vectors() -> list[dict[str, Any]]:
 
 
 def parse_context(case: dict[str, Any]) -> TemplateContext:
-    return TemplateContext(
+    return make_context(
         case["AgentTemplateName"],
         case["AgentTemplateNamespace"],
         case["Description"],
@@ -64,9 +70,4 @@ def parse_context(case: dict[str, Any]) -> TemplateContext:
 
 
 def dump_context(context: TemplateContext) -> dict[str, Any]:
-    return {
-        "AgentTemplateName": context.agent_template_name,
-        "AgentTemplateNamespace": context.agent_template_namespace,
-        "Description": context.description,
-        "ToolNames": list(context.tool_names),
-    }
+    return {**context, "ToolNames": list(context["ToolNames"])}

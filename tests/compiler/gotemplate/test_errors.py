@@ -11,8 +11,8 @@ from kagent_render.compiler.gotemplate.errors import (
     line_and_column,
     quote_snippet,
 )
-from kagent_render.compiler.gotemplate.exec import TemplateContext, parse_template
-from tests.compiler.gotemplate.rendering import CONTEXT, SOURCES, try_render
+from kagent_render.compiler.gotemplate.exec import parse_template
+from tests.compiler.gotemplate.rendering import CONTEXT, SOURCES, make_context, try_render
 
 SYNTAX = (
     ("a\nb{{if 1}}", 2, 4),
@@ -111,7 +111,7 @@ def test_rejects_surrogate_in_template(text: str) -> None:
 
 def test_rejects_surrogate_in_value() -> None:
     with pytest.raises(TemplateExecutionError, match="surrogate"):
-        parse_template("x").render(TemplateContext("a", "b", "\ud800", ()), {})
+        parse_template("x").render(make_context("a", "b", "\ud800", ()), {})
     with pytest.raises(TemplateExecutionError, match="surrogate"):
         parse_template('{{include "a/b"}}').render(CONTEXT, {"a/b": "\ud800"})
 

@@ -7,8 +7,8 @@ from hypothesis import strategies as st
 
 from kagent_render.compiler.gotemplate import runes, strconv
 from kagent_render.compiler.gotemplate.errors import TemplateLimits
-from kagent_render.compiler.gotemplate.exec import TemplateContext, parse_template
-from tests.compiler.gotemplate.rendering import render, try_render
+from kagent_render.compiler.gotemplate.exec import parse_template
+from tests.compiler.gotemplate.rendering import make_context, render, try_render
 
 SMALL = TemplateLimits(depth=20, steps=5_000, output=20_000)
 TOKENS = st.sampled_from(
@@ -59,16 +59,14 @@ def test_values_are_not_escaped(name: str, namespace: str, description: str, too
     names = "{{.AgentTemplateName}}|{{.AgentTemplateNamespace}}|{{.Description}}|"
     template = parse_template(names + "{{range .ToolNames}}{{.}};{{end}}")
     listed = "".join(f"{tool};" for tool in tools)
-    context = TemplateContext(name, namespace, description, tuple(tools))
+    context = make_context(name, namespace, description, tuple(tools))
     assert template.render(context, {}).text == f"{name}|{namespace}|{description}|{listed}"
 
 
 @given(TEXT)
 def test_included_text_is_not_evaluated(text: str) -> None:
     key = "a/b"
-    assert (
-        parse_template('{{include "a/b"}}').render(TemplateContext("", "", "", ()), {key: text}).text == text
-    )
+    assert parse_template('{{include "a/b"}}').render(make_context("", "", "", ()), {key: text}).text == text
 
 
 @given(st.binary())

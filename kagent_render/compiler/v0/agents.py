@@ -1,0 +1,297 @@
+"""Resolve kagent 0.x agents with the meaning that the 0.x controller gives them.
+
+The cluster runs the manifests whatever the renderer says, so an agent fails only if it cannot be read. Any
+other problem is a warning, and the agent is still locked and reviewed. See `docs/reference/targets.md`.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+from typing import Any, Final
+
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, PairRef, Severity, escalate_warnings
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.formats.document import Document
+from kagent_render.common.values import value_class
+from kagent_render.compiler.gotemplate.errors import TemplateError, TemplateSyntaxError
+from kagent_render.manifests import v0
+from kagent_render.manifests.decoding import check_readable, check_variables, decode_document
+from kagent_render.manifests.external import is_external, report_missing
+from kagent_render.manifests.hub import McpServer
+from kagent_render.manifests.objects import as_mapping, get_field, get_list, is_foreign_agent
+
+_NOT_FOUND: Final = {
+    "ModelConfig": Reason.MODEL_CONFIG_NOT_FOUND,
+    "ConfigMap": Reason.CONFIG_MAP_NOT_FOUND,
+    **dict.fromkeys(("Agent", "SandboxAgent"), Reason.TEMPLATE_NOT_FOUND),
+}
+_COMMIT: Final = re.compile(r"[0-9a-f]{40}|[0-9a-f]{64}")
+
+
+@value_class
+class Use:
+    """An object that an agent refers to, directly or through a model or MCP server.
+
+    Attributes:
+        referrer: The object that has the reference.
+        name: The object's name, as `namespace/name` if it is not in the agent's namespace.
+        definitions: The different manifests of the object, nearest to the agent first. The renderer cannot
+            tell which of them is applied, so all are reviewed. Empty for a Secret or a missing object.
+        keys: The keys that are read from a Secret or ConfigMap, or None for all of them.
+    """
+
+    referrer: Document
+    field: FieldPath
+    kind: str
+    name: str
+    definitions: tuple[Document, ...]
+    keys: tuple[str, ...] | None = None
+
+    @property
+    def label(self) -> str:
+        """The object as `KIND NAME`."""
+        return f"{self.kind} {self.name}"
+
+    @property
+    def tool(self) -> Mapping[str, Any]:
+        """The entry of `tools` that names this MCP server or agent. Empty for any other object."""
+        is_tool = self.field[-2:] in (("mcpServer", "name"), ("agent", "name"))
+        return as_mapping(get_field(self.referrer.value, *self.field[:-2]) if is_tool else None)
+
+    @property
+    def is_server(self) -> bool:
+        """Whether the agent gets MCP tools from the object."""
+        return self.field[-2:] == ("mcpServer", "name")
+
+    @property
+    def is_deployed(self) -> bool:
+        """Whether the repository deploys the object, so that its manifest shows what the cluster has."""
+        return not all(map(is_external, self.definitions))
+
+    def data(self, config_map: Document) -> dict[str, Any]:
+        """Return the entries that are read from one definition of a ConfigMap."""
+        entries = (as_mapping(config_map.value.get(it)).items() for it in ("data", "binaryData"))
+        return {key: it for group in entries for key, it in group if self.keys is None or key in self.keys}
+
+
+@value_class
+class Member:
+    """An agent at one place in the tree of agents that call each other.
+
+    Attributes:
+        path: The binding path, which is empty for the top agent.
+        name: The agent's name, as `namespace/name` if its caller is in another namespace.
+        document: Its manifest. None if that is missing or invalid, or if it appears earlier in the tree.
+        prompt: The system prompt after template expansion.
+    """
+
+    path: str
+    name: str
+    document: Document | None
+    prompt: str = ""
+    uses: tuple[Use, ...] = ()
+
+    def get(self, *field: str | int) -> Any:
+        """Return the value of a field in the manifest, or None."""
+        return get_field(self.document.value, *field) if self.document else None
+
+    @property
+    def description(self) -> str:
+        """The text that describes the agent to its callers."""
+        return self.get("spec", "description") or ""
+
+    @property
+    def image(self) -> str:
+        """The image of a BYO agent, as it is written."""
+        return self.get("spec", "byo", "deployment", "image") or ""
+
+
+@value_class
+class V0Agent:
+    """A kagent 0.x agent and the agents that it calls, in depth-first order.
+
+    These agents have no Harness, so `pair.harness` is the kind in lower case, such as `agent`. If several
+    manifests define an agent differently, it is followed by the place of each.
+    """
+
+    pair: PairRef
+    document: Document
+    members: tuple[Member, ...]
+    diagnostics: tuple[Diagnostic, ...]
+    blocked: bool = False
+
+    @property
+    def compiled(self) -> V0Agent | None:
+        """The agent itself, or None if it has errors."""
+        return None if any(it.is_error for it in self.diagnostics) else self
+
+
+def compile_agents(documents: Sequence[Document], *, strict: bool = False) -> list[V0Agent]:
+    """Resolve every kagent 0.x agent among `documents`. With `strict`, warnings are errors."""
+    resolver = _Resolver(documents)
+    agents: dict[PairRef, V0Agent] = {}
+    for (kind, namespace, name), copies in resolver.objects.items():
+        for document in (it for it in copies if is_foreign_agent(it.ref.group, kind)):
+            pair = PairRef(namespace, kind.lower(), name)
+            diagnostics = list(_check_agent(document))
+            if len(copies) > 1:
+                place = re.sub(r"[^a-z0-9]+", "-", (document.entrypoint or document.path).lower())
+                pair = replace(pair, harness=f"{pair.harness}.{place[-200:].strip('-')}".rstrip("."))
+                diagnostics.append(_warn_duplicate(document, len(copies)))
+            while pair in agents:
+                pair = replace(pair, harness=f"{pair.harness}-copy")
+            members = tuple(resolver.expand(document, "", name, set(), diagnostics))
+            found = escalate_warnings(diagnostics, strict=strict)
+            agents[pair] = V0Agent(pair, document, members, tuple(it.with_pair(pair) for it in found))
+    return [agents[pair] for pair in sorted(agents)]
+
+
+def read_server(document: Document) -> McpServer | None:
+    """Return how kagent connects to a RemoteMCPServer, MCPServer or Service, or None if that is unclear."""
+    ref, spec = document.ref, document.value.get("spec")
+    if ref.kind in ("MCPServer", "Service"):
+        spec = v0.service_server_spec(document, f"{ref.name}.{ref.namespace}")
+    metadata = {"name": ref.name, "namespace": ref.namespace}
+    value = {"apiVersion": v0.OLD_VERSION, "kind": "RemoteMCPServer", "metadata": metadata, "spec": spec}
+    server = decode_document(replace(document, value=value)).resource
+    return server if isinstance(server, McpServer) else None
+
+
+def _check_agent(agent: Document) -> Iterator[Diagnostic]:
+    """Yield the errors that make an agent unreadable."""
+    yield from check_readable(agent)
+    for field, expected in v0.check_shape(agent.value.get("spec"), v0.AGENT_SHAPE, ("spec",)):
+        if expected:
+            message = f"`{v0.format_pattern(agent.source_field(field))}` must be {expected}"
+            hint = "correct the manifest; the API server rejects it too"
+            yield agent.diagnostic(Reason.INVALID_SPEC, field, message, hint=hint, sensitive=True)
+
+
+def _warn(document: Document, reason: Reason, field: FieldPath, message: str, hint: str) -> Diagnostic:
+    return document.diagnostic(reason, field, message, hint=hint, severity=Severity.WARNING)
+
+
+def _warn_duplicate(agent: Document, count: int) -> Diagnostic:
+    message = f"{agent.ref.kind} `{agent.ref.name}` has {count} different definitions, and each is locked"
+    hint = "use one project per environment, or exclude the other files in `spec.sources`"
+    return _warn(agent, Reason.DUPLICATE_OBJECT, ("metadata", "name"), message, hint)
+
+
+def _find_mutable_sources(agent: Document) -> Iterator[Diagnostic]:
+    fields = [
+        field
+        for field, _, skill in v0.list_skills(agent)
+        if not ("@" in skill if isinstance(skill, str) else _COMMIT.fullmatch(skill.get("ref") or ""))
+    ]
+    image = ("spec", "byo", "deployment", "image")
+    if "@" not in (get_field(agent.value, *image) or "@"):
+        fields.append(image)
+    message = "this source is locked as written, so its content can change without a review"
+    hint = "use an image digest or a full Git commit"
+    return (_warn(agent, Reason.SOURCE_NOT_IMMUTABLE, field, message, hint) for field in fields)
+
+
+class _Resolver:
+    """Looks up references. `objects` has the different definitions of each kind, namespace and name."""
+
+    def __init__(self, documents: Sequence[Document]) -> None:
+        self.objects: defaultdict[tuple[str, str, str], list[Document]] = defaultdict(list)
+        for document in map(v0.as_v1alpha2, documents):
+            ref = document.ref
+            if ref.group in ("", v0.OLD_GROUP) or is_foreign_agent(ref.group, ref.kind):
+                copies = self.objects[ref.kind, ref.namespace or "", ref.name or ""]
+                if ref.kind != "Secret" and all(it.value != document.value for it in copies):
+                    copies.append(document)
+
+    def expand(
+        self, agent: Document, path: str, name: str, seen: set[Document], diagnostics: list[Diagnostic]
+    ) -> Iterator[Member]:
+        """Yield an agent and the agents that it calls. Only the top agent adds to `diagnostics`."""
+        if agent in seen or any(_check_agent(agent)):
+            yield Member(path, name, None)
+            return
+        seen.add(agent)
+        uses = [self._find(agent, agent, it) for it in v0.list_references(agent)]
+        referrers = [agent, *(it for use in uses if "agent" not in use.tool for it in use.definitions)]
+        uses += [self._find(agent, it, each) for it in referrers for each in v0.list_data_references(it)]
+        prompt, uses = _compose_prompt(agent, uses, diagnostics)
+        diagnostics += (*_find_mutable_sources(agent), *_check_uses(uses))
+        diagnostics += (replace(it, severity=Severity.WARNING) for it in check_variables(agent))
+        yield Member(path, name, agent, prompt, tuple(uses))
+        for use in {it.label: it for it in uses if it.field[-2:] == ("agent", "name")}.values():
+            step = ".".join(reversed(use.name.split("/"))) + ("" if use.kind == "Agent" else f".{use.kind}")
+            child = f"{path}/{step}" if path else step
+            if use.definitions:
+                yield from self.expand(use.definitions[0], child, use.name, seen, [])
+            else:
+                yield Member(child, use.name, None)
+
+    def _find(self, agent: Document, referrer: Document, reference: v0.Reference) -> Use:
+        prefix, _, name = reference.name.rpartition("/")  # Before kagent 0.7, a name may have a namespace.
+        kind, namespace = reference.kind, prefix or reference.namespace or referrer.ref.namespace or ""
+        found = self.objects.get((kind, namespace, name), [])
+        if kind == "Service" and not found:  # kmcp creates a Service with the name of each MCPServer.
+            found = self.objects.get(("MCPServer", namespace, name), [])
+
+        def distance(it: Document) -> tuple[bool, bool, int]:
+            shared = os.path.commonprefix([it.path, agent.path])  # noqa: RUF071
+            return is_external(it), it.entrypoint != agent.entrypoint, -len(shared)
+
+        name = name if namespace == agent.ref.namespace else f"{namespace}/{name}"
+        keys = (reference.key,) if reference.key else None
+        return Use(referrer, reference.field, kind, name, tuple(sorted(found, key=distance)), keys)
+
+
+def _check_uses(uses: Sequence[Use]) -> Iterator[Diagnostic]:
+    for use in (it for it in uses if not it.definitions and it.kind != "Secret"):
+        namespace, _, name = use.name.rpartition("/")
+        reason = _NOT_FOUND.get(use.kind, Reason.MCP_SERVER_NOT_FOUND)
+        missing = report_missing(use.referrer, reason, use.field, use.kind, name, namespace=namespace or None)
+        yield replace(missing, severity=Severity.WARNING)
+
+
+def _compose_prompt(agent: Document, uses: list[Use], diagnostics: list[Diagnostic]) -> tuple[str, list[Use]]:
+    """Return an agent's system prompt, and `uses` with the keys that the prompt includes.
+
+    Text from an object that is not in the repository is shown as the reference to it.
+    """
+    text = get_field(agent.value, *v0.DECLARATIVE, "systemMessage") or ""
+    sources: dict[str, str] = {}
+    aliases: dict[FieldPath, str] = {}
+    for use in sorted((it for it in uses if v0.is_prompt_source(it.field)), key=lambda it: len(it.field)):
+        data = {key: str(it) for found in use.definitions[:1] for key, it in use.data(found).items()}
+        if "systemMessageFrom" in use.field:
+            text = next(iter(data.values()), f"({use.label}, key {', '.join(use.keys or ())})")
+            continue
+        alias = aliases[use.field] = get_field(agent.value, *use.field[:-1], "alias") or use.name
+        named = () if use.definitions else re.findall(rf'["`]{re.escape(alias)}/([^"`]*)', text)
+        data |= {key: f"({use.label}, key {key})" for key in named}
+        sources |= {f"{alias}/{key}": it for key, it in data.items()}
+    if not aliases:  # kagent expands the template only if it has data sources.
+        return text, uses
+    from kagent_render.compiler.gotemplate.exec import TemplateContext, parse_template  # slow to import
+
+    tools = get_list(agent.value, *v0.DECLARATIVE, "tools")
+    context: TemplateContext = {
+        "AgentName": agent.ref.name or "",
+        "AgentNamespace": agent.ref.namespace or "",
+        "Description": get_field(agent.value, "spec", "description") or "",
+        "ToolNames": tuple(name for it in tools for name in get_list(it, "mcpServer", "toolNames")),
+        "SkillNames": tuple(name for _, name, _ in v0.list_skills(agent)),
+    }
+    try:
+        result = parse_template(text).render(context, sources)
+    except TemplateError as error:
+        is_syntax = isinstance(error, TemplateSyntaxError)
+        reason = Reason.PROMPT_TEMPLATE_INVALID if is_syntax else Reason.PROMPT_RENDER_FAILED
+        message = f"line {error.line} of the prompt template: {error.message}"
+        hint = "correct it, because kagent does not accept the agent; the prompt is locked as written"
+        diagnostics.append(_warn(agent, reason, (*v0.DECLARATIVE, "systemMessage"), message, hint))
+        return text, uses
+    included = [it.rpartition("/") for it in result.included]
+    keys = {at: tuple(key for name, _, key in included if name == alias) for at, alias in aliases.items()}
+    return result.text, [replace(it, keys=keys.get(it.field, it.keys)) for it in uses]

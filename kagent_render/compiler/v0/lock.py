@@ -1,0 +1,128 @@
+"""Build the lock of a kagent 0.x agent. It has the format of a pair's lock, without boundaries.
+
+`diff` skips an agent whose lock is unchanged, so the digests must cover everything that the review compares.
+"""
+
+from __future__ import annotations
+
+import json
+from collections import defaultdict
+from collections.abc import Iterator
+from typing import Any
+
+from kagent_render.common.diagnostics.redaction import redact_url
+from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.json import text_digest
+from kagent_render.compiler.lock.model import (
+    Lock,
+    LockedArtifact,
+    LockedBinding,
+    LockedCapabilities,
+    LockedCredential,
+    LockedHarness,
+    LockedInput,
+    LockedPrompt,
+    LockedSkill,
+    LockedTemplate,
+)
+from kagent_render.compiler.v0.agents import Member, Use, V0Agent
+from kagent_render.manifests import v0
+from kagent_render.manifests.config import V0_TARGET
+from kagent_render.manifests.decoding import check_variables
+from kagent_render.manifests.external import is_external
+from kagent_render.manifests.hub import Isolation
+from kagent_render.manifests.objects import as_mapping, get_field
+from kagent_render.manifests.providers import PROVIDERS
+
+
+def pin_agent(agent: V0Agent) -> Lock:
+    """Build the lock of an agent that compiled. The caller adds the revision digest."""
+    members, top = agent.members, agent.members[0]
+    variant = "byo" if top.get("spec", "type") == "BYO" else "kagent"
+    return Lock(
+        agent.pair,
+        V0_TARGET,
+        LockedHarness(agent.document.ref.api_version, agent.pair.harness, variant, top.image, "", {}),
+        tuple(map(_pin_member, members)),
+        LockedCapabilities("kagent", "0.x", ""),
+        bindings=tuple(LockedBinding(it.path, Isolation.DEDICATED, it.path, "") for it in members[1:]),
+        prompts=tuple(
+            LockedPrompt(it.path, is_template, text_digest(it.prompt), it.prompt)
+            for it in members
+            if it.prompt
+            for is_template in [bool(it.get(*v0.DECLARATIVE, "promptTemplate", "dataSources"))]
+        ),
+        inputs=tuple(_pin_inputs(agent)),
+        artifacts=tuple(artifact for it in members for artifact in pin_skills(it)),
+        credentials=tuple(dict.fromkeys(each for it in members for each in _pin_credentials(it))),
+    )
+
+
+def _digest(value: Any) -> str:
+    return text_digest(json.dumps(value, sort_keys=True))
+
+
+def _describe(document: Document) -> list[Any]:
+    """Return what decides an object's effect. kagent copies annotations to an agent's ServiceAccount."""
+    variables = [it.message for it in check_variables(document)]
+    return [document.value.get("spec"), get_field(document.value, "metadata", "annotations"), variables]
+
+
+def _pin_member(member: Member) -> LockedTemplate:
+    if (document := member.document) is None:
+        return LockedTemplate(member.path, member.name, "", "", {}, inline=True)
+    fields = {**member.get("spec")}
+    fields |= {f"declarative.{key}": it for key, it in (fields.pop("declarative", None) or {}).items()}
+    return LockedTemplate(
+        member.path,
+        member.name,
+        document.ref.api_version,
+        _digest(_describe(document)),
+        {name: _digest(value)[-12:] for name, value in fields.items()},
+        as_mapping(member.get("metadata", "labels")),
+        member.description,
+        inline=True,
+        external=is_external(document),
+    )
+
+
+def _pin_inputs(agent: V0Agent) -> Iterator[LockedInput]:
+    """List the objects that the agents use. One that has no manifest is listed by name, without a digest."""
+    users: defaultdict[tuple[str, str, str, str, bool], dict[str, None]] = defaultdict(dict)
+    for member in agent.members:
+        for use in (it for it in member.uses if it.kind != "Secret"):
+            version = use.definitions[0].ref.api_version if use.definitions else ""
+            content = [use.data(it) if use.kind == "ConfigMap" else _describe(it) for it in use.definitions]
+            digest = _digest(content) if content else ""
+            users[version, use.kind, use.name, digest, not use.is_deployed][member.path] = None
+    for (version, kind, name, digest, external), paths in users.items():
+        yield LockedInput(version, kind, name, digest, tuple(paths), external=external)
+
+
+def pin_skills(member: Member) -> Iterator[LockedArtifact]:
+    """List an agent's skills as they are written. kagent 0.x downloads them when a pod starts."""
+    for field, name, skill in v0.list_skills(member.document) if member.document else ():
+        source: dict[str, Any] = {"oci": skill}
+        if field[2] == "gitRefs":
+            url = skill.get("url") or ""
+            git = {"url": redact_url(url) if "://" in url else url, "commit": skill.get("ref") or "main"}
+            source = {"git": git, **({"path": skill["path"]} if skill.get("path") else {})}
+        elif field[2] == "s3Refs":
+            bucket, _, key = (skill.get("uri") or "").removeprefix("s3://").partition("/")
+            region = {"region": skill["region"]} if skill.get("region") else {}
+            source = {"s3": {"bucket": bucket, "key": key, "versionId": "", **region}}
+        yield LockedArtifact(source, "", (LockedSkill(name, member.path, ""),))
+
+
+def _pin_credentials(member: Member) -> Iterator[LockedCredential]:
+    for use in (it for it in member.uses if it.kind == "Secret"):
+        yield LockedCredential(member.path, _find_variable(use), use.name, use.keys[0] if use.keys else "*")
+
+
+def _find_variable(secret: Use) -> str:
+    """Return the name of the environment variable that gets a Secret's value, or "" if there is none."""
+    value, field = secret.referrer.value, secret.field
+    if field[-1] == "apiKeySecret":
+        provider = PROVIDERS.get(str(get_field(value, "spec", "provider") or "OpenAI"))
+        return provider.key_variable if provider else ""
+    return str(get_field(value, *field[:-3], "name")) if field[-5:-4] == ("env",) else ""

@@ -1,0 +1,152 @@
+"""Turn kagent 0.x agents into AgentTemplates, so that `kagent-apply run` can start them on this machine."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import Any, Final
+
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, ObjectRef, Severity
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.formats.document import Document
+from kagent_render.compiler.origins import SERVICE_SUFFIX
+from kagent_render.compiler.v0.agents import Member, Use, V0Agent
+from kagent_render.manifests import v0
+from kagent_render.manifests.decoding import decode_document
+from kagent_render.manifests.hub import (
+    AgentBinding,
+    AgentTemplate,
+    Harness,
+    Inventory,
+    Isolation,
+    LabelSelector,
+    McpBinding,
+    McpServer,
+    ModelConfig,
+    Variant,
+)
+from kagent_render.manifests.objects import as_mapping, get_list
+
+_HARNESS: Final = "local"
+_CHART_MODEL: Final = {
+    "model": "gpt-4.1-mini",
+    "apiKeySecret": "kagent-openai",
+    "apiKeySecretKey": "OPENAI_API_KEY",
+}
+"""The spec of the ModelConfig that kagent's chart installs by default."""
+
+
+def add_templates(inventory: Inventory, agents: Sequence[V0Agent]) -> tuple[Inventory, list[Diagnostic]]:
+    """Add an AgentTemplate for each Declarative agent, with Dedicated sub-agents as in kagent 0.x.
+
+    Return the new inventory, and a warning for each thing that a local run goes without.
+    """
+    runnable = {
+        (it.pair.namespace, it.pair.template): it.members[0]
+        for it in reversed(agents)
+        if it.compiled and it.members[0].get(*v0.DECLARATIVE) and not it.members[0].image
+    }
+    builder = _Builder(inventory)
+    builder.diagnostics += (error for it in agents for error in it.diagnostics if error.is_error)
+    for (namespace, _), member in runnable.items():
+        assert member.document is not None
+        ref = ObjectRef(v0.OLD_VERSION, "Harness", namespace, _HARNESS)
+        builder.harnesses[namespace, _HARNESS] = Harness(
+            ref, {}, member.document, Variant.PYTHON, None, (), "local", "s3://local/", LabelSelector()
+        )
+        tools: list[McpBinding | AgentBinding] = []
+        for use in (it for it in member.uses if it.tool):
+            if use.is_server:
+                tools += builder.bind_server(use)
+            elif child := runnable.get((namespace, use.name)):
+                tools.append(
+                    AgentBinding(use.name, child.description or use.name, use.name, Isolation.DEDICATED)
+                )
+            else:
+                builder.warn(use.referrer, use.field, f"{use.kind} `{use.name}`")
+        builder.add_template(member.document, member, tools)
+    tables = {it: getattr(builder, it) for it in ("harnesses", "templates", "model_configs", "mcp_servers")}
+    return replace(inventory, **tables), builder.diagnostics
+
+
+class _Builder:
+    """Collects the objects of the preview. Each agent gets its own copy of its model and servers."""
+
+    def __init__(self, inventory: Inventory) -> None:
+        self.harnesses, self.templates = dict(inventory.harnesses), dict(inventory.templates)
+        self.model_configs, self.mcp_servers = dict(inventory.model_configs), dict(inventory.mcp_servers)
+        self.diagnostics: list[Diagnostic] = []
+
+    def warn(self, agent: Document, field: FieldPath, what: str) -> None:
+        """Report something that the agent has in the cluster, but not in a local run."""
+        message, hint = (
+            f"this run goes without {what}",
+            "to try it, deploy the agent to a cluster with kagent",
+        )
+        self.diagnostics.append(
+            agent.diagnostic(
+                Reason.CAPABILITY_UNSUPPORTED, field, message, hint=hint, severity=Severity.WARNING
+            )
+        )
+
+    def bind_server(self, use: Use) -> Iterator[McpBinding]:
+        """Add the server of one entry of `tools`, and yield its bindings with and without approval."""
+        spec = None
+        for found in use.definitions[:1]:
+            host = f"{found.ref.name}.{found.ref.namespace}{SERVICE_SUFFIX}"
+            is_remote = found.ref.kind == "RemoteMCPServer"
+            spec = as_mapping(found.value.get("spec")) if is_remote else v0.service_server_spec(found, host)
+        headers = get_list(use.tool, "headersFrom")
+        name = use.name.rpartition("/")[2] + (f"-{use.referrer.ref.name}" if headers else "")
+        merged = {
+            str(it.get("name")): it for it in map(as_mapping, (*get_list(spec, "headersFrom"), *headers))
+        }
+        server = spec and _decode(use, "RemoteMCPServer", name, {**spec, "headersFrom": [*merged.values()]})
+        if not isinstance(server, McpServer):
+            self.warn(use.referrer, use.field, f"the tools of {use.kind} `{use.name}`, whose URL is unknown")
+            return
+        self.mcp_servers["RemoteMCPServer", server.namespace, name] = server
+        selected, guarded = (get_list(use.tool, "mcpServer", it) for it in ("toolNames", "requireApproval"))
+        if (free := tuple(it for it in selected if it not in guarded)) or not selected:
+            yield McpBinding("RemoteMCPServer", name, free)
+        if approved := tuple(it for it in guarded if it in selected or not selected):
+            yield McpBinding("RemoteMCPServer", name, approved, require_approval=True)
+
+    def add_template(self, agent: Document, member: Member, tools: list[McpBinding | AgentBinding]) -> None:
+        """Add an agent's template and model."""
+        use = next(it for it in member.uses if it.kind == "ModelConfig" and len(it.field) <= 3)
+        spec = use.definitions[0].value.get("spec") if use.definitions else _CHART_MODEL
+        namespace, name = agent.ref.namespace or "", use.name.rpartition("/")[2]
+        if isinstance(model := _decode(use, "ModelConfig", name, spec), ModelConfig):
+            self.model_configs[namespace, name] = model
+        if not use.definitions:
+            self.warn(agent, use.field, f"ModelConfig `{name}`, and uses OpenAI's `{_CHART_MODEL['model']}`")
+        for field in (
+            ("spec", "skills"),
+            (*v0.DECLARATIVE, "memory"),
+            (*v0.DECLARATIVE, "deployment", "env"),
+        ):
+            if member.get(*field):
+                self.warn(agent, field, f"`{field[-1]}`")
+        ref = replace(agent.ref, kind="AgentTemplate")
+        self.templates[namespace, member.name] = AgentTemplate(
+            ref,
+            {**agent.value["spec"], "bindings": repr(tools)},  # Its digest is the key in the render cache.
+            agent,
+            labels={},
+            description=member.description,
+            model_config=name,
+            system_prompt=member.prompt,
+            prompt_sources=None,
+            tools=tuple(tools),
+            skills=(),
+            plugins=(),
+            harnesses=(_HARNESS,),
+        )
+
+
+def _decode(use: Use, kind: str, name: str, spec: Any) -> object:
+    """Decode a copy of a model or server in the agent's namespace. Return None if it is invalid."""
+    metadata = {"name": name, "namespace": use.referrer.ref.namespace}
+    value = {"apiVersion": v0.OLD_VERSION, "kind": kind, "metadata": metadata, "spec": spec}
+    return decode_document(replace((*use.definitions, use.referrer)[0], value=value)).resource

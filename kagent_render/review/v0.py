@@ -1,0 +1,273 @@
+"""List the facts of a kagent 0.x agent that its lock does not record, and compare them with 1.0's.
+
+Every field of the agent, and of the objects that it uses, becomes a fact. A field that no rule here names is
+a `setting`, so that any change to it is widening.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+from typing import Any, Final
+
+from kagent_render.common.formats.document import Document
+from kagent_render.compiler.origins import SERVICE_SUFFIX
+from kagent_render.compiler.v0.agents import Member, Use, V0Agent, read_server
+from kagent_render.manifests import v0
+from kagent_render.manifests.config import V0_TARGET
+from kagent_render.manifests.credentials import format_command
+from kagent_render.manifests.decoding import KIND_VERSIONS, check_variables
+from kagent_render.manifests.objects import as_mapping, get_field, get_list
+from kagent_render.manifests.providers import PROVIDERS
+from kagent_render.manifests.shape import apply_defaults
+from kagent_render.review import topics
+from kagent_render.review.facts import (
+    DEFAULT_MEMORY_DAYS,
+    Fact,
+    approval_facts,
+    flatten,
+    header_fact,
+    literal_fact,
+    model_facts,
+    server_facts,
+)
+from kagent_render.review.topics import Topic
+
+HARMLESS_FIELDS: Final = (
+    *("iconUrl", "documentationUrl", "provider", "version", "a2aConfig", "stream", "context.compaction"),
+    *("deployment.replicas", "deployment.resources", "deployment.imagePullPolicy"),
+    "skills.initContainer.resources",
+)
+"""The fields of an agent that give no access. Paths start at `spec`, `spec.declarative` or `spec.byo`."""
+
+_MODELED_FIELDS: Final = (
+    *("description", "systemMessage", "systemMessageFrom", "promptTemplate", "modelConfig"),
+    *("memory.modelConfig", "memory.ttlDays", "context.compaction.summarizer.modelConfig"),
+    *("tools", "executeCodeBlocks", "shareTools", "sandbox.network.allowedDomains"),
+    *("skills.refs", "skills.gitRefs", "skills.s3Refs"),
+    *("deployment.image", "deployment.cmd", "deployment.args", "deployment.env", "deployment.volumes"),
+)
+"""The fields that have facts of their own, here or in the lock."""
+
+_TOOL_FIELDS: Final = ("name", "namespace", "kind", "apiGroup", "toolNames", "requireApproval")
+_DEPLOYER_ANNOTATION: Final = re.compile(r"(argocd\.argoproj|(kubectl|config)\.kubernetes|[\w.]*fluxcd)\.io/")
+_SHELL_TOOLS: Final = "bash, read_file, write_file, edit_file"
+"""The tools that kagent 0.x gives an agent that has skills."""
+
+_PLATFORM_TOPICS: Final = (topics.SUBSTRATE, topics.ADDRESS, topics.RECORD, topics.VERSION, topics.HOST)
+_SERVER_KIND: Final = re.compile(r"\b(?:RemoteMCPServer|MCPServer|Service) (?:[\w-]+/)?")
+
+
+def v0_facts(agent: V0Agent) -> Iterator[Fact]:
+    """Yield the facts of an agent and of the agents that it calls. `lock_facts` yields the others."""
+    for member in agent.members:
+        if member.document is not None:
+            yield from _spec_facts(member, member.document)
+            yield from _pod_facts(member, member.document)
+            yield from approval_facts(member.path, list_approvals(member))
+            yield from (fact for use in member.uses for fact in _use_facts(member, use))
+
+
+def _key_by_name(value: Any) -> Any:
+    """Turn lists of uniquely named items into mappings, so that an insertion does not shift the others."""
+    if isinstance(value, list):
+        named = {name: it for it in value if isinstance(name := get_field(it, "name"), str)}
+        if not value or len(named) < len(value):
+            return list(map(_key_by_name, value))
+        value = {name: {k: v for k, v in it.items() if k != "name"} or True for name, it in named.items()}
+    if isinstance(value, dict):
+        return {key: _key_by_name(item) for key, item in value.items() if item is not None}
+    return value
+
+
+def _field_facts(topic: Topic, path: str, prefix: str, value: Any, parent: str = "") -> Iterator[Fact]:
+    for field, text in flatten(_key_by_name(value)):
+        if field:
+            yield literal_fact(topic, path, prefix + field, text, parent)
+
+
+def _is_within(field: str, names: Sequence[str]) -> bool:
+    return any(field == name or field.startswith((f"{name}.", f"{name}[")) for name in names)
+
+
+def _spec_facts(member: Member, agent: Document) -> Iterator[Fact]:
+    path, spec = member.path, member.get("spec")
+    is_known = agent.ref.kind in ("Agent", "SandboxAgent")
+    yield Fact(topics.VARIANT, path, "kind", f"{spec.get('type') or 'Declarative'} {agent.ref.kind}")
+    for fact in _field_facts(topics.SETTING, path, "", {**spec, "type": None}):
+        field = re.sub(r"^(declarative|byo)\.", "", fact.name)
+        if field.endswith("summarizer.promptTemplate"):
+            yield replace(fact, topic=topics.PROMPT, name="compaction summarizer.promptTemplate")
+        elif not is_known or not (_is_within(field, _MODELED_FIELDS) or fact.value in ("{}", "[]")):
+            is_harmless = is_known and _is_within(field, HARMLESS_FIELDS)
+            yield replace(fact, topic=topics.HARMLESS if is_harmless else topics.SETTING, name=field)
+    for name, value in as_mapping(member.get("metadata", "annotations")).items():
+        topic = topics.HARMLESS if _DEPLOYER_ANNOTATION.match(name) else topics.SETTING
+        yield literal_fact(topic, path, f"annotation {name}", str(value))
+    yield from _variable_facts(path, agent)
+    for name in ("executeCodeBlocks", "shareTools"):
+        if member.get(*v0.DECLARATIVE, name):
+            yield Fact(topics.BUILTIN_TOOLS, path, name)
+    if any(v0.list_skills(agent)):
+        yield Fact(topics.BUILTIN_TOOLS, path, "for skills", _SHELL_TOOLS)
+    if (memory := member.get(*v0.DECLARATIVE, "memory")) is not None:
+        days = str(memory.get("ttlDays") or DEFAULT_MEMORY_DAYS)
+        yield Fact(topics.MEMORY, path, "", "kept across conversations", parent="memory")
+        yield Fact(topics.LIMIT, path, "memory ttlDays", days, parent="memory")
+    for domain in get_list(spec, "sandbox", "network", "allowedDomains"):
+        yield Fact(topics.HOST, path, domain, detail="for sandboxed commands")
+
+
+def _variable_facts(path: str, document: Document, parent: str = "") -> Iterator[Fact]:
+    """Yield the Flux variables with unknown values, which all appear as `${...}` in the other facts."""
+    for it in check_variables(document):
+        yield Fact(
+            topics.UNDEPLOYED,
+            path,
+            f"in {document.ref.kind} {document.ref.name}: {it.message}",
+            parent=parent,
+        )
+
+
+def _pod_facts(member: Member, agent: Document) -> Iterator[Fact]:
+    path, pod = member.path, as_mapping(member.get(*v0.deployment_field(agent)))
+    if member.image and path:
+        yield Fact(topics.IMAGE, path, "", member.image)
+    for name, words in (("", [pod["cmd"]] if pod.get("cmd") else []), ("args", get_list(pod, "args"))):
+        if words:
+            yield Fact(topics.COMMAND, path, name, format_command(list(map(str, words))), repr(words))
+    for variable in get_list(pod, "env"):
+        yield _value_fact(topics.VARIABLE, path, variable)
+    for volume in get_list(pod, "volumes"):
+        source = {key: it for key, it in as_mapping(volume).items() if key != "name"}
+        yield Fact(
+            topics.POD_VOLUME,
+            path,
+            str(get_field(volume, "name")),
+            json.dumps(source, sort_keys=True, ensure_ascii=False),
+        )
+
+
+def _value_fact(
+    topic: Topic, path: str, entry: Mapping[str, Any], prefix: str = "", parent: str = ""
+) -> Fact:
+    """Describe a variable or header, which has a `value` or a `valueFrom`."""
+    name, source = prefix + (entry.get("name") or ""), entry.get("valueFrom")
+    if source:
+        return Fact(
+            topic,
+            path,
+            name,
+            json.dumps(source, sort_keys=True, ensure_ascii=False),
+            entry.get("value") or "",
+            parent,
+        )
+    return literal_fact(topic, path, name, entry.get("value") or "", parent)
+
+
+def list_approvals(member: Member) -> dict[tuple[str, str | None], str]:
+    """Return whether each MCP tool needs approval, by `Use.label` and tool. None stands for all tools."""
+    grants = [
+        (use.label, get_list(server, "toolNames"), get_list(server, "requireApproval"))
+        for use in member.uses
+        if use.is_server
+        for server in [use.tool["mcpServer"]]
+    ]
+    approvals = {}
+    for label, name in ((it, name) for it, names, guarded in grants for name in names or [None, *guarded]):
+        flags = {
+            name in guarded for it, names, guarded in grants if it == label and name in (names or [name])
+        }
+        value = topics.APPROVAL_REQUIRED if True in flags else topics.APPROVAL_NOT_REQUIRED
+        approvals[label, name] = topics.APPROVAL_AMBIGUOUS if len(flags) > 1 else value
+    return approvals
+
+
+def _use_facts(member: Member, use: Use) -> Iterator[Fact]:
+    path, label = member.path, use.label
+    parent = f"server {path} {label}" if use.is_server else f"object {path} {label}"
+    if use.kind != "Secret" and not use.is_deployed:
+        yield Fact(topics.UNDEPLOYED, path, label, parent=parent, detail="not in the project")
+    if tool := use.tool:
+        for header in get_list(tool, "headersFrom"):
+            yield _value_fact(topics.HEADER, path, header, f"{label}: ", parent)
+        key = str(use.field[-2])
+        rest = {name: it for name, it in tool.items() if name not in (key, "type", "headersFrom")}
+        rest |= {name: it for name, it in tool[key].items() if name not in _TOOL_FIELDS}
+        yield from _field_facts(topics.SETTING, path, f"{label}: ", rest, parent)
+    if use.is_server or not tool:  # A called agent is a member of its own.
+        for index, document in enumerate(use.definitions):
+            facts = (
+                *_object_facts(path, use, document, index, parent),
+                *_variable_facts(path, document, parent),
+            )
+            suffix = f" in {document.entrypoint or document.path}" if index else ""
+            yield from (replace(it, name=(it.name + suffix).strip()) for it in facts)
+
+
+def _object_facts(path: str, use: Use, document: Document, index: int, parent: str) -> Iterator[Fact]:
+    spec = document.value.get("spec")
+    if use.kind == "ConfigMap":
+        is_prompt = v0.is_prompt_source(use.field)
+        for key, text in use.data(document).items() if index or not is_prompt else ():
+            topic = topics.PROMPT if is_prompt else topics.DATA
+            fact = literal_fact(topic, path, f"{use.label}: {key}", str(text), parent)
+            yield replace(fact, value=str(text)) if is_prompt or "\n" in str(text) else fact
+    elif use.kind == "ModelConfig":
+        purpose = next((it for it in ("memory", "compaction") if it in use.field), "")
+        for fact in model_facts(path, *read_model(document)):
+            yield replace(fact, name=f"{purpose} {fact.name}".strip(), parent=purpose)
+    else:
+        if use.is_server and (server := read_server(document)):
+            yield from server_facts(path, use.label, server, parent)
+            yield from (
+                header_fact(path, f"{use.label}: {it.name}", it.value, parent) for it in server.headers
+            )
+            if use.kind == "RemoteMCPServer":
+                return
+        yield from _field_facts(topics.SETTING, path, f"{use.label}: ", spec, parent)
+
+
+def read_model(document: Document) -> tuple[Mapping[str, Any], str, str]:
+    """Return a ModelConfig's spec with its defaults, the name of its model and its URL, if that is known."""
+    spec = as_mapping(
+        apply_defaults(KIND_VERSIONS[v0.OLD_VERSION, "ModelConfig"].model, document.value.get("spec"))
+    )
+    provider = PROVIDERS.get(str(spec.get("provider")))
+    if provider is None or provider.example_region:
+        return spec, str(spec.get("model")), ""
+    url = str(get_field(spec, provider.block, provider.endpoint_field) or provider.default_endpoint)
+    return spec, str(spec.get("model")), url if "://" in url or not url else f"http://{url}"
+
+
+def align_migration(old: Sequence[Fact], new: Sequence[Fact]) -> tuple[Sequence[Fact], Sequence[Fact]]:
+    """Remove the differences in spelling between an agent on kagent 0.x and the same agent on 1.0.
+
+    The facts are unchanged unless `old` is from 0.x and `new` is not. Allowed hosts are left out, because a
+    0.x agent could connect to any host.
+    """
+    was_v0, is_v0 = (Fact(topics.TARGET, "", "", V0_TARGET) in facts for facts in (old, new))
+    if is_v0 or not was_v0 or not new:
+        return old, new
+
+    def normalize(facts: Sequence[Fact]) -> Iterator[Fact]:
+        for it in facts:
+            if (
+                it.topic in _PLATFORM_TOPICS
+                or it.project_wide
+                or it.key[::2] == (topics.VARIANT.name, "kind")
+            ):
+                continue
+            value = it.value.replace(SERVICE_SUFFIX, "")
+            name = value.removesuffix(topics.PLACEHOLDER_SUFFIX) if it.topic == topics.CREDENTIAL else it.name
+            yield replace(
+                it,
+                name=_SERVER_KIND.sub("", name),
+                value=value,
+                fingerprint=it.fingerprint.replace(SERVICE_SUFFIX, ""),
+                parent=_SERVER_KIND.sub("", it.parent),
+            )
+
+    return [*normalize(old), Fact(topics.EGRESS, "", "", "not enforced")], list(normalize(new))
