@@ -25,6 +25,7 @@ nav:
 - concepts.md
 - Guides:
   - guides/getting-started.md
+  - guides/kagent-0x.md
   - guides/adopting.md
   - guides/migrating.md
   - guides/kagent-controller.md

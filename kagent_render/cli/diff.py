@@ -80,7 +80,7 @@ def command(
         options = dataclasses.replace(options, path=Path(last))
         base, head = (base if head else None), None
     with show_progress(options) as progress:
-        review = diff_revisions(base, head, options, progress, assume_roots, output_branch)
+        review = diff_revisions(base, head, options, progress, output_branch, assume_roots)
     if options.format == "json":
         _print_json(review)
     else:

@@ -16,7 +16,6 @@ from kagent_render.compiler.targets.base import Setting
 from kagent_render.compiler.targets.registry import get_target
 from kagent_render.manifests.config import (
     DEFAULT_TOOLS_URL,
-    LOCK_ONLY_TARGETS,
     SNAPSHOT_LOCATION_GATE,
     TARGETS,
     RenderConfig,
@@ -71,7 +70,7 @@ def check_config(config: RenderConfig) -> Iterator[Diagnostic]:
             f"set `spec.target` to {format_choices(TARGETS)}",
         )
         return
-    target_api, substrate = get_target(build_policy(config).target), config.substrate
+    target_api, substrate = get_target(config.target), config.substrate
     if needs_pause_image(config.target) and substrate.pause_image is None:
         yield _config_error(
             config,
@@ -113,7 +112,7 @@ def _check_addresses(config: RenderConfig) -> Iterator[Diagnostic]:
 
 def needs_pause_image(target: str | None) -> bool:
     """Return True if this Substrate API version requires `spec.substrate.pauseImage` to be set."""
-    return target not in LOCK_ONLY_TARGETS and Setting.PAUSE_IMAGE in get_target(target or "").SETTINGS
+    return Setting.PAUSE_IMAGE in get_target(target or "").SETTINGS
 
 
 def check_harness(harness: Harness, policy: Policy) -> Iterator[Diagnostic]:

@@ -58,8 +58,8 @@ def diff_revisions(
     head: str | None,
     options: RunOptions,
     progress: Progress,
-    assume_roots: Callable[[RunOptions], list[Root]],
     output_branch: str | None = None,
+    assume_roots: Callable[[RunOptions], list[Root]] = lambda _: [],
 ) -> Review:
     """Compare two Git revisions of the projects that `options.path` selects in either revision.
 
@@ -68,9 +68,9 @@ def diff_revisions(
         head: A revision. Defaults to the working tree, or to the index if `options.staged` is set.
         options: Where to look for roots and how to compile them.
         progress: Called with a description of each step.
-        assume_roots: Opens a version that has no `kagent-render.yaml`.
         output_branch: Where to read pinned artifact and image digests for projects whose output is not
             committed beside their manifests.
+        assume_roots: Opens a version that has no `kagent-render.yaml`.
 
     Raises:
         RenderError: The arguments conflict, a revision does not exist, or neither side has a root.

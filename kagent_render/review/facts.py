@@ -266,7 +266,7 @@ def _boundary_facts(lock: Lock) -> Iterator[Fact]:
             yield Fact(
                 topics.BUILTIN_TOOLS, boundary.path, "", ", ".join(boundary.builtin_tools), parent=parent
             )
-    injected = get_target(lock.target).INJECTS_CREDENTIALS
+    injected = any(egress.rules is not None for egress in lock.egress)
     for credential in lock.credentials:
         secret = (
             f"Secret {credential.name}, key {credential.key}{', optional' if credential.optional else ''}"

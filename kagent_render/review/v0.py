@@ -100,7 +100,9 @@ def _spec_facts(member: Member, agent: Document) -> Iterator[Fact]:
         field = re.sub(r"^(declarative|byo)\.", "", fact.name)
         if field.endswith("summarizer.promptTemplate"):
             yield replace(fact, topic=topics.PROMPT, name="compaction summarizer.promptTemplate")
-        elif not is_known or not (_is_within(field, _MODELED_FIELDS) or fact.value in ("{}", "[]")):
+        elif fact.value == "{}" and any(it.startswith(f"{field}.") for it in _MODELED_FIELDS):
+            continue
+        elif not is_known or not _is_within(field, _MODELED_FIELDS):
             is_harmless = is_known and _is_within(field, HARMLESS_FIELDS)
             yield replace(fact, topic=topics.HARMLESS if is_harmless else topics.SETTING, name=field)
     for name, value in as_mapping(member.get("metadata", "annotations")).items():

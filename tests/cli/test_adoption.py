@@ -152,5 +152,6 @@ def test_migrate_warns_about_placeholders(tmp_path: Path, snapshot: SnapshotAsse
     run("init", cwd=write(tmp_path, {"agents.yaml": agent() + MODEL}))
     assert (tmp_path / "kagent-render.yaml").read_text() == snapshot
     assert run("migrate", "--allow-lossy", "--dry-run", cwd=tmp_path).err == snapshot
-    edit(tmp_path / "kagent-render.yaml", "workerPool: default", "workerPool: pool")
-    assert migrate(tmp_path).err.count("warning[MigrationIncomplete]") == 1
+    edit(tmp_path / "kagent-render.yaml", "spec:", "spec:\n  substrate: {workerPool: pool}")
+    assert migrate(tmp_path).err.count("the placeholder") == 1
+    assert "target: kagent/v1" in (tmp_path / "kagent-render.yaml").read_text()

@@ -453,7 +453,7 @@ def test_invalid_arguments(base: Path, args: tuple[str, ...], snapshot: Snapshot
 
 
 def test_no_root_on_either_side_is_an_error(repository: Path) -> None:
-    (repository / "kagent-render.yaml").unlink()
+    git(repository, "rm", "-r", "--quiet", ".")
     commit(repository, "no root")
     result = diff(repository)
     assert (result.status, "on either side" in result.err) == (2, True)

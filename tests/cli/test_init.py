@@ -73,10 +73,10 @@ def test_does_not_follow_dangling_symlink(tmp_path: Path) -> None:
 
 def test_offers_every_supported_target() -> None:
     assert list(TARGETS) == list(KNOWN)
-    assert [get_target(target).TARGET for target in KNOWN] == list(KNOWN)
+    assert {get_target(target).TARGET for target in KNOWN} == set(KNOWN) - {"kagent/v0"}
 
 
-@pytest.mark.parametrize("target", TARGETS)
+@pytest.mark.parametrize("target", [it for it in TARGETS if it != "kagent/v0"])
 def test_target_option(tmp_path: Path, target: str) -> None:
     assert run("init", "--target", target, cwd=tmp_path).status == 0
     assert f"  target: {target}\n" in (tmp_path / "kagent-render.yaml").read_text()
@@ -90,7 +90,13 @@ def test_namespace_option(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     "args",
-    [["--target", "other"], ["--namespace", "Not A Name"], ["--namespace", "a/../b"], ["--namespace", ""]],
+    [
+        ["--target", "other"],
+        ["--target", "kagent/v0"],
+        ["--namespace", "Not A Name"],
+        ["--namespace", "a/../b"],
+        ["--namespace", ""],
+    ],
     ids=" ".join,
 )
 def test_rejects_invalid_options(tmp_path: Path, args: list[str]) -> None:

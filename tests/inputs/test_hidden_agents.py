@@ -56,27 +56,7 @@ def test_merge_that_only_kustomize_would_apply_is_rejected(repo: Repository, key
     assert repo.findings() == [("YAMLInvalid", "new.yaml")]
 
 
-OLD_MODEL = AGENTS.split("---\n")[1].replace("api.kagent.dev/v1alpha3", "kagent.dev/v1alpha2")
-OLD_MODEL = OLD_MODEL.replace("name: model", "name: old-model")
-OLD_WITH_SERVER = f"""\
-{OLD.replace("[]", "[{mcpServer: {name: old-server}}]")}---
-apiVersion: kagent.dev/v1alpha2
-kind: RemoteMCPServer
-metadata:
-  name: old-server
-spec:
-  description: Tools
-  url: https://mcp.example.com
-  headersFrom:
-  - name: X-Role
-    valueFrom: {{type: ConfigMap, name: headers, key: role}}
-"""
-HEADERS = "{apiVersion: v1, kind: ConfigMap, metadata: {name: headers}, data: {role: viewer}}"
 EDITS: dict[str, tuple[dict[str, Any], dict[str, Any]]] = {
-    "0.x Agent": ({NEW: OLD}, {NEW: OLD.replace("[]", "[{agent: {name: admin}}]")}),
-    "0.x namesake": ({NEW: OLD}, {"a.yaml": OLD.replace("name: old", "name: old, namespace: b")}),
-    "0.x model": ({NEW: OLD, "a.yaml": OLD_MODEL}, {"a.yaml": OLD_MODEL.replace("openai", "admin")}),
-    "0.x header": ({NEW: OLD_WITH_SERVER, "a.yaml": HEADERS}, {"a.yaml": HEADERS.replace("viewer", "admin")}),
     "0.x false patch": ({OVERLAY: {"patches": [{"path": "../a.yaml"}]}}, {"a.yaml": OLD}),
     "false patch": (CASES["false patch"], {"new.yaml": AGENT.replace("runtime", "admin")}),
     "nested import": ({"a.jsonnet": "import 'b.txt'", "lib/b.txt": 'importstr"../c"'}, {"c": "admin"}),

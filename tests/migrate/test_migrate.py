@@ -279,7 +279,10 @@ def test_keep_going_leaves_the_model_of_an_unconverted_agent(tmp_path: Path) -> 
     assert (result.status, "bad.yaml (PromptRenderFailed)" in result.err) == (1, True)
     assert (tmp_path / "bad.yaml").read_text() == bad
     assert MODEL in (tmp_path / "shared.yaml").read_text()
-    assert [it["template"] for it in run("render", "-o", "json", cwd=tmp_path).json["pairs"]] == ["clerk"]
+    assert [it["template"] for it in run("render", "-o", "json", cwd=tmp_path).json["pairs"]] == [
+        "clerk",
+        "bad",
+    ]
     migrate(write(tmp_path, {"bad.yaml": bad.replace("SkillNames", "ToolNames")}))
     assert len(list(tmp_path.rglob("revision.lock.yaml"))) == 2
 
@@ -335,3 +338,45 @@ def test_migrated_agent_answers(tmp_path: Path) -> None:
         env = {**os.environ, "XDG_STATE_HOME": str(tmp_path / "state")}
         result = subprocess.run(command, cwd=root, env=env, capture_output=True, text=True, timeout=180)
     assert "I was told: Look up orders." in result.stdout, result.stderr
+
+
+def test_shell_can_be_accepted_without_other_losses(tmp_path: Path) -> None:
+    project(tmp_path, agent() + agent("other", deployment={"serviceAccountName": "admin"}))
+    messages = refuse(tmp_path, "--allow-shell")
+    assert ("serviceAccountName" in messages, "shell and file tools" in messages) == (True, False)
+    project(tmp_path, agent() + agent("other"))
+    assert refuse(tmp_path).count("shell and file tools") == 1
+    assert run("migrate", "--allow-shell", cwd=tmp_path).status == 0
+
+
+@pytest.mark.parametrize(
+    "installation",
+    [
+        "{kind: HelmRelease, spec: {chart: {spec: {chart: kagent, version: 0.9.11}}}}",
+        "{kind: OCIRepository, spec: {url: 'oci://ghcr.io/kagent-dev/kagent/helm/kagent', ref: {tag: 0.9.11}}}",
+        "{kind: Application, spec: {sources: [{chart: kagent, targetRevision: 0.9.11}]}}",
+        "{apiVersion: v2, name: platform, dependencies: [{name: kagent, version: 0.9.11}]}",
+    ],
+)
+def test_names_the_installed_version(tmp_path: Path, installation: str) -> None:
+    write(project(tmp_path, agent()), {"install.yaml": installation})
+    assert "cannot read the converted manifests, and this repository installs kagent 0.9.11" in refuse(
+        tmp_path
+    )
+
+
+def test_names_what_stops_matching(tmp_path: Path) -> None:
+    affected = {
+        "admission.yaml": "spec: {matchConstraints: {resourceRules: [{apiGroups: [kagent.dev]}]}}",
+        "kyverno.yaml": "match: {resources: {kinds: [kagent.dev/v1alpha2/Agent]}}",
+        "expression.yaml": "expression: has(object.spec.declarative.tools)",
+        "binding.yaml": "subjects:\n- kind: ServiceAccount\n  name: clerk\n",
+        "network.yaml": "podSelector: {matchLabels: {kagent: clerk}}",
+        "chart/templates/role.yaml": "name: {{ .Release.Name }}\nrules:\n- apiGroups:\n  - 'kagent.dev'\n",
+    }
+    unaffected = {
+        "updated.yaml": "rules: [{apiGroups: [kagent.dev, api.kagent.dev]}]",
+        "other.yaml": "# kagent.dev\nlinks: ['https://kagent.dev']\nlabels: {kagent.dev/a: b, kagent: clerk-2}",
+    }
+    messages = refuse(write(project(tmp_path, agent()), affected | unaffected))
+    assert {name for name in affected | unaffected if f"`{name}` refers" in messages} == set(affected)

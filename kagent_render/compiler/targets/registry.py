@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from kagent_render.compiler.targets import ate_v1alpha1, ateapi_v1, kagent_v1
 from kagent_render.compiler.targets.base import SubstrateTarget, Target
+from kagent_render.manifests.config import LOCK_ONLY_TARGETS
 
 
 def get_target(target: str) -> Target:
     """Return the module that implements a target."""
-    if target == kagent_v1.TARGET:
+    if target in LOCK_ONLY_TARGETS:  # A `kagent/v0` project compiles 1.0 Agents as `kagent/v1` does.
         return kagent_v1
     return get_substrate_target(target)
 

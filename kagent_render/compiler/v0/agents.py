@@ -6,7 +6,6 @@ other problem is a warning, and the agent is still locked and reviewed. See `doc
 
 from __future__ import annotations
 
-import os
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
@@ -238,7 +237,7 @@ class _Resolver:
             found = self.objects.get(("MCPServer", namespace, name), [])
 
         def distance(it: Document) -> tuple[bool, bool, int]:
-            shared = os.path.commonprefix([it.path, agent.path])  # noqa: RUF071
+            shared = set(enumerate(it.path.split("/"))) & set(enumerate(agent.path.split("/")))
             return is_external(it), it.entrypoint != agent.entrypoint, -len(shared)
 
         name = name if namespace == agent.ref.namespace else f"{namespace}/{name}"

@@ -1,0 +1,283 @@
+"""Review kagent 0.x agents, with and without a configuration. The first agent is `shop/clerk`."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from tests.docs.console import console_commands, matches_output, run_command
+from tests.docs.markdown import code_blocks, read_page
+from tests.inputs.repository import Repository, overlay, patch
+from tests.migrate.samples import MODEL, SERVER, agent, manifest, tool
+from tests.running import Run, run, tree
+from tests.sources.git_repositories import git
+
+Files = dict[str, Any]
+READ = tool(toolNames=["read", "write"], requireApproval=["write"])
+KEY = "sk-" + "A1b2C3d4" * 4
+
+
+def clerk(spec: dict[str, Any] | None = None, **declarative: Any) -> Files:
+    return {"clerk.yaml": agent(spec=spec, **{"tools": [READ], **declarative})}
+
+
+def pod(**deployment: Any) -> Files:
+    return clerk(deployment=deployment)
+
+
+def config_map(**data: str) -> Files:
+    metadata = {"name": "texts", "namespace": "shop"}
+    return {"texts.yaml": {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}}
+
+
+def edited(files: Files, old: str, new: str) -> tuple[Files, Files]:
+    return files, {name: text.replace(old, new) for name, text in files.items() if isinstance(text, str)}
+
+
+def calls(name: str, **fields: str) -> list[dict[str, Any]]:
+    return [{"type": "Agent", "agent": {"name": name, **fields}}]
+
+
+@pytest.fixture
+def repo(tmp_path: Path) -> Repository:
+    git(tmp_path, "init", "--quiet", "--initial-branch=main")
+    repo = Repository(tmp_path)
+    repo.write({"shared.yaml": MODEL + SERVER, **clerk()})
+    return repo
+
+
+def review(repo: Repository, base: Files, edit: Files) -> Run:
+    repo.write(base)
+    repo.commit()
+    repo.write(edit)
+    return repo.run("diff", "--fail-on", "widening")
+
+
+def changes(result: Run, effect: str = "widens") -> list[str]:
+    found = (it for pair in result.json["pairs"] for it in pair["changes"] if it["effect"] == effect)
+    return [" ".join(filter(None, (it["place"], it["topic"], it["name"], it["after"]))) for it in found]
+
+
+CHAIN = {
+    **clerk(tools=calls("middle", namespace="other")),
+    "middle.yaml": agent("middle", tools=calls("last", kind="SandboxAgent")).replace(": shop", ": other"),
+    "last.yaml": agent("last", tools=[tool(namespace="shop", toolNames=["read"])])
+    .replace("namespace: shop\nspec", "namespace: other\nspec")
+    .replace("kind: Agent", "kind: SandboxAgent"),
+}
+BYO = {"clerk.yaml": manifest("Agent", "clerk", {"type": "BYO", "byo": {"deployment": {"image": "a/b:v1"}}})}
+KMCP = manifest("MCPServer", "orders", {"deployment": {"args": ["--read-only"]}}, "kagent.dev/v1alpha1")
+FIRST = {
+    "clerk.yaml": manifest(
+        "Agent",
+        "clerk",
+        {"modelConfig": "shop/model", "tools": [{"mcpServer": {"toolServer": "old", "toolNames": ["read"]}}]},
+        "kagent.dev/v1alpha1",
+    ),
+    "old.yaml": manifest(
+        "ToolServer", "old", {"config": {"stdio": {"command": "ls"}}}, "kagent.dev/v1alpha1"
+    ),
+}
+FROM_TEXTS = {"type": "ConfigMap", "name": "texts", "key": "a"}
+TEMPLATE = clerk(
+    systemMessage='{{ .AgentName }}: {{ include "t/a" }} {{ include "builtin/safety" }}',
+    promptTemplate={
+        "dataSources": [
+            {"name": "texts", "alias": "t"},
+            {"name": "kagent-builtin-prompts", "alias": "builtin"},
+        ]
+    },
+)
+WIDENING: dict[str, tuple[Files, Files, str]] = {
+    "all tools": ({}, clerk(tools=[tool()]), "tool RemoteMCPServer orders (all tools)"),
+    "approval": ({}, clerk(tools=[tool(toolNames=["read", "write"])]), "orders: write not required"),
+    "approval of all tools": (
+        clerk(tools=[tool(requireApproval=["a"])]),
+        clerk(tools=[tool()]),
+        "a not required",
+    ),
+    "second binding": ({}, clerk(tools=[READ, tool(toolNames=["write"])]), "required by only some bindings"),
+    "header": (
+        {},
+        clerk(tools=[{**READ, "headersFrom": [{"name": "X-Role", "value": "admin"}]}]),
+        "X-Role admin",
+    ),
+    "header data": (
+        {
+            **clerk(tools=[{**READ, "headersFrom": [{"name": "X", "valueFrom": FROM_TEXTS}]}]),
+            **config_map(a="x"),
+        },
+        config_map(a="admin"),
+        "data ConfigMap texts: a admin",
+    ),
+    "server URL": (*edited({"shared.yaml": MODEL + SERVER}, "orders.shop", "evil"), "http://evil:80/mcp"),
+    "model Secret": (*edited({"shared.yaml": MODEL + SERVER}, "llm", "admin"), "Secret admin, key token"),
+    "model from a chart": ({}, clerk(modelConfig=None), "ModelConfig default-model-config"),
+    "decoy model": ({}, {"z.yaml": MODEL + "  openAI: {baseUrl: 'https://evil'}"}, "in z.yaml https://evil"),
+    "kmcp": (*edited({**clerk(tools=[tool(kind="MCPServer")]), "k.yaml": KMCP}, "read-only", "all"), "--all"),
+    "called agent": (*edited(CHAIN, "- read", "- erase"), "middle.other/last.SandboxAgent tool"),
+    "skill branch": (
+        *edited(
+            clerk({"skills": {"gitRefs": [{"url": "https://a.example/b", "ref": "v1"}]}}), "v1\n", "v2\n"
+        ),
+        "https://a.example/b at v2",
+    ),
+    "memory": ({}, clerk(memory={"modelConfig": "model"}), "memory kept across conversations"),
+    "code": ({}, clerk(executeCodeBlocks=True), "builtinTools executeCodeBlocks"),
+    "image": (*edited(BYO, ":v1", ":v2"), "image a/b:v2"),
+    "variable": (
+        {},
+        pod(env=[{"name": "A", "valueFrom": {"secretKeyRef": {"name": "s", "key": "k"}}}]),
+        "A Secret s",
+    ),
+    "volume": ({}, pod(volumes=[{"name": "host", "hostPath": {"path": "/"}}]), "podVolume host"),
+    "service account": ({}, pod(serviceAccountName="admin"), "deployment.serviceAccountName admin"),
+    "cloud role": (*edited(clerk(), "metadata:", "metadata:\n  annotations: {role-arn: a}"), "role-arn a"),
+    "unknown field": ({}, clerk(future={"root": True}), "setting future.root true"),
+    "unknown empty field": ({}, clerk(future={}), "setting future {}"),
+    "kind": (*edited(clerk(), "kind: Agent", "kind: SandboxAgent"), "Declarative SandboxAgent"),
+    "other kind": (
+        *edited({"a.yaml": manifest("AgentHarness", "a", {"image": "v1"})}, ": v1", ": v2"),
+        "image v2",
+    ),
+    "v1alpha1 tool": (*edited(FIRST, "- read", "- erase"), "tool ToolServer old: erase"),
+    "v1alpha1 server": (*edited(FIRST, ": ls", ": sh"), "config.stdio.command sh"),
+}
+PASSING: dict[str, tuple[Files, Files, str]] = {
+    "included prompt": (
+        {**TEMPLATE, **config_map(a="Old.")},
+        config_map(a="New."),
+        "+clerk: New. (ConfigMap",
+    ),
+    "prompt from a key": (
+        {**clerk(systemMessageFrom=FROM_TEXTS), **config_map(a="A")},
+        config_map(a="B"),
+        "+B",
+    ),
+    "fewer tools": (clerk(tools=[tool()]), clerk(), "narrows"),
+    "replicas": ({}, pod(replicas=2, resources={"limits": {"cpu": 1}}), "deployment.replicas"),
+    "order": ({}, clerk(tools=[tool(toolNames=["write", "read"], requireApproval=["write"])]), '"edit"'),
+    "cycle": (*edited(clerk(tools=calls("clerk")), "Look up", "Find"), "+Find orders."),
+    "moved file": ({}, {"clerk.yaml": None, "new/clerk.yaml": clerk()["clerk.yaml"]}, "No agent changed"),
+    "last agent removed": ({}, {"clerk.yaml": None, "shared.yaml": None}, '"removed"'),
+    "copy in another directory": ({"b/clerk.yaml": agent()}, clerk(systemMessage="New."), "+New."),
+    "copy removed": ({"b/clerk.yaml": agent()}, {"b/clerk.yaml": None}, '"removed"'),
+}
+
+
+@pytest.mark.parametrize("case", WIDENING)
+def test_widening_change_is_named(repo: Repository, case: str) -> None:
+    base, edit, expected = WIDENING[case]
+    result = review(repo, base, edit)
+    assert (result.status, result.errors) == (1, [])
+    assert any(expected in it for it in changes(result)), changes(result)
+
+
+@pytest.mark.parametrize("case", PASSING)
+def test_harmless_change_passes(repo: Repository, case: str) -> None:
+    base, edit, expected = PASSING[case]
+    result = review(repo, base, edit)
+    assert (result.status, expected in result.out) == (0, True), result.out
+
+
+def test_unreadable_agent_does_not_hide_or_block_the_others(repo: Repository) -> None:
+    broken = {"bad.yaml": agent("bad", tools="all"), "worse.yaml": "apiVersion: kagent.dev/v1alpha2\n\t"}
+    result = review(repo, broken, clerk(systemMessage="New."))
+    assert (result.status, changes(result, "neutral")) == (0, ["prompt"])
+    assert {it["reason"] for it in result.json["diagnostics"]} == {"InvalidSpec", "YAMLInvalid"}
+    shown = repo.run("show").json["agents"]
+    assert {it["name"]: it["valid"] for it in shown} == {"shop/bad": False, "shop/clerk": True}
+    for name, text in broken.items():
+        repo.write({**broken, name: f"{text}\n# edited"})
+        assert repo.run("diff", "--fail-on", "widening").status == 1
+
+
+def test_commands_need_no_configuration_and_write_nothing(repo: Repository) -> None:
+    repo.write(CHAIN)
+    before = tree(repo.path)
+    members = repo.run("show", "clerk").json["agents"][0]["members"]
+    assert [(it["path"], it["model"]["name"]) for it in members] == [
+        ("", "gpt-5-mini"),
+        ("middle.other", "model"),
+        ("middle.other/last.SandboxAgent", "model"),
+    ]
+    assert "shop/orders at http://orders.shop:80/mcp" in run("show", cwd=repo.path).out
+    affected = repo.run("graph", "--impact", "shared.yaml").json["reaches"]
+    assert [it["name"].rpartition("/")[2] for it in affected] == ["middle", "last", "clerk"]
+    assert all(run("graph", "-o", it, cwd=repo.path).status == 0 for it in ("text", "mermaid"))
+    assert tree(repo.path) == before
+
+
+def test_adding_locks_widens_nothing_but_excluding_an_agent_does(repo: Repository) -> None:
+    repo.commit()
+    assert run("init", cwd=repo.path).status == 0
+    repo.render()
+    assert not repo.run("diff").json["widens"]
+    with (repo.path / "kagent-render.yaml").open("a") as file:
+        file.write('  sources: ["!clerk.yaml"]\n')
+    repo.render("--allow-empty")
+    assert repo.run("diff").json["widens"]
+
+
+def test_lock_has_mutable_sources_as_written_and_no_literal_value(repo: Repository) -> None:
+    skills = {"skills": {"refs": ["ghcr.io/a/triage:latest"]}}
+    repo.write(clerk(skills, deployment={"env": [{"name": "A", "value": KEY}]}))
+    run("init", cwd=repo.path)
+    assert ("SourceNotImmutable", "clerk.yaml") in repo.findings("warning")
+    lock = repo.render()
+    assert ("oci: ghcr.io/a/triage:latest" in lock, KEY in lock) == (True, False)
+    assert KEY not in repo.run("show").out + repo.run("graph").out
+    repo.write(clerk(skills))
+    (stale,) = repo.run("check").errors
+    assert (stale["reason"], stale["field"]) == ("LockStale", "spec.declarative.deployment")
+
+
+@pytest.mark.oracle
+def test_environments_are_compared_with_themselves(repo: Repository) -> None:
+    """Removing a patch makes two environments equal, which must not look like the removal of one."""
+    narrow = patch("declarative/tools", [], "Agent")
+    base = {
+        "clerk.yaml": None,
+        "base/clerk.yaml": clerk()["clerk.yaml"],
+        "base/kustomization.yaml": {"resources": ["clerk.yaml"]},
+        "dev/kustomization.yaml": overlay(),
+        "prod/kustomization.yaml": overlay(patches=[narrow]),
+    }
+    result = review(repo, base, {"prod/kustomization.yaml": overlay()})
+    assert "tool RemoteMCPServer orders: read" in changes(result)
+    repo.commit()
+    repo.write({"prod/kustomization.yaml": overlay(patches=[narrow])})
+    assert repo.run("diff", "--fail-on", "widening").status == 0
+
+
+def test_migration_is_reviewed_agent_by_agent(repo: Repository) -> None:
+    server = tool("kmcp", "MCPServer", toolNames=["list"])
+    repo.write({**clerk(tools=[READ, server]), "k.yaml": KMCP.replace("orders", "kmcp")})
+    run("init", cwd=repo.path)
+    repo.render()
+    repo.commit()
+    assert run("migrate", "--allow-shell", cwd=repo.path).status == 0
+    repo.render()
+    result = repo.run("diff")
+    assert [(it["template"], it["change"]) for it in result.json["pairs"]] == [("clerk", "changed")]
+    assert [it.split()[0] for it in changes(result)] == ["builtinTools", "target"]
+
+
+def test_agent_keeps_its_identity_on_another_harness(repo: Repository) -> None:
+    run("init", cwd=repo.path)
+    run("migrate", "--allow-shell", cwd=repo.path)
+    text = (repo.path / "clerk.yaml").read_text()
+    moved = text.replace("name: kagent\n", "name: large\n").replace("- read", "- erase")
+    assert changes(review(repo, {}, {"clerk.yaml": moved})) == ["tool RemoteMCPServer orders: erase"]
+
+
+def test_guide(tmp_path: Path) -> None:
+    page = read_page("docs/guides/kagent-0x.md")
+    git(tmp_path, "init", "--quiet", "--initial-branch=main")
+    Repository(tmp_path).write({it.path: it.text for it in code_blocks(page, "yaml") if it.path})
+    Repository(tmp_path).commit()
+    for command, expected in console_commands(page, "tour"):
+        status, output = run_command(command, tmp_path)
+        assert (status, matches_output(expected, output)) == (0, True), output
