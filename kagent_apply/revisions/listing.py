@@ -259,7 +259,8 @@ class PairLister:
         output, locks_only = self._outputs.get(blob, lambda: _parse_config(location, self._trees.blob(blob)))
         if locks_only:
             listing.skipped.append(
-                f"`{location}` has the target `kagent/v1` or `kagent/v0`, whose agents only kagent's controller"
+                f"`{location}` has the target `kagent/v1` or `kagent/v0`, whose agents only kagent's"
+                " controller"
                 " can serve; try them with `kagent-apply run`, or render for `ateapi/v1`"
             )
         return output

@@ -170,7 +170,7 @@ def prepare(
     decoded, diagnostics = decode_documents(documents, decode_one)
     v0_agents: tuple[V0Agent, ...] = ()
     if config.locks_only or config.replaces_runtimes:
-        v0_agents = tuple(compile_v0_agents(documents, strict=strict))
+        v0_agents = tuple(compile_v0_agents(documents, pins, strict=strict))
         diagnostics = [it for it in diagnostics if not _is_about_v0_support(it)]
     if config.replaces_runtimes:
         decoded, omitted = add_templates(decoded, v0_agents)
@@ -192,7 +192,8 @@ def prepare(
         inventory, find_invalid_templates(documents, inventory), find_invalid_harnesses(documents, inventory)
     )
     diagnostics += [*errors, *records.errors, *pins.errors]
-    diagnostics += pins.check_used({key[1:] for key in (*inventory.mcp_servers, *inventory.broken)})
+    servers = {key[1:] for key in (*inventory.mcp_servers, *inventory.broken)}
+    diagnostics += pins.check_used(servers.union(*(it.pinned_servers for it in v0_agents)))
     diagnostics += check_records_used(records, inventory.harnesses.values(), documents, policy)
     diagnostics += _check_required_settings(graphs, inventory, config, policy)
     diagnostics = escalate_warnings(diagnostics, strict=strict)

@@ -26,7 +26,9 @@ from kagent_render.review import topics
 from kagent_render.review.facts import (
     DEFAULT_MEMORY_DAYS,
     Fact,
+    PinnedTools,
     approval_facts,
+    expand_pinned,
     flatten,
     header_fact,
     literal_fact,
@@ -66,7 +68,7 @@ def v0_facts(agent: V0Agent) -> Iterator[Fact]:
         if member.document is not None:
             yield from _spec_facts(member, member.document)
             yield from _pod_facts(member, member.document)
-            yield from approval_facts(member.path, list_approvals(member))
+            yield from approval_facts(member.path, list_approvals(member), _list_pinned(member))
             yield from (fact for use in member.uses for fact in _use_facts(member, use))
 
 
@@ -184,7 +186,11 @@ def list_approvals(member: Member) -> dict[tuple[str, str | None], str]:
         }
         value = topics.APPROVAL_REQUIRED if True in flags else topics.APPROVAL_NOT_REQUIRED
         approvals[label, name] = topics.APPROVAL_AMBIGUOUS if len(flags) > 1 else value
-    return approvals
+    return expand_pinned(approvals, _list_pinned(member), is_enforced=False)
+
+
+def _list_pinned(member: Member) -> PinnedTools:
+    return {(use.label, name): it for use in member.uses if use.pin for name, it in use.pin.tools.items()}
 
 
 def _use_facts(member: Member, use: Use) -> Iterator[Fact]:
@@ -262,6 +268,8 @@ def align_migration(old: Sequence[Fact], new: Sequence[Fact]) -> tuple[Sequence[
                 or it.key[::2] == (topics.VARIANT.name, "kind")
             ):
                 continue
+            if it.topic == topics.SETTING and it.name.startswith(("MCPServer ", "Service ")):
+                continue  # The object stays as it is, behind a new RemoteMCPServer.
             value = it.value.replace(SERVICE_SUFFIX, "")
             name = value.removesuffix(topics.PLACEHOLDER_SUFFIX) if it.topic == topics.CREDENTIAL else it.name
             yield replace(

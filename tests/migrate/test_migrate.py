@@ -353,7 +353,7 @@ def test_shell_can_be_accepted_without_other_losses(tmp_path: Path) -> None:
     "installation",
     [
         "{kind: HelmRelease, spec: {chart: {spec: {chart: kagent, version: 0.9.11}}}}",
-        "{kind: OCIRepository, spec: {url: 'oci://ghcr.io/kagent-dev/kagent/helm/kagent', ref: {tag: 0.9.11}}}",
+        "{kind: OCIRepository, spec: {url: 'oci://ghcr.io/kagent-dev/helm/kagent', ref: {tag: 0.9.11}}}",
         "{kind: Application, spec: {sources: [{chart: kagent, targetRevision: 0.9.11}]}}",
         "{apiVersion: v2, name: platform, dependencies: [{name: kagent, version: 0.9.11}]}",
     ],
@@ -376,7 +376,7 @@ def test_names_what_stops_matching(tmp_path: Path) -> None:
     }
     unaffected = {
         "updated.yaml": "rules: [{apiGroups: [kagent.dev, api.kagent.dev]}]",
-        "other.yaml": "# kagent.dev\nlinks: ['https://kagent.dev']\nlabels: {kagent.dev/a: b, kagent: clerk-2}",
+        "other.yaml": "# kagent.dev\nurl: https://kagent.dev\nlabels: {kagent.dev/a: b, kagent: clerk-2}",
     }
     messages = refuse(write(project(tmp_path, agent()), affected | unaffected))
     assert {name for name in affected | unaffected if f"`{name}` refers" in messages} == set(affected)

@@ -80,6 +80,11 @@ FIRST = {
         "ToolServer", "old", {"config": {"stdio": {"command": "ls"}}}, "kagent.dev/v1alpha1"
     ),
 }
+PIN = """\
+apiVersion: render.kagent.dev/v1alpha1
+kind: ToolPin
+spec: {tools: [{name: read, annotations: {readOnlyHint: true}, inputSchema: {}}]}
+"""
 FROM_TEXTS = {"type": "ConfigMap", "name": "texts", "key": "a"}
 TEMPLATE = clerk(
     systemMessage='{{ .AgentName }}: {{ include "t/a" }} {{ include "builtin/safety" }}',
@@ -124,6 +129,7 @@ WIDENING: dict[str, tuple[Files, Files, str]] = {
         ),
         "https://a.example/b at v2",
     ),
+    "pinned tool": (*edited({".kagent/tools/shop/orders.yaml": PIN}, "true", "false"), "orders: read"),
     "memory": ({}, clerk(memory={"modelConfig": "model"}), "memory kept across conversations"),
     "code": ({}, clerk(executeCodeBlocks=True), "builtinTools executeCodeBlocks"),
     "image": (*edited(BYO, ":v1", ":v2"), "image a/b:v2"),

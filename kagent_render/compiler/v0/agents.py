@@ -22,6 +22,7 @@ from kagent_render.manifests.decoding import check_readable, check_variables, de
 from kagent_render.manifests.external import is_external, report_missing
 from kagent_render.manifests.hub import McpServer
 from kagent_render.manifests.objects import as_mapping, get_field, get_list, is_foreign_agent
+from kagent_render.manifests.toolpins import NO_PINS, ToolPin, ToolPins
 
 _NOT_FOUND: Final = {
     "ModelConfig": Reason.MODEL_CONFIG_NOT_FOUND,
@@ -41,6 +42,7 @@ class Use:
         definitions: The different manifests of the object, nearest to the agent first. The renderer cannot
             tell which of them is applied, so all are reviewed. Empty for a Secret or a missing object.
         keys: The keys that are read from a Secret or ConfigMap, or None for all of them.
+        pin: The pinned tools that the agent selects from an MCP server.
     """
 
     referrer: Document
@@ -49,6 +51,7 @@ class Use:
     name: str
     definitions: tuple[Document, ...]
     keys: tuple[str, ...] | None = None
+    pin: ToolPin | None = None
 
     @property
     def label(self) -> str:
@@ -124,14 +127,21 @@ class V0Agent:
     blocked: bool = False
 
     @property
+    def pinned_servers(self) -> set[tuple[str, str]]:
+        """The namespace and name of each pinned MCP server that the agent uses."""
+        return {(use.pin.namespace, use.pin.server) for it in self.members for use in it.uses if use.pin}
+
+    @property
     def compiled(self) -> V0Agent | None:
         """The agent itself, or None if it has errors."""
         return None if any(it.is_error for it in self.diagnostics) else self
 
 
-def compile_agents(documents: Sequence[Document], *, strict: bool = False) -> list[V0Agent]:
+def compile_agents(
+    documents: Sequence[Document], pins: ToolPins = NO_PINS, *, strict: bool = False
+) -> list[V0Agent]:
     """Resolve every kagent 0.x agent among `documents`. With `strict`, warnings are errors."""
-    resolver = _Resolver(documents)
+    resolver = _Resolver(documents, pins)
     agents: dict[PairRef, V0Agent] = {}
     for (kind, namespace, name), copies in resolver.objects.items():
         for document in (it for it in copies if is_foreign_agent(it.ref.group, kind)):
@@ -197,7 +207,8 @@ def _find_mutable_sources(agent: Document) -> Iterator[Diagnostic]:
 class _Resolver:
     """Looks up references. `objects` has the different definitions of each kind, namespace and name."""
 
-    def __init__(self, documents: Sequence[Document]) -> None:
+    def __init__(self, documents: Sequence[Document], pins: ToolPins) -> None:
+        self._pins = pins.by_server
         self.objects: defaultdict[tuple[str, str, str], list[Document]] = defaultdict(list)
         for document in map(v0.as_v1alpha2, documents):
             ref = document.ref
@@ -240,17 +251,26 @@ class _Resolver:
             shared = set(enumerate(it.path.split("/"))) & set(enumerate(agent.path.split("/")))
             return is_external(it), it.entrypoint != agent.entrypoint, -len(shared)
 
+        pin = self._pins.get((namespace, name)) if "mcpServer" in reference.field else None
+        pin = pin and pin.select(get_list(referrer.value, *reference.field[:-1], "toolNames"))
         name = name if namespace == agent.ref.namespace else f"{namespace}/{name}"
         keys = (reference.key,) if reference.key else None
-        return Use(referrer, reference.field, kind, name, tuple(sorted(found, key=distance)), keys)
+        return Use(referrer, reference.field, kind, name, tuple(sorted(found, key=distance)), keys, pin)
 
 
 def _check_uses(uses: Sequence[Use]) -> Iterator[Diagnostic]:
+    for use in uses:
+        field = (*use.field[:-1], "toolNames")
+        if use.pin:
+            unknown = use.pin.check_names(use.referrer, field, get_list(use.referrer.value, *field))
+            yield from (replace(it, severity=Severity.WARNING) for it in unknown)
     for use in (it for it in uses if not it.definitions and it.kind != "Secret"):
         namespace, _, name = use.name.rpartition("/")
         reason = _NOT_FOUND.get(use.kind, Reason.MCP_SERVER_NOT_FOUND)
         missing = report_missing(use.referrer, reason, use.field, use.kind, name, namespace=namespace or None)
-        yield replace(missing, severity=Severity.WARNING)
+        yield replace(
+            missing, message=f"{missing.message}; only its name is locked", severity=Severity.WARNING
+        )
 
 
 def _compose_prompt(agent: Document, uses: list[Use], diagnostics: list[Diagnostic]) -> tuple[str, list[Use]]:

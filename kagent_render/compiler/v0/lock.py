@@ -25,6 +25,7 @@ from kagent_render.compiler.lock.model import (
     LockedSkill,
     LockedTemplate,
 )
+from kagent_render.compiler.lock.pin import lock_pins
 from kagent_render.compiler.v0.agents import Member, Use, V0Agent
 from kagent_render.manifests import v0
 from kagent_render.manifests.config import V0_TARGET
@@ -53,6 +54,7 @@ def pin_agent(agent: V0Agent) -> Lock:
             for is_template in [bool(it.get(*v0.DECLARATIVE, "promptTemplate", "dataSources"))]
         ),
         inputs=tuple(_pin_inputs(agent)),
+        pins=lock_pins((it.path, use.name, use.pin) for it in members for use in it.uses if use.pin),
         artifacts=tuple(artifact for it in members for artifact in pin_skills(it)),
         credentials=tuple(dict.fromkeys(each for it in members for each in _pin_credentials(it))),
     )
