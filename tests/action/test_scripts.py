@@ -13,6 +13,7 @@ import pytest
 from tests.action.conftest import commit, widen
 from tests.action.job import ACTION, Job
 from tests.cli.team import add_warning, edit
+from tests.migrate.samples import agent, tool
 from tests.running import run
 from tests.sources.git_repositories import git
 
@@ -46,6 +47,17 @@ def test_review_replaces_check_with_output_branch(job: Job) -> None:
     edit(job.checkout / "lead.yaml", "name: aws", "name: missing")
     commit(job.checkout, "broken")
     assert job.run("review", INPUT_FAIL_ON="never").returncode == 1
+
+
+def test_repository_without_configuration_is_reviewed(job: Job) -> None:
+    git(job.checkout, "rm", "--quiet", "-r", ".")
+    for tools in (["read"], ["read", "erase"]):
+        (job.checkout / "agent.yaml").write_text(agent(tools=[tool(toolNames=tools)]))
+        commit(job.checkout, "agent")
+    assert job.run("check").returncode == 0
+    job.inputs.update(INPUT_BASE="HEAD~1", INPUT_COMMENT="false")
+    assert job.run("review", INPUT_FAIL_ON="widening").returncode == 1
+    assert "erase" in job.summary
 
 
 def test_clean_check_writes_summary_and_sarif(job: Job) -> None:

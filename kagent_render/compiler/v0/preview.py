@@ -46,6 +46,11 @@ def add_templates(inventory: Inventory, agents: Sequence[V0Agent]) -> tuple[Inve
         for it in reversed(agents)
         if it.compiled and it.members[0].get(*v0.DECLARATIVE) and not it.members[0].image
     }
+    needs_approval = {
+        (it.pair.namespace, it.pair.template)
+        for it in agents
+        if any(get_list(use.tool, "mcpServer", "requireApproval") for each in it.members for use in each.uses)
+    }
     builder = _Builder(inventory)
     builder.diagnostics += (error for it in agents for error in it.diagnostics if error.is_error)
     for (namespace, _), member in runnable.items():
@@ -58,6 +63,10 @@ def add_templates(inventory: Inventory, agents: Sequence[V0Agent]) -> tuple[Inve
         for use in (it for it in member.uses if it.tool):
             if use.is_server:
                 tools += builder.bind_server(use)
+            elif (namespace, use.name) in needs_approval:
+                builder.warn(
+                    use.referrer, use.field, f"`{use.name}`, which cannot ask for approval through its caller"
+                )
             elif child := runnable.get((namespace, use.name)):
                 tools.append(
                     AgentBinding(use.name, child.description or use.name, use.name, Isolation.DEDICATED)

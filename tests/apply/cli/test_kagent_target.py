@@ -74,14 +74,18 @@ def test_serve_explains_why_it_has_no_agents(project: Path) -> None:
 
 
 def test_run_answers_as_a_kagent_0x_agent(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The chart's model is replaced, the chart's server is left out, and the called agent is available."""
+    """The chart's model is replaced, and what cannot run here is left out with a warning."""
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
-    tools = [tool("kagent-tool-server"), {"agent": {"name": "helper"}}]
-    helper = agent("helper", tools=[tool(toolNames=["read", "erase"], requireApproval=["erase"])])
+    tools = [tool("kagent-tool-server"), {"agent": {"name": "helper"}}, {"agent": {"name": "eraser"}}]
+    helper = agent("helper") + agent(
+        "eraser", tools=[tool(toolNames=["read", "erase"], requireApproval=["erase"])]
+    )
     root = write(tmp_path / "old", {"a.yaml": agent(modelConfig=None, tools=tools) + helper + MODEL + SERVER})
     assert run("init", cwd=root).status == 0
     with scripted_model() as model:
-        command = [*_PROGRAM, "run", "--base-url", model.url, "-m", "Hello"]
+        command = [*_PROGRAM, "run", "clerk", "--base-url", model.url, "-m", "Hello"]
         clerk = subprocess.run(command, cwd=root, capture_output=True, text=True, timeout=180)
     assert (clerk.returncode, clerk.stdout) == (0, "You said: Hello\n"), clerk.stderr
-    assert "kagent-tool-server" in clerk.stderr
+    assert [it for it in ("kagent-tool-server", "helper", "eraser") if f"`{it}`" not in clerk.stderr] == [
+        "helper"
+    ]
