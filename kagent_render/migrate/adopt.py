@@ -179,12 +179,12 @@ def assume_roots(options: RunOptions) -> list[Root]:
     survey = _survey(root, options.namespace) if options.path.is_dir() or options.revision else None
     if survey is None:
         return []
-    environments = survey.environments
-    if survey.target == V0_TARGET:
-        environments = {"": list(_merge_nested(survey.entrypoints))}
+    environments, target = survey.environments, survey.target
+    if target == V0_TARGET or any(is_foreign_agent(it.ref.group, it.ref.kind) for it in survey.objects):
+        target, environments = V0_TARGET, {"": list(_merge_nested(survey.entrypoints))}
     roots = []
     for name, entrypoints in environments.items():
-        text, _ = propose_config(survey, "", survey.target, entrypoints)
+        text, _ = propose_config(survey, "", target, entrypoints)
         config, diagnostics = read_config(MemoryFiles({CONFIG_FILE: text.encode()}))
         roots.append(replace(root, config=config, diagnostics=tuple(diagnostics), assumed=name))
     return roots

@@ -183,9 +183,10 @@ def _match_roots(
         {root.repo_path: root for root in open_roots_at(side.options, paths, side.files.reader)}
         for side in (base, head)
     )
-    if not old and all(it.config and it.config.locks_only for it in new.values()):
-        # The cluster runs the agents of the base, although it has no configuration.
-        old = {it.assumed or it.repo_path: it for it in assume_roots(base.options)}
+    if not old:
+        # kagent's controller runs the agents of the base even though it has no configuration.
+        assumed = (it for it in assume_roots(base.options) if not new or (it.config and it.config.locks_only))
+        old = {it.assumed or it.repo_path: it for it in assumed}
         new = new or {it.assumed or it.repo_path: it for it in assume_roots(head.options)}
     if not old and not new:
         raise RenderError(

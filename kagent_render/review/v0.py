@@ -107,6 +107,9 @@ def _spec_facts(member: Member, agent: Document) -> Iterator[Fact]:
         elif not is_known or not _is_within(field, _MODELED_FIELDS):
             is_harmless = is_known and _is_within(field, HARMLESS_FIELDS)
             yield replace(fact, topic=topics.HARMLESS if is_harmless else topics.SETTING, name=field)
+    for at, _ in v0.check_shape(spec, v0.AGENT_SHAPE, ("spec",)):
+        if v0.is_prompt_source(at) or at[2:3] in (("gitRefs",), ("s3Refs",)):  # unknown parts of a reference
+            yield literal_fact(topics.SETTING, path, v0.format_pattern(at), str(member.get(*at)))
     for name, value in as_mapping(member.get("metadata", "annotations")).items():
         topic = topics.HARMLESS if _DEPLOYER_ANNOTATION.match(name) else topics.SETTING
         yield literal_fact(topic, path, f"annotation {name}", str(value))

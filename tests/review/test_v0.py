@@ -9,7 +9,7 @@ import pytest
 
 from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page
-from tests.inputs.repository import Repository, overlay, patch
+from tests.inputs.repository import Repository, config, overlay, patch
 from tests.migrate.samples import MODEL, SERVER, agent, manifest, tool
 from tests.running import Run, run, tree
 from tests.sources.git_repositories import git
@@ -142,6 +142,12 @@ WIDENING: dict[str, tuple[Files, Files, str]] = {
     "service account": ({}, pod(serviceAccountName="admin"), "deployment.serviceAccountName admin"),
     "cloud role": (*edited(clerk(), "metadata:", "metadata:\n  annotations: {role-arn: a}"), "role-arn a"),
     "unknown field": ({}, clerk(future={"root": True}), "setting future.root true"),
+    "unknown part of a skill": (
+        *edited(
+            clerk({"skills": {"gitRefs": [{"url": "https://a.example/b", "run": "ls"}]}}), ": ls", ": sh"
+        ),
+        "gitRefs.run sh",
+    ),
     "unknown empty field": ({}, clerk(future={}), "setting future {}"),
     "kind": (*edited(clerk(), "kind: Agent", "kind: SandboxAgent"), "Declarative SandboxAgent"),
     "other kind": (
@@ -225,6 +231,14 @@ def test_adding_locks_widens_nothing_but_excluding_an_agent_does(repo: Repositor
         file.write('  sources: ["!clerk.yaml"]\n')
     repo.render("--allow-empty")
     assert repo.run("diff").json["widens"]
+
+
+def test_another_target_cannot_end_the_review(repo: Repository) -> None:
+    assert review(repo, {}, {**clerk(tools=[tool()]), "kagent-render.yaml": config()}).json["widens"]
+    harness = {"kagent-render.yaml": None, "h.yaml": manifest("Harness", "h", {"python": {}}), **clerk()}
+    assert changes(review(repo, harness, clerk(tools=[tool()]))) == [
+        "tool RemoteMCPServer orders (all tools)"
+    ]
 
 
 def test_lock_has_mutable_sources_as_written_and_no_literal_value(repo: Repository) -> None:

@@ -6,11 +6,11 @@
 from __future__ import annotations
 
 import json
+import re
 from collections import defaultdict
 from collections.abc import Iterator
 from typing import Any
 
-from kagent_render.common.diagnostics.redaction import redact_url
 from kagent_render.common.formats.document import Document
 from kagent_render.common.formats.json import text_digest
 from kagent_render.compiler.lock.model import (
@@ -106,8 +106,8 @@ def pin_skills(member: Member) -> Iterator[LockedArtifact]:
     for field, name, skill in v0.list_skills(member.document) if member.document else ():
         source: dict[str, Any] = {"oci": skill}
         if field[2] == "gitRefs":
-            url = skill.get("url") or ""
-            git = {"url": redact_url(url) if "://" in url else url, "commit": skill.get("ref") or "main"}
+            url = re.sub(r"(?<=://)[^/]*@", "", skill.get("url") or "")
+            git = {"url": url, "commit": skill.get("ref") or "main"}
             source = {"git": git, **({"path": skill["path"]} if skill.get("path") else {})}
         elif field[2] == "s3Refs":
             bucket, _, key = (skill.get("uri") or "").removeprefix("s3://").partition("/")

@@ -1,0 +1,84 @@
+"""Check the reading of kagent 0.x Agents against upstream's CRD, field by field."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from functools import cache
+from typing import Any
+
+import pytest
+import yaml
+
+from kagent_render.compiler.v0.agents import compile_agents
+from kagent_render.compiler.v0.lock import pin_agent
+from kagent_render.manifests.objects import read_objects
+from kagent_render.manifests.v0 import AGENT_SHAPE
+from kagent_render.review.changes import compare_facts
+from kagent_render.review.facts import Fact, lock_facts
+from kagent_render.review.v0 import HARMLESS_FIELDS, v0_facts
+from tests.support import upstream_crd
+
+pytestmark = pytest.mark.oracle
+
+_TYPES = {"string": str, "integer": int, "array": list, "object": dict}
+_NEUTRAL = (
+    *HARMLESS_FIELDS,
+    *("description", "systemMessage", "systemMessageFrom.key", "promptTemplate.dataSources.alias"),
+    # These select nothing, because each has only one value that kagent accepts.
+    *("tools.type", "tools.agent.apiGroup", "tools.mcpServer.apiGroup"),
+    *("promptTemplate.dataSources.kind", "promptTemplate.dataSources.apiGroup"),
+)
+
+
+@cache
+def get_schema(version: str) -> Any:
+    crd = yaml.load(upstream_crd("kagent.dev_agents.yaml").read_text(), yaml.CSafeLoader)
+    (found,) = (it for it in crd["spec"]["versions"] if it["name"] == version)
+    return found["schema"]["openAPIV3Schema"]["properties"]["spec"]
+
+
+def vary(schema: Any, path: str = "") -> Iterator[tuple[str, Any, Any]]:
+    """Yield each leaf's path with two values that differ only there. Required fields and names are set."""
+    if "items" in schema:
+        yield from ((at, [old], [new]) for at, old, new in vary(schema["items"], path))
+    elif properties := schema.get("properties"):
+        needed = properties.keys() & {*schema.get("required", ()), "name", "toolServer"}
+        others = {name: next(vary(properties[name]))[1] for name in needed}
+        for name, child in properties.items():
+            for at, old, new in vary(child, f"{path}.{name}".lstrip(".")):
+                yield at, {**others, name: old}, {**others, name: new}
+    else:
+        samples = {"integer": (1, 2), "boolean": (False, True), "object": ({"a": "1"}, {"a": "2"})}
+        yield path, *(schema.get("enum") or samples.get(schema.get("type"), ("a", "b")))[:2]
+
+
+def list_facts(version: str, spec: dict[str, Any]) -> list[Fact]:
+    spec = {"type": "BYO", **spec} if "byo" in spec else spec
+    metadata = {"name": "clerk", "namespace": "shop"}
+    value = {"apiVersion": f"kagent.dev/{version}", "kind": "Agent", "metadata": metadata, "spec": spec}
+    (agent,) = compile_agents(read_objects("agent.json", json.dumps(value).encode()))
+    assert agent.compiled, agent.diagnostics
+    return [*lock_facts(pin_agent(agent)), *v0_facts(agent)]
+
+
+@pytest.mark.parametrize("version", ["v1alpha1", "v1alpha2"])
+def test_every_field_widens_unless_it_is_listed_as_neutral(version: str) -> None:
+    unnoticed = []
+    for path, old, new in vary(get_schema(version)):
+        field = path.removeprefix("declarative.").removeprefix("byo.")
+        if not any(f"{field}.".startswith(f"{it}.") for it in _NEUTRAL):
+            sides = list_facts(version, old), list_facts(version, new)
+            if not any(it.widens for it in (*compare_facts(*sides), *compare_facts(*sides[::-1]))):
+                unnoticed.append(path)
+    assert unnoticed == []
+
+
+def test_interpreted_fields_have_the_types_in_the_crd() -> None:
+    pending: list[tuple[Any, Any]] = [(AGENT_SHAPE, get_schema("v1alpha2"))]
+    for shape, schema in pending:
+        assert (shape if isinstance(shape, type) else type(shape)) is _TYPES[schema["type"]]
+        if isinstance(shape, list):
+            pending.append((shape[0], schema["items"]))
+        elif isinstance(shape, dict):
+            pending += ((it, schema["properties"][name]) for name, it in shape.items())
