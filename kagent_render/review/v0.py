@@ -58,7 +58,14 @@ _DEPLOYER_ANNOTATION: Final = re.compile(r"(argocd\.argoproj|(kubectl|config)\.k
 _SHELL_TOOLS: Final = "bash, read_file, write_file, edit_file"
 """The tools that kagent 0.x gives an agent that has skills."""
 
-_PLATFORM_TOPICS: Final = (topics.SUBSTRATE, topics.ADDRESS, topics.RECORD, topics.VERSION, topics.HOST)
+_PLATFORM_TOPICS: Final = (
+    topics.SUBSTRATE,
+    topics.ADDRESS,
+    topics.RECORD,
+    topics.VERSION,
+    topics.HOST,
+    topics.VARIANT,
+)
 _SERVER_KIND: Final = re.compile(r"\b(?:RemoteMCPServer|MCPServer|Service) (?:[\w-]+/)?")
 
 
@@ -67,6 +74,7 @@ def v0_facts(agent: V0Agent) -> Iterator[Fact]:
     for member in agent.members:
         if member.document is not None:
             yield from _spec_facts(member, member.document)
+            yield from _feature_facts(member, member.document)
             yield from _pod_facts(member, member.document)
             yield from approval_facts(member.path, list_approvals(member), _list_pinned(member))
             yield from (fact for use in member.uses for fact in _use_facts(member, use))
@@ -114,6 +122,10 @@ def _spec_facts(member: Member, agent: Document) -> Iterator[Fact]:
         topic = topics.HARMLESS if _DEPLOYER_ANNOTATION.match(name) else topics.SETTING
         yield literal_fact(topic, path, f"annotation {name}", str(value))
     yield from _variable_facts(path, agent)
+
+
+def _feature_facts(member: Member, agent: Document) -> Iterator[Fact]:
+    path = member.path
     for name in ("executeCodeBlocks", "shareTools"):
         if member.get(*v0.DECLARATIVE, name):
             yield Fact(topics.BUILTIN_TOOLS, path, name)
@@ -123,7 +135,7 @@ def _spec_facts(member: Member, agent: Document) -> Iterator[Fact]:
         days = str(memory.get("ttlDays") or DEFAULT_MEMORY_DAYS)
         yield Fact(topics.MEMORY, path, "", "kept across conversations", parent="memory")
         yield Fact(topics.LIMIT, path, "memory ttlDays", days, parent="memory")
-    for domain in get_list(spec, "sandbox", "network", "allowedDomains"):
+    for domain in get_list(agent.value, "spec", "sandbox", "network", "allowedDomains"):
         yield Fact(topics.HOST, path, domain, detail="for sandboxed commands")
 
 
@@ -263,24 +275,19 @@ def align_migration(old: Sequence[Fact], new: Sequence[Fact]) -> tuple[Sequence[
     if is_v0 or not was_v0 or not new:
         return old, new
 
-    def normalize(facts: Sequence[Fact]) -> Iterator[Fact]:
-        for it in facts:
-            if (
-                it.topic in _PLATFORM_TOPICS
-                or it.project_wide
-                or it.key[::2] == (topics.VARIANT.name, "kind")
-            ):
-                continue
-            if it.topic == topics.SETTING and it.name.startswith(("MCPServer ", "Service ")):
-                continue  # The object stays as it is, behind a new RemoteMCPServer.
-            value = it.value.replace(SERVICE_SUFFIX, "")
-            name = value.removesuffix(topics.PLACEHOLDER_SUFFIX) if it.topic == topics.CREDENTIAL else it.name
-            yield replace(
-                it,
-                name=_SERVER_KIND.sub("", name),
-                value=value,
-                fingerprint=it.fingerprint.replace(SERVICE_SUFFIX, ""),
-                parent=_SERVER_KIND.sub("", it.parent),
-            )
+    old, new = ([_respell(it) for it in facts if _is_comparable(it)] for facts in (old, new))
+    return [*old, Fact(topics.EGRESS, "", "", "not enforced")], new
 
-    return [*normalize(old), Fact(topics.EGRESS, "", "", "not enforced")], list(normalize(new))
+
+def _is_comparable(fact: Fact) -> bool:
+    if fact.topic == topics.SETTING:  # An MCPServer or Service stays as it is, behind a new RemoteMCPServer.
+        return not fact.name.startswith(("MCPServer ", "Service "))
+    return not (fact.topic in _PLATFORM_TOPICS or fact.project_wide)
+
+
+def _respell(fact: Fact) -> Fact:
+    name, parent = (_SERVER_KIND.sub("", it) for it in (fact.name, fact.parent))
+    value, fingerprint = (it.replace(SERVICE_SUFFIX, "") for it in (fact.value, fact.fingerprint))
+    if fact.topic == topics.CREDENTIAL:  # The two versions use different variables.
+        name = re.sub(r"Secret (.*), key ([^,]*).*", r"\1/\2", value)
+    return replace(fact, name=name, value=value, fingerprint=fingerprint, parent=parent)

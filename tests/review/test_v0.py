@@ -236,9 +236,7 @@ def test_adding_locks_widens_nothing_but_excluding_an_agent_does(repo: Repositor
 def test_another_target_cannot_end_the_review(repo: Repository) -> None:
     assert review(repo, {}, {**clerk(tools=[tool()]), "kagent-render.yaml": config()}).json["widens"]
     harness = {"kagent-render.yaml": None, "h.yaml": manifest("Harness", "h", {"python": {}}), **clerk()}
-    assert changes(review(repo, harness, clerk(tools=[tool()]))) == [
-        "tool RemoteMCPServer orders (all tools)"
-    ]
+    assert changes(review(repo, harness, clerk(shareTools=True))) == ["builtinTools shareTools"]
 
 
 def test_lock_has_mutable_sources_as_written_and_no_literal_value(repo: Repository) -> None:

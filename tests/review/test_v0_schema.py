@@ -43,7 +43,7 @@ def vary(schema: Any, path: str = "") -> Iterator[tuple[str, Any, Any]]:
     if "items" in schema:
         yield from ((at, [old], [new]) for at, old, new in vary(schema["items"], path))
     elif properties := schema.get("properties"):
-        needed = properties.keys() & {*schema.get("required", ()), "name", "toolServer"}
+        needed = properties.keys() & {*schema.get("required", ()), "name", "toolServer", "mcpServer"}
         others = {name: next(vary(properties[name]))[1] for name in needed}
         for name, child in properties.items():
             for at, old, new in vary(child, f"{path}.{name}".lstrip(".")):
