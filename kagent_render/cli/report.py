@@ -27,7 +27,6 @@ from kagent_render.common.diagnostics.text import (
 )
 from kagent_render.common.diagnostics.wording import plural
 from kagent_render.compiler.agentplugin.model import DEFAULT_PROFILE, CompiledAgent
-from kagent_render.compiler.lock.inputs import CompiledPair
 from kagent_render.manifests.config import config_path
 from kagent_render.manifests.credentials import SourceExcerpts
 from kagent_render.manifests.hub import Isolation
@@ -401,6 +400,8 @@ def _print_columns(lines: Sequence[tuple[str, str]], options: CliOptions) -> Non
 
 
 def _pair_lines(agent: AgentResult, names: AgentNames) -> Iterator[tuple[str, str]]:
+    from kagent_render.compiler.lock.inputs import CompiledPair  # deferred to keep `--help` fast
+
     compiled = agent.outcome.compiled
     if compiled is not None and not isinstance(compiled, CompiledAgent):
         yield names.format(agent.owner), abbreviate_hashes(agent.revision or "")

@@ -19,11 +19,12 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.text import Style, printable
 from kagent_render.common.diagnostics.wording import suggest_sorted_name
 from kagent_render.common.errors import RenderError
+from kagent_render.common.fs import CONFIG_FILE
 from kagent_render.compiler.output.layout import Owner
 from kagent_render.compiler.prepare import Preparation
 from kagent_render.pipeline.check import prepare_root
 from kagent_render.pipeline.results import RootReport
-from kagent_render.pipeline.roots import Root, open_existing_roots, open_roots
+from kagent_render.pipeline.roots import Root, list_nested_roots, open_roots
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,11 +77,15 @@ def select_agents(options: CliOptions, arguments: Sequence[str]) -> list[Selecti
 
 
 def _open(options: CliOptions) -> list[Root]:
-    if roots := open_existing_roots(options):
+    """Open the projects at a path or, if the whole repository has none, those that `init` would create."""
+    roots = open_roots(options)
+    if roots[0].config or roots[0].files.exists(CONFIG_FILE):
+        return roots
+    if roots[0].repository and list_nested_roots(replace(options, path=roots[0].repository)):
         return roots
     from kagent_render.migrate.adopt import assume_roots  # slow to import
 
-    return assume_roots(options) or open_roots(options)
+    return assume_roots(options) or roots
 
 
 def _compile(root: Root, options: CliOptions) -> Selection:

@@ -183,7 +183,7 @@ def _match_roots(
         {root.repo_path: root for root in open_roots_at(side.options, paths, side.files.reader)}
         for side in (base, head)
     )
-    if not old:
+    if not old and not base.files.roots():
         # kagent's controller runs the agents of the base even though it has no configuration.
         assumed = (it for it in assume_roots(base.options) if not new or (it.config and it.config.locks_only))
         old = {it.assumed or it.repo_path: it for it in assumed}
