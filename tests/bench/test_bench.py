@@ -1,4 +1,4 @@
-"""Smoke tests for the benchmarks. They do not assert on timings."""
+"""Smoke tests for the benchmark runner. They do not assert on timings; `make bench` runs every row."""
 
 from __future__ import annotations
 
@@ -8,12 +8,11 @@ import pytest
 
 from bench.__main__ import main
 from bench.measure import alternate
-from bench.suite import BENCHMARKS
 
 pytestmark = pytest.mark.process
 
 
-@pytest.mark.parametrize("row", BENCHMARKS)
+@pytest.mark.parametrize("row", ["render", "yaml", "store"])
 def test_benchmark_prints_a_result(row: str, capsys: pytest.CaptureFixture[str]) -> None:
     main([row, "--templates", "2", "--factor", "2", "--rounds", "1", "--plugins", "2"])
     lines = capsys.readouterr().out.splitlines()[2:]

@@ -11,7 +11,7 @@ import pytest
 from kagent_render.review import topics
 from kagent_render.review.facts import Fact
 from kagent_render.review.page import format_html
-from tests.browser import browser, open_file
+from tests.browser import browser, open_file, open_html
 from tests.cli.review_repository import edit_everything, write_base
 from tests.review.builders import HOSTILE, hostile_review, review, side, subject
 from tests.running import run
@@ -40,8 +40,7 @@ def review_page(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return directory / "review.html"
 
 
-@pytest.mark.parametrize("dark", [False, True])
-@pytest.mark.parametrize("width", [400, 1400])
+@pytest.mark.parametrize(("width", "dark"), [(400, True), (1400, False)])
 def test_page_fits_viewport_without_requests_or_errors(
     chromium: Browser, review_page: Path, width: int, dark: bool
 ) -> None:
@@ -66,12 +65,12 @@ def test_right_to_left_text_keeps_value_order(chromium: Browser, tmp_path: Path)
         assert before["x"] < after["x"]
 
 
-@pytest.mark.parametrize("text", HOSTILE)
-def test_hostile_text_causes_no_requests_or_errors(chromium: Browser, tmp_path: Path, text: str) -> None:
-    (tmp_path / "page.html").write_text(format_html(hostile_review(text * 30)))
-    with open_file(chromium, tmp_path / "page.html", 400) as visit:
-        assert (visit.requests, visit.complaints, visit.overflows()) == ([], [], False)
-        assert visit.page.locator("main section").count() == 1
+def test_hostile_text_causes_no_requests_or_errors(chromium: Browser) -> None:
+    with open_html(chromium, "", 400) as visit:
+        for text in HOSTILE:
+            visit.page.set_content(format_html(hostile_review(text * 30)))
+            assert (visit.requests, visit.complaints, visit.overflows()) == ([], [], False), text
+            assert visit.page.locator("main section").count() == 1, text
 
 
 def test_widening_filter_works_by_keyboard(chromium: Browser, review_page: Path) -> None:

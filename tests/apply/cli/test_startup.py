@@ -25,7 +25,6 @@ from tests.apply.cli.real_server import (
     startup_error,
     wait_for,
 )
-from tests.apply.server.serving import wait_until
 from tests.ports import free_port
 from tests.postgresql import PostgreSQL
 from tests.support import find_program
@@ -161,7 +160,7 @@ def test_starts_unready_without_git_ref(
         done = server.call("create", *AGENT, "--timeout", "60")
         assert (done.status, "`agent-team/" in done.err) == (1, True)
         # On a busy machine, the check of the store can time out.
-        wait_until(lambda: list(json.loads(get_probe(probes, "/readyz")[1])["missing"]) == ["revisions"])
+        wait_for(lambda: list(json.loads(get_probe(probes, "/readyz")[1])["missing"]) == ["revisions"])
         status, text = get_probe(probes, "/readyz")
         found = json.loads(text)
         assert status == 503

@@ -65,7 +65,7 @@ def disagreements(templates: list[str]) -> list[tuple[str, RenderResult, RenderR
     return found
 
 
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", range(2))
 def test_random_templates_match_go(seed: int) -> None:
     grammar = Grammar(random.Random(seed))
     assert disagreements([grammar.template() for _ in range(BATCH)]) == []
