@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import itertools
 import os
-import pwd
 import shutil
 import signal
 import subprocess
@@ -19,7 +18,7 @@ from typing import Any
 import psycopg
 
 from tests.ports import free_port
-from tests.support import skip_or_fail
+from tests.support import find_program, skip_or_fail
 
 USER = "kagent"
 PASSWORD = "only-for-tests"
@@ -101,12 +100,11 @@ class PostgreSQL:
         arguments = [argument for name, value in settings.items() for argument in ("-c", f"{name}={value}")]
         with (self.directory / "log").open("ab") as log:
             return subprocess.Popen(
-                [self.binaries / "postgres", "-D", self.directory / "data", *arguments],
+                [*_not_as_root(), self.binaries / "postgres", "-D", self.directory / "data", *arguments],
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
                 cwd=self.directory,
-                **_not_as_root(),
             )
 
     def _is_reachable(self) -> bool:
@@ -137,31 +135,28 @@ def running(*, fsync: bool = False) -> Iterator[PostgreSQL]:
 def _init_database(binaries: Path, directory: Path) -> None:
     password = directory / "password"
     password.write_text(PASSWORD)
-    if account := _not_as_root():
+    if _not_as_root():
         for path in (directory, password):
-            shutil.chown(path, account["user"])
+            shutil.chown(path, "postgres")
     options = ["--auth=scram-sha-256", f"--username={USER}", f"--pwfile={password}"]
     locale = ["--encoding=UTF8", "--locale=C.UTF-8", "--no-sync"]
     made = subprocess.run(
-        [binaries / "initdb", "-D", directory / "data", *options, *locale],
+        [*_not_as_root(), binaries / "initdb", "-D", directory / "data", *options, *locale],
         capture_output=True,
         text=True,
         cwd=directory,
-        **account,
     )
     assert made.returncode == 0, made.stderr
 
 
-def _not_as_root() -> dict[str, Any]:
-    """Return subprocess options that switch from root to the `postgres` user, as the server requires."""
+def _not_as_root() -> list[str]:
+    """Return a command prefix that switches from root to the `postgres` user, as the server requires.
+
+    The `user` option of `subprocess` would run gRPC's fork handlers, which can crash the child.
+    """
     if os.geteuid():
-        return {}
-    try:
-        account = pwd.getpwnam("postgres")
-    except KeyError:
-        skip_or_fail("no user `postgres` to run PostgreSQL as")
-        raise
-    return {"user": account.pw_uid, "group": account.pw_gid, "extra_groups": []}
+        return []
+    return [find_program("setpriv"), "--reuid=postgres", "--regid=postgres", "--clear-groups"]
 
 
 def _binaries() -> Path:

@@ -1,6 +1,9 @@
 /* An LD_PRELOAD library that offsets the wall clock. The file named by SHIFTED_CLOCK holds the seconds as an int64. */
 
+#define _GNU_SOURCE
+#include <dlfcn.h>
 #include <fcntl.h>
+#include <semaphore.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <sys/mman.h>
@@ -10,6 +13,7 @@
 #include <unistd.h>
 
 static volatile int64_t *shift;
+static __thread int64_t last_shift; /* the offset in the time that this thread read last */
 
 __attribute__((constructor)) static void begin(void) {
     int file = open(getenv("SHIFTED_CLOCK"), O_RDONLY | O_CLOEXEC);
@@ -23,7 +27,7 @@ __attribute__((constructor)) static void begin(void) {
 int clock_gettime(clockid_t clock, struct timespec *now) {
     int failed = syscall(SYS_clock_gettime, clock, now);
     if (!failed && shift && (clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE))
-        now->tv_sec += *shift;
+        now->tv_sec += last_shift = *shift;
     return failed;
 }
 
@@ -42,4 +46,11 @@ time_t time(time_t *now) {
     if (now)
         *now = found.tv_sec;
     return found.tv_sec;
+}
+
+/* A Python built for an old C library waits for a lock until a wall-clock time. The kernel's clock is not offset. */
+int sem_timedwait(sem_t *semaphore, const struct timespec *deadline) {
+    int (*real)(sem_t *, const struct timespec *) = dlsym(RTLD_NEXT, "sem_timedwait");
+    struct timespec unshifted = {deadline->tv_sec - last_shift, deadline->tv_nsec};
+    return real(semaphore, &unshifted);
 }
