@@ -4,8 +4,8 @@ BIN := .venv/bin
 INSTALL := $(BIN)/uv pip install --quiet --python .venv --no-deps
 # With `--dist loadfile`, pytest-xdist can hang after it replaces a crashed worker.
 PYTEST := $(BIN)/pytest -n auto --dist loadfile --no-loadscope-reorder --max-worker-restart 0
-# Integration tests often wait for other processes, so they get one more worker than there are cores.
-WORKERS ?= $(shell $(PYTHON) -c 'import os; print(os.cpu_count() + 1)')
+# Integration tests often wait for other processes, so they get two workers for each core.
+WORKERS ?= $(shell $(PYTHON) -c 'import os; print(os.cpu_count() * 2)')
 COMPILE := $(BIN)/uv pip compile --quiet --universal --generate-hashes --no-annotate --no-header \
 	--no-emit-index-url
 PROJECT := pyproject.toml build-requirements.txt
