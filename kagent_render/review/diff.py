@@ -73,7 +73,7 @@ def diff_revisions(
         assume_roots: Opens a version that has no `kagent-render.yaml`.
 
     Raises:
-        RenderError: The arguments conflict, a revision does not exist, or neither side has a root.
+        RenderError: The arguments conflict, a revision does not exist, or a subdirectory has no project.
     """
     before, after = _resolve_sides(base, head, options)
     branch = None
@@ -188,7 +188,8 @@ def _match_roots(
         assumed = (it for it in assume_roots(base.options) if not new or (it.config and it.config.locks_only))
         old = {it.assumed or it.repo_path: it for it in assumed}
         new = new or {it.assumed or it.repo_path: it for it in assume_roots(head.options)}
-    if not old and not new:
+    is_top = (head.options.path / ".git").exists()
+    if not old and not new and not is_top:  # A repository may have no agents yet, but a path may be mistyped.
         raise RenderError(
             f"no `kagent-render.yaml` found in, above or below `{head.options.path}` on either side",
             missing_project_hint(head.options),

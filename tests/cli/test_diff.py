@@ -452,10 +452,11 @@ def test_invalid_arguments(base: Path, args: tuple[str, ...], snapshot: Snapshot
     assert "\x1b" not in result.err
 
 
-def test_no_root_on_either_side_is_an_error(repository: Path) -> None:
+def test_no_root_on_either_side_is_an_error_only_in_a_subdirectory(repository: Path) -> None:
     git(repository, "rm", "-r", "--quiet", ".")
     commit(repository, "no root")
-    result = diff(repository)
+    assert "no agents found" in diff(repository).out
+    result = diff(repository, "--path", "missing")
     assert (result.status, "on either side" in result.err) == (2, True)
 
 

@@ -108,7 +108,7 @@ def test_finds_supported_kinds_in_file_order() -> None:
 @pytest.mark.parametrize(
     "text",
     [
-        manifest("Memory", "x"),
+        manifest("ModelProviderConfig", "x"),
         manifest("Harness", "x", version="other.dev/v1"),
         manifest("ConfigMap", "x", version="v2"),
         manifest("ConfigMap", "x", version="kagent.dev/v1alpha2"),
