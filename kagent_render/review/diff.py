@@ -314,7 +314,10 @@ def _match_agents(
     for pairs in namesakes.values():
         before = [it for it in pairs if it in old and old[it].state is not LockState.ORPHANED]
         after = [it for it in pairs if it in new and new[it].places]
-        is_unique = len(before) == len(after) == 1
+        kept = [it for it in before if it in after and old[it].places == new[it].places]
+        matches += ((it, it) for it in kept)
+        before = [it for it in before if it not in kept]
+        is_unique = not kept and len(before) == len(after) == 1
         matches += [(a, b) for a in before for b in after if is_unique or old[a].places & new[b].places]
     used, matched = {it for it, _ in matches}, {it for _, it in matches}
     return matches + [

@@ -30,11 +30,22 @@ _SETTINGS: Final = re.compile(r"(Chart|requirements)\.(yaml|lock)|\.helmignore|\
 """Matches the names of files that select a chart's dependencies, files or values."""
 _DESCRIPTIVE_FIELDS: Final = ("version", "appVersion", "description")
 
+_PROMPT: Final = re.compile(rb"(?m)^( +)system(?:Message|Prompt): [|>][+-]?\n(?:\1 .*\n| *\n)+")
+"""Matches a prompt that is written in a template as a YAML block."""
+
 _IMPORT: Final = re.compile(rb"""\bimport(?:str|bin)?\s*(?="([^"\\]*)"|'([^'\\]*)'|["'@|/#])""")
 """Matches every possible Jsonnet import. The path is captured only if it is a plain quoted string."""
 
 _CODE_NOTE: Final = "chart code can give another result in the cluster; check what it does to agents"
 _DATA_NOTE: Final = "the effect on agents is unknown, because {}"
+
+
+def _remove_text(prompt: re.Match[bytes]) -> bytes:
+    key, *lines = prompt[0].split(b"\n")
+    code = [it for it in lines if re.search(rb"\{\{|\}\}|\r|\xc2\x85|\xe2\x80[\xa8\xa9]", it)]
+    # A line could leave the prompt if it is part of an action, or if `-}}` removes its indentation.
+    is_plain = all(it.count(b"{{") == it.count(b"}}") and b"-}}" not in it for it in code)
+    return b"\n".join((key, *code, b"")) if is_plain else prompt[0]
 
 
 class _Version:
@@ -57,6 +68,11 @@ class _Version:
             return self.checkout.read(path, sys.maxsize)
         except ReadError:
             return self.skipped.get(path)
+
+    def without_prompts(self, path: str) -> bytes | str | None:
+        """Return a template's `content` without the lines of its prompts that are plain text."""
+        content = self.content(path)
+        return _PROMPT.sub(_remove_text, content) if isinstance(content, bytes) else content
 
     def chart_settings(self, path: str) -> list[object]:
         return [{**it.value, **dict.fromkeys(_DESCRIPTIVE_FIELDS)} for it in self.checkout.documents(path)]
@@ -128,8 +144,8 @@ class UnverifiedEdits:
     def _find_chart_inputs(self, chart: str, built: set[str]) -> Iterator[tuple[str, str]]:
         """Yield `(path, note)` for each file of a chart that needs manual review if it changes.
 
-        Templates, chart settings and release manifests always do. Values and data files do only if the
-        deployer's build could differ from the renderer's.
+        Template code, chart settings and release manifests always do. Values, data files and the text of
+        prompts do only if the deployer's build could differ from the renderer's.
 
         `built` has the files that the renderer passed to Helm, including those of local dependencies.
         """
@@ -156,6 +172,10 @@ class UnverifiedEdits:
             yield from (
                 (path, _DATA_NOTE.format(problem)) for path in paths.union(*(it.values for it in releases))
             )
+        else:
+            templates = {
+                it for it in templates if self._base.without_prompts(it) != self._head.without_prompts(it)
+            }
         code = {*templates, *(it.document.path for it in releases), *filter(self._changes_settings, paths)}
         code.update(posixpath.join(it, ".sourceignore") for path in paths for it in parent_paths(path))
         yield from ((path, _CODE_NOTE) for path in code)

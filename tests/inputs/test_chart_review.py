@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from tests.inputs.repository import AGENTS, Repository, application, config
+from tests.migrate.samples import agent
 from tests.support import find_program
 
 pytestmark = pytest.mark.oracle
@@ -54,6 +55,16 @@ def test_values_and_version_of_an_ordinary_chart_pass(repo: Repository) -> None:
     base = {"chart/Chart.yaml": CHART, RELEASE: release("chart/values.yaml", VALUES)}
     assert repo.review(base, {**NEW_PROMPT, "chart/Chart.yaml": {**CHART, "version": "1.0.1"}}) == []
     assert "Assist." in repo.run("diff").out
+
+
+@pytest.mark.parametrize(
+    ("text", "widens"), [("Assist.", False), ("{{ .Release.Name }}", True), ("Assist.\r      More.", True)]
+)
+def test_only_plain_text_in_the_prompt_of_a_template_passes(
+    repo: Repository, text: str, widens: bool
+) -> None:
+    template = agent(systemMessage="PROMPT").replace("PROMPT", "|\n      Help.\n      {{ .Values.prompt }}")
+    assert bool(repo.review({EXTRA: template}, {EXTRA: template.replace("Help.", text)})) is widens
 
 
 CASES: dict[str, tuple[dict[str, Any], dict[str, Any]]] = {

@@ -175,6 +175,12 @@ PASSING: dict[str, tuple[Files, Files, str]] = {
     "moved file": ({}, {"clerk.yaml": None, "new/clerk.yaml": clerk()["clerk.yaml"]}, "No agent changed"),
     "last agent removed": ({}, {"clerk.yaml": None, "shared.yaml": None}, '"removed"'),
     "copy in another directory": ({"b/clerk.yaml": agent()}, clerk(systemMessage="New."), "+New."),
+    "namesake of another kind": (
+        *edited(
+            {"clerk.yaml": clerk()["clerk.yaml"] + agent().replace(": Agent", ": SandboxAgent")}, "up", "at"
+        ),
+        "+Look at orders.",
+    ),
     "copy removed": ({"b/clerk.yaml": agent()}, {"b/clerk.yaml": None}, '"removed"'),
 }
 
