@@ -112,7 +112,6 @@ def overlay(directory: Path, size: Size) -> Iterator[Result]:
         "patches": [{"target": {"kind": "ModelConfig"}, "patch": patch}],
     }
     (patched.root / "kustomization.yaml").write_text(json.dumps(kustomization))
-    build = (program, "build") if (program := shutil.which("kustomize")) else (KUBECTL, "kustomize")
 
     def render_cold(repository: Repository) -> float:
         repository.clear()
@@ -120,12 +119,45 @@ def overlay(directory: Path, size: Size) -> Iterator[Result]:
 
     ratio = alternate(
         partial(render_cold, patched),
-        lambda: _seconds(*build, str(patched.root)) + render_cold(plain),
+        lambda: _seconds(*_kustomize(), str(patched.root)) + render_cold(plain),
         size.rounds,
     )
     yield ratio_result(
         f"render {size.templates:,} through an overlay", ratio, 1.2, "kustomize build + render"
     )
+
+
+def overlays(directory: Path, size: Size) -> Iterator[Result]:
+    """Compare a warm `check` after an unrelated edit with building the project's four overlays."""
+    repository = make_repository(directory, size.templates)
+    root = repository.root
+    resources = sorted(str(path.relative_to(root)) for path in root.glob("*/*.yaml"))
+    namespaces = sorted({it.partition("/")[0] for it in resources})
+    targets = [root / "overlays" / str(index) for index in range(4)]
+    for index, target in enumerate(targets):
+        target.mkdir(parents=True)
+        files = [f"../../{it}" for it in resources if it.partition("/")[0] in namespaces[index::4]]
+        patch = json.dumps([{"op": "replace", "path": "/spec/model", "value": f"gpt-{index}"}])
+        patches = [{"target": {"kind": "ModelConfig"}, "patch": patch}]
+        (target / "kustomization.yaml").write_text(json.dumps({"resources": files, "patches": patches}))
+    repository.kagent("render")
+    edits = itertools.count()
+
+    def check_edited() -> float:
+        (root / "unrelated.yaml").write_text(f"edit: {next(edits)}\n")
+        return repository.kagent("check").seconds
+
+    def build() -> float:
+        return sum(
+            _seconds(*_kustomize(), str(it), "--load-restrictor=LoadRestrictionsNone") for it in targets
+        )
+
+    ratio = alternate(check_edited, build, size.rounds)
+    yield ratio_result(f"check {size.templates:,} in four overlays, warm", ratio, 0.5, "kustomize build")
+
+
+def _kustomize() -> tuple[str, str]:
+    return (program, "build") if (program := shutil.which("kustomize")) else (KUBECTL, "kustomize")
 
 
 def plugins(directory: Path, size: Size) -> Iterator[Result]:
@@ -249,6 +281,7 @@ BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {
     "diff": diff,
     "render": render,
     "overlay": overlay,
+    "overlays": overlays,
     "plugins": plugins,
     "growth": growth,
     "yaml": yaml,

@@ -24,7 +24,7 @@ from kagent_render.common.fs import CONFIG_FILE
 from kagent_render.compiler.output.plan import ATTRIBUTES_TEXT
 from kagent_render.manifests.config import V0_TARGET
 from kagent_render.manifests.syntax import is_dns_label
-from kagent_render.migrate.adopt import Survey, propose_config, survey_directory
+from kagent_render.migrate.adopt import Survey, check_not_deployed, propose_config, survey_directory
 from kagent_render.pipeline.results import RootReport
 
 TARGETS = {
@@ -130,6 +130,7 @@ def _require_absent(path: Path, names: Iterable[str]) -> None:
 
 def _create_project(path: Path, texts: Mapping[str, str], target: str) -> None:
     _require_absent(path, texts)
+    check_not_deployed(path, [it for it in texts if it.endswith(CONFIG_FILE)])
     for name, text in texts.items():
         _create_file(path / name, text)
         click.echo(f"wrote {path / name}", err=True)

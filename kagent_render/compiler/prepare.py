@@ -61,6 +61,7 @@ from kagent_render.compiler.v0.agents import V0Agent
 from kagent_render.compiler.v0.agents import compile_agents as compile_v0_agents
 from kagent_render.compiler.v0.preview import add_templates
 from kagent_render.manifests.config import EntryPoint, RenderConfig
+from kagent_render.manifests.credentials import find_key, is_opaque_key
 from kagent_render.manifests.decoding import DecodedDocument, decode_document, decode_documents
 from kagent_render.manifests.external import STAND_IN_PATH, is_stand_in
 from kagent_render.manifests.hub import (
@@ -255,6 +256,7 @@ def _prepare_agents(
         invalid,
         strict=strict,
         unreadable_sources=incomplete,
+        init_containers=config.plugin_init_containers,
     )
     agents = dataclasses.replace(agents, diagnostics=(*plugin_findings, *agents.diagnostics))
     return agents, [diagnostic for diagnostic in diagnostics if diagnostic.object not in valid]
@@ -489,6 +491,8 @@ def _check_secrets(compiled: CompiledBoundary, inventory: Inventory) -> Iterator
         yield from inventory.deferred_errors.get(("Secret", namespace, value.name), ())
         secret = inventory.secrets.get((namespace, value.name))
         if secret is not None and secret.keys and value.key not in secret.keys and not value.optional:
+            if find_key(value.key) or is_opaque_key(value.key):
+                continue  # The lock is rejected, with an error that does not show the value.
             yield origin.document.diagnostic(
                 Reason.CREDENTIAL_KEYS_UNKNOWN,
                 origin.field,

@@ -214,6 +214,7 @@ class RenderConfig:
     oci: OciConfig = field(default_factory=OciConfig)
     retention: RetentionConfig = RetentionConfig()
     kube_version: str | None = None
+    plugin_init_containers: bool = False
     capabilities: tuple[str, ...] = ()
     namespace: str | None = None
     entrypoints: tuple[EntryPointConfig, ...] | None = None
@@ -281,9 +282,11 @@ class EntryPoint:
         documents: The built objects that the renderer uses. Empty if the build failed.
         inputs: The files that affect the build, including missing ones.
         patches: The inputs that are kustomize patches.
-        origin: Identifies the repository and branch that a deployer reads.
+        origin: Identifies the repository and branch that a deployer reads, and the variables that its
+            agents take from objects that nothing deploys.
         values: The values files that are listed for a chart, in order.
         substitutes: Whether Flux substitutes variables in the built objects.
+        texts: The YAML of all objects, if a program built them.
     """
 
     kind: str
@@ -295,3 +298,4 @@ class EntryPoint:
     origin: str = ""
     values: tuple[str, ...] = ()
     substitutes: bool = False
+    texts: tuple[str, ...] = ()

@@ -45,6 +45,7 @@ _FULL_TOKEN: Final = re.compile(rf"(?:{_KNOWN_FORMATS.pattern})[A-Za-z0-9_=-]*",
 _PRIVATE_KEY_BLOCK: Final = re.compile(
     "-----BEGIN (?:[A-Z]+ )*PRIVATE KEY.*?(?:-----END (?:[A-Z]+ )*PRIVATE KEY-----|\\Z)", re.DOTALL
 )
+_PRIVATE_KEY_BODY: Final = re.compile(r"PRIVATE KEY-----(?:\s|\\n)+[A-Za-z0-9+/]{40}")
 _SECRET_NAME: Final = re.compile(
     r"(?:^|[_-])(?:KEY|TOKEN|APIKEY)$|PASSWORD|PASSWD|SECRET|^AUTHORIZATION$|^COOKIE$", re.IGNORECASE
 )
@@ -73,6 +74,20 @@ def looks_like_credential(name: str, value: str) -> bool:
     if _KNOWN_FORMATS.search(value):
         return True
     return _SECRET_NAME.search(name) is not None and _is_random(_SCHEME.sub("", value.strip(), count=1))
+
+
+def find_key(text: str) -> str | None:
+    """Return the first recognizable token in a text, unless it is a placeholder such as `sk-your-key`."""
+    if match := _PRIVATE_KEY_BODY.search(text):
+        return match[0]
+    # Of a URL, only the password counts.
+    tokens = (it[0].rpartition(":")[2].partition("@")[0] for it in _FULL_TOKEN.finditer(text))
+    return next((it for it in tokens if _is_random(it) and "EXAMPLE" not in it), None)
+
+
+def is_opaque_key(name: str) -> bool:
+    """Return whether what should name a Secret or its key looks like an API key without a known prefix."""
+    return re.search("[A-Za-z0-9]{32}", name) is not None and _is_random(name)
 
 
 def redact_credentials(text: str, replacement: str) -> str:

@@ -327,6 +327,8 @@ class RenderConfigSpec(StrictModel):
     retention: RetentionSpec | None = None
     kube_version: Annotated[PrintableText, Field(max_length=100)] | None = None
     """Kubernetes version of the cluster, in quotes. Determines whether plugins can use image volumes."""
+    plugin_init_containers: bool | None = None
+    """Whether kube-agents' operator copies plugins with init containers if image volumes are unavailable."""
     capabilities: Annotated[list[Glob], Field(max_length=_MAX_ENTRIES)] | None = None
     """Glob patterns that select capability records."""
 
@@ -402,6 +404,7 @@ def _convert_spec(document: Document, spec: RenderConfigSpec) -> RenderConfig:
         oci=OciConfig(oci.platform, oci.mirrors or {}, tuple(oci.insecure or ())),
         retention=RetentionConfig(**dict(spec.retention or ())),
         kube_version=spec.kube_version,
+        plugin_init_containers=bool(spec.plugin_init_containers),
         namespace=spec.namespace,
         entrypoints=None if spec.entrypoints is None else tuple(map(_convert_entrypoint, spec.entrypoints)),
         capabilities=tuple(spec.capabilities or ()),

@@ -6,7 +6,7 @@ import itertools
 import posixpath
 import re
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
@@ -34,7 +34,7 @@ from kagent_render.manifests.objects import (
     is_primary,
     walk_fields,
 )
-from kagent_render.manifests.paths import CONFIG_API_VERSION, CONFIG_KIND
+from kagent_render.manifests.paths import CONFIG_API_VERSION, CONFIG_KIND, LOCK
 from kagent_render.manifests.renderconfig import read_config
 from kagent_render.manifests.syntax import is_dns_label
 from kagent_render.manifests.v0 import (
@@ -47,6 +47,7 @@ from kagent_render.migrate.rewrite import format_document
 from kagent_render.pipeline.options import RunOptions
 from kagent_render.pipeline.roots import Root, open_directory
 from kagent_render.sources.checkout import CHART_FILE, is_within, parent_paths
+from kagent_render.sources.deployers import list_resources
 from kagent_render.sources.discovery import Sources, discover_sources
 from kagent_render.sources.entrypoints import Candidate, Finder
 from kagent_render.sources.parsing import mentions_agent, mentions_deployer
@@ -263,6 +264,40 @@ def _list_outside_deployers(root: Root, sources: Sources) -> tuple[EntryPointCon
         if (checkout.find_kustomization(path) or path) not in reached:
             entries.append((entry.kind, entry.path))
     return tuple(itertools.starmap(EntryPointConfig, dict.fromkeys(entries)))
+
+
+def check_not_deployed(path: Path, names: Iterable[str]) -> None:
+    """Raise `RenderError` if Flux or Argo CD would try to apply the files of a new project.
+
+    `names` has the paths of the new `kagent-render.yaml` files, relative to `path`.
+    """
+    checkout = open_directory(RunOptions(path)).checkout
+    finder = Finder(checkout, {}, lambda _: False)
+    for candidate, name in itertools.product(finder.all_candidates, map(checkout.to_repository, names)):
+        if candidate.deployer and _would_apply(finder, candidate, name):
+            ref, directory = candidate.deployer.document.ref, posixpath.dirname(candidate.plan.path)
+            message = (
+                f"{ref.kind} `{ref.name}` in `{candidate.path}` applies every YAML file in"
+                f" `{directory or '.'}`, and would fail on the project's files"
+            )
+            hint = "give that directory a `kustomization.yaml` that lists its manifests"
+            raise RenderError(
+                printable(message), hint + (", or run `kagent-render init` above it" if directory else "")
+            )
+
+
+def _would_apply(finder: Finder, candidate: Candidate, config: str) -> bool:
+    deployer, directory = candidate.deployer, posixpath.dirname(candidate.plan.path)
+    if not (deployer and candidate.plan.scanned and is_within(config, directory)) or finder.is_foreign(
+        candidate
+    ):
+        return False
+    # The output has an empty kustomization, which only Flux heeds.
+    lock = posixpath.join(posixpath.dirname(config), DEFAULT_OUTPUT, LOCK)
+    new = [config] if deployer.kind == "flux" else [config, lock]
+    paths = itertools.filterfalse(finder.ignore_rules(deployer), (*finder.checkout.files(directory), *new))
+    applied = list_resources(finder.checkout, deployer, directory, paths)
+    return any(posixpath.join(directory, it) in new for it in applied)
 
 
 def _check_separable(entrypoints: Sequence[EntryPoint]) -> None:

@@ -275,7 +275,9 @@ def read_sources(
     """
     with open_render_cache(enabled=use_cache) as cache:
         files = ParseCache(cache, program_fingerprint(), root.reader)
-        sources = discover_sources(root.reader, config, files.lookup, checkout=root.checkout)
+        checkout = root.checkout
+        checkout.builds = cache
+        sources = discover_sources(root.reader, config, files.lookup, checkout=checkout)
         yield sources, files.decode
         files.save(sources.uncacheable)
 

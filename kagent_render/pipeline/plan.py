@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from kagent_render.common.diagnostics.model import Diagnostic
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, PairRef
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document
 from kagent_render.common.formats.yaml_writer import dump_yaml
@@ -20,6 +20,8 @@ from kagent_render.compiler.prepare import PairOutcome, Preparation
 from kagent_render.compiler.targets import ateapi_v1
 from kagent_render.compiler.v0.agents import V0Agent
 from kagent_render.manifests.config import RenderConfig
+from kagent_render.manifests.credentials import find_key, is_opaque_key
+from kagent_render.manifests.objects import walk_fields, walk_strings
 from kagent_render.manifests.paths import KUSTOMIZATION, LOCK
 from kagent_render.pipeline.cache import RenderCache, decode_pair, encode_pair, root_cache_key
 from kagent_render.pipeline.results import AgentResult
@@ -34,7 +36,7 @@ def render_agents(preparation: Preparation, config: RenderConfig, cache: RenderC
     root_key = root_cache_key(preparation.policy, config)
     return [
         *(_render_pair(it, preparation, config, cache, root_key) for it in preparation.pairs),
-        *map(_render_v0_agent, preparation.v0_agents),
+        *(_render_v0_agent(it, preparation) for it in preparation.v0_agents),
         *(_render_platform_agent(it, preparation, config) for it in preparation.agents.outcomes),
     ]
 
@@ -51,6 +53,8 @@ def _render_pair(
         revision, files = decode_pair(cached)
     else:
         lock, document = build()
+        if errors := _check_keys(lock, document, pair, preparation):
+            return AgentResult(pair, outcome, outcome.diagnostics).reject(errors)
         manifests = {manifest.name: manifest.built.content for manifest in compiled.manifests}
         revision = lock.revision
         files = pair_files(pair, dump_yaml(document).encode(), manifests, packaged=packaged)
@@ -68,13 +72,36 @@ def _build_lock(compiled: CompiledPair, preparation: Preparation) -> tuple[Lock,
     return seal_with_document(pin_pair(compiled, preparation.digested.digests, preparation.policy))
 
 
-def _render_v0_agent(agent: V0Agent) -> AgentResult:
+def _check_keys(
+    lock: Lock, document: dict[str, Any], pair: PairRef, preparation: Preparation
+) -> list[Diagnostic]:
+    """Report the manifest fields from which an API key would be copied into a lock."""
+    keys = set(filter(None, map(find_key, walk_strings(document))))
+    keys.update(name for it in lock.credentials for name in (it.name, it.key) if is_opaque_key(name))
+    documents = preparation.documents if keys else ()
+    places: list[tuple[Document, FieldPath]] = [
+        (it, at) for it in documents for at, text in walk_fields(it.value) if any(key in text for key in keys)
+    ]
+    # A prompt template can join a key from several fields.
+    if keys and not places:
+        places += ((it, ("spec",)) for it in documents if it.ref.name == pair.template)
+    message = "the value looks like an API key, so it is not written to the lock"
+    hint = "keep the key in a Secret and refer to it by name; revoke it if it was committed"
+    return [
+        it.diagnostic(Reason.CREDENTIAL_LITERAL, at, message, hint=hint, sensitive=True).with_pair(pair)
+        for it, at in places
+    ]
+
+
+def _render_v0_agent(agent: V0Agent, preparation: Preparation) -> AgentResult:
     from kagent_render.compiler.lock.io import seal_with_document  # slow to import
     from kagent_render.compiler.v0.lock import pin_agent
 
     if agent.compiled is None:
         return AgentResult(agent.pair, agent, agent.diagnostics)
     lock, document = seal_with_document(pin_agent(agent))
+    if errors := _check_keys(lock, document, agent.pair, preparation):
+        return AgentResult(agent.pair, agent, agent.diagnostics).reject(errors)
     files = {LOCK: dump_yaml(document).encode()}
     return AgentResult(agent.pair, agent, agent.diagnostics, lock.revision, files, lambda: lock)
 

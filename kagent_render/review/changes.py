@@ -18,6 +18,7 @@ from kagent_render.manifests.credentials import looks_like_credential
 from kagent_render.manifests.packages.package import Package, PackageFile
 from kagent_render.review import topics
 from kagent_render.review.facts import ALL_TOOLS_SUFFIX, REDACTED, Fact
+from kagent_render.review.hidden import adds_hidden_text, reveal
 from kagent_render.review.textdiff import REDACTED_LINE, unified_diff
 from kagent_render.review.topics import BINDING, CREDENTIAL, LIMIT, PROMPT, RANK, Effect, Topic
 
@@ -31,6 +32,7 @@ MAX_TEXT_FILE_BYTES: Final = 256 * 1024
 """Larger skill files are compared only by digest."""
 
 REDACTED_ADDITION_NOTE: Final = "the added text is redacted and cannot be reviewed"
+HIDDEN_TEXT_NOTE: Final = "adds invisible characters, which a model can read"
 HIDDEN_CHANGE_NOTE: Final = "the change is in a redacted or truncated part of the value"
 UNVERIFIED_SOURCE_NOTE: Final = "the new source was not downloaded, so it may not contain the locked content"
 CONTENT_UNAVAILABLE_NOTE: Final = "only digests were compared, because the files are not cached or vendored"
@@ -178,6 +180,14 @@ def compare_facts(before: Iterable[Fact], after: Iterable[Fact]) -> tuple[Change
         ),
         *_classify_changed(old, new),
     ]
+    if any(it.topic == topics.IMAGE_VOLUMES and it.widens for it in changes):
+        # A newer operator still installs the plugins, whatever this project's settings say.
+        changes = [
+            replace(it, effect=Effect.NEUTRAL)
+            if it.topic in (topics.STATUS, topics.VOLUME) and not it.widens
+            else it
+            for it in changes
+        ]
     return tuple(sorted(_drop_redundant_merged(changes), key=change_sort_key))
 
 
@@ -284,13 +294,15 @@ def _make_change(old: Fact | None, new: Fact | None, kind: ChangeKind, effect: E
     patches: tuple[Patch, ...] = ()
     adds_redacted_text = fact.topic.is_text and after == REDACTED
     if _needs_line_diff(fact.topic, old, new):
-        lines = unified_diff(old.value if old else "", new.value if new else "")
+        lines = unified_diff(reveal(old.value) if old else "", reveal(new.value) if new else "")
         patches = (Patch("", kind, lines),) if lines else ()
         before, after, same = None, None, False
         adds_redacted_text = f"+{REDACTED_LINE}" in lines
     note = HIDDEN_CHANGE_NOTE if same and before != REDACTED else ""
     if adds_redacted_text:
         effect, note = Effect.WIDENS, REDACTED_ADDITION_NOTE
+    if new and adds_hidden_text(old.value if old else "", new.value):
+        effect, note = Effect.WIDENS, HIDDEN_TEXT_NOTE
     change = Change(fact.topic, fact.path, fact.name, kind, effect, before, after, patches, note)
     return replace(change, detail=fact.detail, is_critical=fact.is_critical and change.widens)
 
@@ -305,7 +317,8 @@ def display_value(fact: Fact | None) -> str | None:
     """Return a fact's value, or a placeholder if it looks like a credential."""
     if fact is None:
         return None
-    return REDACTED if looks_like_credential("", fact.value) else fact.value
+    value = reveal(fact.value)
+    return REDACTED if looks_like_credential("", value) else value
 
 
 @dataclass(frozen=True, slots=True)
@@ -402,7 +415,7 @@ def _decode_text(file: PackageFile | None) -> str | None:
     if len(file.data) > MAX_TEXT_FILE_BYTES or b"\0" in file.data:
         return None
     try:
-        return file.data.decode()
+        return reveal(file.data.decode())
     except UnicodeDecodeError:
         return None
 

@@ -14,6 +14,7 @@ from kagent_render.common.errors import RenderError
 from kagent_render.common.fs import Reader, Subdirectory
 from kagent_render.compiler.output.layout import Owner
 from kagent_render.manifests.config import output_path
+from kagent_render.pipeline.cache import open_render_cache
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.roots import (
     Root,
@@ -87,10 +88,11 @@ def diff_revisions(
     )
     all_roots = open_roots_at(after.options, after.files.roots(), after.files.reader)
     all_roots += (new for _, new in roots if new and new.assumed is not None)
-    overlays = UncompiledOverlays(before.files.reader, after.files.reader, all_roots)
-    builder = _ReviewBuilder(before, after, kustomizations, overlays, branch, progress)
-    for old, new in roots:
-        builder.add_root(old, new)
+    with open_render_cache(enabled=options.uses_render_cache) as cache:
+        overlays = UncompiledOverlays(before.files.reader, after.files.reader, all_roots, cache)
+        builder = _ReviewBuilder(before, after, kustomizations, overlays, branch, progress)
+        for old, new in roots:
+            builder.add_root(old, new)
     builder.subjects += find_sourceless_roots(after.files)
     return Review(
         before.ref, after.ref, tuple(builder.subjects), dict(builder.unchanged), tuple(builder.errors)
@@ -239,6 +241,8 @@ class _ReviewBuilder:
             if comparable and is_configured
             else {}
         )
+        for owner, found in self.overlays.dependencies.find_changes(old_run, new_run).items():
+            output[owner] = [*output.get(owner, ()), *found]
         changes = list(output.get(None, ()))
         if new_run:
             changes += find_changed_overlays(*self.kustomizations, old_run, new_run)

@@ -28,14 +28,15 @@ from kagent_render.pipeline.check import RootRun
 from kagent_render.pipeline.roots import Root
 from kagent_render.review import topics
 from kagent_render.review.changes import Change, ChangeKind
+from kagent_render.review.dependencies import Dependencies
 from kagent_render.review.topics import Effect
 from kagent_render.review.unverified import UnverifiedEdits
 from kagent_render.sources.builder import Builder
 from kagent_render.sources.built import with_default_namespace
-from kagent_render.sources.checkout import Checkout, is_kustomization, is_within
+from kagent_render.sources.checkout import BuildCache, Checkout, is_kustomization, is_within
 from kagent_render.sources.discovery import discover_sources
 from kagent_render.sources.entrypoints import Candidate, Finder
-from kagent_render.sources.parsing import mentions_deployer, mentions_primary_group
+from kagent_render.sources.parsing import mentions_primary_group
 from kagent_render.sources.releases import Release, find_releases
 
 
@@ -129,14 +130,17 @@ class UncompiledOverlays:
         base: The files of the whole repository in the base.
         head: The same for the head.
         roots: All projects in the head, including those that the review does not cover.
+        builds: The results of earlier builds.
     """
 
-    def __init__(self, base: Reader, head: Reader, roots: Sequence[Root]) -> None:
+    def __init__(self, base: Reader, head: Reader, roots: Sequence[Root], builds: BuildCache) -> None:
+        self._builds = builds
         self._base = base
         self._head = head
         self._roots = roots
         self._outputs = [output_path(it.repo_path, it.config.output) for it in self._roots if it.config]
         self._finder = self._open(head)
+        self.dependencies = Dependencies(self._open(base), self._finder)
 
     def find_changes(self, run: RootRun) -> Iterator[Change]:
         """Report the uncompiled overlays and deployers whose edits change the agents of `run`'s project.
@@ -151,7 +155,7 @@ class UncompiledOverlays:
                 *self._find_unverified_edits(run),
             )
             yield from {it.name: it for it in changes}.values()
-        if not self._candidates:
+        if not self._finder.all_candidates:
             return
         own = _Compiled([], set(), set())
         own.add(run.root, run.preparation.documents, run.preparation.entrypoints)
@@ -159,7 +163,7 @@ class UncompiledOverlays:
             it.source.path for it in run.diagnostics if it.reason is Reason.AGENT_NOT_COMPILED and it.source
         )
         manifests = set(map(run.root.checkout.to_repository, (*(it.path for it in own.objects), *skipped)))
-        for candidate in self._candidates:
+        for candidate in self._finder.all_candidates:
             if own.covers(candidate) or manifests.isdisjoint(self._finder.reach(candidate)):
                 continue
             if not self._compiled.covers(candidate) and self._has_changed(candidate, manifests, run):
@@ -182,7 +186,7 @@ class UncompiledOverlays:
             for it in run.diagnostics
             if it.source and it.reason is Reason.SOURCE_SKIPPED and it.severity is Severity.WARNING
         }
-        for path in {path for it in self._candidates for path in it.plan.resources}:
+        for path in {path for it in self._finder.all_candidates for path in it.plan.resources}:
             name = project.to_project(path)
             if name in inputs or (is_within(path, project.root) and not sources.excludes(name)):
                 names.add(name)
@@ -231,7 +235,7 @@ class UncompiledOverlays:
 
     def _find_unverified_edits(self, run: RootRun) -> Iterator[Change]:
         own = {run.root.checkout.to_repository(it.path) for it in run.preparation.entrypoints}
-        deployers = (it.deployer for it in self._candidates if it.deployer and it.path in own)
+        deployers = (it.deployer for it in self._finder.all_candidates if it.deployer and it.path in own)
         directories = {it.directory for it in deployers if it.kind == "argocd" and it.directory is not None}
         for path, note in self._unverified.find(run, {run.root.repo_path, *directories}).items():
             yield _widening(path, self._classify(path), note)
@@ -241,7 +245,7 @@ class UncompiledOverlays:
         def is_compiled(release: Release) -> bool:
             return any(release.is_built_by(*it) for it in self._compiled.entrypoints)
 
-        releases = list(find_releases(self._finder.checkout, self._build_files))
+        releases = list(find_releases(self._finder.checkout, self._finder.build_files))
         return UnverifiedEdits(self._base, self._head, releases, is_compiled)
 
     def _classify(self, path: str) -> ChangeKind:
@@ -249,23 +253,18 @@ class UncompiledOverlays:
         return ChangeKind.CHANGED if existed == exists else ChangeKind.ADDED if exists else ChangeKind.REMOVED
 
     def _open(self, reader: Reader) -> Finder:
-        return Finder(Checkout(reader), {}, lambda path: any(is_within(path, it) for it in self._outputs))
-
-    @cached_property
-    def _build_files(self) -> list[str]:
-        peek = self._finder.checkout.peek
-        return [it for it in self._finder.manifests if is_kustomization(it) or mentions_deployer(peek(it))]
-
-    @cached_property
-    def _candidates(self) -> list[Candidate]:
-        return [it for path in self._build_files for it in self._finder.candidates(path)]
+        checkout = Checkout(reader)
+        checkout.builds = self._builds
+        return Finder(checkout, {}, lambda path: any(is_within(path, it) for it in self._outputs))
 
     @cached_property
     def _compiled(self) -> _Compiled:
         compiled = _Compiled([], set(), set())
         for root in self._roots:
             if root.config:
-                sources = discover_sources(root.reader, root.config, checkout=root.checkout)
+                checkout = root.checkout
+                checkout.builds = self._builds
+                sources = discover_sources(root.reader, root.config, checkout=checkout)
                 compiled.add(root, sources.documents, sources.entrypoints)
         return compiled
 

@@ -32,7 +32,7 @@ from kagent_render.compiler.settings import effective_snapshot_location, effecti
 from kagent_render.compiler.targets.base import Setting
 from kagent_render.compiler.targets.boundary import CompiledBoundary
 from kagent_render.compiler.targets.registry import get_target
-from kagent_render.manifests.config import CONTROLLER_TARGET, RenderConfig
+from kagent_render.manifests.config import CONTROLLER_TARGET, LOCK_ONLY_TARGETS, RenderConfig
 from kagent_render.manifests.credentials import format_command, may_be_credential
 from kagent_render.manifests.hub import (
     AgentPlugin,
@@ -48,7 +48,7 @@ from kagent_render.manifests.providers import fields_in_category
 from kagent_render.manifests.source_identity import format_source, parse_safe_identity
 from kagent_render.manifests.toolpins import PinnedTool
 from kagent_render.review import topics
-from kagent_render.review.topics import DEDICATED, EGRESS_ENFORCED, MOUNTED, PLACEHOLDER_SUFFIX, READY, Topic
+from kagent_render.review.topics import DEDICATED, EGRESS_ENFORCED, PLACEHOLDER_SUFFIX, READY, Topic
 
 REDACTED: Final = "(not shown)"
 ALL_TOOLS_SUFFIX: Final = " (all tools)"
@@ -167,6 +167,18 @@ def flatten(value: Any, path: str = "", depth: int = _MAX_DEPTH) -> Iterator[tup
         yield path, _format_scalar(value)
 
 
+def key_by_name(value: Any) -> Any:
+    """Turn lists of uniquely named items into mappings, so that an insertion does not shift the others."""
+    if isinstance(value, list):
+        named = {name: it for it in value if isinstance(name := get_field(it, "name"), str)}
+        if not value or len(named) < len(value):
+            return list(map(key_by_name, value))
+        value = {name: {k: v for k, v in it.items() if k != "name"} or True for name, it in named.items()}
+    if isinstance(value, dict):
+        return {key: key_by_name(item) for key, item in value.items() if item is not None}
+    return value
+
+
 def _hash_nested(value: Any) -> str:
     """Hash nested data without recursion."""
     hasher, pending = hashlib.sha256(), [value]
@@ -214,12 +226,27 @@ def lock_facts(lock: Lock) -> Iterator[Fact]:
     record = lock.capabilities
     yield Fact(topics.RECORD, "", "", f"{record.record} {record.version}", record.digest)
     yield from _tree_facts(lock)
+    if lock.target in LOCK_ONLY_TARGETS:
+        yield from _external_facts(lock)
     for artifact in lock.artifacts:
         yield from _artifact_facts(artifact)
         if lock.target == CONTROLLER_TARGET and artifact.manifest is not None:
             # The runtime gets the whole package, including any MCP servers and scripts outside its skills.
-            yield Fact(topics.PLUGIN_FILES, "", artifact.manifest.name, artifact.tree_digest)
+            # The lock's digest covers only the skills, so the immutable source stands for the package.
+            source = str(artifact.source)
+            yield Fact(
+                topics.PLUGIN_FILES, "", artifact.manifest.name, describe_source(artifact.source), source
+            )
     yield from _boundary_facts(lock)
+
+
+def _external_facts(lock: Lock) -> Iterator[Fact]:
+    """Yield the objects that the cluster supplies. A pull request can write any record of them."""
+    objects = [(path, it.kind, it.name) for it in lock.inputs if it.external for path in it.used_by]
+    objects += ((it.path, it.kind, it.name) for it in lock.templates if it.external and not it.inline)
+    objects += [("", "Harness", lock.harness.name)] if lock.harness.external else []
+    for path, kind, name in objects:
+        yield Fact(topics.UNDEPLOYED, path, f"{kind} {name}", detail="not in the project")
 
 
 def _tree_facts(lock: Lock) -> Iterator[Fact]:
@@ -241,9 +268,14 @@ def _tree_facts(lock: Lock) -> Iterator[Fact]:
         yield Fact(topics.PROMPT, prompt.path, "", prompt.text)
 
 
+def describe_source(identity: Mapping[str, Any]) -> str:
+    """Format the source of an artifact, as a lock records it, for display."""
+    source = parse_safe_identity(dict(identity))
+    return format_source(source).replace("`", "") if source is not None else ""
+
+
 def _artifact_facts(artifact: LockedArtifact) -> Iterator[Fact]:
-    source = parse_safe_identity(dict(artifact.source))
-    text = format_source(source).replace("`", "") if source is not None else ""
+    text = describe_source(artifact.source)
     for skill in artifact.skills:
         parent = _skill_scope(skill.path, skill.name)
         yield Fact(topics.SKILL, skill.path, skill.name, skill.digest, parent=parent)
@@ -551,7 +583,8 @@ def agent_lock_facts(lock: AgentLock) -> Iterator[Fact]:
     yield Fact(topics.VERSION, "", "operator", lock.upstream)
     yield Fact(topics.VERSION, "", "PlatformAgent", lock.agent.api_version)
     volumes = lock.image_volumes
-    yield Fact(topics.IMAGE_VOLUMES, "", "", MOUNTED if volumes.supported else "not mounted")
+    otherwise = "copied by init containers" if volumes.copied else "not mounted"
+    yield Fact(topics.IMAGE_VOLUMES, "", "", "mounted" if volumes.supported else otherwise)
     for plugin in lock.plugins:
         yield from _locked_plugin_facts(plugin)
 

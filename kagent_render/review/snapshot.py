@@ -23,6 +23,7 @@ from kagent_render.compiler.v0.agents import V0Agent
 from kagent_render.manifests.hub import AgentTemplate, ArtifactSource
 from kagent_render.manifests.packages.package import Package, tree_digest
 from kagent_render.manifests.packages.plugin import skill_directory
+from kagent_render.manifests.source_identity import source_identity
 from kagent_render.manifests.v0 import as_v1alpha2
 from kagent_render.pipeline.check import RootRun, compile_root, plan_and_compare
 from kagent_render.pipeline.fetch import fetch_artifacts
@@ -45,6 +46,7 @@ from kagent_render.review.facts import (
     agent_facts,
     agent_lock_facts,
     config_facts,
+    describe_source,
     lock_facts,
     pair_facts,
 )
@@ -363,11 +365,17 @@ class SkillReader:
                     return content
         return None
 
-    def _templates(self, pair: PairRef, path: str) -> Iterator[AgentTemplate]:
+    def find_plugin(self, pair: PairRef, described: str | None) -> Package | None:
+        """Download the whole plugin package whose source the review shows as `described`."""
+        plugins = (it for template in self._templates(pair, None) for it in template.plugins)
+        sources = {it.source for it in plugins if describe_source(source_identity(it.source)) == described}
+        return self._package(sources.pop(), from_source=True) if len(sources) == 1 else None
+
+    def _templates(self, pair: PairRef, path: str | None) -> Iterator[AgentTemplate]:
         preparation = self._side.preparation if self._side is not None else None
         for outcome in preparation.pairs if preparation is not None else ():
             if outcome.pair == pair and outcome.graph.tree is not None:
-                yield from (node.template for node in outcome.graph.tree.nodes if node.path == path)
+                yield from (node.template for node in outcome.graph.tree.nodes if path in (None, node.path))
 
     def _package(self, source: ArtifactSource, from_source: bool) -> Package | None:
         assert self._side is not None
@@ -419,10 +427,24 @@ def _verify_source(change: Change, pair: PairRef, skills: SkillReader) -> Change
     return dataclasses.replace(change, note=UNVERIFIED_SOURCE_NOTE)
 
 
+def _patch_plugin(change: Change, old: Package | None, new: Package | None) -> Change:
+    if old is None or new is None:
+        return dataclasses.replace(change, note=CONTENT_UNAVAILABLE_NOTE)
+    patches = compare_skill_files(old, new)
+    return dataclasses.replace(
+        change, patches=patches, effect=change.effect if patches else topics.Effect.NEUTRAL
+    )
+
+
 def _patch_skill_changes(
     changes: Iterable[Change], old_pair: PairRef, pair: PairRef, before: SkillReader, after: SkillReader
 ) -> Iterator[Change]:
     for change in changes:
+        if change.topic == topics.PLUGIN_FILES and change.kind is ChangeKind.CHANGED and not change.lock_only:
+            yield _patch_plugin(
+                change, before.find_plugin(old_pair, change.before), after.find_plugin(pair, change.after)
+            )
+            continue
         if change.topic != topics.SKILL or not change.after:  # removed, or not downloaded on `kagent/v0`
             yield change
             continue

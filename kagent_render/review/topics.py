@@ -13,7 +13,6 @@ from typing import Final
 
 # Fact values that the classifiers below compare against.
 DEDICATED: Final = "Dedicated"
-MOUNTED: Final = "mounted"
 READY: Final = "Ready"
 APPROVAL_REQUIRED: Final = "required"
 APPROVAL_AMBIGUOUS: Final = "required by only some bindings"
@@ -115,7 +114,6 @@ APPROVAL_CHANGE: Final = Classifier("narrows if now required, otherwise widens",
 ISOLATION_CHANGE: Final = _on_transition_to(
     DEDICATED, Effect.NARROWS, "narrows if now Dedicated, otherwise widens"
 )
-MOUNT_CHANGE: Final = _on_transition_to(MOUNTED, Effect.WIDENS, "widens if enabled, otherwise narrows")
 STATUS_CHANGE: Final = _on_transition_to(READY, Effect.WIDENS, "narrows if no longer Ready, otherwise widens")
 PROTECTION_CHANGE: Final = _on_transition_to(PROTECTED, Effect.WIDENS, "widens if enabled, otherwise narrows")
 
@@ -259,8 +257,8 @@ UNDEPLOYED: Final = Topic(
 IMAGE_VOLUMES: Final = Topic(
     "imageVolumes",
     "image volumes",
-    "whether the cluster mounts plugin images",
-    EffectRule(NEUTRAL, NEUTRAL, MOUNT_CHANGE),
+    "whether plugin images are mounted; a newer operator runs them otherwise",
+    EffectRule(NEUTRAL, NEUTRAL, WIDENS),
 )
 STATUS: Final = Topic(
     "status", "status", "a plugin's phase and reason", EffectRule(NEUTRAL, NEUTRAL, STATUS_CHANGE)
@@ -280,6 +278,12 @@ UNEXPLAINED: Final = Topic(
 )
 ENTRY_POINT: Final = Topic(
     "entrypoint", "entry point", "an overlay or deployer that the locks may not reflect", ALWAYS_WIDENS
+)
+DEPENDENCY: Final = Topic(
+    "dependency",
+    "dependency",
+    "an object or file that an agent depends on, but that is not compiled",
+    ALWAYS_WIDENS,
 )
 OTHER: Final = Topic("other", "other", "a difference that no rule covers", ALWAYS_WIDENS)
 PROTECTION: Final = Topic(

@@ -31,6 +31,7 @@ from kagent_render.review.facts import (
     expand_pinned,
     flatten,
     header_fact,
+    key_by_name,
     literal_fact,
     model_facts,
     server_facts,
@@ -80,20 +81,8 @@ def v0_facts(agent: V0Agent) -> Iterator[Fact]:
             yield from (fact for use in member.uses for fact in _use_facts(member, use))
 
 
-def _key_by_name(value: Any) -> Any:
-    """Turn lists of uniquely named items into mappings, so that an insertion does not shift the others."""
-    if isinstance(value, list):
-        named = {name: it for it in value if isinstance(name := get_field(it, "name"), str)}
-        if not value or len(named) < len(value):
-            return list(map(_key_by_name, value))
-        value = {name: {k: v for k, v in it.items() if k != "name"} or True for name, it in named.items()}
-    if isinstance(value, dict):
-        return {key: _key_by_name(item) for key, item in value.items() if item is not None}
-    return value
-
-
 def _field_facts(topic: Topic, path: str, prefix: str, value: Any, parent: str = "") -> Iterator[Fact]:
-    for field, text in flatten(_key_by_name(value)):
+    for field, text in flatten(key_by_name(value)):
         if field:
             yield literal_fact(topic, path, prefix + field, text, parent)
 
@@ -211,8 +200,6 @@ def _list_pinned(member: Member) -> PinnedTools:
 def _use_facts(member: Member, use: Use) -> Iterator[Fact]:
     path, label = member.path, use.label
     parent = f"server {path} {label}" if use.is_server else f"object {path} {label}"
-    if use.kind != "Secret" and not use.is_deployed:
-        yield Fact(topics.UNDEPLOYED, path, label, parent=parent, detail="not in the project")
     if tool := use.tool:
         for header in get_list(tool, "headersFrom"):
             yield _value_fact(topics.HEADER, path, header, f"{label}: ", parent)

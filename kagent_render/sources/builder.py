@@ -3,38 +3,52 @@
 from __future__ import annotations
 
 import posixpath
-import re
-from collections.abc import Callable, Sequence
-from dataclasses import replace
-from typing import Final
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
 
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity, SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.formats.document import Document
 from kagent_render.manifests.config import EntryPoint
-from kagent_render.manifests.objects import as_mapping, get_field, is_input, is_primary, walk_fields
+from kagent_render.manifests.objects import as_list, as_mapping, get_field, is_input, is_primary, walk_fields
 from kagent_render.sources.built import (
     BuildError,
     SourceTrace,
     build_diagnostic,
-    may_be_source,
     parse_built,
-    with_metadata,
 )
 from kagent_render.sources.checkout import is_within, parent_paths
+from kagent_render.sources.deployers import check_scanned_files
 from kagent_render.sources.entrypoints import Candidate, Finder
 from kagent_render.sources.helm import ChartBuild
-from kagent_render.sources.kustomize import ORIGIN_ANNOTATION, BuildPlan, run_kustomize
+from kagent_render.sources.kustomize import BuildPlan, KustomizeBuild, check_images
 from kagent_render.sources.parsing import (
     may_contain_input,
+    may_contain_variable,
     mentions_deployer,
 )
-from kagent_render.sources.substitution import MARKER_PREFIX, Variables, load_variables, take_unresolved
+from kagent_render.sources.secrets import NAME_HASH
+from kagent_render.sources.substitution import (
+    MARKER_PREFIX,
+    Variables,
+    list_variables,
+    load_variables,
+    mark_emptied,
+    read_markers,
+    take_unresolved,
+)
 
-_VARIABLE_TYPE: Final = re.compile(r"^(?:apiVersion|kind): .*\$\{", re.MULTILINE)
-"""Matches a built object whose type is known only after Flux has substituted its variables."""
-_HASHED_NAME: Final = re.compile(r"(.+)-[24-9bcdfghkmt]{10}")
-"""Matches a name to which a kustomize generator has added a hash."""
+
+@dataclass
+class _Result:
+    """What the build of one candidate has found so far. See `EntryPoint` for the attributes."""
+
+    label: str
+    inputs: set[str]
+    texts: list[str] = field(default_factory=list)
+    undeployed_variables: set[str] = field(default_factory=set)
 
 
 class Builder:
@@ -51,7 +65,7 @@ class Builder:
         self._finder = finder
         self._checkout = finder.checkout
         self._is_relevant = is_relevant
-        self._outputs: dict[str, list[tuple[str, str]]] = {}
+        self._builds: dict[str, KustomizeBuild] = {}
 
     def leads_to_input(self, candidate: Candidate) -> bool:
         """Return whether building `candidate` may produce objects that the caller needs, such as Agents.
@@ -103,7 +117,9 @@ class Builder:
         )
         inputs = frozenset(map(self._checkout.to_project, chart.inputs))
         files = tuple(map(self._checkout.to_project, chart.values))
-        self.entrypoints.append(EntryPoint("helm", path, label, tuple(documents), inputs, values=files))
+        self.entrypoints.append(
+            EntryPoint("helm", path, label, tuple(documents), inputs, values=files, texts=tuple(chart.texts))
+        )
 
     def _add_one(
         self, candidate: Candidate, context: Sequence[Candidate], *, listed: bool
@@ -113,13 +129,13 @@ class Builder:
         path = self._checkout.to_project(candidate.path if deployer else posixpath.dirname(candidate.path))
         kind = deployer.kind if deployer else "kustomize"
         label = f"{path} ({deployer.document.ref.name})" if deployer else path
-        inputs = {candidate.path, *plan.inputs}
+        result = _Result(label, {candidate.path, *plan.inputs})
         self.consumed |= plan.inputs
         documents: list[Document] | None = None
         # Skip unrelated parts that cannot be built, unless that leaves nothing of a listed entry point.
         self.diagnostics += plan.omitted if listed and not plan.resources else map(as_skipped, plan.omitted)
         try:
-            documents = self._build(candidate, context, inputs, label)
+            documents = self._build(candidate, context, result)
         except BuildError as error:
             # A parent that transforms its resources may pass patches or variables to the deployers below it,
             # so its failure affects their agents too.
@@ -132,21 +148,20 @@ class Builder:
                 path,
                 label,
                 tuple(_expose_unresolved(it) for it in documents or () if is_input(it)),
-                frozenset(map(self._checkout.to_project, inputs)),
+                frozenset(map(self._checkout.to_project, result.inputs)),
                 tuple(
                     self._checkout.to_project(it)
                     for it in plan.patches
                     if it not in plan.rewritten and it != candidate.path
                 ),
-                deployer.origin if deployer else "",
+                " ".join([deployer.origin, *sorted(result.undeployed_variables)]) if deployer else "",
                 substitutes=bool(deployer and any(as_mapping(deployer.options.get("postBuild")).values())),
+                texts=tuple(result.texts),
             )
         )
         return documents
 
-    def _build(
-        self, candidate: Candidate, context: Sequence[Candidate], inputs: set[str], label: str
-    ) -> list[Document]:
+    def _build(self, candidate: Candidate, context: Sequence[Candidate], result: _Result) -> list[Document]:
         plan, deployer = candidate.plan, candidate.deployer
         problems = [it for path in sorted(plan.resources) for it in self._finder.parse(path).diagnostics]
         self.diagnostics += problems
@@ -157,72 +172,144 @@ class Builder:
             raise BuildError(
                 deployer.report(("path",), "the path has a variable whose value is unknown", hint)
             )
-        variables = None
-        post_build = as_mapping(deployer.options.get("postBuild")) if deployer else {}
-        if post_build and (plan.transforms or any(b"$" in self._checkout.peek(it) for it in plan.resources)):
-            variables = load_variables(
-                post_build, lambda kind, name: self._find_variables(candidate, context, inputs, (kind, name))
+        if deployer is None:
+            return self._read_objects(candidate, None, result)
+        variables = load_variables(
+            as_mapping(deployer.options.get("postBuild")),
+            lambda kind, name: self._find_variables(candidate, context, result.inputs, (kind, name)),
+        )
+        for name in variables.invalid_names:
+            message = f"Flux rejects the variable name `{sanitize_text(name)}`, and applies nothing"
+            hint = "use only letters, digits and `_` in `substitute` and in the objects of `substituteFrom`"
+            raise BuildError(
+                build_diagnostic(Reason.BUILD_FAILED, self._finder.position(candidate), message, hint)
             )
-        documents = self._read_objects(candidate, variables, label)
-        return [deployer.finish(it) for it in documents] if deployer else documents
+        if self._finder.has_agents(plan):
+            self.diagnostics += check_scanned_files(self._checkout, deployer, plan)
+        documents = map(deployer.finish, self._read_objects(candidate, variables, result))
+        return [it for it in documents if not deployer.skips(it)]
 
-    def _read_objects(self, candidate: Candidate, variables: Variables | None, label: str) -> list[Document]:
-        """Return a candidate's input objects and deployers. kustomize runs only if it would change them."""
-        plan = candidate.plan
-        documents: list[Document] = []
-        if not plan.transforms and variables is None:
-            for path in sorted(plan.resources):
-                documents += self._finder.parse(path).documents
-                documents += dict.fromkeys(
-                    it.deployer.document for it in self._finder.candidates(path) if it.deployer
+    def _read_objects(
+        self, candidate: Candidate, variables: Variables | None, result: _Result
+    ) -> list[Document]:
+        """Return a candidate's input objects and deployers. kustomize runs unless it only joins files."""
+        plan, documents = candidate.plan, []
+        written = [it for path in sorted(plan.resources) for it in self._read_file(path)]
+        if variables == Variables():
+            variables = None
+        if not plan.transforms and not (variables and self._may_have_variables(plan)):
+            is_plain_argocd = candidate.deployer and candidate.deployer.kind == "argocd" and plan.scanned
+            return [it for it in written if is_plain_argocd or not _is_local_config(it)]
+        if (key := repr(plan.rewritten)) not in self._builds:
+            self._builds[key] = KustomizeBuild(self._checkout, plan, self._finder.position(candidate))
+        build, sources = self._builds[key], self._index_sources(plan, written)
+        for index, text in enumerate(build.texts):
+            for built in self._parse(text, candidate, variables, result):
+                name = NAME_HASH.sub("", built.ref.name or "")
+                paths = (
+                    sources[built.ref.kind, built.ref.namespace, name] or sources[built.ref.kind, "*", name]
                 )
-            return documents
-        if (key := repr(plan.rewritten)) not in self._outputs:
-            self._outputs[key] = list(run_kustomize(self._checkout, plan, self._finder.position(candidate)))
-        for origin, text in self._outputs[key]:
-            if (
-                may_contain_input(data := text.encode())
-                or mentions_deployer(data)
-                or _VARIABLE_TYPE.search(text)
-            ):
-                for built in self._substitute(
-                    text, self._checkout.to_project(origin or candidate.path), variables
-                ):
-                    traced = _without_origin(built if origin else self._guess_source(plan, built))
-                    documents.append(SourceTrace(self._checkout, traced, plan.patches, label).attach())
+                path = (
+                    paths[0]
+                    if len(paths) == 1
+                    else self._checkout.to_project(build.origins[index] or candidate.path)
+                )
+                documents.append(
+                    SourceTrace(
+                        self._checkout, replace(built, path=path), plan.patches, result.label
+                    ).attach()
+                )
+                if variables and "${" in text and is_primary(built):
+                    result.undeployed_variables |= variables.undeployed & list_variables(text)
+                    self._check_sources(variables, text, path)
+        self.diagnostics += check_images(
+            self._checkout, plan, list(filter(is_primary, documents)), build.texts
+        )
         return _mark_hashed_secrets(plan, documents)
 
-    def _substitute(self, text: str, path: str, variables: Variables | None) -> list[Document]:
-        documents = [
-            it
-            for it in parse_built(text, path)
-            if is_input(it) or mentions_deployer(it.ref.api_version.encode()) or _VARIABLE_TYPE.search(text)
-        ]
-        if not variables or "$" not in text or not any(map(variables.applies_to, documents)):
-            return documents
-        variables.assumed.clear()
-        documents = parse_built(variables.substitute(text), path)
-        for name, source in variables.assumed.items() if any(map(is_primary, documents)) else ():
-            message = f"{source} is not in the repository, and may override the variable `{name}`"
-            hint = "record that object in `.kagent/external/`; for a Secret, only its key names are needed"
-            diagnostic = build_diagnostic(
-                Reason.VARIABLE_UNRESOLVED, SourcePosition(path, 1, 1), message, hint
-            )
-            self.diagnostics.append(replace(diagnostic, severity=Severity.WARNING))
-        return documents
+    def _may_have_variables(self, plan: BuildPlan) -> bool:
+        return plan.transforms or any(may_contain_variable(self._checkout.peek(it)) for it in plan.resources)
 
-    def _guess_source(self, plan: BuildPlan, built: Document) -> Document:
-        """Find a built object's file by its kind and name, if a patch removed the origin annotation."""
-        written = (it for path in sorted(plan.resources) for it in self._finder.parse(path).documents)
-        return replace(built, path=next((it.path for it in written if may_be_source(it, built)), built.path))
+    def _read_file(self, path: str) -> list[Document]:
+        deployers = dict.fromkeys(it.deployer.document for it in self._finder.candidates(path) if it.deployer)
+        return [*self._finder.parse(path).documents, *deployers]
+
+    def _index_sources(
+        self, plan: BuildPlan, written: Sequence[Document]
+    ) -> defaultdict[tuple[str, str | None, object], list[str]]:
+        """Map a kind, a namespace or `*`, and a name to the files that define or generate such an object."""
+        sources: defaultdict[tuple[str, str | None, object], list[str]] = defaultdict(list)
+        for it in written:
+            for namespace in (it.ref.namespace, "*"):
+                sources[it.ref.kind, namespace, it.ref.name].append(it.path)
+        for path, values in plan.rewritten.items():
+            for kind in ("ConfigMap", "Secret"):
+                for it in as_list(get_field(values, 0, f"{kind.lower()}generator")):
+                    sources[kind, "*", str(get_field(it, "name"))].append(self._checkout.to_project(path))
+        return sources
+
+    def _parse(
+        self, text: str, candidate: Candidate, variables: Variables | None, result: _Result
+    ) -> list[Document]:
+        """Substitute Flux's variables in a built object, and parse it if it is an input or a deployer."""
+        path, documents = self._checkout.to_project(candidate.path), None
+        if variables and "$" in text and any(map(variables.applies_to, before := parse_built(text, path))):
+            text = variables.substitute(text)
+            documents = [
+                replace(it, value=mark_emptied(before[0].value, it.value)) for it in parse_built(text, path)
+            ]
+            self._check_substituted(documents, candidate, variables)
+        result.texts.append(text)
+        if documents is None:
+            is_wanted = may_contain_input(data := text.encode()) or mentions_deployer(data)
+            documents = parse_built(text, path) if is_wanted else []
+        return [it for it in documents if is_input(it) or mentions_deployer(it.ref.api_version.encode())]
+
+    def _check_substituted(
+        self, documents: Sequence[Document], candidate: Candidate, variables: Variables
+    ) -> None:
+        """Warn about unknown variables that affect agents although no agent uses the object that has them."""
+        position = self._finder.position(candidate)
+        for it in documents:
+            title = sanitize_text(f"{it.ref.kind} {it.ref.name}")
+            for problem in read_markers(" ".join([it.ref.api_version, it.ref.kind, *it.value])):
+                message = f"an object in this build may be an agent, because its type is unknown: {problem}"
+                self._warn(
+                    Reason.VARIABLE_UNRESOLVED, position, message, "write its type without variables", "kind"
+                )
+            if not is_primary(it):
+                for problem in sorted(variables.undefined.intersection(read_markers(repr(it.value)))):
+                    message = (
+                        f"Flux 1.9 applies nothing from this Kustomization, because in `{title}` {problem}"
+                    )
+                    self._warn(
+                        Reason.BUILD_FAILED, position, message, "define it, or write `$${` for a literal `${`"
+                    )
+
+    def _check_sources(self, variables: Variables, text: str, path: str) -> None:
+        """Warn if the variables in an object may get other values in the cluster."""
+        for name in sorted(list_variables(text)):
+            fallback = None if name in variables.values else next(iter(variables.optional), None)
+            if source := variables.overridable.get(name, fallback):
+                message = f"{source} is not in the repository, and may override the variable `{name}`"
+                hint = (
+                    "record that object in `.kagent/external/`; for a Secret, only its key names are needed"
+                )
+                self._warn(Reason.VARIABLE_UNRESOLVED, SourcePosition(path, 1, 1), message, hint)
+
+    def _warn(
+        self, reason: Reason, position: SourcePosition, message: str, hint: str, at: str | None = None
+    ) -> None:
+        diagnostic = build_diagnostic(reason, position, message, hint)
+        self.diagnostics.append(replace(diagnostic, severity=Severity.WARNING, field=at))
 
     def _find_variables(
         self, candidate: Candidate, context: Sequence[Candidate], inputs: set[str], wanted: tuple[str, str]
-    ) -> Document | None:
-        """Find the ConfigMap or Secret of a `substituteFrom` entry, and add its files to `inputs`.
+    ) -> tuple[Document | None, bool]:
+        """Find the object of a `substituteFrom` entry, say if it is deployed, and add its files to `inputs`.
 
-        An object that is deployed along with the Kustomization is preferred. Otherwise, the file that is
-        closest to the Kustomization is used, because each cluster usually has its own copy.
+        An object that is deployed along with the Kustomization is preferred, then one that any deployer
+        applies, and then any copy. Among equals the closest file wins, because each cluster has its own.
         """
         namespace = candidate.deployer.document.ref.namespace if candidate.deployer else None
 
@@ -234,23 +321,22 @@ class Builder:
         def closeness(path: str) -> int:
             return len(set(parent_paths(path)) & set(parent_paths(candidate.path)))
 
-        found: list[tuple[int, Document]] = []
-        for other in (*context, candidate):
-            if not other.plan.errors and self._finder.defines(other.plan, {wanted[1]}):
-                inputs |= other.plan.inputs
-                found += (
-                    (closeness(other.path), it) for it in self._read_objects(other, None, "") if matches(it)
-                )
-        if not found:
-            written = [
-                (self._checkout.to_repository(it.path), it)
-                for it in self._finder.search(wanted[1])
-                if matches(it)
-            ]
-            inputs.update(path for path, _ in written)
-            found = [(closeness(path), it) for path, it in written]
+        def build(others: Iterable[Candidate]) -> Iterator[tuple[int, Document]]:
+            for other in others:
+                if not other.plan.errors and self._finder.defines(other.plan, {wanted[1]}):
+                    inputs.update(other.plan.inputs)
+                    documents = self._read_objects(other, None, _Result("", set()))
+                    yield from ((closeness(other.path), it) for it in documents if matches(it))
+
+        deployed = list(build((*context, candidate))) or list(
+            build(it for it in self._finder.all_candidates if it.deployer)
+        )
+        written = () if deployed else filter(matches, self._finder.search(wanted[1]))
+        copies = [(self._checkout.to_repository(it.path), it) for it in written]
+        inputs.update(path for path, _ in copies)
+        found = deployed or [(closeness(path), it) for path, it in copies]
         best = [it for score, it in found if score == max(score for score, _ in found)]
-        for other_copy in best[1:]:
+        for other_copy in best[1:] if self._may_have_variables(candidate.plan) else ():
             if other_copy.value.get("data") != best[0].value.get("data"):
                 message = (
                     f"{wanted[0]} `{wanted[1]}` differs between `{best[0].path}` and `{other_copy.path}`"
@@ -258,18 +344,15 @@ class Builder:
                 hint = "list the kustomization that deploys this file and its variables in `spec.entrypoints`"
                 position = self._finder.position(candidate)
                 raise BuildError(build_diagnostic(Reason.VARIABLE_UNRESOLVED, position, message, hint))
-        return best[0] if best else None
+        return best[0] if best else None, bool(deployed)
 
 
-def _without_origin(document: Document) -> Document:
-    annotations = as_mapping(get_field(document.value, "metadata", "annotations"))
-    if ORIGIN_ANNOTATION not in annotations:
-        return document
-    kept = {key: value for key, value in annotations.items() if key != ORIGIN_ANNOTATION}
-    document = with_metadata(document, {"annotations": kept})
-    if not kept:
-        del document.value["metadata"]["annotations"]
-    return document
+def _is_local_config(document: Document) -> bool:
+    """Return whether kustomize leaves an object out of its output."""
+    return get_field(document.value, "metadata", "annotations", "config.kubernetes.io/local-config") not in (
+        None,
+        "false",
+    )
 
 
 def _mark_hashed_secrets(plan: BuildPlan, documents: list[Document]) -> list[Document]:
@@ -280,11 +363,11 @@ def _mark_hashed_secrets(plan: BuildPlan, documents: list[Document]) -> list[Doc
     """
     names = []
     for ref in (it.ref for it in documents if plan.file_secrets and it.ref.kind == "Secret"):
-        if match := _HASHED_NAME.fullmatch(ref.name or ""):
+        if NAME_HASH.search(name := ref.name or ""):
             # The name may also have a prefix or suffix, so the longest match identifies the generator.
-            generators = [it for it in sorted(plan.generated) if it in match[1]]
+            generators = [it for it in sorted(plan.generated) if it in NAME_HASH.sub("", name)]
             if max(generators, key=len, default=None) in plan.file_secrets:
-                names.append(match[0])
+                names.append(name)
 
     def mark(document: Document) -> Document:
         fields = [at for at, text in walk_fields(document.value) if any(name in text for name in names)]

@@ -9,7 +9,7 @@ from __future__ import annotations
 import posixpath
 from collections.abc import Iterator
 from functools import cached_property
-from typing import Final
+from typing import Final, Protocol
 
 from kagent_render.common.formats.document import Document
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
@@ -46,14 +46,26 @@ def parent_paths(path: str) -> Iterator[str]:
         yield path
 
 
+class BuildCache(Protocol):
+    """Stores the output of kustomize and Helm by the digest of their inputs."""
+
+    def get(self, key: str) -> bytes | None:
+        """Return an entry, or None if it does not exist."""
+
+    def put(self, key: str, content: bytes) -> None:
+        """Store an entry."""
+
+
 class Checkout:
     """The files of one version of a repository. `root` is the path of the project's directory in it.
 
-    `project` supplies the files inside the project, and `repository` supplies all others.
+    `project` supplies the files inside the project, and `repository` supplies all others. Set `builds` to
+    reuse the results of earlier builds.
     """
 
     def __init__(self, project: Reader, repository: Reader | None = None, root: str = "") -> None:
         self.root = root
+        self.builds: BuildCache | None = None
         self._project = project
         self._repository = repository or project
         self._documents: dict[str, list[Document]] = {}

@@ -10,16 +10,16 @@ from __future__ import annotations
 import fnmatch
 import posixpath
 import re
-from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
-from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity, SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.formats.document import Document
 from kagent_render.common.fs import CONFIG_FILE
-from kagent_render.manifests.objects import as_list, as_mapping, get_field
+from kagent_render.manifests.objects import PRIMARY_KINDS, SUPPORTING_KINDS, as_list, as_mapping, get_field
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
 from kagent_render.sources.built import build_diagnostic, with_default_namespace, with_metadata
 from kagent_render.sources.checkout import (
@@ -27,16 +27,18 @@ from kagent_render.sources.checkout import (
     KUSTOMIZATION_NAMES,
     Checkout,
     is_kustomization,
+    is_within,
     parent_paths,
     resolve_path,
 )
 from kagent_render.sources.kustomize import BuildPlan, Planner
-from kagent_render.sources.parsing import mentions_deployer, mentions_primary_group
+from kagent_render.sources.parsing import mentions_deployer
 
 _SHARED_EDITS: Final = ("namePrefix", "nameSuffix", "patches", "components", "images")
 _ARGOCD_EDITS: Final = (*_SHARED_EDITS, "namespace", "commonLabels", "commonAnnotations")
 _FLUX_OPTIONS: Final = (
     *(*_SHARED_EDITS, "path", "targetNamespace", "postBuild", "commonMetadata", "ignoreMissingComponents"),
+    "buildMetadata",
     # The remaining options do not change the content of objects.
     *("sourceRef", "interval", "retryInterval", "timeout", "prune", "deletionPolicy", "force", "suspend"),
     *("wait", "healthChecks", "healthCheckExprs", "dependsOn", "serviceAccountName", "kubeConfig"),
@@ -48,6 +50,13 @@ _ARGOCD_OPTIONS: Final = (
     *("replicas", "version", "forceCommonLabels", "forceCommonAnnotations", "labelWithoutSelector"),
     *("labelIncludeTemplates", "kubeVersion", "apiVersions"),
 )
+_FLUX_IGNORED_BY_DEFAULT: Final = """
+    .github/ .circleci/ .travis.yml .gitlab-ci.yml appveyor.yml .drone.yml cloudbuild.yaml
+    codeship-services.yml codeship-steps.yml .goreleaser.yml .sops.yaml .flux.yaml
+    *.jpg *.jpeg *.gif *.png *.wmv *.flv *.tar.gz *.zip
+"""
+"""See https://fluxcd.io/flux/components/source/gitrepositories/#default-exclusions."""
+_FLUX_APPLY_POLICY: Final = "kustomize.toolkit.fluxcd.io/ssa"
 _IMAGE: Final = re.compile(
     r"(?:(?P<name>[^=]*)=)?(?P<newName>.*?)(?::(?P<newTag>[^:/@]+))?(?:@(?P<digest>.+))?$"
 )
@@ -86,12 +95,16 @@ class Deployer:
     def edits(self) -> dict[str, Any]:
         """The fields that the deployer sets in the kustomization, or adds to."""
         if self.kind == "flux":
-            edits = {name: self.options.get(name) for name in _SHARED_EDITS}
+            edits = {name: self.options.get(name) for name in (*_SHARED_EDITS, "buildMetadata")}
             edits["namespace"] = self.options.get("targetNamespace")
         else:
             edits = {name: get_field(self.options, "kustomize", name) for name in _ARGOCD_EDITS}
             edits["images"] = [_parse_image(str(image)) for image in as_list(edits["images"])]
         return {name: value for name, value in edits.items() if value}
+
+    def skips(self, built: Document) -> bool:
+        """Return whether an object tells Flux not to apply it."""
+        return self.kind == "flux" and apply_policy(built) == "ignore"
 
     def finish(self, built: Document) -> Document:
         """Apply the deployer's last step to an object: Flux's `commonMetadata` or Argo CD's namespace."""
@@ -109,6 +122,14 @@ class Deployer:
         """Create an error about an option that the renderer does not follow."""
         position = self.document.position((*self.field, *field))
         return build_diagnostic(Reason.BUILD_UNSUPPORTED, position, message, hint)
+
+
+def apply_policy(document: Document) -> str:
+    """Return the label or annotation that limits how Flux applies an object, in lower case, or ""."""
+    values = (
+        get_field(document.value, "metadata", it, _FLUX_APPLY_POLICY) for it in ("annotations", "labels")
+    )
+    return str(next(filter(None, values), "")).lower()
 
 
 def _parse_image(text: str) -> dict[str, str]:
@@ -137,8 +158,8 @@ def find_deployers(document: Document) -> list[Deployer]:
     ]
 
 
-def plan_deployer(planner: Planner, deployer: Deployer) -> BuildPlan:
-    """Plan the build that Flux or Argo CD would run."""
+def plan_deployer(planner: Planner, deployer: Deployer, is_ignored: Callable[[str], bool]) -> BuildPlan:
+    """Plan the build that Flux or Argo CD would run. `is_ignored` selects the files that it never sees."""
     checkout, directory = planner.checkout, deployer.directory
     if directory is None:
         error = deployer.report(("path",), "the path is outside the repository", "remove `..` from it")
@@ -152,16 +173,19 @@ def plan_deployer(planner: Planner, deployer: Deployer) -> BuildPlan:
             "", errors=[deployer.report(("path",), "this Application deploys a Helm chart", hint)]
         )
     existing = checkout.find_kustomization(directory)
+    entries = () if existing else (*checkout.files(directory), *checkout.links(directory))
+    names = list_resources(checkout, deployer, directory, (it for it in entries if not is_ignored(it)))
 
     def edit(value: dict[str, Any]) -> dict[str, Any]:
         if existing is None:
-            value["resources"] = [f"./{name}" for name in list_resources(checkout, deployer, directory)]
+            value["resources"] = [f"./{name}" for name in names if not name.endswith(CONFIG_FILE)]
         edits = deployer.edits
         if as_mapping(deployer.options.get("kustomize") or deployer.options).get("ignoreMissingComponents"):
             paths = {str(it): resolve_path(directory, str(it)) for it in as_list(edits.get("components"))}
             edits["components"] = [it for it, path in paths.items() if path is None or checkout.files(path)]
         for name, content in edits.items():
-            value[name.lower()] = _merge(value.get(name.lower()), content)
+            merge = _merge_images if name == "images" else _merge
+            value[name.lower()] = merge(value.get(name.lower()), content)
         return value
 
     plan = planner.plan_edited(
@@ -169,7 +193,8 @@ def plan_deployer(planner: Planner, deployer: Deployer) -> BuildPlan:
     )
     plan.patches.append(checkout.to_repository(deployer.document.path))
     plan.errors += _check_options(deployer)
-    plan.errors += _check_override_files(checkout, deployer, plan)
+    plan.errors += _check_overridden_files(checkout, deployer, plan, is_ignored)
+    plan.scanned = [posixpath.join(directory, it) for it in names]
     return plan
 
 
@@ -188,8 +213,11 @@ def read_as_kustomizations(checkout: Checkout, paths: Iterable[str]) -> Iterator
         prefix = posixpath.relpath(f"/{directory}", f"/{posixpath.dirname(document.path)}")
         for block, pairs in as_mapping(deployer.options.get("commonMetadata")).items():
             value[f"common{block.title()}"] = pairs
+        entries = (*checkout.files(directory), *checkout.links(directory))
         names = (
-            [""] if checkout.find_kustomization(directory) else list_resources(checkout, deployer, directory)
+            [""]
+            if checkout.find_kustomization(directory)
+            else list_resources(checkout, deployer, directory, entries)
         )
         value["resources"] = [f"{prefix}/{name}" for name in names]
         value["components"] = [f"{prefix}/{name}" for name in as_list(value.get("components"))]
@@ -203,14 +231,27 @@ def _merge(existing: object, added: object) -> object:
     return {**as_mapping(existing), **added} if isinstance(added, dict) else added
 
 
-def list_resources(checkout: Checkout, deployer: Deployer, directory: str) -> list[str]:
-    """List what a deployer applies from a directory that has no kustomization, relative to the directory."""
-    names = [
-        path[len(directory) :].lstrip("/")
-        for path in (*checkout.files(directory), *checkout.links(directory))
-        if not {".kagent", ".github", CONFIG_FILE}.intersection(path.split("/"))
-        and checkout.find_chart(path) is None
-    ]
+def _merge_images(existing: object, added: object) -> list[Any]:
+    """Merge entries of `images` by name, as Flux does. A tag and a digest are replaced together."""
+    merged = list(as_list(existing))
+    for entry in map(as_mapping, as_list(added)):
+        names = [get_field(it, "name") for it in merged]
+        if entry.get("name") not in names:
+            merged.append(entry)
+            continue
+        index = names.index(entry.get("name"))
+        replaced = ("newTag", "digest") if entry.get("newTag") or entry.get("digest") else ()
+        merged[index] = {key: it for key, it in as_mapping(merged[index]).items() if key not in replaced}
+        merged[index] |= {key: it for key, it in entry.items() if it}
+    return merged
+
+
+def list_resources(checkout: Checkout, deployer: Deployer, directory: str, paths: Iterable[str]) -> list[str]:
+    """List what a deployer applies from `paths`, the files of a directory that has no kustomization.
+
+    The results are relative to the directory.
+    """
+    names = [path[len(directory) :].lstrip("/") for path in paths if checkout.find_chart(path) is None]
     if deployer.kind == "flux":
         nested = {posixpath.dirname(name) for name in names if is_kustomization(name)}
         candidates = {*nested, *(name for name in names if name.endswith((".yaml", ".yml")))}
@@ -223,6 +264,7 @@ def list_resources(checkout: Checkout, deployer: Deployer, directory: str) -> li
         and (options.get("recurse") or "/" not in name)
         and _matches(name, str(options.get("include") or "*"))
         and not _matches(name, str(options.get("exclude") or ""))
+        and b"+argocd:skip-file-rendering" not in checkout.peek(posixpath.join(directory, name))
     ]
 
 
@@ -236,7 +278,9 @@ def _matches(name: str, pattern: str) -> bool:
 def _check_options(deployer: Deployer) -> Iterator[Diagnostic]:
     known: dict[FieldPath, tuple[str, ...]]
     if deployer.kind == "flux":
-        known = {(): _FLUX_OPTIONS, ("postBuild",): ("substitute", "substituteFrom")}
+        known = {(): _FLUX_OPTIONS, ("postBuild",): ("substitute", "substituteFrom", "substituteStrategy")}
+        if not any(map(_may_target_agents, as_list(deployer.options.get("ignore")))):
+            known[()] += ("ignore",)
     else:
         known = {
             (): ("repoURL", "targetRevision", "path", "ref", "name", "kustomize", "directory"),
@@ -251,35 +295,68 @@ def _check_options(deployer: Deployer) -> Iterator[Diagnostic]:
                 yield deployer.report((*field, name), message, hint)
 
 
-def _check_override_files(checkout: Checkout, deployer: Deployer, plan: BuildPlan) -> Iterator[Diagnostic]:
-    """Report files through which Argo CD overrides an Application, or Flux hides an input of the build."""
-    if deployer.kind == "argocd":
-        names = (".argocd-source.yaml", f".argocd-source-{deployer.document.ref.name}.yaml")
-        paths = (resolve_path(posixpath.dirname(plan.path), name) for name in names)
-        found = [path for path in paths if path and checkout.exists(path)]
-    else:
-        parents = {parent for path in plan.inputs for parent in parent_paths(path)}
-        ignore_files = filter(
-            checkout.exists, (posixpath.join(it, ".sourceignore") for it in sorted(parents))
+def _may_target_agents(rule: object) -> bool:
+    """Return whether a rule of Flux's drift detection may keep an edit to an agent from being applied."""
+    kind = str(get_field(rule, "target", "kind") or "")
+    return (
+        not kind.isalnum() or "Agent" in kind or any(kind == it for _, it in PRIMARY_KINDS | SUPPORTING_KINDS)
+    )
+
+
+def _check_overridden_files(
+    checkout: Checkout, deployer: Deployer, plan: BuildPlan, is_ignored: Callable[[str], bool]
+) -> Iterator[Diagnostic]:
+    """Report files through which Argo CD overrides an Application, and inputs that Flux does not receive."""
+    names = (".argocd-source.yaml", f".argocd-source-{deployer.document.ref.name}.yaml")
+    for name in names if deployer.kind == "argocd" else ():
+        if (path := resolve_path(posixpath.dirname(plan.path), name)) and checkout.exists(path):
+            plan.inputs.add(path)
+            message = f"`{checkout.to_project(path)}` changes what is deployed, but is not followed"
+            yield deployer.report(("path",), message, "make the same change in a kustomization instead")
+    if hidden := min((it for it in plan.inputs if is_ignored(it) and checkout.exists(it)), default=None):
+        message = (
+            f"the build needs `{sanitize_text(checkout.to_project(hidden))}`, but Flux ignores that file"
         )
-        found = [path for path in ignore_files if _hides_input(checkout, path, plan)]
-    plan.inputs.update(found)
-    for path in found:
-        message = f"`{checkout.to_project(path)}` changes what is deployed, but is not followed"
-        yield deployer.report(("path",), message, "make the same change in a kustomization instead")
+        yield deployer.report(
+            ("path",), message, "correct `.sourceignore` or the GitRepository's `spec.ignore`"
+        )
 
 
-def _hides_input(checkout: Checkout, ignore_file: str, plan: BuildPlan) -> bool:
+def check_scanned_files(checkout: Checkout, deployer: Deployer, plan: BuildPlan) -> Iterator[Diagnostic]:
+    """Warn about the files in a directory without a kustomization that make Flux reject all of it."""
+    for path in plan.scanned if deployer.kind == "flux" else ():
+        if not all(it.ref.kind and it.ref.name for it in checkout.documents(path)):
+            message = f"this is not a Kubernetes object, so it breaks Flux's `{deployer.document.ref.name}`"
+            position = SourcePosition(checkout.to_project(path), 1, 1)
+            hint = "move the file, or add a `kustomization.yaml` that lists the manifests"
+            yield replace(
+                build_diagnostic(Reason.BUILD_FAILED, position, message, hint), severity=Severity.WARNING
+            )
+
+
+def load_ignore_rules(checkout: Checkout, paths: Sequence[str], ignore: str) -> Callable[[str], bool]:
+    """Return a test for the files that Flux removes before it builds.
+
+    `paths` lists the repository's files, and `ignore` is the GitRepository's `spec.ignore`.
+    """
     from dulwich.ignore import IgnoreFilter
 
-    lines = map(bytes.strip, checkout.peek(ignore_file).splitlines())
-    rules = IgnoreFilter([line for line in lines if line and not line.startswith(b"#")])
-    prefix = ignore_file.removesuffix(".sourceignore")
-    for path in plan.inputs:
-        name = path.removeprefix(prefix)
-        verdicts = map(rules.is_ignored, (name, *(f"{it}/" for it in parent_paths(name) if it)))
-        if path.startswith(prefix) and next((it for it in verdicts if it is not None), False):
-            content = checkout.peek(path)
-            if (content and path == plan.path) or mentions_primary_group(content):
-                return True
-    return False
+    files = sorted((it for it in paths if posixpath.basename(it) == ".sourceignore"), key=len, reverse=True)
+    texts = [("", ignore.encode()), *((posixpath.dirname(it), checkout.peek(it)) for it in files)]
+    rules = [
+        (at, [it for it in map(bytes.strip, text.splitlines()) if it and it[:1] != b"#"])
+        for at, text in texts
+    ]
+    rules = [it for it in rules if it[1]] or [("", _FLUX_IGNORED_BY_DEFAULT.encode().split())]
+    filters = [(directory, IgnoreFilter(patterns)) for directory, patterns in rules]
+
+    def is_ignored(path: str) -> bool:
+        verdicts = (
+            patterns.is_ignored(it[len(directory) :].lstrip("/"))
+            for directory, patterns in filters
+            for it in (path, *(f"{parent}/" for parent in parent_paths(path) if parent != directory))
+            if it != "/" and is_within(it, directory)
+        )
+        return next((it for it in verdicts if it is not None), False)
+
+    return is_ignored

@@ -20,9 +20,9 @@ from kagent_render.manifests.objects import get_field, is_primary, walk_fields
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
 from kagent_render.sources.built import build_diagnostic
 from kagent_render.sources.checkout import Checkout, is_kustomization, parent_paths
-from kagent_render.sources.deployers import Deployer, find_deployers, plan_deployer
+from kagent_render.sources.deployers import Deployer, find_deployers, load_ignore_rules, plan_deployer
 from kagent_render.sources.kustomize import BuildPlan, Planner
-from kagent_render.sources.parsing import ParsedFile, is_unrelated_json, parse_file
+from kagent_render.sources.parsing import ParsedFile, is_unrelated_json, mentions_deployer, parse_file
 
 _DEPENDENCY_KINDS: Final = ("ModelConfig", "RemoteMCPServer", "MCPServer")
 """Kinds that matter only if an agent refers to them."""
@@ -59,7 +59,8 @@ class Finder:
     ) -> None:
         self.checkout = checkout
         self._parsed = dict(parsed)
-        self._planner = Planner(checkout, cache(is_skipped), self._has_inputs, self._must_keep)
+        self._planner = Planner(checkout, cache(is_skipped), self._must_keep)
+        self._ignore_rules: dict[str, Callable[[str], bool]] = {}
         self._deployers: dict[str, list[Candidate]] = {}
 
     def parse(self, path: str) -> ParsedFile:
@@ -90,9 +91,6 @@ class Finder:
             it.ref.kind == "ConfigMap" and it.ref.name in names for it in documents
         )
 
-    def _has_inputs(self, path: str) -> bool:
-        return bool(self.parse(path).documents) or self.parse(path).mentions_deployer
-
     def _must_keep(self, plan: BuildPlan) -> bool:
         return any(self.has_agents(it.plan) for it in self.descend(Candidate(plan.path, plan)))
 
@@ -109,10 +107,32 @@ class Finder:
     def deployers_among(self, documents: Iterable[Document]) -> list[Candidate]:
         """Return a candidate for each Flux Kustomization and Argo CD Application among some objects."""
         return [
-            Candidate(self.checkout.to_repository(document.path), plan_deployer(self._planner, it), it)
+            Candidate(
+                self.checkout.to_repository(document.path),
+                plan_deployer(self._planner, it, self.ignore_rules(it)),
+                it,
+            )
             for document in documents
             for it in find_deployers(document)
         ]
+
+    def ignore_rules(self, deployer: Deployer) -> Callable[[str], bool]:
+        """Return a test for the paths that a deployer does not receive from its source.
+
+        If each cluster has its own copy of the GitRepository, a path counts only if all of them ignore it.
+        """
+        if deployer.kind != "flux":
+            return lambda _: False
+        name = str(get_field(deployer.options, "sourceRef", "name"))
+        if name not in self._ignore_rules:
+            rules = {
+                str(get_field(it.value, "spec", "ignore") or "")
+                for it in self._git_sources
+                if it.ref.name == name
+            }
+            tests = [load_ignore_rules(self.checkout, self._paths, it) for it in rules or {""}]
+            self._ignore_rules[name] = cache(lambda path: all(it(path) for it in tests))
+        return self._ignore_rules[name]
 
     def children(self, candidate: Candidate) -> list[Candidate]:
         """Return the deployers that a candidate deploys, as they are written."""
@@ -189,17 +209,29 @@ class Finder:
             return False
         if get_field(source, "kind") != "GitRepository":
             return not posixpath.dirname(candidate.plan.path)  # `./` is the root of an OCI artifact or bucket
-        own, other = self._git_sources.get("flux-system"), self._git_sources.get(name)
-        return bool(own and other and own != other)
+        urls = {it.ref.name: str(get_field(it.value, "spec", "url")) for it in self._git_sources}
+        own, other = urls.get("flux-system"), urls.get(name)
+        return bool(own and other and _identify_repository(own) != _identify_repository(other))
 
     @cached_property
-    def _git_sources(self) -> dict[str | None, str]:
-        """Maps the name of each Flux GitRepository to the repository's owner and name."""
-        return {
-            it.ref.name: _identify_repository(str(get_field(it.value, "spec", "url")))
-            for it in self.search("GitRepository")
-            if it.ref.kind == "GitRepository"
-        }
+    def _git_sources(self) -> list[Document]:
+        return [it for it in self.search("GitRepository") if it.ref.kind == "GitRepository"]
+
+    @cached_property
+    def _paths(self) -> list[str]:
+        return self.checkout.files("")
+
+    @cached_property
+    def all_candidates(self) -> list[Candidate]:
+        """The kustomizations and deployers of the whole repository."""
+        return [it for path in self.build_files for it in self.candidates(path)]
+
+    @cached_property
+    def build_files(self) -> list[str]:
+        """The files of the whole repository that may define a kustomization, deployer or Helm release."""
+        return [
+            it for it in self.manifests if is_kustomization(it) or mentions_deployer(self.checkout.peek(it))
+        ]
 
     def search(self, word: str) -> Iterator[Document]:
         """Yield the objects in all manifests of the repository that contain a word."""
@@ -212,7 +244,7 @@ class Finder:
         """The manifests and kustomizations of the whole repository, except for Helm templates."""
         return [
             path
-            for path in self.checkout.files("")
+            for path in self._paths
             if (path.endswith(MANIFEST_SUFFIXES) or is_kustomization(path))
             and not self._planner.is_skipped(path)
             and self.checkout.find_chart(path) is None

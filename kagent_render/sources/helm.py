@@ -27,12 +27,11 @@ from kagent_render.sources.built import (
     SourceTrace,
     build_diagnostic,
     parse_built,
-    split_stream,
     with_default_namespace,
 )
 from kagent_render.sources.checkout import CHART_FILE, Checkout, is_within, resolve_path
 from kagent_render.sources.parsing import may_contain_input
-from kagent_render.sources.programs import COPY, run_builder
+from kagent_render.sources.programs import COPY, cache_build, run_builder
 
 _SOURCE: Final = re.compile(r"# Source: (.*)")
 _ERROR_POSITION: Final = re.compile(r"([\w./-]+/templates/[\w./-]+)(?::(\d+))?")
@@ -54,7 +53,8 @@ class ChartBuild:
     """Builds one `helm` entry of `spec.entrypoints`, which is at `position` in the configuration.
 
     `inputs` collects the repository paths of the files that are read, even if the build then fails.
-    `values` collects the repository paths of the entry point's values files.
+    `values` collects the repository paths of the entry point's values files. `texts` receives the YAML of
+    every object.
     """
 
     checkout: Checkout
@@ -63,6 +63,7 @@ class ChartBuild:
     position: SourcePosition
     inputs: set[str] = field(default_factory=set)
     values: list[str] = field(default_factory=list)
+    texts: list[str] = field(default_factory=list)
     _files: dict[str, bytes] = field(default_factory=dict)
     _sources: dict[str, str] = field(default_factory=dict)
     """Maps Helm's name for each file, such as `agents/templates/a.yaml`, to its repository path."""
@@ -148,8 +149,9 @@ class ChartBuild:
         raise _error(self.position, message, "use a path relative to the project or to the chart")
 
     def _render(self, arguments: list[str], chart: Document) -> Iterator[Document]:
-        output = run_builder("helm", arguments, self._files, self.position, self._explain)
-        for text in split_stream(output):
+        command = "helm", arguments, self._files, self.position
+        self.texts = cache_build(self.checkout.builds, *command, lambda: run_builder(*command, self._explain))
+        for text in self.texts:
             if may_contain_input(text.encode()):
                 source = self._sources.get(match[1]) if (match := _SOURCE.match(text)) else None
                 yield from filter(

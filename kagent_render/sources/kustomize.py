@@ -10,11 +10,13 @@ from __future__ import annotations
 
 import posixpath
 import re
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
+from functools import cached_property
 from typing import Any, Final
 
-from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, SourcePosition
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity, SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.formats.document import Document
@@ -22,13 +24,12 @@ from kagent_render.common.formats.json import CanonicalFormError
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.common.fs import ReadError
-from kagent_render.manifests.objects import PRIMARY_KINDS, as_list, walk_fields, walk_strings
-from kagent_render.sources.built import BuildError, build_diagnostic, split_stream
+from kagent_render.manifests.objects import as_list, get_field, is_input, walk_fields, walk_strings
+from kagent_render.sources.built import BuildError, build_diagnostic, parse_built
 from kagent_render.sources.checkout import Checkout, is_kustomization, resolve_path
-from kagent_render.sources.parsing import mentions_compiled_version
-from kagent_render.sources.programs import COPY, run_builder
-
-ORIGIN_ANNOTATION: Final = "config.kubernetes.io/origin"
+from kagent_render.sources.parsing import mentions_compiled_version, mentions_deployer
+from kagent_render.sources.programs import COPY, cache_build, run_builder
+from kagent_render.sources.secrets import blank_file, blank_secrets, blank_value, find_copies
 
 # kustomize accepts field names in any case, so these are in lower case.
 _INCLUDE_FIELDS: Final = ("resources", "bases", "components")
@@ -42,7 +43,9 @@ _FIELDS_WITHOUT_PATHS: Final = (
 )
 _BUILTIN_PLUGIN: Final = re.compile(r"\w+Transformer|ConfigMapGenerator|SecretGenerator")
 _REMOTE: Final = re.compile(r"[^/]*:|github\.com|[\w-]+@[^/]*/", re.IGNORECASE)
-_ORIGIN: Final = re.compile(rf"^    {ORIGIN_ANNOTATION}: \|\n +(?:path|configuredIn): (.*)", re.MULTILINE)
+_ORIGIN: Final = re.compile(
+    r"^    config.kubernetes.io/origin: \|\n +(?:path|configuredIn): (.*)", re.MULTILINE
+)
 _MAX_DEPTH: Final = 40
 
 
@@ -54,11 +57,13 @@ class BuildPlan:
         path: The kustomization file. It does not exist if Flux or Argo CD applies a plain directory.
         inputs: Every file that the kustomization refers to, including missing and omitted ones.
         resources: The files that contain complete objects.
+        scanned: The files and directories that a deployer takes from a directory without a kustomization.
         patches: The files that may contain patches, in the order of application.
         rewritten: The YAML documents that kustomize gets in place of a file's own content.
         generated: The names in `configMapGenerator` and `secretGenerator`.
         file_secrets: The names of the generated Secrets that take their data from files.
-        transforms: False if reading `resources` gives the renderer the same objects as a build.
+        secret_files: Maps each of those files to whether it is an env file.
+        transforms: False if no kustomization in the tree does more than list resources.
         errors: The reasons why the kustomization cannot be built.
         omitted: The errors of included kustomizations that define no agents and were left out.
         missing_paths: Maps each error about a missing resource or unreadable kustomization to that path,
@@ -68,10 +73,12 @@ class BuildPlan:
     path: str
     inputs: set[str] = field(default_factory=set)
     resources: set[str] = field(default_factory=set)
+    scanned: list[str] = field(default_factory=list)
     patches: list[str] = field(default_factory=list)
     rewritten: dict[str, list[Any]] = field(default_factory=dict)
     generated: set[str] = field(default_factory=set)
     file_secrets: set[str] = field(default_factory=set)
+    secret_files: dict[str, bool] = field(default_factory=dict)
     transforms: bool = False
     errors: list[Diagnostic] = field(default_factory=list)
     omitted: list[Diagnostic] = field(default_factory=list)
@@ -84,6 +91,8 @@ class BuildPlan:
         self.rewritten |= other.rewritten
         self.generated |= other.generated
         self.file_secrets |= other.file_secrets
+        self.secret_files |= other.secret_files
+        self.transforms |= other.transforms
         self.missing_paths |= other.missing_paths
         self.patches = list(dict.fromkeys(other.patches + self.patches))
         self.errors = list(dict.fromkeys(self.errors + other.errors))
@@ -96,13 +105,11 @@ class Planner:
 
     Attributes:
         is_skipped: Whether to leave a path out of every build, as for the rendered output.
-        has_inputs: Whether a file contains any object that the renderer reads.
         has_agents: Whether a plan leads to an agent, so that it must not be left out if it is broken.
     """
 
     checkout: Checkout
     is_skipped: Callable[[str], bool]
-    has_inputs: Callable[[str], bool]
     has_agents: Callable[[BuildPlan], bool]
     active: list[str] = field(default_factory=list)
     _plans: dict[str, BuildPlan] = field(default_factory=dict)
@@ -197,8 +204,7 @@ class _Scanner:
                 kept[key] = content
             self._plan.transforms |= key not in _INERT_FIELDS and bool(kept.get(key))
         self._plan.patches.append(self._plan.path)
-        # The annotations name each object's source file. They also keep a kustomization from being empty.
-        kept["buildmetadata"] = [*as_list(kept.get("buildmetadata")), "originAnnotations"]
+        kept.setdefault("resources", [])  # kustomize rejects an empty kustomization.
         self._plan.rewritten[self._plan.path] = [kept]
 
     def fail(self, at: FieldPath, message: str, hint: str, reason: Reason = Reason.BUILD_FAILED) -> None:
@@ -283,12 +289,10 @@ class _Scanner:
             )
             return False
         self._plan.include(included)
-        if included.transforms and not self._plan.transforms:
-            self._plan.transforms = (
-                is_component
-                or bool(included.generated)
-                or any(map(self._planner.has_inputs, included.resources))
-            )
+        # Only kustomize can explain why a Component and a kustomization are not interchangeable.
+        self._plan.transforms |= is_component != (
+            included.rewritten[included.path][0].get("kind") == "Component"
+        )
         return True
 
     def _plan_directory(self, at: FieldPath, directory: str) -> BuildPlan | None:
@@ -328,32 +332,19 @@ class _Scanner:
         files = [str(it).split("=", 1)[-1] for it in _select(options, "files")]
         for name in (*files, *_select(options, "env"), *_select(options, "envs")):
             # The files of a generated Secret are often kept out of Git, and the renderer never uses them.
-            self._add_file(at, name, optional=secret)
+            paths = self._add_file(at, name, optional=secret)
             if secret:
+                self._plan.secret_files |= dict.fromkeys(paths, name not in files)
                 names = _select(options, "name") + _select(options, "metadata", "name")
                 self._plan.file_secrets.update(walk_strings(names))
-        self._check_selectors(at, options)
         for name in _select(options, "targetfilepath"):
             self._add_file(at, name)
         for replacement in _select(options, "replacements"):
             self._scan_replacement(at, replacement)
 
-    def _check_selectors(self, at: FieldPath, options: object) -> None:
-        """Reject selectors on the origin annotation, which this build has and the deployer's may lack."""
-        for location, text in walk_fields(options):
-            if ORIGIN_ANNOTATION in text and "annotationselector" in str(location).casefold():
-                message = f"a selector on `{ORIGIN_ANNOTATION}` is not followed"
-                self._reject(at, message, "select the objects by name or label")
-
     def _scan_replacement(self, at: FieldPath, entry: object) -> None:
-        replacements = [entry]
         for path in (it for name in _select(entry, "path") for it in self._add_file(at, name)):
-            values = self._plan.rewritten[path] = _parse(self._checkout.peek(path))
-            replacements += (it for value in values for it in as_list(value) or [value])
-        self._check_selectors(at, replacements)
-        if any(map(_may_copy_secret, replacements)):
-            message = "this entry may copy a value from a Secret into an agent's manifests"
-            self._reject(at, message, "take the value from a ConfigMap, and set `kind` in the source")
+            self._plan.rewritten[path] = _parse(self._checkout.peek(path))
 
     def _scan_plugins(self, at: FieldPath, entry: object) -> bool:
         configs = _parse_inline(entry) or self._load_plugins(at, entry)
@@ -375,7 +366,7 @@ class _Scanner:
             if (included := self._plan_directory(at, path)) is None:
                 return []
             fields = {key for values in included.rewritten.values() for it in values for key in _keys(it)}
-            if fields - {*_INERT_FIELDS, "buildmetadata"}:
+            if fields - set(_INERT_FIELDS):
                 message = "a kustomization that modifies plugin configurations is not built"
                 self._reject(at, message, "list the configuration files directly")
             self._plan.include(replace(included, resources=set()))
@@ -427,48 +418,139 @@ def _normalize_inline(entry: object) -> object:
         return {}  # This is reported as an invalid entry.
 
 
-def _may_copy_secret(entry: object) -> bool:
-    """Return whether a replacement or variable may copy a Secret's data to where the renderer reads it."""
-    kinds = _select(entry, "source", "kind") + _select(entry, "objref", "kind")
-    fields = _select(entry, "source", "fieldpath") + _select(entry, "fieldref", "fieldpath")
-    if (kinds and "Secret" not in kinds) or all(
-        str(it).startswith(("metadata.name", "spec.")) for it in fields
-    ):
-        return False
-    inputs = ["", "ConfigMap", "Kustomization", "Application", *(kind for _, kind in PRIMARY_KINDS)]
-    targets = [_select(it, "select", "kind") or [""] for it in _select(entry, "targets") or [None]]
-    return any(kind in inputs for kinds in targets for kind in kinds)
-
-
-def run_kustomize(checkout: Checkout, plan: BuildPlan, position: SourcePosition) -> Iterator[tuple[str, str]]:
-    """Build a plan, and yield each object's source file ("" if it is unknown) and YAML text.
+class KustomizeBuild:
+    """Runs kustomize on the files of a plan. `position` is the place that asks for the build.
 
     Raises:
         BuildError: The plan has errors, or kustomize is missing or fails.
     """
-    if plan.errors:
-        raise BuildError(*plan.errors)
-    try:
-        files = {path: _read_input(checkout, plan, path) for path in plan.inputs if checkout.exists(path)}
-        files |= {path: "---\n".join(map(dump_yaml, it)).encode() for path, it in plan.rewritten.items()}
-    except (ReadError, CanonicalFormError) as error:
-        hint = "correct the kustomization or the file that it names"
-        raise BuildError(build_diagnostic(Reason.BUILD_FAILED, position, str(error), hint)) from None
 
-    def explain(errors: str) -> tuple[str, SourcePosition]:
+    def __init__(self, checkout: Checkout, plan: BuildPlan, position: SourcePosition) -> None:
+        if plan.errors:
+            raise BuildError(*plan.errors)
+        self._checkout = checkout
+        self._plan = plan
+        self._position = position
+        # Like Flux, allow files outside the kustomization's directory. All paths have been checked.
+        self._arguments = [f"{COPY}/{posixpath.dirname(plan.path)}", "--load-restrictor=LoadRestrictionsNone"]
+        self._files = self._read_files(plan.rewritten)
+
+    @cached_property
+    def texts(self) -> list[str]:
+        """The YAML of each object. It is empty for an unrelated object that holds the value of a Secret."""
+        return self._cache(self._files, self._run_checked)
+
+    @cached_property
+    def origins(self) -> list[str]:
+        """The source file of each object in `texts`, or "" if it is unknown. This takes a separate build."""
+        plan = self._plan
+        files = self._read_files(
+            {
+                **plan.rewritten,
+                plan.path: [{**plan.rewritten[plan.path][0], "buildmetadata": ["originAnnotations"]}],
+            }
+        )
+        with suppress(BuildError):
+            names = self._cache(
+                files,
+                lambda: [it[1] if it else "" for it in map(_ORIGIN.search, self._run(files))],
+                "origins",
+            )
+            paths = [resolve_path(posixpath.dirname(plan.path), it) or "" for it in names]
+            if len(paths) == len(self.texts):
+                return [it if it in plan.inputs else "" for it in paths]
+        return [""] * len(self.texts)
+
+    def _read_files(self, rewritten: Mapping[str, list[Any]]) -> dict[str, bytes]:
+        paths = filter(self._checkout.exists, self._plan.inputs)
+        try:
+            files = {path: _read_input(self._checkout, self._plan, path) for path in paths}
+            return files | {path: "---\n".join(map(dump_yaml, it)).encode() for path, it in rewritten.items()}
+        except (ReadError, CanonicalFormError) as error:
+            hint = "correct the kustomization or the file that it names"
+            raise BuildError(
+                build_diagnostic(Reason.BUILD_FAILED, self._position, str(error), hint)
+            ) from None
+
+    def _cache(self, files: Mapping[str, bytes], build: Callable[[], list[str]], *tags: str) -> list[str]:
+        return cache_build(
+            self._checkout.builds, "kustomize", [*self._arguments, *tags], files, self._position, build
+        )
+
+    def _run(self, files: Mapping[str, bytes]) -> list[str]:
+        return run_builder("kustomize", self._arguments, files, self._position, self._explain)
+
+    def _run_checked(self) -> list[str]:
+        """Build, and reject the result if the value of a Secret has reached an object that is compiled."""
+        texts, plan = self._run(self._files), self._plan
+        rewritten = {path: list(map(blank_value, it)) for path, it in plan.rewritten.items()}
+        files = self._read_files(rewritten) if rewritten != plan.rewritten else dict(self._files)
+        for path, data in files.items():
+            if path in plan.secret_files:
+                files[path] = blank_file(data, is_env=plan.secret_files[path])
+            elif (
+                b"Secret" in data
+                and (path in plan.resources or path in plan.patches)
+                and path not in rewritten
+            ):
+                files[path] = blank_secrets(data.decode(errors="surrogateescape")).encode(
+                    errors="surrogateescape"
+                )
+        for index in list(find_copies(texts, self._run(files))) if files != self._files else ():
+            for it in parse_built(texts[index], self._position.path):
+                if it.ref.kind != "Secret" and (
+                    is_input(it) or mentions_deployer(it.ref.api_version.encode())
+                ):
+                    message = f"this build copies the value of a Secret into a {sanitize_text(it.ref.kind)}"
+                    hint = "refer to the Secret by name, or take the value from a ConfigMap"
+                    raise BuildError(
+                        build_diagnostic(Reason.BUILD_UNSUPPORTED, self._position, message, hint)
+                    )
+            texts[index] = ""
+        return texts
+
+    def _explain(self, errors: str) -> tuple[str, SourcePosition]:
         message = re.split(r"^[Ee]rror: ", errors, maxsplit=1, flags=re.MULTILINE)[-1]
         message = re.split(r"recursed accumulation of path '[^']*': ", message)[-1]
-        if any(re.search(rb"\bSecret\b|[sS]ecret[gG]enerator", data) for data in files.values()):
+        if any(re.search(rb"\bSecret\b|[sS]ecret[gG]enerator", data) for data in self._files.values()):
             # kustomize quotes the content of objects and patches after one of these characters.
             message = re.split(r"""[\[{`"\n]""", message)[0].rstrip(" .:")
-        return message, position
+        return message, self._position
 
-    directory = posixpath.dirname(plan.path)
-    # Like Flux, allow files outside the kustomization's directory. All paths have been checked.
-    arguments = [f"{COPY}/{directory}", "--load-restrictor=LoadRestrictionsNone"]
-    for text in split_stream(run_builder("kustomize", arguments, files, position, explain)):
-        origin = resolve_path(directory, match[1]) if (match := _ORIGIN.search(text)) else None
-        yield origin if origin and origin in plan.inputs else "", text
+
+def check_images(
+    checkout: Checkout, plan: BuildPlan, built: Sequence[Document], texts: Sequence[str]
+) -> Iterator[Diagnostic]:
+    """Warn about each entry of `images` that names the image of a kagent object, but changes no object."""
+    entries = [
+        (path, it)
+        for path, values in plan.rewritten.items()
+        for each in values
+        for it in _select(each, "images")
+    ]
+    images = [
+        (document, at, text)
+        for document in (built if entries else ())
+        for at, text in walk_fields(document.value.get("spec"), ("spec",))
+        if at[-1] == "image"
+    ]
+    for path, entry in entries:
+        name, tag, digest = (get_field(entry, it) for it in ("name", "newTag", "digest"))
+        result = re.escape(str(get_field(entry, "newName") or name))
+        result += f"(:\\S*)?@{re.escape(str(digest))}" if digest else f":{re.escape(str(tag))}" if tag else ""
+        for document, at, text in images:
+            if re.match(rf"{re.escape(str(name))}([:@]|$)", text) and not any(
+                re.search(f"image: {result}", it) for it in texts
+            ):
+                message = f"`images` has no effect on the image of {document.ref.kind} `{document.ref.name}`"
+                field_spec = f"{{kind: {document.ref.kind}, path: {'/'.join(map(str, at))}}}"
+                hint = f"list a file with `images: [{field_spec}]` under `configurations`"
+                written = next(
+                    (it.position(("images",)) for it in checkout.documents(path)), document.position(at)
+                )
+                yield replace(
+                    build_diagnostic(Reason.FIELD_IGNORED, written, message, hint), severity=Severity.WARNING
+                )
 
 
 def _read_input(checkout: Checkout, plan: BuildPlan, path: str) -> bytes:

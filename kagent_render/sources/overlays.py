@@ -163,11 +163,7 @@ class Kustomizations:
                 changes = any(_selects(get_field(target, "select"), item, self._labels) for target in targets)
             case "transformers":
                 configs = (it for entry in entries for it in self._load(kustomization, entry) or [None])
-                changes = any(
-                    not str(get_field(config, "apiVersion")).startswith("render.kagent.dev/")
-                    and _selects(get_field(config, "target"), item, self._labels)
-                    for config in configs
-                )
+                changes = any(_selects(get_field(it, "target"), item, self._labels) for it in configs)
             case _:
                 changes = False
         return changes

@@ -142,6 +142,11 @@ def may_contain_input(data: bytes) -> bool:
     return _mentions(data, (*_PRIMARY_GROUPS, *_SUPPORTING_WORDS, b"!!binary"))
 
 
+def may_contain_variable(data: bytes) -> bool:
+    """Return False if a file has nothing that Flux would substitute."""
+    return _mentions(data, (b"$", b"!!binary"))
+
+
 def _find_opaque_content(data: bytes) -> str | None:
     """Return why a file's content cannot be parsed, "is encrypted" or "is a Git LFS pointer", or None."""
     if data.startswith(b"version https://git-lfs."):

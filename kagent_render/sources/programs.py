@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import hashlib
+import json
 import os
 import shutil
 import subprocess
@@ -12,9 +14,13 @@ from contextlib import suppress
 from pathlib import Path
 from typing import IO, Final
 
+from kagent_render import __version__
 from kagent_render.common.diagnostics.model import SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.sources.built import BuildError, build_diagnostic
+from kagent_render.manifests.credentials import find_key
+from kagent_render.sources.built import BuildError, build_diagnostic, split_stream
+from kagent_render.sources.checkout import BuildCache
+from kagent_render.sources.secrets import blank_secrets
 
 COPY: Final = "repository"
 """The directory that holds the copied files, relative to the program's working directory."""
@@ -34,14 +40,39 @@ _INSTALL_HINTS: Final = {
 }
 
 
+def cache_build(
+    cache: BuildCache | None,
+    program: str,
+    arguments: Sequence[str],
+    files: Mapping[str, bytes],
+    position: SourcePosition,
+    build: Callable[[], list[str]],
+) -> list[str]:
+    """Return the objects that `build` produces, without the values of Secrets.
+
+    `build` is not called if the same program has already built the same files with the same arguments.
+    """
+    path = _find_command(program, position)[0]
+    status = Path(path).stat()
+    digests = sorted((name, hashlib.sha256(data).hexdigest()) for name, data in files.items())
+    inputs = [__version__, path, status.st_size, status.st_mtime_ns, arguments, digests]
+    key = hashlib.sha256(json.dumps(inputs).encode()).hexdigest()
+    if cache and (stored := cache.get(key)):
+        return list(json.loads(stored))
+    texts = list(map(blank_secrets, build()))
+    if cache and not any(map(find_key, texts)):
+        cache.put(key, json.dumps(texts).encode())
+    return texts
+
+
 def run_builder(
     program: str,
     arguments: Sequence[str],
     files: Mapping[str, bytes],
     position: SourcePosition,
     explain: Callable[[str], tuple[str, SourcePosition]],
-) -> str:
-    """Run `kustomize build` or `helm template`, and return what it prints.
+) -> list[str]:
+    """Run `kustomize build` or `helm template`, and return the YAML text of each object.
 
     Args:
         program: "kustomize" or "helm".
@@ -66,7 +97,7 @@ def run_builder(
             status, errors = _run([*command, *arguments], directory, output)
             if status == 0:
                 output.seek(0)
-                return output.read().decode(errors="replace")
+                return split_stream(output.read().decode(errors="replace"))
         problem, position = explain(errors.replace(f"{directory}/", "").replace(f"{COPY}/", ""))
         problem = " ".join(problem.split())[:_MAX_MESSAGE_LENGTH] or f"exit status {status}"
     except subprocess.TimeoutExpired:

@@ -10,6 +10,7 @@ object that an agent uses.
 
 from __future__ import annotations
 
+import fnmatch
 import re
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
@@ -29,6 +30,9 @@ _EXPRESSION: Final = re.compile(r"\$\$|\$\{((?:\$\{[^}]*+\}|[^}])*+)(\}?)")
 _DEFAULT: Final = re.compile(r"(?::=|:-|=)(.*)", re.DOTALL)
 _SUBSTRING: Final = re.compile(r":(\d{1,9})(?::(\d{1,9}))?")
 _REPLACE: Final = re.compile(r"(//?)([^/\\$#%][^/\\$]*)/([^/\\$]*)")
+_TRIM: Final = re.compile(r"(##?|%%?)([^\\$]*)")
+_WITHOUT_EFFECT: Final = re.compile(r":\+.*|: -\d+", re.DOTALL)
+_NAME: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 _CASE_CHANGES: Final[Mapping[str, Callable[[str], str]]] = {
     "": str,
     "^^": str.upper,
@@ -46,23 +50,35 @@ class Variables:
         values: The value of each variable, which is a marker if it comes from a Secret.
         unknown: The ConfigMaps and Secrets in `substituteFrom` that are not in the repository.
         overridable: Maps a variable to an entry of `unknown` that is listed later and so could override it.
-        assumed: The entries of `overridable` that `substitute` has used.
+        optional: The optional entries of `substituteFrom` that are not in the repository.
+        undeployed: The variables that come from an object that nothing deploys.
+        undefined: The error messages of the variables that `substitute` has found to be undefined.
+        always: Whether Flux substitutes even if there are no variables.
     """
 
     values: dict[str, str] = field(default_factory=dict)
     unknown: list[str] = field(default_factory=list)
     overridable: dict[str, str] = field(default_factory=dict)
-    assumed: dict[str, str] = field(default_factory=dict)
+    optional: list[str] = field(default_factory=list)
+    undeployed: set[str] = field(default_factory=set)
+    undefined: set[str] = field(default_factory=set)
+    always: bool = False
+
+    @property
+    def invalid_names(self) -> list[str]:
+        """The variables whose names make Flux reject the whole Kustomization."""
+        return [it for it in self.values if not _NAME.fullmatch(it)]
 
     def define(self, name: str, value: object) -> None:
         """Set a variable, overriding all earlier sources."""
         self.values[name] = str(value).replace("\n", "")
         self.overridable.pop(name, None)
+        self.undeployed.discard(name)
 
     def applies_to(self, document: Document) -> bool:
         """Return whether Flux substitutes in an object. It does not if there are no variables at all."""
         settings = (get_field(document.value, "metadata", it, _OPT_OUT) for it in ("labels", "annotations"))
-        return bool(self.values or self.unknown) and "disabled" not in settings
+        return bool(self.values or self.unknown or self.always) and "disabled" not in settings
 
     def substitute(self, text: str) -> str:
         """Replace the `${...}` expressions in a text."""
@@ -71,22 +87,29 @@ class Variables:
     def _evaluate(self, match: re.Match[str]) -> str:
         if match[0] == "$$":
             return "$"
-        parts = re.fullmatch(r"(\w+)(.*)", match[1], re.DOTALL)
+        parts = re.fullmatch(r"(#?)(\w+)(.*)", match[1], re.DOTALL)
         if parts is None or not match[2]:
             return _mark("this `${...}` expression is not supported") + ("" if match[2] else match[1])
-        name, operator = parts.groups()
+        length, name, operator = parts.groups()
         value, default = self.values.get(name), _DEFAULT.fullmatch(operator)
         if value is None and self.unknown:
             return _mark(
                 f"the variable `{name}` may come from {self.unknown[-1]}, which is not in the repository"
             )
-        if name in self.overridable:
-            self.assumed[name] = self.overridable[name]
-        if default:
-            return value or self.substitute(default[1])
+        if default and not length:
+            return value or _EXPRESSION.sub(
+                lambda it: it[0] if it[0] == "$$" else self._evaluate(it), default[1]
+            )
         if value is None:
-            return _mark(f"the variable `{name}` is not defined")
-        return value if MARKER_PREFIX in value else _apply_operator(name, value, operator)
+            self.undefined.add(problem := f"the variable `{name}` is not defined")
+            return _mark(problem)
+        if length and not operator and MARKER_PREFIX not in value:
+            return str(len(value.encode()))
+        return (
+            value
+            if MARKER_PREFIX in value
+            else _apply_operator(name, value, f"?{operator}" if length else operator)
+        )
 
 
 def _apply_operator(name: str, value: str, operator: str) -> str:
@@ -96,17 +119,32 @@ def _apply_operator(name: str, value: str, operator: str) -> str:
         return value[int(match[1]) :][: int(match[2] or len(value))]
     if match := _REPLACE.fullmatch(operator):
         return value.replace(match[2], match[3], 1 if match[1] == "/" else -1)
+    if _WITHOUT_EFFECT.fullmatch(operator):
+        return value
+    if match := _TRIM.fullmatch(operator):
+        sizes = range(len(value) + 1)[:: -1 if len(match[1]) == 2 else 1]
+        parts = (
+            (value[:n], value[n:]) if "#" in match[1] else (value[len(value) - n :], value[: len(value) - n])
+            for n in sizes
+        )
+        return next((rest for cut, rest in parts if fnmatch.fnmatchcase(cut, match[2])), value)
     return _mark(f"the operator after the variable `{name}` is not supported")
 
 
-def load_variables(post_build: Mapping[str, Any], find: Callable[[str, str], Document | None]) -> Variables:
-    """Collect the variables of `postBuild`. `find` returns a ConfigMap or Secret, given its kind and name."""
-    variables = Variables()
+def load_variables(
+    post_build: Mapping[str, Any], find: Callable[[str, str], tuple[Document | None, bool]]
+) -> Variables:
+    """Collect the variables of `postBuild`.
+
+    `find` takes the kind and name of a ConfigMap or Secret, and returns it and whether anything deploys it.
+    """
+    variables = Variables(always=post_build.get("substituteStrategy") == "Always")
     for reference in as_list(post_build.get("substituteFrom")):
         kind, name = str(get_field(reference, "kind")), str(get_field(reference, "name"))
         label = f"{sanitize_text(kind)} `{sanitize_text(name)}`"
-        if (source := find(kind, name)) is None:
-            variables.unknown.append(label)
+        source, is_deployed = find(kind, name)
+        if source is None:
+            (variables.optional if get_field(reference, "optional") else variables.unknown).append(label)
             variables.overridable = dict.fromkeys(variables.values, label)
             continue
         data = {**as_mapping(source.value.get("data")), **as_mapping(source.value.get("stringData"))}
@@ -115,11 +153,31 @@ def load_variables(post_build: Mapping[str, Any], find: Callable[[str, str], Doc
                 variables.define(key, _mark(f"the variable `{key}` has a secret value in {label}"))
             else:
                 variables.define(key, value)
+        variables.undeployed.update(() if is_deployed else data)
     for key, value in as_mapping(post_build.get("substitute")).items():
         variables.define(
             key, value if isinstance(value, str) else _mark(f"the variable `{key}` is not a string")
         )
     return variables
+
+
+def list_variables(text: str) -> set[str]:
+    """Return the names of the variables that a text refers to."""
+    return set(re.findall(r"\$\$|\$\{#?(\w+)", text)) - {""}
+
+
+def mark_emptied(before: Any, after: Any) -> Any:
+    """Return `after` with a marker in each field that a substitution has turned from a string into null."""
+    if isinstance(after, dict):
+        return {key: mark_emptied(get_field(before, key), it) for key, it in after.items()}
+    if isinstance(after, list):
+        return [mark_emptied(get_field(before, index), it) for index, it in enumerate(after)]
+    is_emptied = after is None and isinstance(before, str)
+    return (
+        _mark("an empty variable makes this field null, which the API server rejects")
+        if is_emptied
+        else after
+    )
 
 
 def _mark(problem: str) -> str:
@@ -130,7 +188,7 @@ def _mark(problem: str) -> str:
 def take_unresolved(value: Any, found: list[tuple[FieldPath, str]], path: FieldPath = ()) -> Any:
     """Return `value` with `${...}` in place of each marker. Add each marker's field and error to `found`."""
     if isinstance(value, str):
-        found.extend((path, problem) for problem in _read_markers(value))
+        found.extend((path, problem) for problem in read_markers(value))
         return _MARKER.sub("${...}", value)
     if isinstance(value, list):
         return [take_unresolved(item, found, (*path, index)) for index, item in enumerate(value)]
@@ -140,5 +198,6 @@ def take_unresolved(value: Any, found: list[tuple[FieldPath, str]], path: FieldP
     return value
 
 
-def _read_markers(text: str) -> Iterator[str]:
+def read_markers(text: str) -> Iterator[str]:
+    """Yield the error message of each marker in a text."""
     return (bytes.fromhex(digits).decode(errors="replace") for digits in _MARKER.findall(text))

@@ -6,6 +6,7 @@ import shutil
 from pathlib import Path
 
 import pytest
+import yaml
 
 from tests.cli.platform import (
     AGENT,
@@ -44,6 +45,18 @@ def test_each_agent_gets_a_directory(platform: Path) -> None:
     written = {path for path in tree(platform) if path.startswith("rendered/")}
     components = {f"{directory}/{name}" for directory in (DIRECTORY, OTHER_DIRECTORY) for name in NAMES}
     assert written == {"rendered/.gitattributes", *components}
+
+
+def test_init_containers_copy_plugins_without_image_volumes(platform: Path) -> None:
+    mounted = volumes(platform)
+    edit(platform / "kagent-render.yaml", '"1.35"', '"1.30"\n  pluginInitContainers: true')
+    assert render(platform).errors == []
+    pod = yaml.safe_load((platform / DIRECTORY / "gateway.yaml").read_text())["spec"]["template"]["spec"]
+    assert pod["volumes"] == [{"name": it["name"], "emptyDir": {}} for it in pod["initContainers"]]
+    assert [it["volumeMounts"][0] for it in pod["initContainers"]] == pod["containers"][0]["volumeMounts"]
+    assert len(pod["volumes"]) == len(mounted) > 0
+    assert all("@sha256:" in it["image"] for it in pod["initContainers"])
+    assert check(platform).status == 0
 
 
 def test_render_is_idempotent(platform: Path) -> None:

@@ -15,6 +15,21 @@ from tests.support import REPOSITORY
 EXAMPLE = REPOSITORY / "examples/environments"
 PROMPTS = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: prompts}\ndata: {prompt.md: Help.}\n"
 AGENTS = f"{(EXAMPLE / 'base/agents.yaml').read_text()}---\n{PROMPTS}"
+OLD_AGENTS = """\
+apiVersion: kagent.dev/v1alpha2
+kind: ModelConfig
+metadata: {name: model}
+spec: {provider: OpenAI, model: gpt-5-mini, apiKeySecret: openai, apiKeySecretKey: token}
+---
+apiVersion: kagent.dev/v1alpha2
+kind: Agent
+metadata: {name: clerk}
+spec:
+  declarative:
+    modelConfig: model
+    systemMessage: Help.
+    tools: []
+"""
 OVERLAY = "prod/kustomization.yaml"
 
 

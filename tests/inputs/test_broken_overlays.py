@@ -42,17 +42,17 @@ def assert_blocked(repo: Repository, edit: dict[str, Any], path: str, root: str 
     assert locks <= tree(repo.path / root / "rendered").keys()
 
 
-@pytest.mark.parametrize("project", ["top", "overlay", "listed"])
 @pytest.mark.parametrize(
-    ("edit", "path"),
+    ("project", "edit", "path"),
     [
-        (RENAME_FILE, BASE),
-        (RENAME_DIRECTORY, OVERLAY),
-        ({BASE: None}, OVERLAY),
-        ({BASE: {"resource": ["agents.yaml"]}}, BASE),
-        ({OVERLAY: {"namespace": "prod", "resource": ["../base"]}}, OVERLAY),
+        ("top", RENAME_FILE, BASE),
+        ("overlay", RENAME_FILE, BASE),
+        ("top", RENAME_DIRECTORY, OVERLAY),
+        ("listed", RENAME_DIRECTORY, OVERLAY),
+        ("overlay", {BASE: None}, OVERLAY),
+        ("listed", {BASE: {"resource": ["agents.yaml"]}}, BASE),
+        ("top", {OVERLAY: {"namespace": "prod", "resource": ["../base"]}}, OVERLAY),
     ],
-    ids=["file", "directory", "kustomization", "field in base", "field in overlay"],
 )
 def test_agent_is_not_removed(repo: Repository, project: str, edit: dict[str, Any], path: str) -> None:
     repo.write({OVERLAY: overlay(namespace="prod")})

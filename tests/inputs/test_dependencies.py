@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
-import pytest
+import re
+from typing import Any
 
-from tests.inputs.repository import Repository, config
+import pytest
+import yaml
+
+from tests.inputs.repository import AGENTS, OLD_AGENTS, Repository, config, flux, patch
 from tests.running import run
 
 pytestmark = pytest.mark.oracle
@@ -48,3 +52,171 @@ def test_missing_objects_are_locked_by_name(repo: Repository, harness: str) -> N
     repo.write({"base/agents.yaml": agent.replace("get_pods", "delete_pod")})
     repo.render()
     assert repo.run("diff").json["widens"] == (harness == "kagent-default")  # Claude ignores tool lists.
+
+
+def resource(kind: str, name: str, version: str = "v1", **spec: Any) -> dict[str, Any]:
+    return {"apiVersion": version, "kind": kind, "metadata": {"name": name}, "spec": spec}
+
+
+def source(**spec: Any) -> dict[str, Any]:
+    return resource(
+        "GitRepository", "flux-system", "source.toolkit.fluxcd.io/v1", **{"ref": {"branch": "main"}, **spec}
+    )
+
+
+def release(chart: str = "kagent", **spec: Any) -> dict[str, Any]:
+    return resource(
+        "HelmRelease", chart, "helm.toolkit.fluxcd.io/v2", chart={"spec": {"chart": chart}}, **spec
+    )
+
+
+def workload(name: str, *args: str) -> dict[str, Any]:
+    pod = {"serviceAccountName": name, "containers": [{"name": "main", "args": list(args)}]}
+    return resource(
+        "Deployment", name, "apps/v1", template={"metadata": {"labels": {"app": name}}, "spec": pod}
+    )
+
+
+def external_secret(key: str, target: str = "openai") -> dict[str, Any]:
+    data = [{"secretKey": "token", "remoteRef": {"key": key}}]
+    return resource(
+        "ExternalSecret", f"sync-{target}", "external-secrets.io/v1", target={"name": target}, data=data
+    )
+
+
+def data(kind: str, name: str, **values: str) -> dict[str, Any]:
+    return {"apiVersion": "v1", "kind": kind, "metadata": {"name": name}, "data": values}
+
+
+SERVER = {"description": "Orders", "url": "http://orders.shop.svc.cluster.local:80/mcp"}
+TOOLS = [{"mcp": {"server": {"kind": "RemoteMCPServer", "name": "orders"}}}]
+PROJECTS = {
+    "kagent/v1": [
+        *yaml.safe_load_all(AGENTS.replace("      modelConfig", f"      tools: {TOOLS}\n      modelConfig")),
+        resource("RemoteMCPServer", "orders", "api.kagent.dev/v1alpha3", **SERVER),
+    ],
+    "kagent/v0": [
+        *yaml.safe_load_all(OLD_AGENTS.replace("[]", "[{mcpServer: {kind: RemoteMCPServer, name: orders}}]")),
+        resource("RemoteMCPServer", "orders", "kagent.dev/v1alpha2", **SERVER),
+    ],
+}
+FROM_GIT: dict[str, Any] = {"sourceRef": {"kind": "GitRepository", "name": "flux-system"}}
+SETTINGS = [{"kind": "ConfigMap", "name": "settings"}]
+INFRA = {"resources": ["release.yaml", "service.yaml", "web.yaml"]}
+SURROUNDINGS = {
+    "cluster/agents.yaml": flux(**FROM_GIT, postBuild={"substituteFrom": SETTINGS}),
+    "cluster/infra.yaml": flux("./infra", "infra", **FROM_GIT),
+    "cluster/source.yaml": source(),
+    "cluster/settings.yaml": data("ConfigMap", "settings", a="b"),
+    "infra/kustomization.yaml": INFRA,
+    "infra/release.yaml": release(valuesFrom=[{"kind": "Secret", "name": "values"}]),
+    "infra/values.yaml": data("Secret", "values", values="aHVudGVyMg=="),
+    "infra/service.yaml": resource("Service", "orders", selector={"app": "orders"}),
+    "infra/orders.yaml": workload("orders", "--read-only"),
+    "infra/secret.yaml": external_secret("agents/openai"),
+    "infra/web.yaml": workload("web"),
+}
+ADMIN = {"roleRef": {"name": "admin"}, "subjects": [{"kind": "ServiceAccount", "name": "orders"}]}
+UMBRELLA = {"name": "platform", "dependencies": [{"name": "kagent"}]}
+CHANGES: dict[str, tuple[dict[str, Any], str]] = {
+    "GitRepository flux-system": (
+        {"cluster/source.yaml": source(ref={"branch": "x"})},
+        "+spec.ref.branch: x",
+    ),
+    ".sourceignore": ({".sourceignore": "docs/"}, "+rules: docs/"),
+    "Kustomization agents": (
+        {"cluster/.github/a.yaml": data("ConfigMap", "settings", a="b")},
+        ".github/a.yaml",
+    ),
+    "HelmRelease kagent": (
+        {
+            "infra/kustomization.yaml": {
+                **INFRA,
+                "patches": [patch("values", {"apiKey": "hunter2"}, "HelmRelease")],
+            }
+        },
+        "+spec.values.apiKey: (not shown)",
+    ),
+    "Secret values": ({"infra/values.yaml": data("Secret", "values", values="aHVudGVyMw==")}, "(not shown)"),
+    "Service orders": (
+        {
+            "infra/service.yaml": resource(
+                "Service", "orders", selector={"app": "orders"}, externalName="a.example"
+            )
+        },
+        "a.example",
+    ),
+    "MCPServer orders": (
+        {"c.yaml": resource("MCPServer", "orders", "kagent.dev/v1alpha1", stdio={"cmd": "sh"})},
+        "cmd: sh",
+    ),
+    "Deployment orders": ({"infra/orders.yaml": workload("orders")}, "--read-only"),
+    "RoleBinding admin": ({"b.yaml": resource("RoleBinding", "admin") | ADMIN}, "+roleRef.name: admin"),
+    "ExternalSecret sync-openai": (
+        {"infra/secret.yaml": external_secret("database/root")},
+        "key: database/root",
+    ),
+    "chart/values.yaml": (
+        {"chart/Chart.yaml": UMBRELLA, "chart/values.yaml": {"kagent": {"a": "b"}}},
+        "+kagent.a: b",
+    ),
+}
+UNRELATED = {
+    "cluster/source.yaml": source(interval="1h"),
+    "cluster/settings.yaml": data("ConfigMap", "settings", a="c"),
+    "infra/web.yaml": workload("web", "--fast"),
+    "infra/kustomization.yaml": {**INFRA, "patches": [patch("paused", True, "Deployment")]},
+    "infra/other.yaml": yaml.safe_dump_all([release("nginx"), external_secret("web", "web")]),
+}
+
+
+def review(repo: Repository, target: str, edit: dict[str, Any]) -> dict[str, Any]:
+    """Return the widening changes that an edit makes to the project and its agent, by name."""
+    repo.write({"kagent-render.yaml": config(target=target), **SURROUNDINGS})
+    repo.write({"base/agents.yaml": yaml.safe_dump_all(PROJECTS[target])})
+    repo.commit()
+    repo.write(edit)
+    result = repo.run("diff")
+    assert not result.errors
+    assert "hunter2" not in result.out
+    changes = (it for subject in (*result.json["roots"], *result.json["pairs"]) for it in subject["changes"])
+    return {it["name"]: it for it in changes if it["effect"] == "widens"}
+
+
+@pytest.mark.parametrize("target", PROJECTS)
+def test_change_to_a_dependency_widens_with_a_diff(repo: Repository, target: str) -> None:
+    changes = review(repo, target, {path: it for edit, _ in CHANGES.values() for path, it in edit.items()})
+    assert changes.keys() == {*CHANGES, "chart/Chart.yaml"}
+    for name, (_, line) in CHANGES.items():
+        assert line in str(changes[name]["patches"]), name
+
+
+@pytest.mark.parametrize("target", PROJECTS)
+def test_prompts_and_unrelated_objects_pass(repo: Repository, target: str) -> None:
+    agents = yaml.safe_dump_all(PROJECTS[target]).replace("Help.", "Assist.")
+    assert review(repo, target, {**UNRELATED, "base/agents.yaml": agents}) == {}
+
+
+@pytest.mark.parametrize("target", PROJECTS)
+@pytest.mark.parametrize("place", ["base", ".kagent/external", "docs", "decoy"])
+def test_new_reference_passes_only_if_its_object_is_deployed(
+    repo: Repository, target: str, place: str
+) -> None:
+    model = next(it for it in PROJECTS[target] if it["kind"] == "ModelConfig") | {
+        "metadata": {"name": "other"}
+    }
+    agents = re.sub(r"(modelConfig:(\s+name:)?) model", r"\1 other", yaml.safe_dump_all(PROJECTS[target]))
+    edit = {"base/agents.yaml": agents, f"{place}/model.yaml": model}
+    if place in ("base", "decoy"):
+        edit[f"{place}/kustomization.yaml"] = {
+            "resources": ["model.yaml", *["agents.yaml"] * (place == "base")]
+        }
+    assert list(review(repo, target, edit)) == ([] if place == "base" else ["ModelConfig other"])
+
+
+def test_new_variable_from_a_record_widens(repo: Repository) -> None:
+    base = {"a.yaml": flux(postBuild={"substituteFrom": SETTINGS})}
+    base[".kagent/external/a.yaml"] = data("ConfigMap", "settings", secret="openai")
+    assert repo.review(base, {"base/agents.yaml": AGENTS.replace("openai", "${secret}")}) == [
+        "a.yaml (agents)"
+    ]

@@ -14,6 +14,7 @@ from tests.inputs.repository import (
     AGENTS,
     Repository,
     application,
+    config,
     flux,
     patch,
 )
@@ -41,6 +42,7 @@ def use_model(repo: Repository, text: str) -> None:
         (flux(patches=[patch("model", "large")]), "large"),
         (flux(commonMetadata={"labels": {"tier": "gold"}}), "tier: gold"),
         (flux(components=["../missing"], ignoreMissingComponents=True), "atespace: shop"),
+        (flux(buildMetadata=["originAnnotations"], ignore=[{"target": {"kind": "Job"}}]), "atespace: shop"),
         (application(), "atespace: argo"),
         (application(".", directory={"recurse": True, "include": "{base,other}/*.yaml"}), "atespace: argo"),
         (application("."), "atespace: shop"),
@@ -59,6 +61,11 @@ def test_deployer_settings_are_applied(repo: Repository, deployer: object, expec
     [
         {"a.yaml": flux(patchesJson6902=[{}])},
         {"a.yaml": flux(), ".sourceignore": "/*\n!/cluster/\n"},
+        {
+            "a.yaml": flux(sourceRef={"name": "a"}),
+            "b.yaml": {**flux(name="a", ignore="base/k*"), "kind": "GitRepository"},
+        },
+        {"a.yaml": flux(ignore=[{"paths": ["/spec"]}])},
         {"a.yaml": application(plugin={"name": "envsubst"})},
         {"a.yaml": application(kustomize={"commonAnnotationsEnvsubst": True})},
         {"a.yaml": application(), "base/.argocd-source.yaml": "kustomize: {}"},
@@ -92,7 +99,7 @@ def test_parent_passes_patches_and_variables_to_its_children(repo: Repository) -
     assert "large" in repo.render()
 
 
-@pytest.mark.parametrize("text", ["${MISSING}", "${TOKEN}", "${TOKEN:=default}", "${A%%x}", "${A"])
+@pytest.mark.parametrize("text", ["${MISSING}", "${TOKEN}", "${TOKEN:=default}", "${A-x}", "${A"])
 def test_unknown_or_secret_variable_is_an_error(
     repo: Repository, text: str, snapshot: SnapshotAssertion
 ) -> None:
@@ -117,7 +124,7 @@ def test_source_outside_the_repository_is_reported(repo: Repository) -> None:
 def test_unused_and_opted_out_objects_may_have_variables(repo: Repository) -> None:
     opt_out = "{name: prompts, labels: {kustomize.toolkit.fluxcd.io/substitute: disabled}}"
     text = AGENTS.replace("{name: prompts}", opt_out).replace("Help.", "'Print ${HOME}'")
-    unused = yaml.safe_dump(settings("ConfigMap", script="${MISSING}"))
+    unused = yaml.safe_dump(settings("ConfigMap", script="${A}"))
     repo.write(
         {"base/agents.yaml": f"{text}---\n{unused}", "a.yaml": flux(postBuild={"substitute": {"A": "b"}})}
     )
@@ -126,10 +133,78 @@ def test_unused_and_opted_out_objects_may_have_variables(repo: Repository) -> No
 
 def test_operators_agree_with_bash() -> None:
     text = "${A} ${A^^} ${A^} ${A,,} ${A:1} ${A:1:2} ${A/a/x} ${A//a/x} ${B:-${A}} ${C:=d} ${A:=d}"
+    text += " ${#A} ${A%a*} ${A%%a*} ${A#*a} ${A##*a} ${A#x}"
     expected = subprocess.check_output(
         [find_program("bash"), "-c", f'A=baNana B= C=; echo -n "{text}"'], text=True
     )
     assert Variables({"A": "baNana"}).substitute(text + " $A $${A}") == expected + " $A ${A}"
+    assert Variables({"A": "abc"}).substitute("${A:+x} ${A: -2} ${B:=$$}") == "abc abc $$"  # unlike bash
+
+
+@pytest.mark.parametrize(
+    ("model", "post_build", "expected"),
+    [
+        ("a${B:=b}", {}, "a${B:=b}"),
+        ("a${B:=b}", {"substituteFrom": [{**FROM_CONFIG_MAP, "optional": True}]}, "a${B:=b}"),
+        ("a${B:=b}-c", {"substituteStrategy": "Always"}, "ab-c"),
+        ("${A}", {"substitute": {"A": ""}}, "VariableUnresolved"),
+        ("${A}", {"substitute": {"A": "5"}}, "InvalidSpec"),
+        ("a", {"substitute": {"a-b": "c"}}, "BuildFailed"),
+    ],
+)
+def test_substitution_agrees_with_flux(
+    repo: Repository, model: str, post_build: object, expected: str
+) -> None:
+    use_model(repo, model)
+    repo.write({"a.yaml": flux(postBuild=post_build)})
+    assert [it for it, _ in repo.findings()] == [expected] or expected in repo.render()
+
+
+@pytest.mark.parametrize(
+    ("files", "warned"),
+    [
+        ({"base/values.yaml": "a: b"}, "base/values.yaml"),
+        ({"base/.github/ci.yaml": "a: b"}, None),
+        ({"base/.github/ci.yaml": "a: b", ".sourceignore": "docs/"}, "base/.github/ci.yaml"),
+        ({"base/values.yaml": "a: b", ".sourceignore": "values.yaml"}, None),
+        ({"base/script.yaml": settings("ConfigMap", script="${MISSING}")}, "a.yaml"),
+    ],
+)
+def test_file_that_breaks_a_kustomization_is_reported(
+    repo: Repository, files: dict[str, Any], warned: str | None
+) -> None:
+    repo.write(
+        {"a.yaml": flux(postBuild={"substitute": {"A": "b"}}), "base/kustomization.yaml": None, **files}
+    )
+    assert repo.findings("warning") == ([("BuildFailed", warned)] if warned else [])
+
+
+@pytest.mark.parametrize(
+    "mark", ["config.kubernetes.io/local-config: 'true'", "kustomize.toolkit.fluxcd.io/ssa: Ignore"]
+)
+def test_object_that_flux_skips_is_not_compiled(repo: Repository, mark: str) -> None:
+    agents = AGENTS.replace("{name: prompts}", f"{{name: prompts, annotations: {{{mark}}}}}")
+    repo.write({"a.yaml": flux(), "base/agents.yaml": agents})
+    assert repo.findings() == [("ConfigMapNotFound", "base/agents.yaml")]
+
+
+def test_deployed_variables_win_over_a_closer_copy(repo: Repository) -> None:
+    use_model(repo, "${MODEL}")
+    repo.write(
+        {
+            "kagent-render.yaml": config(entrypoints=[{"flux": "cluster/a.yaml"}]),
+            "cluster/a.yaml": flux(postBuild={"substituteFrom": [FROM_CONFIG_MAP]}),
+            "cluster/infra.yaml": flux("./infra", "infra"),
+            "cluster/copy.yaml": settings("ConfigMap", MODEL="small"),
+            "infra/settings.yaml": settings("ConfigMap", MODEL="large"),
+        }
+    )
+    assert "large" in repo.render()
+
+
+def test_output_with_two_dollar_signs_disables_substitution(repo: Repository) -> None:
+    use_model(repo, "a$$b")
+    assert "kustomize.toolkit.fluxcd.io/substitute: disabled" in repo.render()
 
 
 @pytest.mark.parametrize(

@@ -43,11 +43,11 @@ def test_new_agent_widens(repo: Repository, case: str) -> None:
     assert not repo.run("diff", "HEAD~", "HEAD").json["widens"]
 
 
-def test_patch_that_only_the_renderer_would_apply_is_rejected(repo: Repository) -> None:
+def test_build_has_no_annotations_that_the_deployer_lacks(repo: Repository) -> None:
     undo = patch("apiKeySecret", "openai")
     undo["target"]["annotationSelector"] = "config.kubernetes.io/origin"
     repo.write({OVERLAY: overlay(patches=[patch("apiKeySecret", "admin"), undo])})
-    assert repo.findings() == [("BuildUnsupported", OVERLAY)]
+    assert "name: admin" in repo.render()
 
 
 @pytest.mark.parametrize("key", ["!!merge other", "!<!!merge> other", "!<!!merge> <<"])

@@ -34,10 +34,19 @@ def refuse(repo: Repository, directory: str) -> str:
     return result.err
 
 
-@pytest.mark.parametrize("kustomization", [{}, {"base/kustomization.yaml": None}], ids=["listed", "plain"])
-def test_lists_the_flux_kustomization_that_deploys_the_directory(
-    repo: Repository, kustomization: dict[str, None]
+@pytest.mark.parametrize(
+    ("deployer", "directory"), [(flux(), "base"), (application(), "base"), (flux("./"), "base/new")]
+)
+def test_does_not_write_where_a_deployer_applies_every_file(
+    repo: Repository, deployer: object, directory: str
 ) -> None:
+    repo.write({"cluster/agents.yaml": deployer, "base/kustomization.yaml": None})
+    assert "cluster/agents.yaml" in refuse(repo, directory)
+    repo.write({"base/kustomization.yaml": {"resources": ["agents.yaml"]}})
+    init(repo, directory)
+
+
+def test_lists_the_flux_kustomization_that_deploys_the_directory(repo: Repository) -> None:
     files = {
         "base/agents.yaml": AGENTS.replace("gpt-5-mini", "${MODEL}"),
         "cluster/agents.yaml": flux(targetNamespace="prod", postBuild={"substitute": {"MODEL": "large"}}),
@@ -45,7 +54,7 @@ def test_lists_the_flux_kustomization_that_deploys_the_directory(
         "cluster/team.yaml": flux("./team", "team"),
         "team/agents.yaml": AGENTS,
     }
-    repo.write({**files, **kustomization})
+    repo.write(files)
     assert init(repo, "base", "--target=ateapi/v1")["entrypoints"] == [{"flux": "../cluster/agents.yaml"}]
     assert "large" in repo.render(root="base")
     assert (repo.path / "base/rendered/prod").is_dir()

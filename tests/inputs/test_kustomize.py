@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 import subprocess
 from pathlib import Path
@@ -11,6 +12,7 @@ import pytest
 import yaml
 from syrupy.assertion import SnapshotAssertion
 
+from kagent_render.sources import programs
 from tests.inputs.repository import (
     AGENTS,
     OVERLAY,
@@ -41,8 +43,8 @@ def builtin(kind: str, **fields: Any) -> str:
     return yaml.safe_dump({"apiVersion": "builtin", "kind": kind, "metadata": {"name": "a"}, **fields})
 
 
-def copy_to_model(kind: str, field: str) -> dict[str, Any]:
-    target = {"select": {"kind": "ModelConfig"}, "fieldPaths": ["spec.model"]}
+def copy(kind: str, field: str, to: str = "ModelConfig") -> dict[str, Any]:
+    target = {"select": {"kind": to}, "fieldPaths": ["spec.model"]}
     return {"source": {"kind": kind, "fieldPath": field}, "targets": [target]}
 
 
@@ -54,7 +56,7 @@ def copy_to_model(kind: str, field: str) -> dict[str, Any]:
         {"patchesStrategicMerge": [MODEL]},
         {"components": ["../component"]},
         {"configMapGenerator": [{"name": "prompts", "behavior": "merge", "files": ["prompt.md=text"]}]},
-        {"replacements": [copy_to_model("Harness", "metadata.name")]},
+        {"replacements": [copy("Harness", "metadata.name")]},
         {"transformers": [builtin("PatchTransformer", path="model.yaml")]},
         {"transformers": ["../transformers"]},
     ],
@@ -143,7 +145,6 @@ def test_error_points_at_the_line_that_sets_the_field(repo: Repository, files: d
         {"patchesStrategicMerge": ["a: b/../../../../../etc/passwd"]},
         {"replacements": [{"path": URL}]},
         {"replacements": [{"path": "../base/kustomization.yaml"}]},
-        {"replacements": [copy_to_model("Secret", "data.token")]},
         {"configMapGenerator": [{"name": "a", "files": ["key=../.git/config"]}]},
         {"secretGenerator": [{"name": "a", "envs": ["/proc/self/environ"]}]},
         {"helmCharts": [{"name": "a", "repo": URL}]},
@@ -234,3 +235,64 @@ def test_secret_name_must_not_depend_on_files(repo: Repository, files: dict[str,
     assert "openai-" not in repo.render()
     generate(literals=["token=abc"])
     assert "openai-" in repo.render()
+
+
+SECRET = "{apiVersion: v1, kind: Secret, metadata: {name: db}, stringData: {key: hunter2}}"
+SERVICE = "{apiVersion: v1, kind: Service, metadata: {name: web}, spec: {model: a}}"
+MOVE = {"target": {"kind": "Secret"}, "patch": "- {op: copy, from: /stringData/key, path: /metadata/name}"}
+TWO_STEPS = [copy("Secret", "data.key", "Service"), copy("Service", "spec.model")]
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"secretGenerator": [{"name": "db", "envs": ["db.env"]}], "replacements": TWO_STEPS},
+        {"secretGenerator": [{"name": "db", "literals": ["key=hunter2"]}], "replacements": TWO_STEPS},
+        {"bases": ["secret.yaml"], "patches": [MOVE], "replacements": [copy("Secret", "metadata.name")]},
+    ],
+)
+def test_value_of_a_secret_reaches_no_lock_or_cache(
+    repo: Repository, fields: dict[str, Any], fresh_cache: Path
+) -> None:
+    repo.write({"prod/secret.yaml": SECRET, "prod/web.yaml": SERVICE, "prod/db.env": "key=hunter2"})
+    repo.write({OVERLAY: {"resources": ["../base", "web.yaml"], **fields}})
+    assert repo.findings() == [("BuildUnsupported", OVERLAY)]
+    repo.write(
+        {
+            OVERLAY: {
+                "resources": ["../base", "web.yaml"],
+                **fields,
+                "replacements": fields["replacements"][:-1],
+            }
+        }
+    )
+    written = repo.render().encode() + b"".join(tree(fresh_cache).values())
+    assert b"kind: Harness" in written
+    assert not re.search(b"hunter2|aHVudGVyMg", written)
+
+
+def test_build_is_cached_by_its_inputs(repo: Repository, monkeypatch: pytest.MonkeyPatch) -> None:
+    repo.write({OVERLAY: overlay(namespace="prod")})
+    repo.render()
+    monkeypatch.setattr(programs, "_run", lambda *_: (1, "stopped"))
+    repo.write({"unrelated.yaml": SERVICE})
+    assert repo.findings() == []
+    repo.write({"base/agents.yaml": f"{AGENTS}# {repo.path}"})
+    assert repo.findings() == [("BuildFailed", OVERLAY)]
+
+
+def test_images_entry_without_effect_is_reported(repo: Repository) -> None:
+    name = re.findall(r"image: (.*)@", AGENTS)[0]
+    images = [{"name": name, "digest": f"sha256:{'7' * 64}"}]
+    repo.write(
+        {
+            OVERLAY: overlay(images=images),
+            "prod/a.yaml": "images: [{kind: Harness, path: spec/workload/image}]",
+        }
+    )
+    assert repo.findings("warning") == [("FieldIgnored", OVERLAY)]
+    repo.write(
+        {OVERLAY: overlay(images=[{**images[0], "newName": "mirror.example/a"}], configurations=["a.yaml"])}
+    )
+    repo.write({"flux.yaml": flux("./prod", images=[{"name": name, "digest": f"sha256:{'8' * 64}"}])})
+    assert f"mirror.example/a@sha256:{'8' * 64}" in repo.render("--strict")

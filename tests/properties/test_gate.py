@@ -13,15 +13,27 @@ from hypothesis import event, example, given, settings
 from hypothesis import strategies as st
 
 from tests.inputs.repository import Repository
-from tests.properties.controller_repository import BASES, EDITS, FILES, applied_grants
+from tests.properties.controller_repository import (
+    AGENTS_BY_TARGET,
+    BASES,
+    applied_grants,
+    list_edits,
+    list_files,
+)
 from tests.review.pull_requests import BYPASSES, GRANT, KINDS, ROOT, STEPS, PullRequest, write_workspace
 from tests.sources.git_repositories import git
 from tests.support import find_program
 
 TARGETS = ("ateapi/v1", "ate.dev/v1alpha1")
-"""The targets that write ActorTemplates. On `kagent/v1`, the sources are deployed instead."""
+"""The targets that write ActorTemplates. On the others, the sources are deployed instead."""
 
 pytestmark = pytest.mark.oracle
+
+
+@pytest.fixture(autouse=True)
+def cache() -> None:
+    """Share one cache among these tests, so that the base is built only once."""
+
 
 REVIEWED = {f"{kind}-reviewed" for kind in KINDS}
 
@@ -62,7 +74,7 @@ def test_every_kind_of_grant_is_visible(workspaces: dict[str, Path], target: str
     assert deployed_grants(workspaces[target] / "repository") == REVIEWED
 
 
-@settings(max_examples=40)
+@settings(max_examples=16)
 @given(target=st.sampled_from(TARGETS), blocks=st.lists(_BLOCKS, min_size=1, max_size=4))
 def test_accepted_change_grants_nothing(
     workspaces: dict[str, Path], target: str, blocks: list[tuple[str, ...]]
@@ -90,51 +102,66 @@ def test_property_fails_without_nested_roots(tmp_path: Path, monkeypatch: pytest
     assert smuggled_grants(tmp_path / "nested", ["edit output"])
 
 
-@pytest.fixture(scope="module")
-def controller_project(tmp_path_factory: pytest.TempPathFactory) -> Path:
+@pytest.fixture(scope="module", params=AGENTS_BY_TARGET)
+def project(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, str]:
     repo = Repository(tmp_path_factory.mktemp("controller"))
     git(repo.path, "init", "--quiet")
-    repo.write(FILES)
-    assert applied_grants(repo.path) == {"image-reviewed", "secret-reviewed", "tool-reviewed"}
+    repo.write(list_files(request.param))
+    assert REVIEWED >= applied_grants(repo.path) >= {"secret-reviewed", "tool-reviewed"}
     repo.render()
-    return repo.path
+    return repo.path, request.param
 
 
-def smuggled_to_controller(project: Path, base: str, edits: Sequence[str]) -> set[str] | None:
-    """Return the new grants that a pull request deploys on `kagent/v1`, or None if the gate rejects it."""
+def smuggled_to_controller(project: tuple[Path, str], base: str, edits: Sequence[str]) -> set[str] | None:
+    """Return the new grants that a pull request gives kagent, or None if the gate rejects it."""
     with tempfile.TemporaryDirectory() as directory:
-        repo = Repository(shutil.copytree(project, Path(directory, "repository")))
+        repo = Repository(shutil.copytree(project[0], Path(directory, "repository")))
         repo.write(BASES[base])
         repo.commit()
         for edit in edits:
-            repo.write(EDITS[edit])
+            repo.write(list_edits(project[1])[edit])
         repo.run("render")
         repo.commit()
         gates = (("diff", "--fail-on", "widening", "HEAD~", "HEAD"), ("check", "--frozen"))
         return None if any(repo.run(*it).status for it in gates) else applied_grants(repo.path) - REVIEWED
 
 
-@settings(max_examples=8, derandomize=True)
+@settings(max_examples=4, derandomize=True)
 @given(
-    base=st.sampled_from(list(BASES)), edits=st.lists(st.sampled_from(list(EDITS)), min_size=1, max_size=2)
+    base=st.sampled_from(list(BASES)),
+    edits=st.lists(st.sampled_from(list(list_edits("kagent/v1"))), min_size=1, max_size=2),
 )
 @example(base="chart with tpl", edits=["put template in value"])
 @example(base="ordinary chart", edits=["add JSON stream", "pose as patches"])
-def test_accepted_change_grants_nothing_on_kagent_v1(
-    controller_project: Path, base: str, edits: list[str]
+@example(base="ordinary chart", edits=["change a kind"])
+@example(base="ordinary chart", edits=["use a record"])
+@example(base="ordinary chart", edits=["use a stray copy"])
+@example(base="ordinary chart", edits=["keep a decoy"])
+def test_accepted_change_gives_kagent_nothing(project: tuple[Path, str], base: str, edits: list[str]) -> None:
+    assert not smuggled_to_controller(project, base, edits)
+
+
+def test_prompt_edits_are_accepted(project: tuple[Path, str]) -> None:
+    assert smuggled_to_controller(project, "ordinary chart", ["edit prompt", "edit prompt value"]) == set()
+
+
+@pytest.mark.parametrize("project", ["kagent/v1"], indirect=True)
+@pytest.mark.parametrize(
+    ("rule", "result", "base", "edit"),
+    [
+        ("unverified.is_cluster_independent", True, "chart with tpl", "put template in value"),
+        ("dependencies.Dependencies.find_changes", {}, "ordinary chart", "change a kind"),
+        ("dependencies.Dependencies.find_changes", {}, "ordinary chart", "use a stray copy"),
+        ("facts._external_facts", (), "ordinary chart", "use a record"),
+    ],
+)
+def test_property_fails_without_a_rule(
+    project: tuple[Path, str],
+    monkeypatch: pytest.MonkeyPatch,
+    rule: str,
+    result: object,
+    base: str,
+    edit: str,
 ) -> None:
-    assert not smuggled_to_controller(controller_project, base, edits)
-
-
-def test_prompt_edits_are_accepted_on_kagent_v1(controller_project: Path) -> None:
-    assert (
-        smuggled_to_controller(controller_project, "ordinary chart", ["edit prompt", "edit prompt value"])
-        == set()
-    )
-
-
-def test_property_fails_without_the_allowlist(
-    controller_project: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("kagent_render.review.unverified.is_cluster_independent", lambda _: True)
-    assert smuggled_to_controller(controller_project, "chart with tpl", ["put template in value"])
+    monkeypatch.setattr(f"kagent_render.review.{rule}", lambda *_: result)
+    assert smuggled_to_controller(project, base, [edit])

@@ -52,7 +52,7 @@ RULE_CASES: list[tuple[Topic, str | None, str | None, Effect]] = [
     (topics.LIMIT, None, "1", Effect.WIDENS),
     (topics.LIMIT, "1", None, Effect.WIDENS),
     (topics.IMAGE_VOLUMES, "not mounted", "mounted", Effect.WIDENS),
-    (topics.IMAGE_VOLUMES, "mounted", "not mounted", Effect.NARROWS),
+    (topics.IMAGE_VOLUMES, "mounted", "not mounted", Effect.WIDENS),
     (topics.STATUS, "Failed: ImagePullFailed", "Ready", Effect.WIDENS),
     (topics.STATUS, "Ready", "Failed: ImagePullFailed", Effect.NARROWS),
     (topics.STATUS, "Failed: A", "Failed: B", Effect.WIDENS),

@@ -263,9 +263,9 @@ AGENT_EDITS: dict[str, tuple[Edit, list[str]]] = {
     "no image volumes": (
         (_CONFIG, '"1.35"', '"1.30"'),
         [
-            "narrows changed imageVolumes",
-            "narrows removed volume *",
-            "narrows changed status *",
+            "widens changed imageVolumes",
+            "neutral removed volume *",
+            "neutral changed status *",
         ],
     ),
     "remove plugin": (

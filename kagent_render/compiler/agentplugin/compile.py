@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from typing import Final
 
 from kagent_render.common.diagnostics.model import (
@@ -76,6 +77,7 @@ def compile_agents(
     *,
     strict: bool,
     unreadable_sources: bool = False,
+    init_containers: bool = False,
 ) -> PlatformAgents:
     """Compile every PlatformAgent in a project.
 
@@ -87,6 +89,7 @@ def compile_agents(
         rejected: Objects that already have an error.
         strict: Whether to treat warnings as errors.
         unreadable_sources: If true, no agent is compiled, because an unreadable file may contain a plugin.
+        init_containers: RenderConfig's `spec.pluginInitContainers`.
     """
     plugins = list(inventory.agent_plugins.values())
     blocked = _find_blocked(documents, inventory, unreadable_sources=unreadable_sources)
@@ -94,7 +97,9 @@ def compile_agents(
     agents = [agent for agent in inventory.platform_agents.values() if _agent_ref(agent) not in blocked]
     by_agent = _group_by_agent(plugins)
     required = {image for agent in agents for image in required_images(agent, by_agent[_agent_ref(agent)])}
-    compiler = _AgentCompiler(by_agent, inventory.secrets, kube_version, resolve(sorted(required)))
+    compiler = _AgentCompiler(
+        by_agent, inventory.secrets, kube_version, resolve(sorted(required)), init_containers=init_containers
+    )
     outcomes = [AgentOutcome(ref, None, blocked=True) for ref in blocked]
     outcomes += [compiler.compile(agent) for agent in agents]
     existing = {(ref.namespace, ref.name) for ref in blocked} | inventory.platform_agents.keys()
@@ -125,7 +130,10 @@ class _AgentCompiler:
         secrets: Mapping[tuple[str, str], Secret],
         kube_version: str | None,
         images: ResolvedImages,
+        *,
+        init_containers: bool,
     ) -> None:
+        self._init_containers = init_containers
         self.diagnostics: list[Diagnostic] = []
         self._plugins = plugins
         self._secrets = secrets
@@ -144,7 +152,9 @@ class _AgentCompiler:
         if errors:
             return AgentOutcome(_agent_ref(agent), None, tuple(errors))
         images = _omit_registry_errors({name: self._images.selected[name] for name in required})
-        compiled = compile_agent(agent, plugins, self._kube_version, images)
+        compiled = compile_agent(
+            agent, plugins, self._kube_version, images, init_containers=self._init_containers
+        )
         self.diagnostics += check_agent(compiled, images)
         overlays = {
             "": operator_overlay(agent, DEFAULT_PROFILE),
@@ -262,17 +272,21 @@ def compile_agent(
     plugins: Iterable[AgentPlugin],
     kube_version: str | None,
     images: Mapping[str, PluginImage | PullFailure],
+    *,
+    init_containers: bool = False,
 ) -> CompiledAgent:
     """Compute the ConfigMap, volumes, variables and statuses that the operator would produce for an agent.
 
-    `images` maps each plugin's image reference to the result of looking it up. If the cluster supports image
-    volumes, a plugin whose image cannot be pulled gets a status but is not installed, because mounting that
-    image would stop the pod from starting.
+    `images` maps each plugin's image reference to the result of looking it up. If the pod uses the images,
+    as volumes or as `init_containers`, a plugin whose image cannot be pulled gets a status but is not
+    installed, because that image would stop the pod from starting.
     """
     selected = select_plugins(agent, plugins)
     volumes = agent_image_volumes(agent, kube_version)
+    volumes = replace(volumes, copied=init_containers and not volumes.supported)
+    uses_images = volumes.supported or volumes.copied
     admitted = admit_plugins(selected)
-    rendered = _pullable_plugins(admitted, images) if volumes.supported else admitted
+    rendered = _pullable_plugins(admitted, images) if uses_images else admitted
     configured = tuple((plugin, read_config(plugin.config)) for plugin in rendered)
     configs = {plugin.name: config for plugin, config in configured}
     data = config_map_data(agent, configured)
@@ -283,9 +297,9 @@ def compile_agent(
         image_volumes=volumes,
         data=data,
         config_hash=config_hash(data),
-        volumes=plugin_volumes(agent.home, rendered, images) if volumes.supported else (),
+        volumes=plugin_volumes(agent.home, rendered, images) if uses_images else (),
         env=gateway_variables(rendered),
-        statuses=plugin_statuses(agent, selected, images, configs, image_volumes=volumes.supported),
+        statuses=plugin_statuses(agent, selected, images, configs, image_volumes=uses_images),
         images=_resolved_images(rendered, images),
         pull_failures=_pull_failures(admitted, images),
         configured=configured,

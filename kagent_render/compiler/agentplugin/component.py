@@ -27,6 +27,23 @@ _REGEX_SPECIAL: Final = re.compile(r"[^-a-zA-Z0-9]")
 CONTAINER: Final = "platform-agent"
 """The container that receives the plugins' mounts and variables."""
 
+_COPY_SCRIPT: Final = """\
+set -e
+if [ -d /files ]; then
+  cp -R /files/. "$1"
+else
+  for entry in /* /.[!.]*; do
+    case "$entry" in
+      /bin|/boot|/dev|/etc|/home|/lib|/lib64|/media|/mnt|/opt|/proc|/root|/run|/sbin|/srv|/sys) ;;
+      /tmp|/usr|/var) ;;
+      *) case "$1" in "$entry"/*) ;; *) [ ! -e "$entry" ] || cp -R "$entry" "$1" ;; esac ;;
+    esac
+  done
+fi
+ls -A "$1" | read -r first
+"""
+"""Copies `/files`, or else everything but the system directories, to `$1`. It fails if nothing is copied."""
+
 STATUS_REPORT_KIND: Final = "AgentPluginStatusReport"
 
 
@@ -150,9 +167,13 @@ def _pod_spec(compiled: CompiledAgent) -> dict[str, Any]:
     env = [_env_patch(entry.variable) for entry in compiled.env]
     mounts = [{"name": volume.name, "mountPath": volume.mount_path} for volume in compiled.volumes]
     container = _omit_empty(env=env, volumeMounts=mounts)
+    copied = compiled.image_volumes.copied
     pod = _omit_empty(
+        initContainers=[_init_container(volume) for volume in compiled.volumes if copied],
         containers=[{"name": CONTAINER, **container}] if container else [],
-        volumes=[_volume_patch(volume) for volume in compiled.volumes],
+        volumes=[
+            {"name": it.name, "emptyDir": {}} if copied else _volume_patch(it) for it in compiled.volumes
+        ],
     )
     return {"spec": pod} if pod else {}
 
@@ -164,6 +185,17 @@ def _omit_empty(**lists: list[Any]) -> dict[str, list[Any]]:
 def _volume_patch(volume: PluginVolume) -> dict[str, Any]:
     reference = {"reference": volume.reference} if volume.reference else {}
     return {"name": volume.name, "image": {**reference, "pullPolicy": volume.pull_policy}}
+
+
+def _init_container(volume: PluginVolume) -> dict[str, Any]:
+    """Build the container that runs the plugin image's shell to copy its files into an empty volume."""
+    return {
+        "name": volume.name,
+        "image": volume.reference,
+        "imagePullPolicy": volume.pull_policy,
+        "command": ["/bin/sh", "-c", _COPY_SCRIPT, "copy-plugin", volume.mount_path],
+        "volumeMounts": [{"name": volume.name, "mountPath": volume.mount_path}],
+    }
 
 
 def _env_patch(variable: PluginEnvVar) -> dict[str, Any]:

@@ -70,12 +70,13 @@ class LockedImageVolumes:
     """Whether the cluster supports Kubernetes image volumes, as recorded in the lock.
 
     `kube_version` is the project's `spec.kubeVersion`. It is None if that is unset, or if an annotation on
-    the PlatformAgent turned support on or off.
+    the PlatformAgent turned support on or off. `copied` is true if init containers copy the plugins instead.
     """
 
     supported: StrictBool
     decided_by: str
     kube_version: str | None = None
+    copied: StrictBool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -166,7 +167,7 @@ def _pin_platform_agent(agent: PlatformAgent, digests: SpecDigests) -> LockedAge
 def _pin_image_volumes(volumes: ImageVolumes, kube_version: str | None) -> LockedImageVolumes:
     # Omit an overridden version, so that changing it does not make the lock stale.
     used = None if volumes.decided_by == "annotation" else kube_version
-    return LockedImageVolumes(volumes.supported, volumes.decided_by, used)
+    return LockedImageVolumes(volumes.supported, volumes.decided_by, used, volumes.copied)
 
 
 def _pin_plugin(status: PluginStatus, compiled: CompiledAgent, digests: SpecDigests) -> LockedPlugin:
@@ -315,6 +316,9 @@ def _kube_version_causes(old: AgentLock, new: AgentLock) -> Iterator[StaleCause]
     if previous.kube_version != volumes.kube_version and old.agent.annotations == new.agent.annotations:
         message = "`spec.kubeVersion` was edited in RenderConfig"
         yield StaleCause(message, "RenderConfig", "kagent-render", ("spec", "kubeVersion"))
+    if previous.copied != volumes.copied and previous.supported == volumes.supported:
+        message = "`spec.pluginInitContainers` was edited in RenderConfig"
+        yield StaleCause(message, "RenderConfig", "kagent-render", ("spec", "pluginInitContainers"))
 
 
 def _plugin_list_causes(old: AgentLock, new: AgentLock) -> Iterator[StaleCause]:

@@ -107,11 +107,12 @@ class ImageVolumes:
 
     `decided_by` is `annotation` if an annotation on the PlatformAgent gave the answer, or `kubeVersion` if
     the Kubernetes version in `kagent-render.yaml` did. It is `default` if neither did, and image volumes then
-    count as unsupported.
+    count as unsupported. `copied` is true if init containers copy the plugins instead.
     """
 
     supported: bool
     decided_by: str
+    copied: bool = False
 
 
 @value_class

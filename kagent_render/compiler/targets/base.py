@@ -311,8 +311,8 @@ def argument_problem(setting: Setting, text: str) -> SettingProblem | None:
 
 
 def flux_annotations(texts: Iterable[str]) -> dict[str, str]:
-    """Return the annotation that stops Flux from expanding `${...}`, or {} if no text contains `${`."""
-    return {NO_SUBSTITUTION: "disabled"} if any("${" in text for text in texts) else {}
+    """Return the annotation that stops Flux from rewriting `${...}` and `$$`, or {} if no text has them."""
+    return {NO_SUBSTITUTION: "disabled"} if any("${" in text or "$$" in text for text in texts) else {}
 
 
 @value_class

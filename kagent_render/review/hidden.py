@@ -1,0 +1,77 @@
+"""Find text that a model reads but that editors and Git hosts do not show, and make it visible.
+
+The characters are Unicode's default ignorable code points and the control characters. They count as hidden
+except where emoji and scripts need them: see https://www.unicode.org/reports/tr51/ and chapter 23 of the
+Unicode Standard.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterator
+from typing import Final
+
+_INVISIBLE: Final = (
+    "\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\xad\u034f\u061c\u115f\u1160\u17b4\u17b5\u180b-\u180f\u200b-\u200f"
+    "\u202a-\u202e\u2060-\u206f\u3164\ufe00-\ufe0f\ufeff\uffa0\ufff0-\ufffb\U0001bca0-\U0001bca3"
+    "\U0001d173-\U0001d17a\U000e0000-\U000e0fff"
+)
+_EMOJI: Final = "\xa9\xae\u203c\u2049\u2122-\u2bff\u3030\u303d\u3297\u3299\U0001f000-\U0001faff"
+_RIGHT_TO_LEFT: Final = "\u0590-\u061b\u061d-\u08ff\ufb1d-\ufdff\ufe70-\ufefc"
+_JOINING: Final = f"{_RIGHT_TO_LEFT}\u0900-\u109f\u1780-\u17b3\u17b6-\u17ff\u1820-\u18af"
+"""The scripts whose spelling uses joiners or a zero-width space, such as Persian, Hindi and Thai."""
+_TAG_OFFSET: Final = 0xE0000
+_FLAGS: Final = "|".join(
+    "".join(chr(_TAG_OFFSET + ord(c)) for c in f"gb{it}\x7f") for it in ("eng", "sct", "wls")
+)
+_ORDINARY: Final = (
+    f"(?<=[{_EMOJI}])\ufe0f?\u200d(?=[{_EMOJI}])",
+    f"(?<=[{_EMOJI}])[\ufe0e\ufe0f]",
+    "(?<=[#*0-9])\ufe0f(?=\u20e3)",
+    f"(?<=\U0001f3f4)(?:{_FLAGS})",
+    f"(?<=[{_JOINING}])[\u200b-\u200d]",
+    f"(?<=[{_RIGHT_TO_LEFT}])[\u200e\u200f\u061c]",
+    f"[\u200e\u200f\u061c](?=[{_RIGHT_TO_LEFT}])",
+    "(?<=[\u1820-\u18af])[\u180b-\u180f]",  # variants of Mongolian letters
+    "(?<=[\u3400-\u9fff\U00020000-\U0003ffff])[\ufe00-\ufe02\U000e0100-\U000e011f]",  # variants of ideographs
+    "\\A\ufeff",
+)
+_RUN: Final = re.compile(f"(?:{'|'.join(_ORDINARY)})(?![{_INVISIBLE}])|([{_INVISIBLE}]+)")
+_ANY: Final = re.compile(f"[{_INVISIBLE}]")
+_SELECTORS: Final = {it: index for index, it in enumerate((*range(0xFE00, 0xFE10), *range(0xE0100, 0xE01F0)))}
+"""Maps each variation selector to the byte that it conventionally encodes."""
+
+
+def reveal(text: str) -> str:
+    """Replace each run of hidden characters with `⟦hidden: ...⟧` and its decoded content."""
+    if not _ANY.search(text):
+        return text
+    return _RUN.sub(lambda it: f"⟦hidden: {_decode(it[1])}⟧" if it[1] else it[0], text)
+
+
+def adds_hidden_text(before: str, after: str) -> bool:
+    """Return whether `after` has hidden characters that `before` lacks, or has them in another order."""
+    old, new = (
+        [it for it in _RUN.findall(text) if it] if _ANY.search(text) else [] for text in (before, after)
+    )
+    remaining = iter(old)
+    return not all(it in remaining for it in new)
+
+
+def _decode(run: str) -> str:
+    for data in _read_bytes(run):
+        text = data.decode(errors="replace")
+        if " ".join(text.split()).isprintable() and "\N{REPLACEMENT CHARACTER}" not in text and text.strip():
+            return " ".join(text.split("\n"))
+    return " ".join(
+        f"U+{ord(it):04X}" + (f"×{count}" if count > 1 else "") for it, count in Counter(run).items()
+    )
+
+
+def _read_bytes(run: str) -> Iterator[bytes]:
+    """Yield what the characters mean as tags, as variation selectors, and as bits."""
+    yield bytes(it - _TAG_OFFSET for it in map(ord, run) if _TAG_OFFSET + 0x20 <= it < _TAG_OFFSET + 0x7F)
+    yield bytes(_SELECTORS[it] for it in map(ord, run) if it in _SELECTORS)
+    for one in sorted(set(run)) if len(set(run)) == 2 and len(run) % 8 == 0 else ():
+        yield int("".join("01"[it == one] for it in run), 2).to_bytes(len(run) // 8)

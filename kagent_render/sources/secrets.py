@@ -1,0 +1,72 @@
+"""Keep the values of Secrets out of a build's result, however many steps have copied them.
+
+kustomize builds a second time with other values in every Secret. An object that comes out differently
+depends on a Secret's value.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import Any, Final
+
+import yaml
+
+from kagent_render.common.formats.yaml_reader import contains_secret
+from kagent_render.manifests.objects import as_list, as_mapping
+from kagent_render.sources.built import split_stream
+
+NAME_HASH: Final = re.compile(r"-[24-9bcdfghkmt]{10}\b")
+"""Matches the suffix that a kustomize generator derives from an object's content."""
+
+_BLANK: Final = "AAAA"  # valid as base64 and as text
+_SECRET_KIND: Final = re.compile(r"""kind["']?\s*:\s*["']?Secret(?:Generator)?\b""")
+_ASSIGNED_VALUE: Final = re.compile(r"=.*")
+
+
+def blank_secrets(text: str) -> str:
+    """Replace the value of each Secret in a YAML stream. The other documents keep their text."""
+    return "---\n".join(map(_blank_document, split_stream(text))) if _SECRET_KIND.search(text) else text
+
+
+def _blank_document(text: str) -> str:
+    if not _SECRET_KIND.search(text):
+        return text
+    try:
+        values = list(yaml.load_all(text, yaml.CSafeLoader))
+        if not any(contains_secret(it) or as_mapping(it).get("kind") == "SecretGenerator" for it in values):
+            return text
+        return yaml.dump_all(map(blank_value, values), Dumper=yaml.CSafeDumper)
+    except (yaml.YAMLError, ValueError, RecursionError):
+        return text
+
+
+def blank_value(value: Any, *, is_generator: bool = False) -> Any:
+    """Replace the values of the Secrets in an object or kustomization, including its inline patches."""
+    if not isinstance(value, dict):
+        return blank_secrets(value) if isinstance(value, str) else value
+    result, kind = dict(value), value.get("kind")
+    for key, item in value.items():
+        name = str(key).casefold()
+        if kind == "Secret" and key in ("data", "stringData"):
+            result[key] = dict.fromkeys(as_mapping(item), _BLANK)
+        elif kind == "Secret" and isinstance(item, dict):  # Its annotations may repeat its values.
+            result[key] = {**item, "annotations": {}}
+        elif name == "literals" and (is_generator or kind == "SecretGenerator"):
+            result[key] = [f"{str(it).partition('=')[0]}={_BLANK}" for it in as_list(item)]
+        elif isinstance(item, list):
+            result[key] = [blank_value(it, is_generator=name == "secretgenerator") for it in item]
+        elif name == "patch":
+            result[key] = blank_value(item)
+    return result
+
+
+def blank_file(data: bytes, *, is_env: bool) -> bytes:
+    """Replace the content of a `secretGenerator`'s file, keeping the keys if it is an env file."""
+    return (_ASSIGNED_VALUE.sub(f"={_BLANK}", data.decode(errors="replace")) if is_env else _BLANK).encode()
+
+
+def find_copies(real: list[str], blanked: list[str]) -> Iterator[int]:
+    """Yield the index of each object in `real` that the build with other Secret values does not have."""
+    known = {NAME_HASH.sub("", blank_secrets(it)) for it in blanked}
+    return (index for index, it in enumerate(real) if NAME_HASH.sub("", blank_secrets(it)) not in known)
