@@ -44,6 +44,7 @@ from kagent_render.manifests.v0 import (
 from kagent_render.migrate.fields import NEW_GROUP
 from kagent_render.migrate.generated import SUBSTRATE_PLACEHOLDERS
 from kagent_render.migrate.rewrite import format_document
+from kagent_render.pipeline.cache import open_render_cache
 from kagent_render.pipeline.options import RunOptions
 from kagent_render.pipeline.roots import Root, open_directory
 from kagent_render.sources.checkout import CHART_FILE, is_within, parent_paths
@@ -164,7 +165,7 @@ def survey_directory(path: Path, namespace: str | None) -> Survey | None:
     Raises:
         RenderError: Deployers conflict in a way that projects in this directory cannot resolve.
     """
-    survey = _survey(open_directory(RunOptions(path)), namespace) if path.is_dir() else None
+    survey = _survey(RunOptions(path, namespace=namespace, use_cache=False)) if path.is_dir() else None
     if survey:
         _check_separable(survey.entrypoints)
     return survey
@@ -176,8 +177,7 @@ def assume_roots(options: RunOptions) -> list[Root]:
     kagent 0.x agents get a single project, in which each environment's definition is an agent of its own.
     An agent then keeps its name when a change makes two environments differ.
     """
-    root = open_directory(options)
-    survey = _survey(root, options.namespace) if options.path.is_dir() or options.revision else None
+    survey = _survey(options) if options.path.is_dir() or options.revision else None
     if survey is None:
         return []
     environments, target = survey.environments, survey.target
@@ -187,20 +187,21 @@ def assume_roots(options: RunOptions) -> list[Root]:
     for name, entrypoints in environments.items():
         text, _ = propose_config(survey, "", target, entrypoints)
         config, diagnostics = read_config(MemoryFiles({CONFIG_FILE: text.encode()}))
-        roots.append(replace(root, config=config, diagnostics=tuple(diagnostics), assumed=name))
+        roots.append(replace(survey.root, config=config, diagnostics=tuple(diagnostics), assumed=name))
     return roots
 
 
-def _survey(root: Root, namespace: str | None) -> Survey | None:
+def _survey(options: RunOptions) -> Survey | None:
+    root, namespace = open_directory(options), options.namespace
     if root.config is None:
         return None
-    config = root.config
+    config, checkout = root.config, root.checkout
 
     def read(**settings: Any) -> Sources:
         # No output exists yet, so a directory named `rendered` may hold the user's own manifests.
-        return discover_sources(
-            root.reader, replace(config, output=CONFIG_FILE, **settings), checkout=root.checkout
-        )
+        changed = replace(config, output=CONFIG_FILE, **settings)
+        with open_render_cache(enabled=options.uses_render_cache) as checkout.builds:
+            return discover_sources(root.reader, changed, checkout=checkout)
 
     sources = read()
     if listed := _list_outside_deployers(root, sources):
