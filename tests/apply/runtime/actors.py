@@ -14,6 +14,7 @@ from a2a.types import a2a_pb2
 
 from kagent_apply.loop import run_on_loop
 from kagent_runtime import protocol
+from kagent_runtime.approvals import Decision, answer_message, pending_calls
 from kagent_runtime.process import load_engine
 from kagent_runtime.server import create_server
 from kagent_runtime.tasks import Actor
@@ -24,7 +25,8 @@ TOKEN = "member-token-1234"
 
 def message(text: str, task_id: str = "") -> a2a_pb2.Message:
     task_id = task_id or str(uuid.uuid4())
-    return a2a_pb2.Message(message_id=task_id, task_id=task_id, parts=[a2a_pb2.Part(text=text)])
+    parts = [a2a_pb2.Part(text=text)]
+    return a2a_pb2.Message(message_id=task_id, task_id=task_id, context_id="conversation", parts=parts)
 
 
 class Outcome:
@@ -56,6 +58,13 @@ class Caller(protocol.ActorClient):
         outcome = self.ask(text)
         assert not outcome.failure.reason, outcome.failure
         return outcome.text
+
+    def decide(self, waiting: Outcome, *approved: bool) -> Outcome:
+        """Approve or deny each call that a task waits for."""
+        calls = pending_calls(waiting.task.status)
+        answer = answer_message([Decision(*each) for each in zip(calls, approved, strict=True)])
+        answer.task_id = waiting.task.id
+        return Outcome(self.send(answer, TOKEN))
 
     def begin(self, text: str, task_id: str, events: int) -> list[a2a_pb2.StreamResponse]:
         """Start a task, read some of its events and close the stream."""

@@ -35,10 +35,10 @@ from kagent_apply.cli.conformance.model import (
 from kagent_apply.loop import run_on_loop
 from kagent_render.compiler.capabilities.loader import load_catalog
 from kagent_render.manifests.hub import ArtifactSource, S3Source
-from kagent_runtime.approvals import Decision, answer_message, pending_calls
+from kagent_runtime.approvals import pending_calls
 from kagent_runtime.sdk import claude
 from kagent_runtime.tools import MAX_RESULT_LENGTH
-from tests.apply.runtime.actors import TOKEN, Caller, Outcome, running
+from tests.apply.runtime.actors import TOKEN, Caller, running
 from tests.apply.runtime.test_tools import DIGEST, SKILL, archive, call, obey
 from tests.runtimes.environments import actor_environments
 from tests.runtimes.loopback import tunnel_proxy
@@ -122,13 +122,6 @@ def project(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
 def calling(*calls: Call) -> Script:
     """Return a script in which the main agent makes `calls` in one response."""
     return lambda request: calls if request.prompt == "Hello" and not request.results else obey(request)
-
-
-def decide(actor: Caller, waiting: Outcome, *approved: bool) -> Outcome:
-    calls = pending_calls(waiting.task.status)
-    answer = answer_message([Decision(*each) for each in zip(calls, approved, strict=True)])
-    answer.task_id = waiting.task.id
-    return Outcome(actor.send(answer, TOKEN))
 
 
 def cli_processes() -> list[int]:
@@ -296,7 +289,7 @@ def test_approvals_survive_a_restart(project: Project, tmp_path: Path) -> None:
     assert [each.agent for each in pending_calls(waiting.task.status)] == ["", "", "helper"], waiting.failure
     assert (project.tools.called, len(project.model.requests), cli_processes()) == (["search"], 3, [])
     with project.run(tmp_path, script) as actor:
-        outcome = decide(actor, waiting, True, False, True)
+        outcome = actor.decide(waiting, True, False, True)
     assert outcome.text == '{"tool": "delete", "task": "c"}', outcome.failure
     assert [each.arguments["task"] for each in project.tools.calls] == ["a", "c"]
     assert project.last.texts("user", "assistant")[-1] == "Hello"

@@ -1,0 +1,317 @@
+"""A model provider that enforces the request rules of four APIs, and an MCP server that has sessions.
+
+The rules are those that the providers document or name in their errors. No hosted model has confirmed them.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import re
+import uuid
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from kagent_apply.cli.conformance import model as scripted
+from kagent_apply.cli.conformance.model import Call, ModelRequest, Raw
+from tests.apply.runtime.actors import Caller, running
+from tests.servers import Request, serving
+
+APIS = ("chat", "responses", "anthropic", "gemini")
+_TOO_LARGE = {
+    "chat": "request (2100 tokens) exceeds the available context size (2048 tokens), try increasing it",
+    "responses": "Your input exceeds the context window of this model.",
+    "anthropic": "prompt is too long: 2100 tokens > 2048 maximum",
+    "gemini": "The input token count (2100) exceeds the maximum number of tokens allowed (2048).",
+}
+_STREAM_ERRORS = {
+    "chat": 'data: {"error": {"message": "Overloaded", "type": "server_error"}}',
+    "responses": 'event: error\ndata: {"type": "error", "code": "server_error", "message": "Overloaded"}',
+    "anthropic": 'event: error\ndata: {"type": "error", "error": {"type": "overloaded_error"}}',
+    "gemini": 'data: {"error": {"code": 503, "message": "Overloaded", "status": "UNAVAILABLE"}}',
+}
+_ENDINGS = {
+    "length": ("length", "max_output_tokens", "max_tokens", "MAX_TOKENS"),
+    "filter": ("content_filter", "content_filter", "refusal", "SAFETY"),
+}
+
+
+@dataclass(frozen=True)
+class Ends:
+    """A response that does not end normally. `how` is `length`, `filter`, `error` or `disconnect`."""
+
+    how: str
+    items: Sequence[str | Call] = ()
+
+
+Answer = str | Call | Sequence[str | Call] | Ends | Raw
+
+
+@dataclass
+class Prompt:
+    """A request of any API.
+
+    Attributes:
+        parts: Each `user`, `assistant`, `call` and `result` in order, as (kind, text, call ID).
+        tools: The description and input schema of each tool, by name.
+    """
+
+    body: dict[str, Any]
+    parts: list[tuple[str, str, str]] = field(default_factory=list)
+    tools: dict[str, tuple[str, dict[str, Any]]] = field(default_factory=dict)
+
+    def texts(self, *kinds: str) -> list[str]:
+        return [text for kind, text, _ in self.parts if kind in kinds]
+
+    @property
+    def text(self) -> str:
+        """The latest user message."""
+        return self.texts("user")[-1]
+
+    @property
+    def results(self) -> list[str]:
+        """The tool results with which the request ends."""
+        start = max(index for index, (kind, _, _) in enumerate(self.parts) if kind != "result")
+        return [text for _, text, _ in self.parts[start + 1 :]]
+
+    @property
+    def is_summary(self) -> bool:
+        return self.text.startswith("Summarize")
+
+
+def _parse(api: str, body: dict[str, Any]) -> Prompt:
+    prompt, tools = Prompt(body), body.get("tools") or []
+    for tool in tools[0]["functionDeclarations"] if api == "gemini" and tools else tools:
+        function = tool.get("function", tool)
+        assert function["name"] not in prompt.tools, "tool names must be unique"
+        assert not function.get("strict"), "strict mode does not support these schemas"
+        [schema] = (value for key, value in function.items() if re.match("parameters|input_schema", key))
+        prompt.tools[function["name"]] = function.get("description", ""), schema
+    for index, message in enumerate(body.get("messages") or body.get("input") or body["contents"]):
+        if message.get("role") in ("system", "developer"):
+            assert index == 0, "a system message must come first"
+            continue
+        content = message.get("content") or message.get("parts") or []
+        blocks = [{"text": content}] if isinstance(content, str) else content
+        if (message.get("role") in (None, "tool") and "content" not in message) or "tool_call_id" in message:
+            blocks = [message]
+        blocks = [*blocks, *message.get("tool_calls", ())]
+        assert blocks, "a message must not be empty"
+        prompt.parts += [_parse_block(message.get("role", ""), block) for block in blocks]
+    return prompt
+
+
+def _parse_block(role: str, block: dict[str, Any]) -> tuple[str, str, str]:
+    match block:
+        case (
+            {"id": call_id, "function": {"name": name, "arguments": arguments}}
+            | {"call_id": call_id, "name": name, "arguments": arguments}
+            | {"id": call_id, "name": name, "input": arguments}
+            | {"functionCall": {"id": call_id, "name": name, "args": arguments}}
+        ):
+            assert re.fullmatch(r"[A-Za-z_][\w-]{0,63}", name, re.ASCII), "invalid name in a call"
+            assert re.fullmatch(r"[\w-]{1,64}", call_id), "invalid call ID"
+            arguments = json.loads(arguments) if isinstance(arguments, str) else arguments
+            assert isinstance(arguments, dict), "arguments must be an object"
+            return "call", name, call_id
+        case (
+            {"tool_call_id": call_id, "content": result}
+            | {"call_id": call_id, "output": result}
+            | {"tool_use_id": call_id, "content": result}
+            | {"functionResponse": {"id": call_id, "response": result}}
+        ):
+            return "result", result if isinstance(result, str) else json.dumps(result), call_id
+    assert block["text"].strip(), "text must not be blank"
+    return "user" if role == "user" else "assistant", block["text"], ""
+
+
+def _check(api: str, prompt: Prompt) -> None:
+    for name, (_, schema) in prompt.tools.items():
+        assert re.fullmatch(r"[A-Za-z_][\w-]{0,63}", name, re.ASCII), "invalid tool name"
+        assert schema["type"] == "object", "a schema must be an object"
+        assert not schema.keys() & {"anyOf", "oneOf", "allOf", "not", "enum"}, "invalid top-level keyword"
+        arrays = (it for it in schema["properties"].values() if it.get("type") == "array")
+        assert all("items" in it for it in arrays), "an array needs `items`"
+    kinds = "".join(kind[0] for kind, _, _ in prompt.parts)
+    # Chat templates, such as Mistral's on vLLM, require a reply before each later user message.
+    turns = "(u(a*c[ac]*r+)*a+)*u(a*c[ac]*r+)*" if api == "chat" else "u.*(?<=[ur])"
+    assert re.fullmatch(turns, kinds), f"invalid order of messages: {kinds}"
+    seen, waiting = set(), set[str]()
+    for kind, _, call_id in prompt.parts:
+        if kind == "call":
+            assert call_id not in seen, "call IDs must be unique"
+            seen.add(call_id)
+            waiting.add(call_id)
+        elif kind == "result":
+            assert call_id in waiting, "a result must follow its call"
+            waiting.remove(call_id)
+        assert not (waiting and kind == "user"), "each call needs a result"
+    assert not waiting, "each call needs a result"
+
+
+def _gemini_events(items: Sequence[str | Call]) -> Iterator[str]:
+    def chunk(parts: list[Any], **end: str) -> str:
+        return f"data: {json.dumps({'candidates': [{'content': {'role': 'model', 'parts': parts}, **end}]})}"
+
+    for it in items:
+        yield chunk(
+            [
+                {"text": it}
+                if isinstance(it, str)
+                else {"functionCall": {"name": it.name, "args": it.arguments}}
+            ]
+        )
+    yield chunk([{"text": ""}], finishReason="STOP")
+
+
+def _encode(api: str, answer: Answer) -> Raw:
+    if isinstance(answer, Raw):
+        return answer
+    if not isinstance(answer, Ends):
+        answer = Ends("", [answer] if isinstance(answer, str | Call) else answer)
+    encode = _gemini_events if api == "gemini" else getattr(scripted, f"_{api}_events")
+    events = list(encode(answer.items))
+    if answer.how in _ENDINGS:
+        reason = _ENDINGS[answer.how][APIS.index(api)]
+        details = f'"status": "incomplete", "incomplete_details": {{"reason": "{reason}"}}'
+        last = "\n\n".join(events[-2:]).replace("response.completed", "response.incomplete")
+        last = last.replace('"status": "completed"', details)
+        events[-2:] = [re.sub(r'((finish_reason|stop_reason|finishReason)": ")\w+', rf"\g<1>{reason}", last)]
+    elif answer.how:
+        del events[-2 if api in ("chat", "anthropic") else -1 :]
+        events += [_STREAM_ERRORS[api]] if answer.how == "error" else []
+    return Raw(200, "".join(f"{event}\n\n" for event in events), "text/event-stream")
+
+
+def error(status: int, message: str = "No luck.") -> Raw:
+    return Raw(status, json.dumps({"error": {"code": status, "type": "error", "message": message}}))
+
+
+def obey(prompt: Prompt) -> Answer:
+    """Call the tools that a message lists as `NAME:TASK`, then repeat their results."""
+    if prompt.results or prompt.is_summary or ":" not in prompt.text:
+        return " ".join(prompt.results)[:2000] or "Hi"
+    words = prompt.text.rpartition("\n")[2].split()
+    return [Call(name, {"task": task}) for name, _, task in (word.partition(":") for word in words)]
+
+
+class Provider:
+    """Answers with `script`, unless a request breaks a rule or has more than `window` characters."""
+
+    def __init__(self) -> None:
+        self.script: Callable[[Prompt], Answer] = obey
+        self.window = 1 << 30
+        self.prompts: list[Prompt] = []
+        self.violations: list[str] = []
+
+    def __call__(self, request: ModelRequest) -> Raw:
+        endings = {"completions": "chat", "responses": "responses", "messages": "anthropic"}
+        api = endings.get(request.path.partition("?")[0].rpartition("/")[2], "gemini")
+        try:
+            prompt = _parse(api, request.body)
+            _check(api, prompt)
+        except (AssertionError, LookupError, ValueError) as violation:
+            self.violations.append(f"{violation!r} in {json.dumps(request.body)[:3000]}")
+            return error(400, "Invalid request.")
+        if len(json.dumps(request.body)) > self.window:
+            return error(400, _TOO_LARGE[api])
+        self.prompts.append(prompt)
+        return _encode(api, self.script(prompt))
+
+
+@dataclass
+class SessionServer:
+    """An MCP server of protocol version 2025-06-18. The MCP SDK's own server would not use sessions.
+
+    `run` gets a call's task and returns its text, its whole result, or None if it has responded itself.
+
+    Attributes:
+        calls: The session, tool and task of each call.
+    """
+
+    url: str = ""
+    tools: dict[str, dict[str, Any]] = field(default_factory=lambda: {"read": {}, "delete": {}})
+    run: Callable[[str, Request], str | dict[str, Any] | None] = lambda task, _: f"did {task}"
+    sessions: set[str] = field(default_factory=set)
+    calls: list[tuple[str, str, str]] = field(default_factory=list)
+    is_down: bool = False
+
+    @property
+    def tasks(self) -> list[str]:
+        return [task for _, _, task in self.calls]
+
+    def __call__(self, request: Request) -> None:
+        if self.is_down or request.command != "POST":
+            return request.reply(status=503 if self.is_down else 405)
+        message, session = json.loads(request.body), request.headers["mcp-session-id"]
+        result: Any
+        if message.get("method") == "initialize":
+            self.sessions.add(session := uuid.uuid4().hex)
+            info = {"name": "test", "version": "1"}
+            result = {"protocolVersion": "2025-06-18", "capabilities": {"tools": {}}, "serverInfo": info}
+        elif session not in self.sessions:
+            return request.reply(status=404 if session else 400)
+        elif "id" not in message:
+            return request.reply(status=202)
+        elif message["method"] == "tools/call":
+            task = message["params"]["arguments"].get("task", "")
+            self.calls.append((session, message["params"]["name"], task))
+            if (result := self.run(task, request)) is None:
+                return None
+            result = {"content": [{"type": "text", "text": result}]} if isinstance(result, str) else result
+        else:
+            default = {"inputSchema": {"type": "object"}}
+            result = {"tools": [{"name": name, **default, **tool} for name, tool in self.tools.items()]}
+        body = json.dumps({"jsonrpc": "2.0", "id": message["id"], "result": result}).encode()
+        return request.reply(body, Content_Type="application/json", Mcp_Session_Id=session)
+
+
+@contextlib.contextmanager
+def session_server() -> Iterator[SessionServer]:
+    server = SessionServer()
+    with serving(server) as served:
+        server.url = f"{served.url}/mcp"
+        yield server
+
+
+@dataclass
+class World:
+    """A provider and an MCP server, for an agent with the Shared agent `helper`. `delete` needs approval."""
+
+    provider: Provider
+    server: SessionServer
+    origin: str
+
+    @property
+    def last(self) -> Prompt:
+        return self.provider.prompts[-1]
+
+    def model(self, api: str = "chat", name: str = "test") -> dict[str, str]:
+        return {
+            "chat": {"type": "openai", "base_url": f"{self.origin}/v1"},
+            "responses": {"type": "openai", "base_url": f"{self.origin}/v1", "api_format": "responses"},
+            "anthropic": {"type": "anthropic", "base_url": self.origin},
+            "gemini": {"type": "gemini"},
+        }[api] | {"model": name}
+
+    def run(
+        self, data: Path, api: str = "chat", **settings: Any
+    ) -> contextlib.AbstractContextManager[Caller]:
+        """Start an actor. `settings` replaces keys of the main agent's configuration."""
+        everything = {"name": "cluster", "params": {"url": self.server.url}}
+        tools = [everything, {**everything, "tools": ["delete"], "require_approval": True}]
+        agent = {"model": self.model(api), "instruction": "Help.", "http_tools": tools}
+        config = {**agent, "name": "main", "sub_agents": [{**agent, "name": "helper"}], **settings}
+        gemini = {"GOOGLE_GEMINI_BASE_URL": self.origin, "GOOGLE_API_KEY": "none"}
+        return running({"KAGENT_CONFIG_JSON": json.dumps(config), **gemini}, data)
+
+
+@contextlib.contextmanager
+def open_world() -> Iterator[World]:
+    """Serve a world, and fail at the end if a request broke a provider's rules."""
+    provider = Provider()
+    with scripted.scripted_model(provider) as model, session_server() as server:
+        yield World(provider, server, model.origin)
+    assert not provider.violations
