@@ -16,6 +16,7 @@ from bench.first_reply import first_reply
 from bench.forks import forks
 from bench.gateway import gateway
 from bench.measure import KUBECTL, PROGRAM, PYTHON, SERVICE_PROGRAM, Result, alternate, ratio_result, run
+from bench.turns import turns
 from bench.wake import wake
 from bench.workspace import kustomize_gateways, make_platform_repository, make_repository
 
@@ -290,6 +291,7 @@ BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {
     "agents": agents,
     "store": store,
     "run": first_reply,
+    "turns": turns,
     "wake": wake,
     "fork": forks,
     "create": service_suite.create,

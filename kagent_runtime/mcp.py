@@ -87,7 +87,9 @@ class Servers:
         )
         for problem in problems:
             turn.notify(problem)
-        problems += [f"the MCP server {each.name} {_STATE_LOST}" for each in bindings if each.has_lost_state]
+        problems += [
+            f"the MCP server `{each.name}` {_STATE_LOST}" for each in bindings if each.has_lost_state
+        ]
         return [tool for tools in found for tool in tools], sorted(map(redact, problems))
 
 
@@ -99,7 +101,7 @@ class _Server:
     """
 
     def __init__(self, config: ServerConfig, last_used: Path, *, sse: bool) -> None:
-        self.name = config.name or _display_name(config.params.url)
+        self.name = config.name
         self._params, self._last_used, self._sse = config.params, last_used, sse
         self._session: _Session | None = None
         self._connecting = asyncio.Lock()
@@ -134,7 +136,7 @@ class _Server:
         for binding in sorted(bindings, key=lambda binding: binding.require_approval):
             for name in binding.tools or self._offered:
                 if is_available and name not in self._offered:
-                    problems.append(f"the MCP server {self.name} has no tool `{name}`")
+                    problems.append(f"the MCP server `{self.name}` has no tool `{name}`")
                 tool = self._offered.get(name) or types.Tool(name=name, input_schema={"type": "object"})
                 tools[name] = AgentTool(
                     "tool",
@@ -143,7 +145,7 @@ class _Server:
                     tool.input_schema,
                     partial(self._call, name, progress, is_approved=binding.require_approval),
                     needs_approval=binding.require_approval,
-                    server=binding.name or self.name,
+                    server=binding.name,
                     session=self._identity,
                     is_available=is_available and name in self._offered,
                 )
@@ -165,7 +167,7 @@ class _Server:
         async with self._connecting:
             if self._session is None or not self._session.is_open:
                 headers = {name: self._expand(value) for name, value in self._params.headers.items()}
-                session = _Session(self._params, headers, sse=self._sse)
+                session = _Session(self.name, self._params, headers, sse=self._sse)
                 await session.open()
                 self._session = session
             return self._session
@@ -196,7 +198,7 @@ class _Server:
         """
         match = _PLACEHOLDER.fullmatch(header)
         if match and match[1] not in os.environ:
-            raise _UnavailableError(f"the Secret in `headersFrom` of the MCP server {self.name} is missing")
+            raise _UnavailableError(f"the Secret in `headersFrom` of the MCP server `{self.name}` is missing")
         return os.environ[match[1]].strip() if match else header
 
 
@@ -211,7 +213,10 @@ class _Session:
     _client: Client
     _owner: asyncio.Task[None]
 
-    def __init__(self, params: ServerParams, headers: Mapping[str, str], *, sse: bool = False) -> None:
+    def __init__(
+        self, name: str, params: ServerParams, headers: Mapping[str, str], *, sse: bool = False
+    ) -> None:
+        self._name = name
         self._params, self._headers, self._sse = params, dict(headers), sse
         self._connect_seconds = params.timeout or _CONNECT_SECONDS
         self._call_seconds = params.sse_read_timeout or max(self._connect_seconds, _CALL_SECONDS)
@@ -338,9 +343,8 @@ class _Session:
         cause = f"HTTP {self._status}" if self._status >= 300 else str(error) or type(error).__name__
         if self._status in (401, 403):
             cause += ", check the credentials in its `headersFrom`"
-        return _UnavailableError(
-            f"cannot use the MCP server {_display_name(self._params.url)} ({cause}){effect}"
-        )
+        host = urlsplit(self._params.url).netloc.rpartition("@")[2]
+        return _UnavailableError(f"cannot use the MCP server `{self._name}` at {host} ({cause}){effect}")
 
 
 async def _limit_size(
@@ -352,11 +356,6 @@ async def _limit_size(
         if size > MAX_RESPONSE_BYTES:
             raise httpx2.StreamError(f"the response is larger than {MAX_RESPONSE_BYTES >> 20} MiB")
         yield chunk
-
-
-def _display_name(url: str) -> str:
-    parts = urlsplit(url)
-    return f"{parts.netloc}{parts.path}"
 
 
 def _result_text(result: types.CallToolResult) -> str:
@@ -436,7 +435,9 @@ class _DedicatedAgent:
         """
         last_contact = time.monotonic()
         while True:
-            session = _Session(self._params, {"authorization": f"Bearer {self._turn.token}".strip()})
+            session = _Session(
+                self._name, self._params, {"authorization": f"Bearer {self._turn.token}".strip()}
+            )
             connected = False
             try:
                 await session.open()

@@ -39,7 +39,8 @@ class ChatModel(OpenAIChatModel):
     """A client that tolerates the streaming quirks of OpenAI-compatible servers."""
 
     @property
-    def _streamed_response_cls(self) -> type[OpenAIStreamedResponse]:
+    def streamed_response_cls(self) -> type[OpenAIStreamedResponse]:
+        """The class that reads a streamed response."""
         return _Stream
 
 

@@ -229,7 +229,7 @@ def test_dead_server_loses_its_tools_for_a_turn(project: Project, tmp_path: Path
     with project.run(tmp_path, original.url, f"http://127.0.0.1:{port}/x") as actor:
         outcome = actor.ask(call("first", task="a"))
         assert outcome.text == "Hi"
-        assert f"127.0.0.1:{port}/x" in outcome.notices[0]
+        assert f"127.0.0.1:{port}" in outcome.notices[0]
         [told, *_] = (request for request in project.model.requests if outcome.notices[0] in request.system)
         assert not told.tools.keys() & {"search", "fetch"}
         with serving_mcp(["search", "fetch"], transport=transport, path="/x", port=port):
@@ -248,7 +248,7 @@ def test_server_that_dies_during_a_turn_fails_only_the_call(
 
         monkeypatch.setattr(project.model, "script", script)
         with project.run(tmp_path, project.http.url, doomed.url) as actor:
-            assert doomed.url.removeprefix("http://") in actor.reply(call("search"))
+            assert "cannot use the MCP server `http`" in actor.reply(call("search"))
 
 
 def test_server_that_rejects_credentials_is_reported(project: Project, tmp_path: Path) -> None:
