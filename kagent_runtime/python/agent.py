@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import copy
 from collections.abc import Mapping
-from functools import cached_property
+from functools import cache, cached_property
 from importlib import import_module
 from typing import Any
 
@@ -52,6 +52,7 @@ class _Agent:
         self.config = config
         self.binding = binding
         self.compaction = compaction
+        self.read_history = cache(History.read)  # Only this object writes the file.
         self._toolbox = toolbox
         self._children = [_Agent(child, child.name, toolbox, compaction) for child in config.sub_agents]
         self._busy = asyncio.Lock()  # a model can call one Shared agent twice in parallel
@@ -94,7 +95,7 @@ class _Conversation:
         self._agent, self._tools, self._progress = agent, tools, progress
         name = f"shared/{agent.binding}.json" if agent.binding else "main.json"
         self._path = progress.turn.directory / "history" / name
-        self._history = History.read(self._path)
+        self._history = agent.read_history(self._path)
         self._caller = ModelCaller(agent.model, agent.config.stream, progress.turn, self._show)
         summarizer = ModelCaller(agent.summarizer, agent.config.stream, progress.turn)
         self._compactor = Compactor(agent.compaction, summarizer)

@@ -36,7 +36,7 @@ class Compactor:
         """Summarize old turns if the Harness's settings call for it. If that fails, change nothing."""
         if (size := self._size_to_keep(history)) is None:
             return
-        smaller = history.model_copy(update={"messages": history.messages.copy()})
+        smaller = history.duplicate()
         if not (removed := smaller.remove_oldest(size)):
             return
         if summary := await self._summarize(history.summary, removed, 2 * history.size, _MAX_SUMMARY_LENGTH):
@@ -49,7 +49,7 @@ class Compactor:
         Shorten old results first, then summarize or drop old turns. The newest results are cut last, unless
         they are most of the conversation.
         """
-        smaller, target = history.model_copy(deep=True), history.size // 2
+        smaller, target = history.duplicate(), history.size // 2
         longest = max(len(str(getattr(part, "content", ""))) for part in smaller.messages[-1].parts)
         result_length = max(longest // 3, _MIN_RESULT_LENGTH)
         if measure(smaller.messages[-1:]) > target:

@@ -7,12 +7,13 @@ from __future__ import annotations
 
 import json
 import secrets
+from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final, Literal
 
-from pydantic import BaseModel, ValidationError
+from pydantic import BaseModel, TypeAdapter, ValidationError
 from pydantic_ai.messages import (
     ModelMessage,
     ModelRequest,
@@ -30,13 +31,14 @@ from kagent_runtime.tools import legal_name, shorten
 
 _NO_REPLY: Final = "(This turn ended without a reply.)"
 _SUMMARY: Final = "<summary-of-earlier-conversation>\n{}\n</summary-of-earlier-conversation>\n\n"
+_MESSAGE: Final = TypeAdapter[ModelMessage](ModelMessage)
 _PARTIAL_REPLY: Final = ".reply"
 
 Outcome = Literal["success", "failed", "denied"]
 
 
 class History(BaseModel):
-    """The messages that one agent has exchanged with its model.
+    """The messages that one agent has exchanged with its model. They are replaced, never modified.
 
     Attributes:
         summary: What the model is told in place of the messages that no longer fit its context window.
@@ -48,6 +50,8 @@ class History(BaseModel):
     summary: str = ""
     paused: list[str] = []
     rejected: bool = False
+    _encoded: dict[int, tuple[ModelMessage, bytes]] = {}
+    """The JSON of each message by its `id()`, so that a long conversation is not slower to save."""
 
     @classmethod
     def read(cls, path: Path) -> History:
@@ -66,8 +70,16 @@ class History(BaseModel):
 
     def write(self, path: Path) -> None:
         """Save the conversation durably."""
-        write_durably(path, self.model_dump_json().encode())
+        known = self._encoded
+        encoded = [known.get(id(it)) or (it, _MESSAGE.dump_json(it)) for it in self.messages]
+        self._encoded = {id(entry[0]): entry for entry in encoded}
+        fields = self.model_dump_json(exclude={"messages"}).encode()
+        write_durably(path, b'{"messages":[%b],%b' % (b",".join(data for _, data in encoded), fields[1:]))
         path.with_suffix(_PARTIAL_REPLY).unlink(missing_ok=True)
+
+    def duplicate(self) -> History:
+        """Return a copy whose messages can be replaced or removed."""
+        return self.model_copy(update={"messages": self.messages.copy()})
 
     def add_prompt(self, text: str) -> None:
         """Start a turn, abandoning any calls that wait for approval."""
@@ -121,7 +133,11 @@ class History(BaseModel):
         request: list[ModelMessage] = []
         for message in self.messages:
             if isinstance(message, ModelResponse):
-                request.append(replace(message, parts=[_legal_part(part) for part in message.parts]))
+                request.append(
+                    replace(message, parts=[*map(_legal_part, message.parts)])
+                    if message.tool_calls
+                    else message
+                )
                 continue
             if _is_prompt(message) and request and not _is_reply(request[-1]):
                 request = [*repair_messages(request), ModelResponse([TextPart(_NO_REPLY)])]
@@ -143,9 +159,10 @@ class History(BaseModel):
 
     def shorten_results(self, length: int, *, latest: bool = False) -> None:
         """Cut tool results to `length` characters. Those in the last message are cut only with `latest`."""
-        for part in _parts(self.messages if latest else self.messages[:-1]):
-            if isinstance(part, ToolReturnPart):
-                part.content = shorten(str(part.content), length)
+        for index, message in enumerate(self.messages if latest else self.messages[:-1]):
+            if results := [part for part in message.parts if isinstance(part, ToolReturnPart)]:
+                cut = [replace(part, content=shorten(str(part.content), length)) for part in results]
+                self.messages[index] = ModelRequest(cut)
 
     def remove_oldest(self, size: int) -> list[ModelMessage]:
         """Remove and return the oldest turns, until at most `size` characters remain.
@@ -153,7 +170,9 @@ class History(BaseModel):
         The current turn loses its oldest steps last, and always keeps its prompt and its latest step.
         """
         starts = self.turns
-        first = next((index for index in starts if measure(self.messages[index:]) <= size), starts[-1])
+        first = starts[
+            bisect_left(starts[:-1], True, key=lambda start: measure(self.messages[start:]) <= size)
+        ]
         removed, self.messages = self.messages[:first], self.messages[first:]
         while len(self.messages) > 3 and measure(self.messages) > size and first == starts[-1]:
             removed += self.messages[1:3]

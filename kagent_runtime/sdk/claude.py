@@ -7,6 +7,7 @@ import contextlib
 import json
 import logging
 import os
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final, cast
 
@@ -31,6 +32,7 @@ _CONTINUE: Final = "<system-reminder>The user has decided on the tool calls. Con
 """Replaces the user message that Claude Code adds when it resumes a turn."""
 
 _STOP_SECONDS: Final = 5.0
+_INCOMPLETE: Final = {"max_tokens": "MODEL_OUTPUT_LIMIT", "refusal": "MODEL_REPLY_FILTERED"}
 
 _SETTINGS: Final = {
     "CLAUDE_AGENT_SDK_MCP_NO_PREFIX": "1",  # show the model `search` instead of `mcp__kagent__search`
@@ -60,6 +62,7 @@ class ClaudeSession(Session):
     """One run of Claude Code. The history's entries are the lines of Claude Code's transcript."""
 
     program = "Claude Code"
+    _stop_reason = ""
 
     async def converse(self, prompt: str | None, home: Path) -> None:
         """Run Claude Code until the model has answered or `should_stop` is true."""
@@ -93,6 +96,10 @@ class ClaudeSession(Session):
                     block.update(content=result.text, is_error=result.failed)
                     entry.pop("toolUseResult", None)  # a second copy of the old result
                     return
+
+    def is_prompt(self, entry: Mapping[str, Any]) -> bool:
+        """Return whether a line of the transcript is a message from the user."""
+        return entry["type"] == "user" and isinstance(entry["message"]["content"], str)
 
     def _options(self, home: Path) -> ClaudeAgentOptions:
         prompt_file = home / "prompt.txt"  # other users of the machine could read a command-line argument
@@ -132,6 +139,9 @@ class ClaudeSession(Session):
             match message:
                 case StreamEvent(event={"type": "message_start"}):
                     self.start_response()
+                    self._stop_reason = ""
+                case StreamEvent(event={"delta": {"stop_reason": reason}}):
+                    self._stop_reason = reason
                 case StreamEvent(event={"delta": {"type": "text_delta", "text": text}}):
                     self.write(text)
                 case ResultMessage():
@@ -164,6 +174,8 @@ class ClaudeSession(Session):
         status = result.api_error_status or 0
         too_long = result.terminal_reason in ("prompt_too_long", "blocking_limit")
         reason = "MODEL_CONTEXT_EXCEEDED" if too_long else reason_for_status(status)
+        if not status and self._stop_reason in _INCOMPLETE:
+            return self.model_error(_INCOMPLETE[self._stop_reason], 0, "")
         return self.model_error(reason, status, detail)
 
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final
 
@@ -71,8 +72,10 @@ _SETTINGS: Final = {
 
 _REASONS: Final = {
     "badRequest": "MODEL_REQUEST_REJECTED",
+    "content_filter": "MODEL_REPLY_FILTERED",
     "context_length_exceeded": "MODEL_CONTEXT_EXCEEDED",
     "contextWindowExceeded": "MODEL_CONTEXT_EXCEEDED",
+    "max_output_tokens": "MODEL_OUTPUT_LIMIT",
     "modelNotFound": "MODEL_REQUEST_REJECTED",
     "rateLimitExceeded": "MODEL_RATE_LIMITED",
     "unauthorized": "MODEL_AUTHENTICATION_FAILED",
@@ -150,6 +153,10 @@ class CodexSession(Session):
             if item["type"] == "function_call_output" and item["call_id"] == call_id:
                 item["output"] = result.text
                 return
+
+    def is_prompt(self, entry: Mapping[str, Any]) -> bool:
+        """Return whether an input item is a message from the user."""
+        return entry.get("role") == "user"
 
     async def _start_thread(self, client: _Client) -> str:
         params = {
@@ -281,7 +288,9 @@ class _TurnReader:
 
     def _explain(self, error: dict[str, Any]) -> TurnError:
         kind, status, detail = error.get("codexErrorInfo"), 0, error["message"]
-        if isinstance(kind, dict):
+        if reason := detail.partition("Incomplete response returned, reason: ")[2]:
+            kind, detail = reason, ""
+        elif isinstance(kind, dict):
             status = next(iter(kind.values())).get("httpStatusCode") or 0
         elif detail.startswith("{"):  # Codex reports an HTTP 400 response as just its body
             status = 400

@@ -102,10 +102,29 @@ class Session(ABC):
     def replace_result(self, call_id: str, result: ToolResult) -> None:
         """Replace the result of a tool call in `history`."""
 
+    @abstractmethod
+    def is_prompt(self, entry: Mapping[str, Any]) -> bool:
+        """Return whether an entry of `history` is a message from the user."""
+
     async def answer(self, prompt: str) -> str:
-        """Send a new message, abandoning any calls that wait for approval. Return the model's last text."""
+        """Send a new message, abandoning any calls that wait for approval. Return the model's last text.
+
+        If the message overflows the context window, drop the older half of the turns and try again.
+        """
         self.history.paused.clear()
-        return await self._run(prompt)
+        entries = whole = self.history.entries
+        while True:
+            self.history.entries = entries.copy()
+            try:
+                return await self._run(prompt)
+            except TurnError as error:
+                if self._responded or not entries or error.failure.reason != "MODEL_CONTEXT_EXCEEDED":
+                    raise
+                starts = [index for index, entry in enumerate(entries) if self.is_prompt(entry)]
+                entries = entries[starts[len(starts) // 2] :] if len(starts) > 1 else []
+            finally:
+                if self._responded and entries is not whole:
+                    self._progress.turn.notify("old turns were dropped to fit the model's context window")
 
     async def resume(self, decisions: Sequence[Decision]) -> str:
         """Run or deny the calls that wait for approval, and continue. Return the model's last text."""

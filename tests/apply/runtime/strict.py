@@ -166,7 +166,7 @@ def _gemini_events(items: Sequence[str | Call]) -> Iterator[str]:
     yield chunk([{"text": ""}], finishReason="STOP")
 
 
-def _encode(api: str, answer: Answer) -> Raw:
+def encode_answer(api: str, answer: Answer) -> Raw:
     if isinstance(answer, Raw):
         return answer
     if not isinstance(answer, Ends):
@@ -218,7 +218,7 @@ class Provider:
         if len(json.dumps(request.body)) > self.window:
             return error(400, _TOO_LARGE[api])
         self.prompts.append(prompt)
-        return _encode(api, self.script(prompt))
+        return encode_answer(api, self.script(prompt))
 
 
 @dataclass

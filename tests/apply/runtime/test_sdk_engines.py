@@ -39,6 +39,7 @@ from kagent_runtime.approvals import pending_calls
 from kagent_runtime.sdk import claude
 from kagent_runtime.tools import MAX_RESULT_LENGTH
 from tests.apply.runtime.actors import TOKEN, Caller, running
+from tests.apply.runtime.strict import Ends, encode_answer
 from tests.apply.runtime.test_tools import DIGEST, SKILL, archive, call, obey
 from tests.runtimes.environments import actor_environments
 from tests.runtimes.loopback import tunnel_proxy
@@ -300,34 +301,39 @@ def test_approvals_survive_a_restart(project: Project, tmp_path: Path) -> None:
 def test_model_error_fails_only_that_task(
     project: Project, tmp_path: Path, snapshot: SnapshotAssertion, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    api = "anthropic" if project.engine == "claude" else "responses"
     replies: dict[str, Reply] = {"loop": Call("search"), "Hello": "Hi"}
+    replies |= {how: encode_answer(api, Ends(how, ["Part"])) for how in ("length", "filter")}
 
     def script(request: ModelRequest) -> Reply:
+        # Claude Code adds messages of its own, to make the model continue.
         if not request.prompt.isdecimal():
-            return replies.get(request.prompt, [])
+            return next((replies[it] for it in reversed(request.texts("user")) if it in replies), [])
         error = {"type": "error", "message": f"no luck with {KEY}"}
         return Raw(int(request.prompt), json.dumps({"error": error})) if request.results else Call("search")
 
     monkeypatch.setitem(claude._SETTINGS, "CLAUDE_CODE_MAX_RETRIES", "0")
-    monkeypatch.setattr("kagent_runtime.engine.MAX_MODEL_REQUESTS", 3)
+    monkeypatch.setattr("kagent_runtime.engine.MAX_MODEL_REQUESTS", 4)
     with project.run(tmp_path, script) as actor:
-        failures = [actor.ask(prompt).failure for prompt in ("400", "401", "429", "empty", "loop")]
+        failures = [
+            actor.ask(prompt).failure for prompt in ("400", "401", "429", "empty", "length", "filter", "loop")
+        ]
         assert actor.reply() == "Hi"
     port = str(project.model.server_port)
     assert [f"{it.reason}: {it.message}".replace(port, "PORT") for it in failures] == snapshot
     assert ["rejected" in text for text in project.last.texts("tool")[:3]] == [True, False, False]
-    assert len(project.tools.calls) == 3 + 3
+    assert len(project.tools.calls) == 3 + 4
     saved = b"".join(path.read_bytes() for path in tmp_path.rglob("*") if path.is_file())
     assert not [secret for secret in (KEY, "key-of-the-server", TOKEN) if secret.encode() in saved]
 
 
-def test_rejected_message_is_not_sent_again(project: Project, tmp_path: Path) -> None:
+def test_full_context_window_loses_only_old_turns(project: Project, tmp_path: Path) -> None:
     error = {"code": "context_length_exceeded", "message": "prompt is too long: 9 tokens > 8 maximum"}
     too_long = Raw(400, json.dumps({"error": {"type": "invalid_request_error", **error}}))
-    with project.run(tmp_path, lambda request: too_long if request.prompt == "Long" else "Hi") as actor:
-        assert actor.ask("Long").failure.reason == "MODEL_CONTEXT_EXCEEDED"
-        actor.reply()
-    assert project.last.texts("user") == ["Hello"]
+    with project.run(tmp_path, lambda it: too_long if len("".join(it.texts("user"))) > 10 else "Hi") as actor:
+        assert actor.ask("far too long").failure.reason == "MODEL_CONTEXT_EXCEEDED"
+        assert [len(actor.ask(text).notices) for text in ("one", "two", "three")] == [0, 0, 1]
+    assert project.last.texts("user", "assistant") == ["two", "Hi", "three"]
 
 
 def test_answer_is_corrected_until_it_matches_the_schema(project: Project, tmp_path: Path) -> None:
