@@ -160,7 +160,7 @@ class History(BaseModel):
     def shorten_results(self, length: int, *, latest: bool = False) -> None:
         """Cut tool results to `length` characters. Those in the last message are cut only with `latest`."""
         for index, message in enumerate(self.messages if latest else self.messages[:-1]):
-            if results := [part for part in message.parts if isinstance(part, ToolReturnPart)]:
+            if results := [part for part in _parts([message]) if part.part_kind == "tool-return"]:
                 cut = [replace(part, content=shorten(str(part.content), length)) for part in results]
                 self.messages[index] = ModelRequest(cut)
 

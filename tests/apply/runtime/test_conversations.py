@@ -133,7 +133,7 @@ def test_incomplete_reply_says_so_and_runs_no_call(world: World, tmp_path: Path,
 
 @each_api
 def test_one_retry_policy_and_a_silent_end(world: World, tmp_path: Path, api: str) -> None:
-    work = ["Restarting.", Call("read", {"task": "a"})]
+    work: Answer = ["Restarting.", Call("read", {"task": "a"})]
     world.provider.script = answering(
         error(503), Ends("error"), Ends("disconnect"), work, error(429), Ends("")
     )

@@ -121,4 +121,4 @@ class Conversation(RuleBasedStateMachine):
 @pytest.mark.parametrize("api", APIS)
 def test_next_message_succeeds_once_the_faults_stop(api: str) -> None:
     limits = settings(max_examples=6, stateful_step_count=12, derandomize=True)
-    run_state_machine_as_test(lambda: Conversation(api), settings=limits)  # type: ignore[no-untyped-call]
+    run_state_machine_as_test(lambda: Conversation(api), settings=limits)  # type: ignore[arg-type]

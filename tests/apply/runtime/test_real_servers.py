@@ -52,6 +52,7 @@ def servers() -> Iterator[list[dict[str, Any]]]:
     kubernetes = next(packages.glob("kubernetes-mcp-server-*/bin/*"), None)
     if kubernetes is None:
         skip_or_fail("kubernetes-mcp-server is locked only for Linux on x86-64")
+    assert kubernetes
     python = venv_install(SOURCE, "mcp-server-git")
     git = python, "-m", "mcp_proxy", "--port={port}", "--", python, "-m", "mcp_server_git"
     with (
