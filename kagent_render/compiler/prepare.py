@@ -57,7 +57,7 @@ from kagent_render.compiler.usage import (
     find_invalid_harnesses,
     find_invalid_templates,
 )
-from kagent_render.compiler.v0.agents import V0Agent
+from kagent_render.compiler.v0.agents import FindService, V0Agent
 from kagent_render.compiler.v0.agents import compile_agents as compile_v0_agents
 from kagent_render.compiler.v0.preview import add_templates
 from kagent_render.manifests.config import EntryPoint, RenderConfig
@@ -149,6 +149,7 @@ def prepare(
     resolve: Resolve,
     *,
     pins: ToolPins = NO_PINS,
+    find_service: FindService = lambda *_: None,
     strict: bool = False,
     incomplete: bool = False,
     decode_one: Callable[[Document], DecodedDocument] = decode_document,
@@ -163,6 +164,7 @@ def prepare(
         fetch: Returns the content of artifacts.
         resolve: Resolves the image references of plugins.
         pins: The tool pins of the root.
+        find_service: Looks up a Service that a kagent 0.x agent uses.
         strict: Treat warnings as errors.
         incomplete: True if some source files were unreadable, so that plugins may be missing.
         decode_one: Validates one document. Callers can pass a caching version.
@@ -171,7 +173,7 @@ def prepare(
     decoded, diagnostics = decode_documents(documents, decode_one)
     v0_agents: tuple[V0Agent, ...] = ()
     if config.locks_only or config.replaces_runtimes:
-        v0_agents = tuple(compile_v0_agents(documents, pins, strict=strict))
+        v0_agents = tuple(compile_v0_agents(documents, pins, find_service, strict=strict))
         diagnostics = [it for it in diagnostics if not _is_about_v0_support(it)]
     if config.replaces_runtimes:
         decoded, omitted = add_templates(decoded, v0_agents)

@@ -66,9 +66,11 @@ class GenerateResult:
             RenderError: There are no objects and `allow_empty` is not set.
         """
         if not self.objects and not allow_empty:
-            if any(report.root.config and report.root.config.locks_only for report in self.reports):
+            for config in (
+                it.root.config for it in self.reports if it.root.config and it.root.config.locks_only
+            ):
                 raise RenderError(
-                    "the target `kagent/v1` produces no objects to apply",
+                    f"the target `{config.target}` produces no objects to apply",
                     "deploy the source manifests, and run `kagent-render check` in CI",
                 )
             raise RenderError(

@@ -40,14 +40,16 @@ _OWN_OBJECT: Final = re.compile(
 )
 
 
-def check_installation(checkout: Checkout) -> Diagnostic:
+def check_installation(root: Root) -> Diagnostic:
     """Warn that kagent 0.x cannot read the result. Name the version, if the repository installs the chart."""
+    checkout = root.checkout
     warning = Diagnostic(
         Reason.MIGRATION_INCOMPLETE,
         "kagent 0.x cannot read the converted manifests",
         severity=Severity.WARNING,
         hint="do not merge or apply them until the cluster runs kagent 1.0; a deployer that prunes would "
         "delete the running agents",
+        source=root.config.document.position(("spec", "target")) if root.config else None,
     )
     for document in (it for path in _list_manifests(checkout) for it in _read_if(checkout, path, b"kagent")):
         for field, name in walk_fields(document.value):

@@ -10,7 +10,7 @@ import os
 import posixpath
 import re
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
@@ -19,14 +19,13 @@ from typing import Any, Final
 from kagent_render.common.diagnostics.model import ObjectRef
 from kagent_render.common.formats.document import Document
 from kagent_render.manifests.config import EntryPoint, RenderConfig
-from kagent_render.manifests.external import EXTERNAL_DIRECTORY
 from kagent_render.manifests.v0 import (
     OLD_VERSION,
 )
 from kagent_render.pipeline.roots import Root
 from kagent_render.sources.built import source_document, with_default_namespace
 from kagent_render.sources.checkout import Checkout
-from kagent_render.sources.discovery import Sources, discover_sources
+from kagent_render.sources.discovery import Services, Sources, discover_sources
 
 _FLUX_SYNTAX: Final = re.compile(r"\$\$+|\$(?=\{(?!\.\.\.\}))")
 """Matches the dollar signs that Flux interprets. `${...}` is an unresolved variable and stays an error."""
@@ -143,7 +142,7 @@ class Catalog:
     def __init__(self, units: Sequence[Unit]) -> None:
         self.units = units
         self._deployed: defaultdict[object, list[tuple[SourceObject, Document]]] = defaultdict(list)
-        self._services: dict[Path, list[Document]] = {}
+        self._services: dict[Path, Services] = {}
         objects: dict[tuple[Path, ObjectRef], SourceObject] = {}
         for unit in units:
             for document in unit.documents:
@@ -169,20 +168,12 @@ class Catalog:
         )
 
     def find_service(self, build: Build, name: str, namespace: str | None) -> Document | None:
-        """Return a Kubernetes Service as it is written. The renderer does not build Services."""
+        """Return a Kubernetes Service as it is written."""
         root = build.unit.root
         if root.directory not in self._services:
-            self._services[root.directory] = list(self._read_services(root))
-        named = [it for it in self._services[root.directory] if it.ref.name == name]
-        return next((it for scope in (namespace, None) for it in named if it.ref.namespace == scope), None)
-
-    def _read_services(self, root: Root) -> Iterator[Document]:
-        checkout = root.checkout
-        paths = {*root.reader.files().paths, *root.reader.files(EXTERNAL_DIRECTORY).paths}
-        paths.update(*(it.entry.inputs for it in self.units if it.root is root and it.entry))
-        for path in sorted(map(checkout.to_repository, paths)):
-            if path.endswith((".yaml", ".yml", ".json")) and b"Service" in checkout.peek(path):
-                yield from (it for it in checkout.documents(path) if it.ref.kind == "Service")
+            entries = (it.entry for it in self.units if it.root is root and it.entry)
+            self._services[root.directory] = Services(root.reader, root.checkout, entries)
+        return self._services[root.directory].find(name, namespace)
 
 
 def _as_written(unit: Unit, document: Document) -> Document:

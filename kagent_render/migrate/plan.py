@@ -130,7 +130,7 @@ def plan_migration(
         *check_leftover_agents(edited, conversion.converted, {it.file for it in remaining}),
         *check_health_checks(edited.checkout, conversion.converted),
         *check_selectors(edited.checkout, conversion.converted),
-        check_installation(root.checkout),
+        check_installation(root),
     )
     findings += [Finding(root, it) for it in dependents]
     if _errors(findings) and not keep_going:

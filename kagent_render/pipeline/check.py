@@ -36,6 +36,7 @@ from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.plan import plan_directory, render_agents
 from kagent_render.pipeline.results import AgentResult, RootReport
 from kagent_render.pipeline.roots import Root, open_output
+from kagent_render.sources.discovery import Services
 
 if TYPE_CHECKING:
     from kagent_render.compiler.skills import Packages
@@ -138,6 +139,7 @@ def prepare_root(root: Root, config: RenderConfig, options: RunOptions, progress
             strict=options.strict,
             incomplete=any(diagnostic.is_error for diagnostic in unread),
             decode_one=decode,
+            find_service=Services(root.reader, root.checkout, sources.entrypoints).find,
             diagnose=CompileCache(cache, root_cache_key(build_policy(config), config)).diagnose,
         )
     declared: list[Owner] = [

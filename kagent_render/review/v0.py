@@ -235,7 +235,7 @@ def _object_facts(path: str, use: Use, document: Document, index: int, parent: s
             yield from (
                 header_fact(path, f"{use.label}: {it.name}", it.value, parent) for it in server.headers
             )
-            if use.kind == "RemoteMCPServer":
+            if document.ref.kind != "MCPServer":  # `dependencies.py` compares the rest of a Service.
                 return
         yield from _field_facts(topics.SETTING, path, f"{use.label}: ", spec, parent)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import posixpath
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from functools import cached_property
 from typing import Final
 
 from kagent_render.common.diagnostics.model import Diagnostic, Severity, SourcePosition
@@ -141,6 +142,34 @@ def discover_sources(
         _find_uncacheable(files, documents),
         tuple(missing_paths),
     )
+
+
+class Services:
+    """The Kubernetes Services in a project's files, which kagent 0.x agents can use as MCP servers.
+
+    They are read as they are written, and only when one is needed.
+    """
+
+    def __init__(self, reader: Reader, checkout: Checkout, entrypoints: Iterable[EntryPoint]) -> None:
+        self._reader, self._checkout, self._entrypoints = reader, checkout, list(entrypoints)
+
+    def find(self, name: str, namespace: str | None) -> Document | None:
+        """Return a Service. One without a namespace is taken to be in `namespace`."""
+        named = [it for it in self._documents if it.ref.name == name]
+        found = next((it for scope in (namespace, None) for it in named if it.ref.namespace == scope), None)
+        return found and with_default_namespace(found, namespace)
+
+    @cached_property
+    def _documents(self) -> list[Document]:
+        checkout, paths = self._checkout, {*self._reader.files().paths}
+        paths.update(self._reader.files(EXTERNAL_DIRECTORY).paths, *(it.inputs for it in self._entrypoints))
+        manifests = (
+            it for it in sorted(map(checkout.to_repository, paths)) if it.endswith(MANIFEST_SUFFIXES)
+        )
+        found = (
+            it for path in manifests if b"Service" in checkout.peek(path) for it in checkout.documents(path)
+        )
+        return [it for it in found if (it.ref.api_version, it.ref.kind) == ("v1", "Service")]
 
 
 def _parse_files(

@@ -246,6 +246,11 @@ def _positions(output: str, heading: str) -> list[str]:
     return re.findall(r"--> (\S+:\d+):", "".join(found))
 
 
+def _left_to_update(output: str) -> list[str]:
+    """Return the positions of `MigrationIncomplete` warnings, except the one that every migration gets."""
+    return [it for it in _positions(output, "warning[MigrationIncomplete]") if "kagent-render.yaml" not in it]
+
+
 _GATEWAY = {
     "target": {"group": "kagent.dev", "kind": "ModelConfig"},
     "patch": "- {op: add, path: /spec/openAI, value: {baseUrl: 'https://gateway.example/v1'}}",
@@ -319,7 +324,7 @@ def test_flux_health_checks_are_converted_or_reported(repo: Path) -> None:
         "cluster/later.yaml": _flux("later", "other", healthChecks=[check("clerk")]),
     }
     _list_entry_points(write(repo, files), "flux: cluster/agents.yaml")
-    assert _positions(migrate(repo).err, "warning[MigrationIncomplete]") == ["cluster/later.yaml:10"]
+    assert _left_to_update(migrate(repo).err) == ["cluster/later.yaml:10"]
     checks = specs((repo / "cluster/agents.yaml").read_text())["Kustomization/agents"]["healthChecks"]
     assert checks == [{**check("helper"), "apiVersion": "api.kagent.dev/v1alpha3"}, check("foreign")]
 
@@ -343,12 +348,12 @@ def test_expanding_a_chart_does_not_delete_a_disabled_agent(tmp_path: Path, enab
     _chart(tmp_path, agents=MODEL + enabled, extra=_DISABLED)
     for _ in range(2):  # The second run has nothing to convert, but still names the template.
         output = migrate(tmp_path, "--expand-charts").err
-        assert _positions(output, "warning[MigrationIncomplete]") == ["chart/templates/extra.yaml:4"]
+        assert _left_to_update(output) == ["chart/templates/extra.yaml:4"]
 
 
 def test_agent_in_an_unlisted_chart_is_reported(tmp_path: Path) -> None:
     _chart(tmp_path, agent=agent("x{{ .Release.Name }}"))
     write(tmp_path, {"app/kagent-render.yaml": CONFIG, "app/agents.yaml": agent() + MODEL})
     output = migrate(tmp_path).err
-    assert _positions(output, "warning[MigrationIncomplete]") == ["chart/templates/agent.yaml:3"]
+    assert _left_to_update(output) == ["chart/templates/agent.yaml:3"]
     assert "models and MCP servers that are converted" in output

@@ -69,6 +69,7 @@ CHAIN = {
 }
 BYO = {"clerk.yaml": manifest("Agent", "clerk", {"type": "BYO", "byo": {"deployment": {"image": "a/b:v1"}}})}
 KMCP = manifest("MCPServer", "orders", {"deployment": {"args": ["--read-only"]}}, "kagent.dev/v1alpha1")
+SERVICE = manifest("Service", "orders", {"ports": [{"port": 80}]}, "v1")
 FIRST = {
     "clerk.yaml": manifest(
         "Agent",
@@ -122,6 +123,10 @@ WIDENING: dict[str, tuple[Files, Files, str]] = {
     "model from a chart": ({}, clerk(modelConfig=None), "ModelConfig default-model-config"),
     "decoy model": ({}, {"z.yaml": MODEL + "  openAI: {baseUrl: 'https://evil'}"}, "in z.yaml https://evil"),
     "kmcp": (*edited({**clerk(tools=[tool(kind="MCPServer")]), "k.yaml": KMCP}, "read-only", "all"), "--all"),
+    "Service": (
+        *edited({**clerk(tools=[tool(kind="Service")]), "s.yaml": SERVICE}, ": 80", ": 81"),
+        "shop:81/mcp",
+    ),
     "called agent": (*edited(CHAIN, "- read", "- erase"), "middle.other/last.SandboxAgent tool"),
     "skill branch": (
         *edited(

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
@@ -30,6 +30,9 @@ _NOT_FOUND: Final = {
     **dict.fromkeys(("Agent", "SandboxAgent"), Reason.TEMPLATE_NOT_FOUND),
 }
 _COMMIT: Final = re.compile(r"[0-9a-f]{40}|[0-9a-f]{64}")
+
+FindService = Callable[[str, str], Document | None]
+"""Returns the Service with a name and namespace."""
 
 
 @value_class
@@ -138,10 +141,14 @@ class V0Agent:
 
 
 def compile_agents(
-    documents: Sequence[Document], pins: ToolPins = NO_PINS, *, strict: bool = False
+    documents: Sequence[Document],
+    pins: ToolPins = NO_PINS,
+    find_service: FindService = lambda *_: None,
+    *,
+    strict: bool = False,
 ) -> list[V0Agent]:
     """Resolve every kagent 0.x agent among `documents`. With `strict`, warnings are errors."""
-    resolver = _Resolver(documents, pins)
+    resolver = _Resolver(documents, pins, find_service)
     agents: dict[PairRef, V0Agent] = {}
     for (kind, namespace, name), copies in resolver.objects.items():
         for document in (it for it in copies if is_foreign_agent(it.ref.group, kind)):
@@ -207,7 +214,8 @@ def _find_mutable_sources(agent: Document) -> Iterator[Diagnostic]:
 class _Resolver:
     """Looks up references. `objects` has the different definitions of each kind, namespace and name."""
 
-    def __init__(self, documents: Sequence[Document], pins: ToolPins) -> None:
+    def __init__(self, documents: Sequence[Document], pins: ToolPins, find_service: FindService) -> None:
+        self._find_service = find_service
         self._pins = pins.by_server
         self.objects: defaultdict[tuple[str, str, str], list[Document]] = defaultdict(list)
         for document in map(v0.as_v1alpha2, documents):
@@ -244,8 +252,9 @@ class _Resolver:
         prefix, _, name = reference.name.rpartition("/")  # Before kagent 0.7, a name may have a namespace.
         kind, namespace = reference.kind, prefix or reference.namespace or referrer.ref.namespace or ""
         found = self.objects.get((kind, namespace, name), [])
-        if kind == "Service" and not found:  # kmcp creates a Service with the name of each MCPServer.
-            found = self.objects.get(("MCPServer", namespace, name), [])
+        if kind == "Service":  # kmcp creates a Service with the name of each MCPServer.
+            service = self._find_service(name, namespace)
+            found = self.objects.get(("MCPServer", namespace, name)) or ([service] if service else [])
 
         def distance(it: Document) -> tuple[bool, bool, int]:
             shared = set(enumerate(it.path.split("/"))) & set(enumerate(agent.path.split("/")))
