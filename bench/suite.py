@@ -16,15 +16,15 @@ from bench.first_reply import first_reply
 from bench.forks import forks
 from bench.gateway import gateway
 from bench.measure import KUBECTL, PROGRAM, PYTHON, SERVICE_PROGRAM, Result, alternate, ratio_result, run
+from bench.repositories import write_repository
 from bench.turns import turns
 from bench.wake import wake
-from bench.workspace import kustomize_gateways, make_platform_repository, make_repository
+from bench.workspace import Repository, kustomize_gateways, make_platform_repository, make_repository
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
     from bench.measure import Size
-    from bench.workspace import Repository
 
 
 def version(_: Path, size: Size) -> Iterator[Result]:
@@ -129,18 +129,17 @@ def overlay(directory: Path, size: Size) -> Iterator[Result]:
 
 
 def overlays(directory: Path, size: Size) -> Iterator[Result]:
-    """Compare a warm `check` after an unrelated edit with building the project's four overlays."""
-    repository = make_repository(directory, size.templates)
-    root = repository.root
-    resources = sorted(str(path.relative_to(root)) for path in root.glob("*/*.yaml"))
-    namespaces = sorted({it.partition("/")[0] for it in resources})
-    targets = [root / "overlays" / str(index) for index in range(4)]
-    for index, target in enumerate(targets):
-        target.mkdir(parents=True)
-        files = [f"../../{it}" for it in resources if it.partition("/")[0] in namespaces[index::4]]
-        patch = json.dumps([{"op": "replace", "path": "/spec/model", "value": f"gpt-{index}"}])
-        patches = [{"target": {"kind": "ModelConfig"}, "patch": patch}]
-        (target / "kustomization.yaml").write_text(json.dumps({"resources": files, "patches": patches}))
+    """Compare a warm `check` after an unrelated edit with building four overlays of one base."""
+    root = write_repository(directory / "repository", size.templates, per_namespace=size.templates)
+    repository = Repository(root, directory / "cache", size.templates)
+    base = root / "team-000"
+    resources = sorted(path.name for path in base.iterdir())
+    (base / "kustomization.yaml").write_text(json.dumps({"resources": resources}))
+    targets = [root / f"environment-{index}" for index in range(4)]
+    for target in targets:
+        target.mkdir()
+        kustomization = {"resources": [f"../{base.name}"], "namespace": target.name}
+        (target / "kustomization.yaml").write_text(json.dumps(kustomization))
     repository.kagent("render")
     edits = itertools.count()
 
@@ -148,13 +147,10 @@ def overlays(directory: Path, size: Size) -> Iterator[Result]:
         (root / "unrelated.yaml").write_text(f"edit: {next(edits)}\n")
         return repository.kagent("check").seconds
 
-    def build() -> float:
-        return sum(
-            _seconds(*_kustomize(), str(it), "--load-restrictor=LoadRestrictionsNone") for it in targets
-        )
-
-    ratio = alternate(check_edited, build, size.rounds)
-    yield ratio_result(f"check {size.templates:,} in four overlays, warm", ratio, 0.5, "kustomize build")
+    ratio = alternate(
+        check_edited, lambda: sum(_seconds(*_kustomize(), str(it)) for it in targets), size.rounds
+    )
+    yield ratio_result(f"check {size.templates:,} with four overlays, warm", ratio, 0.5, "kustomize build")
 
 
 def _kustomize() -> tuple[str, str]:

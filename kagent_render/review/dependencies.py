@@ -24,7 +24,7 @@ from kagent_render.compiler.output.layout import Owner
 from kagent_render.manifests.config import EntryPoint
 from kagent_render.manifests.credentials import may_be_credential
 from kagent_render.manifests.external import is_external
-from kagent_render.manifests.objects import as_list, as_mapping, get_field, is_primary
+from kagent_render.manifests.objects import as_list, as_mapping, get_field, is_primary, walk_strings
 from kagent_render.pipeline.check import RootRun
 from kagent_render.review import topics
 from kagent_render.review.changes import Change, ChangeKind, Patch
@@ -35,7 +35,7 @@ from kagent_render.review.textdiff import redact_lines
 from kagent_render.review.topics import Effect
 from kagent_render.sources.builder import Builder
 from kagent_render.sources.built import BuildError, parse_built, split_stream, with_default_namespace
-from kagent_render.sources.checkout import parent_paths
+from kagent_render.sources.checkout import parent_paths, resolve_path
 from kagent_render.sources.deployers import apply_policy
 from kagent_render.sources.entrypoints import Candidate, Finder
 from kagent_render.sources.parsing import mentions_compiled_version
@@ -102,6 +102,17 @@ class Dependencies:
         """Yield the objects in a file. The parser drops a Secret's values, so a digest stands for them."""
         checkout = (side if self._has_changed(path) else self._head).checkout
         for document in checkout.documents(path):
+            for generator in as_list(document.value.get("secretGenerator")):
+                names = (it.rpartition("=")[2] for it in walk_strings(generator))
+                files = filter(None, (resolve_path(posixpath.dirname(path), it) for it in names))
+                # A file that Git ignores exists only in the working tree.
+                data = [side.checkout.peek(it) for it in files if self._base.checkout.exists(it)]
+                secret = {
+                    "kind": "Secret",
+                    "metadata": generator,
+                    "secretValues": text_digest(repr([generator, data])),
+                }
+                yield replace(document, value=secret)
             if document.ref.kind != "Secret":
                 yield document
                 continue
@@ -118,7 +129,7 @@ class Dependencies:
         """The kustomizations whose result may differ, in any part of the repository."""
         sides = (self._base, self._head)
         inputs = {path for side in sides for it in side.all_candidates for path in (it.path, *it.plan.inputs)}
-        changed = set(filter(self._has_changed, inputs))
+        changed = set(filter(self._has_changed, inputs.union(*(it.manifests for it in sides))))
         affected: set[str] = set()
         for side in sides:
             for it in side.all_candidates:
@@ -132,8 +143,11 @@ class Dependencies:
         """Report builds that have no manifest of an agent, but may turn another object into one."""
         known = [it.value for entry in base.entrypoints for it in entry.documents if is_primary(it)]
         note = "this build may produce a kagent object that has no manifest; write it as a manifest"
+        resources = {path for it in self._head.all_candidates for path in it.plan.resources}
         for entry in head.entrypoints:
-            written = {it.ref.kind for path in entry.inputs for it in self._head.parse(path).documents}
+            written = {
+                it.ref.kind for path in entry.inputs & resources for it in self._head.parse(path).documents
+            }
             if any(
                 is_primary(it) and it.ref.kind not in written and it.value not in known
                 for it in entry.documents
@@ -232,6 +246,7 @@ class _Version:
             for it in finder.all_candidates
             if it.deployer and not finder.is_foreign(it)
         ]
+        self._unbuilt = {path for it in finder.all_candidates if it.plan.errors for path in it.plan.resources}
         self._find_source = cache(lambda it: self._follow(self._describe_source(it)))
         self._find = cache(lambda reference: self._follow(self._index.find(reference)))
 
@@ -243,23 +258,19 @@ class _Version:
         `used` has the objects that the agent uses in the head, so a reference that it drops is not a change.
         """
         found, paths = list(self._chart), {project.to_repository(it.path) for it in used}
+        reviewed = project.files | base.files
         for candidate, reach in self._deployers:
             if not paths.isdisjoint(reach):
                 found += self._find_source(candidate)
         for reference in (it for document in used for it in project.references(document)):
             direct = self._index.find(reference)
             if reference.is_compiled and any(is_primary(it) or it.ref.kind == "ConfigMap" for it in direct):
-                # The cluster may get any copy of an object that is not deployed with the agent.
-                if not any(
-                    project.is_deployed(it, agents, base)
-                    for it in project.index.find(reference)
-                    if not is_external(it)
-                ):
-                    found += (
-                        it
-                        for it in direct
-                        if it in self._written and it.path not in project.files | base.files
-                    )
+                # The cluster may get any copy of an object that is not deployed with the agent, and a
+                # kustomization that cannot be built may override one that is.
+                compiled = (it for it in project.index.find(reference) if not is_external(it))
+                is_known = any(project.is_deployed(it, agents, base) for it in compiled)
+                copies = (it for it in direct if it in self._written and it.path not in reviewed)
+                found += (it for it in copies if not is_known or it.path in self._unbuilt)
             else:
                 found += self._find(reference)
         objects: defaultdict[str, tuple[Document, ...]] = defaultdict(tuple)

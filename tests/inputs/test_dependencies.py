@@ -84,7 +84,7 @@ def external_secret(key: str, target: str = "openai") -> dict[str, Any]:
     )
 
 
-def data(kind: str, name: str, **values: str) -> dict[str, Any]:
+def data(kind: str, name: str, /, **values: str) -> dict[str, Any]:
     return {"apiVersion": "v1", "kind": kind, "metadata": {"name": name}, "data": values}
 
 
@@ -220,3 +220,42 @@ def test_new_variable_from_a_record_widens(repo: Repository) -> None:
     assert repo.review(base, {"base/agents.yaml": AGENTS.replace("openai", "${secret}")}) == [
         "a.yaml (agents)"
     ]
+
+
+SERVICE = resource("Service", "web")
+DISGUISED = {**PROJECTS["kagent/v0"][1], "apiVersion": "${version:=v1}", "kind": "${kind:=Service}"}
+STEPS = [{"op": "add", "path": f"/{key}", "value": it} for key, it in PROJECTS["kagent/v0"][1].items()]
+RETYPE = {"target": {"kind": "Service"}, "patch": yaml.safe_dump(STEPS)}
+WEB = {"web/a.yaml": SERVICE, "web.yaml": flux("./web", "web", postBuild={"substituteFrom": SETTINGS})}
+GENERATOR = {"secretGenerator": [{"name": "openai", "envs": ["key.env"]}]}
+CHART = {"helmCharts": [{"name": "web"}], "namespace": "shop"}
+ATTACKS: dict[str, tuple[dict[str, Any], dict[str, Any]]] = {
+    "variable in a key": (
+        WEB,
+        {"web/a.yaml": SERVICE | {"kind${a:=}": "Agent", "apiVersion${a:=}": "kagent.dev/v1alpha2"}},
+    ),
+    "variable as a kind": (
+        {**WEB, "web/a.yaml": DISGUISED},
+        {"settings.yaml": data("ConfigMap", "settings", version="kagent.dev/v1alpha2", kind="Agent")},
+    ),
+    "patch of a kind": (WEB, {"web.yaml": flux("./web", "web", patches=[RETYPE])}),
+    "generated Secret": ({"web/kustomization.yaml": GENERATOR, "web/key.env": "a=b"}, {"web/key.env": "a=c"}),
+    "copy in an unbuilt kustomization": (
+        {
+            "base/kustomization.yaml": {"resources": ["agents.yaml", "../web"]},
+            "web/kustomization.yaml": CHART,
+        },
+        {
+            "web/kustomization.yaml": {**CHART, "resources": ["a.yaml"]},
+            "web/a.yaml": PROJECTS["kagent/v1"][1],
+        },
+    ),
+}
+
+
+@pytest.mark.parametrize("attack", ATTACKS)
+def test_indirect_change_widens(repo: Repository, attack: str) -> None:
+    repo.write({"settings.yaml": data("ConfigMap", "settings", a=""), **ATTACKS[attack][0]})
+    repo.commit()
+    repo.write(ATTACKS[attack][1])
+    assert repo.run("diff").json["widens"]

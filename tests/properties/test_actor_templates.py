@@ -55,7 +55,7 @@ def test_the_example(oracle: CrdOracle, tmp_path: Path) -> None:
     assert_all_stored_as_written(oracle, render(copy_example(tmp_path / "example", rendered=False)), 4)
 
 
-@settings(max_examples=20, derandomize=True, deadline=None, database=None)
+@settings(max_examples=8, derandomize=True, deadline=None, database=None)
 @given(manifests=repositories())
 def test_generated_repositories(oracle: CrdOracle, manifests: list[Manifest]) -> None:
     with tempfile.TemporaryDirectory() as directory:

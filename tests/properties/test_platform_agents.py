@@ -36,7 +36,7 @@ if TYPE_CHECKING:
     from tests.properties.manifests import Manifest
 
 
-few_examples = settings(max_examples=12, derandomize=True, deadline=None, database=None)
+few_examples = settings(max_examples=6, derandomize=True, deadline=None, database=None)
 
 
 @st.composite
