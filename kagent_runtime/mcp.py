@@ -11,6 +11,7 @@ import os
 import re
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from typing import Any, Final, TypeVar
@@ -93,6 +94,14 @@ class Servers:
         return [tool for tools in found for tool in tools], sorted(map(redact, problems))
 
 
+@dataclass(slots=True)
+class _KnownSession:
+    """The session that one agent's model counts on, and the number of the request that first tells it."""
+
+    identity: str
+    since_request: int = 0
+
+
 class _Server:
     """An MCP server with its current session. A call that may have reached the server is never retried.
 
@@ -106,8 +115,6 @@ class _Server:
         self._session: _Session | None = None
         self._connecting = asyncio.Lock()
         self._offered: dict[str, types.Tool] = {}
-        self._announced = "", 0
-        """The session that the model knows about, and the number of the request that first tells it."""
 
     @property
     def has_lost_state(self) -> bool:
@@ -130,7 +137,7 @@ class _Server:
         except _UnavailableError as error:
             problems.append(f"{error.message}; its tools are unavailable for this turn")
             is_available = False
-        self._announced = self._identity(), 0
+        known = _KnownSession(self._identity())
         tools = {}
         # If two bindings include the same tool, the one that requires approval wins.
         for binding in sorted(bindings, key=lambda binding: binding.require_approval):
@@ -143,7 +150,7 @@ class _Server:
                     name,
                     tool.description or "",
                     tool.input_schema,
-                    partial(self._call, name, progress, is_approved=binding.require_approval),
+                    partial(self._call, name, progress, known, is_approved=binding.require_approval),
                     needs_approval=binding.require_approval,
                     server=binding.name,
                     session=self._identity,
@@ -173,14 +180,21 @@ class _Server:
             return self._session
 
     async def _call(
-        self, name: str, progress: Progress, arguments: dict[str, Any], *, is_approved: bool
+        self,
+        name: str,
+        progress: Progress,
+        known: _KnownSession,
+        arguments: dict[str, Any],
+        *,
+        is_approved: bool,
     ) -> str:
         """Call a tool, unless the model or the user chose the call for a session that has since been lost."""
         for _ in range(2):
             session = await self._connect()
-            if session.identity != self._announced[0] and (is_approved or self.has_lost_state):
-                self._announced = session.identity, progress.requests + 1
-            if progress.requests < self._announced[1]:
+            if session.identity != known.identity and (is_approved or self._last_used.exists()):
+                known.since_request = progress.requests + 1
+            known.identity = session.identity
+            if progress.requests < known.since_request:
                 break
             try:
                 return _result_text(await session.call(name, arguments))

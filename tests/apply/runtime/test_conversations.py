@@ -300,3 +300,17 @@ def test_calls_chosen_for_a_lost_session_run_only_if_it_had_no_state(world: Worl
         assert actor.reply("read:select") == "did select"
         assert actor.reply("read:a read:b") == "did again"
     assert world.server.tasks == ["select", "again"]
+
+
+def test_parent_learns_of_a_session_that_its_child_replaced(world: World, tmp_path: Path) -> None:
+    def script(prompt: Prompt) -> Answer:
+        if prompt.results == ["did select"]:
+            world.server.sessions.clear()
+            return Call("helper", {"task": "read:child"})
+        is_back = prompt.text == "read:select" and "did child" in str(prompt.results)
+        return Call("read", {"task": "blind"}) if is_back else obey(prompt)
+
+    world.provider.script = script
+    with world.run(tmp_path) as actor:
+        assert "did not run" in actor.reply("read:select")
+    assert world.server.tasks == ["select", "child"]

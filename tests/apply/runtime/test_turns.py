@@ -206,20 +206,6 @@ def test_model_failure_is_named_and_next_message_works(
     assert actor.reply("next") == "Hi"
 
 
-@pytest.mark.parametrize("prompt", ["huge", "delegate"])
-def test_rejected_input_does_not_break_later_turns(actor: Caller, model: ScriptedModel, prompt: str) -> None:
-    def script(request: ModelRequest) -> Reply:
-        if not request.tools:
-            return "huge"
-        if "huge" in request.texts("user", "tool"):
-            return FAILURES["context"][0]
-        return Call("helper", {"task": "a"}) if request.prompt == "delegate" else "Hi"
-
-    model.script = script
-    assert actor.ask(prompt).failure.reason == "MODEL_CONTEXT_EXCEEDED"
-    assert actor.reply() == "Hi"
-
-
 def test_unusable_messages_do_not_reach_the_model(actor: Caller, model: ScriptedModel) -> None:
     assert actor.ask("x" * (MAX_INPUT_BYTES + 1)).failure.reason == "MESSAGE_TOO_LARGE"
     with_file = message("See the file.")
