@@ -10,7 +10,9 @@ import pytest
 import yaml
 
 from kagent_render import Project
+from kagent_render.manifests.packages.package import Package, PackageFile
 from tests.cli.review_repository import commit
+from tests.cli.skills import serve, skill
 from tests.cli.team import edit
 from tests.compiler.targets.shop import CLAUDE, CODEX, IMAGE, Overrides, binding, write_shop
 from tests.running import run
@@ -206,3 +208,22 @@ def test_stock_runtime_receives_the_whole_plugin(tmp_path: Path) -> None:
     commit_versions(tmp_path, {}, {"root": {"plugins": plugins}})
     changes = Project.open(tmp_path).diff("HEAD~").changes
     assert {change.topic.name for change in changes if change.widens} == {"skill", "pluginFiles", "host"}
+
+
+@pytest.mark.usefixtures("fresh_cache")
+def test_change_outside_the_selected_skills_of_a_plugin_widens(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    manifest = '{"$schema": "https://agent-plugins.org/schemas/1.0.0/plugin.schema.json", "name": "refunds"}'
+    files = {
+        "plugin.json": PackageFile(manifest.encode()),
+        "skills/policy/SKILL.md": skill("policy").files["SKILL.md"],
+    }
+    serve(monkeypatch, {"old": Package(files), "new": Package({**files, "mcp.json": PackageFile(b"{}")})})
+    s3 = {"endpoint": "https://s3.example.com", "bucket": "plugins", "versionId": "1"}
+    sources = ({"bucket": {"s3": {**s3, "key": it}}} for it in ("old.zip", "new.zip"))
+    commit_versions(
+        tmp_path, *({"root": {"plugins": [{"source": it, "skills": ["policy"]}]}} for it in sources)
+    )
+    (change,) = (it for it in Project.open(tmp_path).diff("HEAD~").changes if it.widens)
+    assert (change.topic.name, [it.path for it in change.patches]) == ("pluginFiles", ["mcp.json"])
