@@ -62,10 +62,13 @@ def poll_after_one_change(repository: Repository, directory: Path) -> Callable[[
 
 def _index(repository: Repository, cache: Path) -> RevisionIndex:
     from kagent_apply.revisions.index import RevisionIndex
+    from kagent_apply.revisions.reader import CommitReader
     from kagent_apply.revisions.verified import RevisionCache
     from kagent_render.sources.git.local import LocalRepository
 
-    return RevisionIndex(LocalRepository(repository.root, "HEAD"), _AllReady(), RevisionCache(cache))
+    return RevisionIndex(
+        CommitReader(LocalRepository(repository.root, "HEAD")), _AllReady(), RevisionCache(cache)
+    )
 
 
 def _refresh(index: RevisionIndex, repository: Repository) -> None:

@@ -26,7 +26,6 @@ from kagent_render.pipeline.roots import (
 
 if TYPE_CHECKING:
     from kagent_render.pipeline.revision import Revision
-    from kagent_render.pipeline.summary import ProjectSummary
     from kagent_render.review.model import Review
 
 
@@ -208,12 +207,6 @@ class CheckResult:
     def changed(self) -> Sequence[str]:
         """The files that rendering would write or delete, relative to the project directory."""
         return self.report.changed
-
-    def summarize(self) -> ProjectSummary:
-        """Return the data that kagent-apply needs to publish status and delete unused ActorTemplates."""
-        from kagent_render.pipeline.summary import summarize_root  # Imports pydantic, which is slow.
-
-        return summarize_root(self.report)
 
 
 class Plan:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shutil
 import subprocess
 import time
 from dataclasses import dataclass
@@ -50,11 +51,20 @@ class ApiServer(ControlPlane):
         super().__init__()
         self._paths: dict[tuple[str, str], tuple[str, str]] = {}
 
-    def request(self, method: str, path: str, body: object = None, **parameters: str) -> ApiResponse:
+    def request(
+        self,
+        method: str,
+        path: str,
+        body: object = None,
+        content_type: str = "application/json",
+        **parameters: str,
+    ) -> ApiResponse:
         """Send one request."""
         query = "&".join(f"{key}={value}" for key, value in parameters.items())
         data = None if body is None else json.dumps(body).encode()
-        reply = self.pool.request(method, f"{path}?{query}", body=data)
+        reply = self.pool.request(
+            method, f"{path}?{query}", body=data, headers={**self.pool.headers, "Content-Type": content_type}
+        )
         try:
             value = json.loads(reply.data)
         except ValueError:  # unknown paths return plain text
@@ -80,6 +90,12 @@ class ApiServer(ControlPlane):
             self.await_output(definition["metadata"]["name"], "api-resources", "--output=name")
         return self.await_established(definition["metadata"]["name"])
 
+    def delete_definitions(self) -> None:
+        """Delete every CustomResourceDefinition and its objects, and wait until they are gone."""
+        self.request("DELETE", _DEFINITIONS)
+        self._await(_DEFINITIONS, lambda response: not response.value["items"])
+        shutil.rmtree(self.directory / "cache", ignore_errors=True)  # kubectl's discovery cache
+
     def await_established(self, name: str) -> Mapping[str, Any]:
         """Wait until a CustomResourceDefinition is established, and return it."""
         return self._await(f"{_DEFINITIONS}/{name}", _is_established).value
@@ -96,7 +112,7 @@ class ApiServer(ControlPlane):
         root, plural = self._paths[manifest["apiVersion"], manifest["kind"]]
         path = f"{root}/namespaces/{manifest['metadata']['namespace']}/{plural}"
         dry = {} if keep else {"dryRun": "All"}
-        return self.request("POST", path, manifest, fieldValidation="Strict", **dry)
+        return self.request("POST", path, manifest, "application/json", fieldValidation="Strict", **dry)
 
     def flux(self, manifests: str) -> CommandResult:
         """Apply manifests with Flux's library. The output has one result line per object."""

@@ -1,4 +1,5 @@
-# Allows Flux to manage only the ActorTemplates in this namespace.
+# Allows Flux to manage only the rendered objects in this namespace. For the target `ate.dev/v1alpha1`,
+# allow `actortemplates.ate.dev` too.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -10,8 +11,8 @@ kind: Role
 metadata:
   name: agents
 rules:
-- apiGroups: [ate.dev]
-  resources: [actortemplates]
+- apiGroups: [render.kagent.dev]
+  resources: [preparedrevisions, preparedactortemplates]
   verbs: [get, list, watch, create, patch, delete]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -11,19 +11,17 @@ spec:
   retryInterval: 1m
   timeout: 10m
   prune: true
-  # ActorTemplates are immutable and named by their content, so they never need to be recreated.
-  force: false
   serviceAccountName: agents
   dependsOn:
-  # The Kustomization that installs Substrate and its CRDs.
-  - name: substrate
+  # The Kustomization that installs kagent-apply and its CRDs.
+  - name: kagent-apply
     namespace: flux-system
-  # Wait for every golden snapshot. Flux keeps waiting while an object has no status.
+  # Wait until kagent-apply can create each agent.
   wait: true
   healthCheckExprs:
-  - apiVersion: ate.dev/v1alpha1
-    kind: ActorTemplate
-    failed: has(status.phase) && status.phase == 'Failed'
-    current: has(status.phase) && status.phase == 'Ready'
-  # Prompts may contain `${NAME}`. Those ActorTemplates are annotated with
+  - apiVersion: render.kagent.dev/v1alpha1
+    kind: PreparedRevision
+    failed: has(status.conditions) && status.conditions.exists(c, c.type == 'Stalled' && c.status == 'True')
+    current: has(status.conditions) && status.conditions.exists(c, c.type == 'Ready' && c.status == 'True')
+  # Prompts may contain `${NAME}`. Those objects are annotated with
   # `kustomize.toolkit.fluxcd.io/substitute: disabled`, so adding `postBuild` does not change them.

@@ -25,9 +25,9 @@ _MAX_CONFIG_BYTES: Final = 1 << 20
 _LOGGER: Final = logging.getLogger(__name__)
 
 _CLUSTER_MODES: Final = {
-    "all": "watching, writing status and deleting unused ActorTemplates",
-    "status": "watching and writing status",
-    "nothing": "watching only",
+    "all": "writing status and deleting unused ActorTemplates",
+    "status": "writing status",
+    "nothing": "read-only",
 }
 
 
@@ -64,7 +64,7 @@ def _format_default(value: object) -> str:
 )
 @_setting_options
 def command(config: Path | None, **flags: Any) -> None:
-    """Run the server for the agents in a Git repository.
+    """Run the server for the agents in a Git repository or a Kubernetes cluster.
 
     Each flag is also a key in the --config file and an environment variable: `--tls-cert` is `tls-cert` and
     KAGENT_APPLY_TLS_CERT. Flags override variables, and variables override the file.
@@ -139,7 +139,8 @@ def print_banner(settings: Settings, directory: Path, *, interactive: bool) -> N
     if not interactive:
         _LOGGER.info("serving", extra=dict(summary))
         return
-    click.echo(f"kagent-apply is serving `{summary['ref']}` from `{summary['repository']}`", err=True)
+    source = "what is applied" if settings.cluster else f"`{summary['ref']}` from `{summary['repository']}`"
+    click.echo(f"kagent-apply is serving {source}", err=True)
     for name in ("commits", "calls", "callers", "actors", "store", "cluster"):
         if name in summary:
             click.echo(f"  {name:<7}  {summary[name]}", err=True)
@@ -150,7 +151,7 @@ def summarize_settings(settings: Settings, directory: Path) -> Mapping[str, str]
     summary = {
         "repository": redact_url(settings.repo) if "://" in settings.repo else settings.repo,
         "ref": settings.ref,
-        "commits": f"polled every {settings.poll:g} s and on SIGHUP",
+        "commits": f"polled every {settings.poll_seconds:g} s and on SIGHUP",
         "calls": f"{settings.listen}, {'with TLS' if settings.tls_cert else 'without TLS (loopback only)'}",
         "callers": "must authenticate"
         if settings.authenticated
@@ -159,7 +160,8 @@ def summarize_settings(settings: Settings, directory: Path) -> Mapping[str, str]
         "store": _describe_store(settings, directory),
     }
     if settings.cluster:
-        summary["cluster"] = _CLUSTER_MODES[settings.cluster_writes]
+        scope = ", ".join(settings.namespaces) or "all namespaces"
+        summary["cluster"] = f"{scope}; {summary.pop('commits')}; {_CLUSTER_MODES[settings.cluster_writes]}"
     return {name: printable(text) for name, text in summary.items()}
 
 

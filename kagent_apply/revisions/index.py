@@ -1,4 +1,4 @@
-"""Poll a Git ref, prepare its revisions in Substrate and serve each one when it is ready.
+"""Poll a Git ref or a cluster, prepare its revisions in Substrate and serve each one when it is ready.
 
 One background thread does this work and keeps the results in memory, so requests never wait for Git or
 Substrate to look up a revision.
@@ -26,7 +26,7 @@ from kagent_apply.model.errors import (
     DriverUnavailableError,
 )
 from kagent_apply.model.instance import AgentName, PreparedRevision
-from kagent_apply.revisions.reader import CommitReader, CommitSnapshot, PairEntry
+from kagent_apply.revisions.reader import CommitSnapshot, PairEntry, RevisionSource
 from kagent_apply.revisions.status import (
     NOT_PREPARED_YET,
     EventReporter,
@@ -53,7 +53,6 @@ PREPARE_SECONDS: Final = 30.0
 """Timeout for one attempt to prepare a revision."""
 
 _WAIT_HINT: Final = "retry after the revision is ready"
-_REF_NOT_READ: Final = "the Git ref has not been read yet"
 
 PREPARE_WORKERS: Final = 4
 """Number of revisions prepared concurrently."""
@@ -72,9 +71,8 @@ _FILE_URL: Final = re.compile(r"file://(?:localhost)?(/.*)")
 class RevisionIndex:
     """Tracks which revision of each pair new instances should use.
 
-    That is the latest valid revision at the Git ref whose ActorTemplates are ready in Substrate. Until the
-    ref has been read, revisions from the on-disk cache are used. With `load_skills`, a revision's skills
-    must load successfully too. `root` limits the index to the project in that directory.
+    That is the latest valid revision in the source whose ActorTemplates are ready in Substrate. Until the
+    source has been read, revisions from the on-disk cache are used.
 
     Queries are thread-safe, but only one thread may call `refresh` or `run` at a time. `on_event` runs on
     that thread and must not raise.
@@ -82,25 +80,27 @@ class RevisionIndex:
 
     def __init__(
         self,
-        repository: Repository,
+        source: RevisionSource,
         driver: RevisionPreparer,
         cache: RevisionCache,
         on_event: Callable[[RevisionEvent], None] = lambda _: None,
         *,
         clock: Callable[[], float] = time.monotonic,
         prepare_seconds: float = PREPARE_SECONDS,
-        load_skills: bool = False,
-        root: str | None = None,
     ) -> None:
-        self._repository = repository
-        self._reader = CommitReader(repository, load_skills=load_skills, root=root)
+        self._source = source
+        self.unread = f"{source.name} has not been read yet"
         self._readiness = ReadinessTracker(driver, clock, prepare_seconds)
         self._cache = cache
         self._reporter = EventReporter(on_event)
         self._clock = clock
-        self._served = {agent: it for agent, it in dict(cache.load()).items() if root in (None, it.root)}
+        self._served = {agent: it for agent, it in cache.load().items() if source.root in (None, it.root)}
         self._snapshot = CommitSnapshot(
-            "", {agent: _entry_from_cache(agent, found) for agent, found in self._served.items()}
+            "",
+            {
+                agent: PairEntry(agent, it.root, "", it.committed, self.unread)
+                for agent, it in self._served.items()
+            },
         )
         self._view = IndexView({agent: self._pair_view(agent) for agent in self._snapshot.pairs})
         self._loading = threading.Lock()
@@ -126,10 +126,10 @@ class RevisionIndex:
         if not view.commit:
             # Omit the ref's error, which would reveal the repository location to the caller.
             hint = "run `kagent-apply revisions` for details, then retry"
-            return NotServed(f"no revision of `{name}` is available: {_REF_NOT_READ}", hint, unknown=True)
+            return NotServed(f"no revision of `{name}` is available: {self.unread}", hint, unknown=True)
         return NotServed(
-            f"no revision of `{name}` is committed at the configured Git ref",
-            "check the names, or render the agent and commit its output",
+            f"{self._source.name} has no revision of `{name}`",
+            "check the names, or render the agent and deploy its output",
         )
 
     def pairs(self, namespace: str | None = None) -> Sequence[PairStatus]:
@@ -137,6 +137,11 @@ class RevisionIndex:
         found = [pair.status for pair in self._view.pairs.values()]
         chosen = [status for status in found if namespace in (None, status.agent.namespace)]
         return sorted(chosen, key=lambda status: _sort_key(status.agent))
+
+    def is_rejected(self, agent: AgentName) -> bool:
+        """Return whether only a change to the source can make an agent's latest revision usable."""
+        pair = self._view.pairs.get(agent)
+        return pair is not None and not pair.pending
 
     def problem(self) -> str:
         """Return the error from the last attempt to read the ref, or an empty string."""
@@ -153,7 +158,7 @@ class RevisionIndex:
         return bool(self._view.commit or self._view.pairs)
 
     def refresh(self) -> None:
-        """Poll the Git ref once, and try to make the revisions' ActorTemplates ready in Substrate.
+        """Poll the source once, and try to make the revisions' ActorTemplates ready in Substrate.
 
         Revisions that are waiting for a retry delay are skipped. Errors are reported as events.
         """
@@ -163,7 +168,7 @@ class RevisionIndex:
             self._reporter.report_initial_sync(self._view.pairs, self._view.commit)
 
     def run(self, poll_seconds: float) -> None:
-        """Poll the Git ref for new revisions every `poll_seconds` until `stop` is called."""
+        """Poll the source for new revisions every `poll_seconds` until `stop` is called."""
         next_poll = self._clock()
         while not self._stopped:
             self._wake.clear()
@@ -179,7 +184,7 @@ class RevisionIndex:
             self._wake.wait(max(0.0, until - self._clock()))
 
     def request_refresh(self) -> None:
-        """Make the polling loop read the Git ref now instead of at its next interval."""
+        """Make the polling loop read the source now instead of at its next interval."""
         self._refresh_requested = True
         self._wake.set()
 
@@ -198,9 +203,8 @@ class RevisionIndex:
 
     def _read_ref(self) -> None:
         try:
-            tip = self._repository.tip()
-            if tip.id != self._snapshot.commit or not self._snapshot.complete:
-                self._apply_snapshot(self._reader.read(tip, self._snapshot))
+            if (snapshot := self._source.poll(self._snapshot)) is not self._snapshot:
+                self._apply_snapshot(snapshot)
         except RefError as error:
             self._set_ref_problem(str(error))
         except Exception as error:  # An unexpected error must not stop the loader thread.
@@ -218,8 +222,9 @@ class RevisionIndex:
         """Switch to the pairs that were just read from a commit, and stop serving those that were removed."""
         before, is_new = self._view, snapshot.commit != self._snapshot.commit
         self._snapshot = snapshot
-        for agent in list(self._served):
-            if agent not in snapshot.pairs or snapshot.pairs[agent].withdrawn:
+        for agent, served in list(self._served.items()):
+            is_gone = agent not in snapshot.pairs or snapshot.pairs[agent].withdrawn
+            if is_gone or not self._source.can_serve(served.committed.revision):
                 del self._served[agent]
                 self._update_cache(partial(self._cache.remove, agent))
         for found in snapshot.pairs.values():
@@ -299,10 +304,6 @@ class RevisionIndex:
         if attempt is not None and attempt.ready:
             return ""
         return (attempt.problem if attempt else "") or NOT_PREPARED_YET
-
-
-def _entry_from_cache(agent: AgentName, served: ServedRevision) -> PairEntry:
-    return PairEntry(agent, served.root, "", served.committed, _REF_NOT_READ)
 
 
 def _sort_key(agent: AgentName) -> tuple[str, str, str]:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, Protocol
 
-from kagent_apply.model.instance import AgentName
+from kagent_apply.model.instance import AgentName, PreparedRevision
 from kagent_apply.revisions.listing import (
     GenerationalCache,
     Listing,
@@ -69,10 +69,29 @@ class CommitSnapshot:
     listing_problems: tuple[str, ...] = ()
 
 
+class RevisionSource(Protocol):
+    """Where the server finds revisions: in a Git ref or in a cluster. Messages call it `name`."""
+
+    name: str
+    root: str | None
+    """The directory of the only project to serve, or None for all projects."""
+
+    def poll(self, before: CommitSnapshot) -> CommitSnapshot:
+        """Return the current pairs, or `before` itself if nothing has changed. Raises RefError."""
+        ...
+
+    def can_serve(self, revision: PreparedRevision) -> bool:
+        """Return whether a revision that was ready earlier still has everything that it needs."""
+        ...
+
+
 class CommitReader:
     """Reads commits from one repository, reusing the results for unchanged pairs."""
 
+    name = "the Git ref"
+
     def __init__(self, repository: Repository, *, load_skills: bool = False, root: str | None = None) -> None:
+        self.root = root
         self._repository = repository
         self._trees = TreeCache(repository)
         self._skills = SkillLoader(self._trees) if load_skills else None
@@ -82,6 +101,15 @@ class CommitReader:
         )
         self._previous: Mapping[AgentName, PairEntry] = {}
         self._total_bytes = 0
+
+    def poll(self, before: CommitSnapshot) -> CommitSnapshot:
+        """Return the pairs at the Git ref, or `before` itself if the ref has not moved. Raises RefError."""
+        tip = self._repository.tip()
+        return before if tip.id == before.commit and before.complete else self.read(tip, before)
+
+    def can_serve(self, revision: PreparedRevision) -> bool:  # noqa: ARG002
+        """Return True, because a revision from Git includes all its files."""
+        return True
 
     def read(self, tip: Commit, before: CommitSnapshot | None) -> CommitSnapshot:
         """Read and verify the pairs in the commit `tip`. Raise RefError if fetching fails.

@@ -6,11 +6,14 @@ import io
 import stat
 import zipfile
 from collections.abc import Collection, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
+from typing import Final
 
 import kagent_render
-from kagent_apply.revisions.listing import MAX_DIRECTORIES, GenerationalCache, TreeCache
+from kagent_apply.model.instance import AgentName
+from kagent_apply.revisions.listing import MAX_DIRECTORIES, GenerationalCache, PairLister, TreeCache
 from kagent_apply.revisions.verified import VerifiedRevision
 from kagent_render.common.errors import RenderError
 from kagent_render.common.fs import (
@@ -25,7 +28,12 @@ from kagent_render.common.fs import (
 from kagent_render.compiler.lock.io import read_lock
 from kagent_render.compiler.lock.model import Lock
 from kagent_render.manifests.paths import LOCK
-from kagent_render.sources.git.objects import TreeEntry
+from kagent_render.sources.git.errors import ObjectError, RefError
+from kagent_render.sources.git.objects import Repository, TreeEntry
+
+_DEFAULT_PROJECT: Final = MemoryFiles(
+    {CONFIG_FILE: b"{apiVersion: render.kagent.dev/v1alpha1, kind: RenderConfig, spec: {target: kagent/v1}}"}
+)
 
 
 def pack_skills(skills: Mapping[str, MemoryFiles]) -> dict[str, bytes]:
@@ -54,8 +62,10 @@ class SkillLoader:
         self._archives: GenerationalCache[str, bytes] = GenerationalCache()
         self._failures: dict[object, RenderError] = {}
 
-    def attach(self, verified: VerifiedRevision, project_tree: str) -> VerifiedRevision:
+    def attach(self, verified: VerifiedRevision, project_tree: str | None) -> VerifiedRevision:
         """Return a copy of the revision that includes a ZIP archive of each of its skills.
+
+        Without the Git tree of a project, skills are downloaded with the default settings.
 
         Raise RenderError if a skill is unavailable or does not match its digest in the lock.
         """
@@ -73,18 +83,54 @@ class SkillLoader:
         self._archives.evict_unused()
         self._failures.clear()
 
-    def _load(self, verified: VerifiedRevision, digests: frozenset[str], tree: str) -> dict[str, bytes]:
+    def _load(
+        self, verified: VerifiedRevision, digests: frozenset[str], tree: str | None
+    ) -> dict[str, bytes]:
         lock = read_lock(verified.lock, LOCK)
         assert isinstance(lock, Lock)
         # Without this, the search for a fallback revision would repeat a failed download for every commit.
         sources = str([artifact.source for artifact in lock.artifacts])
-        key = digests, sources, self._trees.entry(tree, ".kagent"), self._trees.entry(tree, CONFIG_FILE)
+        settings = [self._trees.entry(tree, name) for name in (".kagent", CONFIG_FILE) if tree]
+        key = digests, sources, *settings
+        files = _TreeFiles(self._trees, tree) if tree else _DEFAULT_PROJECT
         if key not in self._failures:
             try:
-                return pack_skills(kagent_render.load_skills(lock, _TreeFiles(self._trees, tree)))
+                return pack_skills(kagent_render.load_skills(lock, files))
             except RenderError as error:
                 self._failures[key] = error
         raise self._failures[key]
+
+
+class RepositorySkills:
+    """Loads the skills of revisions that come from a cluster.
+
+    If the repository renders an agent of the same name, that project's vendored store and settings are used.
+    """
+
+    def __init__(self, repository: Repository, root: str | None) -> None:
+        self._repository = repository
+        self._trees = TreeCache(repository)
+        self._lister = PairLister(self._trees, root)
+        self._loader = SkillLoader(self._trees)
+        self._projects: dict[AgentName, str | None] | None = None
+
+    def attach(self, verified: VerifiedRevision) -> VerifiedRevision:
+        """Return a copy of the revision that includes its skills. Raises RenderError."""
+        if not any(member.skills for member in verified.revision.members):
+            return verified
+        if self._projects is None:
+            self._projects = {}
+            with suppress(RefError, ObjectError):  # The skills can still come from their own sources.
+                listing = self._lister.list_pairs(self._repository.tip())
+                for agent, (location, *_) in listing.locations.items():
+                    self._projects[agent] = self._trees.directory(listing.tree, location.root)
+        return self._loader.attach(verified, self._projects.get(verified.revision.agent))
+
+    def forget(self) -> None:
+        """Make the next `attach` read the Git ref again."""
+        self._projects = None
+        for cache in (self._trees, self._lister, self._loader):
+            cache.evict_unused()
 
 
 @dataclass(frozen=True, slots=True)

@@ -38,6 +38,8 @@ from kagent_apply.loop import run_on_loop
 from kagent_apply.model.errors import DriverError, DriverRejectedError
 from kagent_apply.model.instance import PreparedRevision
 from kagent_apply.revisions.index import PREPARE_SECONDS, RevisionIndex, is_local, open_repository
+from kagent_apply.revisions.reader import CommitReader
+from kagent_apply.revisions.skills import RepositorySkills
 from kagent_apply.revisions.status import Revisions
 from kagent_apply.revisions.verified import RevisionCache
 from kagent_apply.server.auth.access import open_access_control
@@ -66,16 +68,15 @@ from kagent_render import __version__
 from kagent_render.common.net import Deadline
 
 if TYPE_CHECKING:
-    from kagent_apply.controller.informer import TemplateNotifier
-    from kagent_apply.controller.run import Cluster, Controller
+    from kagent_apply.controller.run import Controller
 
-    _Worker = Checkpoints | Controller | TemplateNotifier
+    _Worker = Checkpoints | Controller
 
 _LOGGER: Final = logging.getLogger(__name__)
 
 _PING_TIMEOUT_SECONDS: Final = 1.5
 
-# The controller needs time to release its Lease, but an unresponsive API server must not block shutdown.
+# Background work gets time to finish, but an unresponsive API server must not block shutdown.
 _MIN_CONTROLLER_STOP_SECONDS: Final = 0.4
 _MAX_CONTROLLER_STOP_SECONDS: Final = 3.0
 
@@ -118,7 +119,7 @@ def _build_components(
 ) -> Components:
     directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     metrics = Metrics(__version__)
-    reporter = EventReporter(metrics)
+    reporter = EventReporter(metrics, cluster=settings.cluster)
     tracer = stack.enter_context(open_tracer(os.environ, __version__))
     access = open_access_control(settings, _LOGGER.warning)
     stack.callback(access.close)
@@ -138,11 +139,10 @@ def _build_components(
     stack.callback(driver.close)
     drivers = partial(_driver_for_target, settings, trace_methods(driver, "step", tracer))
 
-    cluster = _open_cluster(settings, reporter, stack)
-    index = _open_index(settings, directory, drivers, reporter, cluster)
+    index, controller = _open_index(settings, directory, store, driver, drivers, reporter)
     if preview is not None:
         driver.prepare(preview.revision, PREPARE_SECONDS)
-    elif settings.embedded and is_local(settings.repo):
+    elif settings.embedded and not settings.cluster and is_local(settings.repo):
         # No network is involved, so load the revisions before the first request arrives.
         index.refresh()
     revisions: Revisions = (
@@ -170,13 +170,9 @@ def _build_components(
 
     workers: list[_Worker] = [checkpoints]
     cluster_checks = []
-    if cluster is not None:
-        controller = cluster.create_controller(settings, directory, index, store, driver)
-        workers += [controller, cluster.create_notifier(index)]
-        cluster_checks = [
-            ReadinessCheck("cluster", cluster.problem, required=False),
-            ReadinessCheck("controller", controller.problem, required=False),
-        ]
+    if controller is not None:
+        workers.append(controller)
+        cluster_checks = [ReadinessCheck("controller", controller.problem, required=False)]
     if settings.metrics_listen:
         checks = readiness_checks(store, driver, index, operations, *cluster_checks)
         probes = HttpListener(settings.metrics_listen, "--metrics-listen", None)
@@ -199,7 +195,9 @@ def _build_components(
     def start() -> None:
         run_on_loop(start_gateway())
         if preview is None:
-            threading.Thread(target=index.run, args=(settings.poll,), name="revisions", daemon=True).start()
+            threading.Thread(
+                target=index.run, args=(settings.poll_seconds,), name="revisions", daemon=True
+            ).start()
         operations.start()
         for worker in workers:
             worker.start()
@@ -320,16 +318,6 @@ def _driver_for_target(settings: Settings, driver: ActorDriver, target: str) -> 
     return driver
 
 
-def _open_cluster(settings: Settings, reporter: EventReporter, stack: ExitStack) -> Cluster | None:
-    if not settings.cluster:
-        return None
-    from kagent_apply.controller.run import open_cluster  # The Kubernetes client is slow to import.
-
-    cluster = open_cluster(settings, os.environ, reporter.on_controller)
-    stack.callback(cluster.api.close)
-    return cluster
-
-
 @dataclass(frozen=True, slots=True)
 class _TemplatePreparer:
     """Asks Substrate or the local backend to get a revision's ActorTemplates ready to start actors."""
@@ -343,18 +331,30 @@ class _TemplatePreparer:
 def _open_index(
     settings: Settings,
     directory: Path,
+    store: SqlStore,
+    driver: ActorDriver,
     drivers: DriverLookup,
     reporter: EventReporter,
-    cluster: Cluster | None,
-) -> RevisionIndex:
-    return RevisionIndex(
-        open_repository(settings.repo, settings.ref, directory / "clones"),
-        _TemplatePreparer(drivers if cluster is None else cluster.wrap_drivers(drivers)),
-        RevisionCache(directory / "served"),
-        reporter.on_revision if cluster is None else cluster.wrap_revision_handler(reporter.on_revision),
-        root=settings.project_root,
-        load_skills=not settings.echo,
+) -> tuple[RevisionIndex, Controller | None]:
+    """Create the index of the revisions in Git or, with `--cluster`, the controller and its index."""
+    repository = open_repository(settings.repo, settings.ref, directory / "clones")
+    if not settings.cluster:
+        reader = CommitReader(repository, load_skills=not settings.echo, root=settings.project_root)
+        cache = RevisionCache(directory / "served")
+        return RevisionIndex(reader, _TemplatePreparer(drivers), cache, reporter.on_revision), None
+    from kagent_apply.controller.run import Controller  # The Kubernetes client is slow to import.
+
+    controller = Controller(
+        settings,
+        RevisionCache(directory / "applied"),
+        None if settings.echo else RepositorySkills(repository, settings.project_root),
+        store,
+        drivers,
+        driver if isinstance(driver, v1.V1Driver) else None,
+        reporter.on_revision,
+        reporter.on_controller,
     )
+    return controller.index, controller
 
 
 def readiness_checks(
@@ -368,7 +368,7 @@ def readiness_checks(
     checks = [
         ReadinessCheck("server", lambda: "shutting down" if operations.draining else ""),
         ReadinessCheck("store", partial(_check_store, store)),
-        ReadinessCheck("revisions", lambda: "" if index.is_loaded else "the Git ref has not been read yet"),
+        ReadinessCheck("revisions", lambda: "" if index.is_loaded else index.unread),
         ReadinessCheck("ref", index.problem, required=False),
         ReadinessCheck("substrate", partial(_check_substrate, driver), required=False),
     ]

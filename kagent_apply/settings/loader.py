@@ -110,9 +110,8 @@ def _check_combinations(settings: Settings) -> Iterator[SettingProblem]:
         ("client_cert_identity", "tls_client_ca"),
         ("kubeconfig", "cluster"),
         ("kube_context", "cluster"),
-        ("all_namespaces", "cluster"),
+        ("namespaces", "cluster"),
         ("exclusive_namespaces", "cluster"),
-        ("cluster_lease", "cluster"),
     ):
         if getattr(settings, name) and not getattr(settings, other):
             yield SettingProblem(

@@ -29,7 +29,6 @@ _MAX_PORT: Final = 65_535
 Seconds = Annotated[float, Field(gt=0, le=86_400, allow_inf_nan=False)]
 Count = Annotated[int, Field(ge=1, le=1_000_000)]
 _NAMESPACE: Final = re.compile(_LABEL)
-_LEASE: Final = re.compile(rf"{_LABEL}/[a-z0-9](?:[a-z0-9.-]{{0,251}}[a-z0-9])?")
 
 
 def _validate_listen(text: str) -> str:
@@ -49,12 +48,6 @@ def _validate_root(text: str) -> str:
     if text.startswith("/") or ".." in text.split("/"):
         raise ValueError("must be relative to the top of the repository, such as `envs/staging` or `.`")
     return text and posixpath.normpath(text)
-
-
-def _validate_lease(text: str) -> str:
-    if text and not _LEASE.fullmatch(text):
-        raise ValueError("must be `NAMESPACE/NAME`")
-    return text
 
 
 def _validate_substrate(text: str) -> str:
@@ -111,7 +104,9 @@ class Settings(BaseModel):
     root: Annotated[str, AfterValidator(_validate_root)] = _setting(
         "", "PATH", "Serve only the project in this directory of the repository. Default: all projects."
     )
-    poll: Seconds = _setting(30.0, "SECONDS", "How often to check for new commits.")
+    poll: Seconds = _setting(
+        30.0, "SECONDS", "How often to check for new commits. A cluster is polled at least every 10 s."
+    )
 
     # Listener
     listen: Listen = _setting(DEFAULT_LISTEN, "HOST:PORT", "Address of the gRPC API.")
@@ -185,7 +180,7 @@ class Settings(BaseModel):
 
     # Controller
     cluster: bool = _setting(
-        False, "", "Run the Kubernetes controller, which writes status and deletes unused ActorTemplates."
+        False, "", "Serve the PreparedRevisions in the cluster. --repo then only supplies vendored skills."
     )
     kubeconfig: Path | None = _setting(
         None, "FILE", "Kubeconfig file. Defaults to the Pod's service account, then KUBECONFIG."
@@ -194,17 +189,12 @@ class Settings(BaseModel):
     cluster_writes: Literal["all", "status", "nothing"] = _setting(
         "all", "all|status|nothing", "What the controller may change. `all` includes garbage collection."
     )
-    all_namespaces: bool = _setting(False, "", "Watch all namespaces, not only those with committed agents.")
+    namespaces: Namespaces = _setting((), "NAMESPACE,…", "Namespaces to serve. Default: all namespaces.")
     exclusive_namespaces: Namespaces = _setting(
-        (), "NAMESPACE,…", "Namespaces that no other repository deploys to. Used for garbage collection."
+        (), "NAMESPACE,…", "Namespaces that no other service uses. Used for garbage collection."
     )
     cluster_grace: Seconds = _setting(
         600.0, "SECONDS", "How long an ActorTemplate must be unused before it is deleted."
-    )
-    cluster_lease: Annotated[str, AfterValidator(_validate_lease)] = _setting(
-        "",
-        "NAMESPACE/NAME",
-        "Lease for leader election. In a Pod, defaults to `kagent-apply-leader` in the Pod's namespace.",
     )
 
     # Access control
@@ -263,6 +253,11 @@ class Settings(BaseModel):
     def project_root(self) -> str | None:
         """The selected project's directory, which is empty for the top level, or None for all projects."""
         return {"": None, ".": ""}.get(self.root, self.root)
+
+    @property
+    def poll_seconds(self) -> float:
+        """The interval between polls of the Git ref or the cluster."""
+        return min(self.poll, 10.0) if self.cluster else self.poll
 
     @property
     def embedded(self) -> bool:

@@ -62,13 +62,16 @@ def _watch_forever(session: _WatchSession) -> NoReturn:
     batches = _watch(watched, session.is_relevant)
     changed = next(batches)
     session.run(frozenset())
-    click.echo("watching for changes; press Ctrl-C to stop", err=True)
+    is_announced = False
     while True:
         if (current := session.directories()) != watched:
             previous, batches = batches, _watch(current, session.is_relevant)
             replaced = {str(path) for path, inode in watched.items() if current.get(path, inode) != inode}
             changed |= next(batches) | next(previous) | replaced
             watched = current
+        if not is_announced:  # Only now are the directories watched that the first run found.
+            click.echo("watching for changes; press Ctrl-C to stop", err=True)
+            is_announced = True
         if changed := changed or next(batches):
             session.run(changed)
             changed = frozenset()

@@ -18,11 +18,10 @@ from kagent_render.common.diagnostics.model import Diagnostic, PairRef, SourcePo
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.yaml_reader import read_yaml
-from kagent_render.compiler.output.configmap import PairConfigMap
-from kagent_render.manifests.paths import KUSTOMIZATION, LOCK
+from kagent_render.compiler.targets import ateapi_v1
+from kagent_render.manifests.paths import KUSTOMIZATION, LOCK, object_name
 from kagent_render.pipeline.check import RootRun, check_root
 from kagent_render.pipeline.options import RunOptions, no_progress
-from kagent_render.pipeline.plan import uses_config_maps
 from kagent_render.pipeline.results import RootReport, exit_code_for
 from kagent_render.pipeline.roots import Root, open_roots, translate_output_errors
 
@@ -103,19 +102,16 @@ def generate_objects(options: RunOptions) -> GenerateResult:
 
 
 def _committed_objects(run: RootRun) -> Iterator[CommittedObject]:
-    for agent in run.agents:
+    template_kind = ateapi_v1.KIND if run.config.target == ateapi_v1.TARGET else "ActorTemplate"
+    for agent in () if run.config.locks_only else run.agents:
         pair = agent.owner
         if not isinstance(pair, PairRef) or agent.revision is None:
             continue
-        directory = f"{run.config.output}/{pair}"
-        files = {path: content for path, content in agent.files.items() if path != KUSTOMIZATION}
-        if uses_config_maps(run.config.target):
-            config_map = PairConfigMap(pair, files)
-            objects = [(KUSTOMIZATION, config_map.name, "ConfigMap", config_map.text)]
-        else:
-            objects = [(it, PurePosixPath(it).stem, "ActorTemplate", files[it]) for it in files if it != LOCK]
-        for path, name, kind, text in objects:
-            yield CommittedObject(run.root, f"{directory}/{path}", pair.namespace, name, kind, text)
+        for file in agent.files.keys() - {KUSTOMIZATION}:
+            name = object_name(pair) if file == LOCK else PurePosixPath(file).stem
+            kind = "PreparedRevision" if file == LOCK else template_kind
+            path = f"{run.config.output}/{pair}/{file}"
+            yield CommittedObject(run.root, path, pair.namespace, name, kind, agent.files[file])
 
 
 def _find_duplicates(objects: Iterable[CommittedObject]) -> Iterator[Diagnostic]:

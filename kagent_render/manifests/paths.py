@@ -41,3 +41,8 @@ def has_valid_path(pair: PairRef) -> bool:
 
 
 MANIFEST_SUFFIXES: Final = (".yaml", ".yml", ".json")
+
+
+def object_name(pair: PairRef) -> str:
+    """Return the name of a pair's PreparedRevision."""
+    return f"{pair.template}-{pair.harness}"

@@ -15,11 +15,11 @@ from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.document import Document
 from kagent_render.common.fs import MAX_READ_BYTES, OutputEntryKind, OutputReader, Subdirectory
-from kagent_render.compiler.output.configmap import PairConfigMap
 from kagent_render.compiler.output.layout import (
     FileRole,
     Owner,
     classify_path,
+    lock_path,
     manifest_path,
     parent_directories,
 )
@@ -30,9 +30,9 @@ from kagent_render.compiler.usage import collect_templates, find_declared_owners
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.objects import walk_fields
 from kagent_render.manifests.packages.errors import ArtifactError
-from kagent_render.manifests.paths import LOCK
+from kagent_render.manifests.paths import CONFIG_API_VERSION, LOCK, object_name
 from kagent_render.manifests.source_identity import format_source, source_key
-from kagent_render.pipeline.plan import find_rendered_owners, uses_config_maps
+from kagent_render.pipeline.plan import find_rendered_owners
 from kagent_render.pipeline.roots import Root, open_commit, open_output
 from kagent_render.pipeline.sync import Comparison
 from kagent_render.sources.checkout import Checkout
@@ -167,10 +167,13 @@ def index_objects(config: RenderConfig, preparation: Preparation) -> dict[str, l
     """
     objects: defaultdict[str, list[Document]] = defaultdict(list)
     for outcome in preparation.pairs:
-        for manifest in outcome.compiled.manifests if outcome.compiled else ():
-            packaged = uses_config_maps(config.target)
-            value = PairConfigMap(outcome.pair, {}).document if packaged else manifest.built.value
-            path = manifest_path(outcome.pair, manifest.name)
+        if outcome.compiled is None or not outcome.compiled.manifests:
+            continue
+        pair = outcome.pair
+        metadata = {"namespace": pair.namespace, "name": object_name(pair)}
+        lock = {"apiVersion": CONFIG_API_VERSION, "kind": "PreparedRevision", "metadata": metadata}
+        values = {manifest_path(pair, it.name): it.built.value for it in outcome.compiled.manifests}
+        for path, value in {**values, lock_path(pair): lock}.items():
             for listed in ("", *parent_directories(path), path):
                 key = posixpath.normpath(f"{config.output}/{listed}")
                 objects[key].append(Document(path, value, config.document.locator))

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, PairRef
 from kagent_render.common.diagnostics.reasons import Reason
@@ -13,16 +14,14 @@ from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.common.fs import OutputReader
 from kagent_render.compiler.agentplugin.model import AgentOutcome
 from kagent_render.compiler.lock.inputs import CompiledPair
-from kagent_render.compiler.output.configmap import MAX_CONFIG_MAP_BYTES
 from kagent_render.compiler.output.layout import FileRole, Owner, classify_path
 from kagent_render.compiler.output.plan import Files, OutputPlan, pair_files, plan_output
 from kagent_render.compiler.prepare import PairOutcome, Preparation
-from kagent_render.compiler.targets import ateapi_v1
 from kagent_render.compiler.v0.agents import V0Agent
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.credentials import find_key, is_opaque_key
 from kagent_render.manifests.objects import walk_fields, walk_strings
-from kagent_render.manifests.paths import KUSTOMIZATION, LOCK
+from kagent_render.manifests.paths import LOCK, NAME_PATTERN, object_name
 from kagent_render.pipeline.cache import RenderCache, decode_pair, encode_pair, root_cache_key
 from kagent_render.pipeline.results import AgentResult
 from kagent_render.pipeline.sync import keep_kustomization
@@ -30,25 +29,34 @@ from kagent_render.pipeline.sync import keep_kustomization
 if TYPE_CHECKING:
     from kagent_render.compiler.lock.model import Lock
 
+_MAX_OBJECT_BYTES: Final = 1_048_576
+"""By default, etcd accepts 1.5 MiB, which must also hold the status and the managed fields."""
+
 
 def render_agents(preparation: Preparation, config: RenderConfig, cache: RenderCache) -> list[AgentResult]:
     """Return one result for each pair and PlatformAgent, including those that failed to compile."""
     root_key = root_cache_key(preparation.policy, config)
+    names = Counter((it.pair.namespace, object_name(it.pair)) for it in preparation.pairs)
     return [
-        *(_render_pair(it, preparation, config, cache, root_key) for it in preparation.pairs),
+        *(_render_pair(it, preparation, config, cache, root_key, names) for it in preparation.pairs),
         *(_render_v0_agent(it, preparation) for it in preparation.v0_agents),
         *(_render_platform_agent(it, preparation, config) for it in preparation.agents.outcomes),
     ]
 
 
 def _render_pair(
-    outcome: PairOutcome, preparation: Preparation, config: RenderConfig, cache: RenderCache, root_key: str
+    outcome: PairOutcome,
+    preparation: Preparation,
+    config: RenderConfig,
+    cache: RenderCache,
+    root_key: str,
+    names: Counter[tuple[str, str]],
 ) -> AgentResult:
     pair, compiled = outcome.pair, outcome.compiled
     if compiled is None:
         return AgentResult(pair, outcome, outcome.diagnostics)
     build = partial(_build_lock, compiled, preparation)
-    key, packaged = root_key + compiled.fingerprint, uses_config_maps(config.target)
+    key = root_key + compiled.fingerprint
     if (cached := cache.get(key)) is not None:
         revision, files = decode_pair(cached)
     else:
@@ -57,10 +65,14 @@ def _render_pair(
             return AgentResult(pair, outcome, outcome.diagnostics).reject(errors)
         manifests = {manifest.name: manifest.built.content for manifest in compiled.manifests}
         revision = lock.revision
-        files = pair_files(pair, dump_yaml(document).encode(), manifests, packaged=packaged)
+        files = pair_files(pair, dump_yaml(document).encode(), manifests)
         cache.put(key, encode_pair(revision, files))
     result = AgentResult(pair, outcome, outcome.diagnostics, revision, files, lambda: build()[0])
-    errors = list(check_config_map_size(files, compiled.nodes[0].template.document)) if packaged else []
+    errors = (
+        []
+        if config.locks_only
+        else list(check_objects(pair, compiled.nodes[0].template.document, files, names))
+    )
     return result.reject(error.with_pair(pair) for error in errors) if errors else result
 
 
@@ -119,19 +131,19 @@ def _render_platform_agent(
     return AgentResult(outcome.ref, outcome, outcome.errors, lock.revision, files, lambda: lock)
 
 
-def uses_config_maps(target: str | None) -> bool:
-    """Return True if the target's manifests are not Kubernetes objects and must be wrapped in ConfigMaps."""
-    return target == ateapi_v1.TARGET
-
-
-def check_config_map_size(files: Files, root_template: Document) -> Iterator[Diagnostic]:
-    """Report a pair that is too large for the ConfigMap that delivers its files to the cluster."""
-    size = sum(len(content) for path, content in files.items() if path != KUSTOMIZATION)
-    if size > MAX_CONFIG_MAP_BYTES:
-        yield root_template.diagnostic(
+def check_objects(
+    pair: PairRef, root_template: Document, files: Files, names: Counter[tuple[str, str]]
+) -> Iterator[Diagnostic]:
+    """Report files that a cluster cannot hold as objects. `names` counts the uses of each lock's name."""
+    report = partial(root_template.diagnostic, field=("metadata", "name"))
+    name = object_name(pair)
+    if names[pair.namespace, name] > 1 or not NAME_PATTERN.fullmatch(name):
+        message = f"the name of the agent's PreparedRevision, `{name}`, is too long or not unique"
+        yield report(Reason.NAME_INVALID, message=message, hint="rename the agent or its Harness")
+    if (size := max(map(len, files.values()))) > _MAX_OBJECT_BYTES:
+        yield report(
             Reason.REVISION_TOO_LARGE,
-            ("metadata", "name"),
-            f"the lock and manifests take {size:,} bytes; the ConfigMap limit is {MAX_CONFIG_MAP_BYTES:,}",
+            message=f"an object of this agent takes {size:,} bytes; the limit is {_MAX_OBJECT_BYTES:,}",
             hint="shorten the prompts, or run some of the sub-agents as separate agents",
         )
 

@@ -14,10 +14,10 @@ from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.json import CanonicalFormError, canonical_json, text_digest
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
+from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.compiler.lock.io import LockProblem, read_lock
 from kagent_render.compiler.lock.model import Lock, LockedBoundary
-from kagent_render.compiler.targets.ate_v1alpha1 import validate_resource
-from kagent_render.compiler.targets.ateapi_validation import validate_rules, validate_template
+from kagent_render.compiler.targets.ateapi_validation import validate_rules
 from kagent_render.compiler.targets.base import identity_hash
 from kagent_render.compiler.targets.registry import get_substrate_target
 from kagent_render.manifests.config import LOCK_ONLY_TARGETS, TARGETS, V0_TARGET
@@ -120,24 +120,23 @@ def _check_integrity(
     content: bytes, value: dict[str, Any], lock: Lock, boundary: LockedBoundary
 ) -> str | None:
     target = get_substrate_target(lock.target)
-    spec = (
-        value.get("spec") if target.IS_RESOURCE else {key: value[key] for key in value if key != "metadata"}
-    )
+    spec = target.hashed_spec(value)
     encoded = canonical_json(spec)
-    if text_digest(encoded.decode()) != boundary.spec_digest:
+    if not isinstance(spec, dict) or text_digest(encoded.decode()) != boundary.spec_digest:
         return "does not match the spec digest in the lock"
-    pair = (lock.pair.namespace, lock.pair.harness, lock.pair.template)
-    if not boundary.actor_template.endswith(f"-{identity_hash(*pair, boundary.path, encoded)}"):
+    name = boundary.actor_template
+    identity = lock.pair.namespace, lock.pair.harness, lock.pair.template, boundary.path
+    if not name.endswith(f"-{identity_hash(*identity, encoded)}"):
         return "has a name that does not match its content hash"
-    if not target.is_intact(content, value, boundary.actor_template, *pair):
+    # Require canonical bytes, because other YAML parsers could read any other form differently.
+    expected = (target.build_object(name, identity, spec, protect) for protect in (True, False))
+    if value not in expected or dump_yaml(value).encode() != content:
         return "was modified after rendering"
     return None
 
 
 def _check_schema(value: dict[str, Any], target: str) -> str | None:
-    result = (
-        validate_resource(value) if get_substrate_target(target).IS_RESOURCE else validate_template(value)
-    )
+    result = get_substrate_target(target).validate_resource(value)
     if not result:
         return None
     location = f"`{result[0].path}`: " if result[0].path else ""

@@ -40,7 +40,7 @@ BLOCKING: Final = "blocks a path that kagent-render needs to write"
 _WRITE_ORDER: Final = (FileRole.MANIFEST, FileRole.LOCK, FileRole.KUSTOMIZATION, FileRole.ATTRIBUTES)
 
 # Manifests are removed after locks, so that an interrupted run still recognizes the directory as managed.
-_REMOVAL_ORDER: Final = (FileRole.LOCK, FileRole.KUSTOMIZATION, FileRole.MANIFEST, FileRole.ATTRIBUTES)
+_REMOVAL_ORDER: Final = (FileRole.KUSTOMIZATION, FileRole.LOCK, FileRole.MANIFEST, FileRole.ATTRIBUTES)
 
 
 @value_class

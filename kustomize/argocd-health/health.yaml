@@ -24,3 +24,18 @@ data:
       end
     end
     return health
+  resource.customizations.health.render.kagent.dev_PreparedRevision: |
+    local health = {status = "Progressing", message = "Waiting for kagent-apply"}
+    if obj.status == nil or obj.status.conditions == nil or obj.status.observedGeneration ~= obj.metadata.generation then
+      return health
+    end
+    for _, condition in ipairs(obj.status.conditions) do
+      if condition.type == "Stalled" and condition.status == "True" then
+        return {status = "Degraded", message = condition.message}
+      elseif condition.type == "Ready" and condition.status == "True" then
+        health = {status = "Healthy", message = "New instances use this revision"}
+      elseif condition.type == "Ready" then
+        health.message = condition.message
+      end
+    end
+    return health

@@ -5,3 +5,5 @@ resources:
 - kagent.dev_agenttemplates.yaml
 - kagent.dev_harnesses.yaml
 - kubeagents.x-k8s.io_agentplugins.yaml
+- render.kagent.dev_preparedactortemplates.yaml
+- render.kagent.dev_preparedrevisions.yaml

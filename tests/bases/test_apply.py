@@ -230,17 +230,10 @@ def test_component_grants_only_the_documented_permissions(cluster: list[Any]) ->
     role = yaml.safe_load(text.partition("## Permissions")[2].split("```yaml\n")[1].split("```")[0])
     roles = [item for item in cluster if item["kind"] in ("ClusterRole", "Role")]
     assert _rules([rule for item in roles for rule in item["rules"]]) == _rules(role["rules"])
-    assert {group for group, *_ in _rules(_one(cluster, "Role")["rules"])} == {"coordination.k8s.io"}
-    assert "coordination.k8s.io" not in {group for group, *_ in _rules(_one(cluster, "ClusterRole")["rules"])}
-    leases = [rule for rule in _one(cluster, "Role")["rules"] if rule["verbs"] != ["create"]]
-    assert [rule["resourceNames"] for rule in leases] == [["kagent-apply-leader"]]
     assert "*" not in json.dumps([item["rules"] for item in cluster if "rules" in item])
-    for kind in ("ClusterRoleBinding", "RoleBinding"):
-        binding = _one(cluster, kind)
-        assert [(subject["name"], subject["namespace"]) for subject in binding["subjects"]] == [
-            ("kagent-apply", "kagent")
-        ]
-        assert binding["roleRef"]["name"] == _one(cluster, kind.removesuffix("Binding"))["metadata"]["name"]
+    binding = _one(cluster, "ClusterRoleBinding")
+    assert [(it["name"], it["namespace"]) for it in binding["subjects"]] == [("kagent-apply", "kagent")]
+    assert binding["roleRef"]["name"] == _one(cluster, "ClusterRole")["metadata"]["name"]
 
 
 def test_component_enables_the_controller(

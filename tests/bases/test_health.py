@@ -1,4 +1,4 @@
-"""The Argo CD (Lua) and Flux (CEL) health checks handle every ActorTemplate phase."""
+"""The Argo CD (Lua) and Flux (CEL) health checks handle every status."""
 
 from __future__ import annotations
 
@@ -9,6 +9,9 @@ from typing import Any
 import pytest
 import yaml
 
+from kagent_apply.controller.applied import Failure
+from kagent_apply.controller.status import build_conditions
+from kagent_render.common.diagnostics.reasons import Condition
 from tests.support import REPOSITORY, go_program
 
 pytestmark = pytest.mark.oracle
@@ -16,7 +19,7 @@ pytestmark = pytest.mark.oracle
 _SETTINGS = yaml.safe_load((REPOSITORY / "kustomize/argocd-health/health.yaml").read_text())
 SCRIPT = _SETTINGS["data"]["resource.customizations.health.ate.dev_ActorTemplate"]
 _CHECKS = yaml.safe_load((REPOSITORY / "examples/flux/agents.yaml").read_text())["spec"]["healthCheckExprs"]
-(CHECK,) = [check for check in _CHECKS if check["kind"] == "ActorTemplate"]
+(CHECK,) = [check for check in _CHECKS if check["kind"] == "PreparedRevision"]
 
 
 def evaluate(*requests: dict[str, Any]) -> list[dict[str, Any]]:
@@ -61,20 +64,27 @@ def test_argo_cd_sees_health(value: dict[str, Any], status: str, message: str) -
     assert message in result["message"]
 
 
-CEL = {
-    "ready": (template(phase="Ready"), {"current": True, "failed": False}),
-    "failed": (template(phase="Failed"), {"current": False, "failed": True}),
-    "waiting": (template(phase="WaitGoldenActor"), {"current": False, "failed": False}),
-    "without a phase": (template(goldenActorID="x"), {"current": False, "failed": False}),
+def revision(failure: Failure | None, observed: int = 2) -> dict[str, Any]:
+    status = {"observedGeneration": observed, "conditions": build_conditions(failure)}
+    return {"kind": "PreparedRevision", "metadata": {"generation": 2}, "status": status}
+
+
+REVISIONS = {
+    "not observed": ({**revision(None), "status": {"observedGeneration": -1}}, "Progressing", "Waiting"),
+    "ready": (revision(None), "Healthy", "New instances"),
+    "pending": (revision(Failure(Condition.PREPARED, "A", "no worker", False)), "Progressing", "no worker"),
+    "invalid": (revision(Failure(Condition.ACCEPTED, "B", "wrong digest")), "Degraded", "wrong digest"),
 }
 
 
-@pytest.mark.parametrize(("value", "expected"), CEL.values(), ids=CEL)
-def test_flux_sees_health(value: dict[str, Any], expected: dict[str, bool]) -> None:
-    results = evaluate(*({"cel": CHECK[name], "object": value} for name in expected))
-    assert [result.get("value") for result in results] == list(expected.values()), results
-
-
-def test_flux_waits_while_the_status_is_missing() -> None:
-    (result,) = evaluate({"cel": CHECK["current"], "object": template()})
-    assert "no such attribute" in result["problem"]
+@pytest.mark.parametrize(("value", "status", "message"), REVISIONS.values(), ids=REVISIONS)
+def test_both_tools_see_the_health_of_a_revision(value: dict[str, Any], status: str, message: str) -> None:
+    script = _SETTINGS["data"]["resource.customizations.health.render.kagent.dev_PreparedRevision"]
+    outdated = {**value, "metadata": {"generation": 3}}
+    argo, argo_outdated, current, failed = evaluate(
+        *({"lua": script, "object": it} for it in (value, outdated)),
+        *({"cel": CHECK[name], "object": value} for name in ("current", "failed")),
+    )
+    assert (argo["status"], argo_outdated["status"]) == (status, "Progressing")
+    assert message in argo["message"]
+    assert (current["value"], failed["value"]) == (status == "Healthy", status == "Degraded")

@@ -47,7 +47,7 @@ def root(rendered: Path, tmp_path: Path) -> Path:
 
 def manifests(directory: Path) -> list[Any]:
     found = sorted((directory / PAIR_DIRECTORY / "actortemplates").glob("*.yaml"))
-    return [read_yaml(path.read_bytes())[0].value for path in found]
+    return [read_yaml(path.read_bytes())[0].value["spec"] for path in found]
 
 
 def test_manifests_use_placeholders_and_lock_has_bindings(
@@ -152,7 +152,7 @@ def test_ignores_protection(root: Path) -> None:
     ("old", "new"),
     [
         ("kagent-credential-injected", "a-real-key"),
-        ("# binding path: critic\n", ""),
+        ("binding-path: critic", "binding-path: other"),
         ("port: 8081", "port: 1"),
     ],
 )

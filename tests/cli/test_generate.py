@@ -6,6 +6,7 @@ import json
 import re
 import shutil
 from collections.abc import Callable
+from operator import itemgetter
 from pathlib import Path
 
 import pytest
@@ -25,9 +26,9 @@ def generate(directory: Path, *args: str, env: dict[str, str] | None = None) -> 
 
 
 def committed_manifests(directory: Path) -> list[str]:
-    """Return the text of every rendered ActorTemplate, sorted by namespace and name."""
-    paths = (directory / "rendered").glob("*/*/*/actortemplates/*.yaml")
-    return [path.read_text() for path in sorted(paths, key=lambda path: (path.parts[-5], path.name))]
+    """Return the text of every rendered object, sorted by namespace and name."""
+    texts = [it.read_text() for it in (directory / "rendered").rglob("*.yaml") if it.stem != "kustomization"]
+    return sorted(texts, key=lambda text: itemgetter("namespace", "name")(yaml.safe_load(text)["metadata"]))
 
 
 @pytest.fixture(scope="module")
@@ -155,7 +156,7 @@ def test_empty_output_requires_allow_empty(tmp_path: Path) -> None:
 def test_platform_agents_are_verified_but_not_printed(mixed: Path) -> None:
     result = generate(mixed)
     assert result.status == 0
-    assert {item["kind"] for item in yaml.safe_load_all(result.out)} == {"ActorTemplate"}
+    assert {item["kind"] for item in yaml.safe_load_all(result.out)} == {"ActorTemplate", "PreparedRevision"}
     edit(mixed / "stockout.yaml", "      - stockout", "      - stockouts")
     result = generate(mixed)
     assert (result.status, result.out) == (1, "")

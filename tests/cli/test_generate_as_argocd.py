@@ -6,6 +6,8 @@ import os
 import shutil
 import subprocess
 import sys
+import tempfile
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -110,14 +112,21 @@ def test_home_is_not_required(home: str | None, committed: Path, expected: bytes
     assert (result.returncode, result.stdout) == (0, expected), result.stderr
 
 
+@pytest.fixture
+def public_directory() -> Iterator[Path]:
+    """Return a directory whose parents any user can enter, unlike those of `tmp_path`."""
+    with tempfile.TemporaryDirectory(dir="/tmp") as directory:
+        yield Path(directory)
+
+
 @pytest.mark.server
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can become another user")
-def test_unprivileged_user_can_use_read_only_files(committed: Path, expected: bytes, tmp_path: Path) -> None:
-    directory = copy_application(committed, tmp_path / "copy", with_git=True)
-    for path in sorted(tmp_path.rglob("*"), reverse=True):
+def test_unprivileged_user_can_use_read_only_files(
+    committed: Path, expected: bytes, public_directory: Path
+) -> None:
+    directory = copy_application(committed, public_directory / "copy", with_git=True)
+    for path in (*public_directory.rglob("*"), public_directory):
         path.chmod(0o555 if path.is_dir() else 0o444)
-    for path in (tmp_path, *tmp_path.parents[:-2]):
-        path.chmod(path.stat().st_mode | 0o055)
     become = ("setpriv", "--reuid=12345", "--regid=12345", "--clear-groups")
     readable = subprocess.run([*become, sys.executable, "-c", ""], capture_output=True)
     if readable.returncode:

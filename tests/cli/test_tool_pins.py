@@ -111,7 +111,7 @@ def test_all_tools_expands_to_the_pinned_list(tmp_path: Path) -> None:
     (template,) = tmp_path.glob("rendered/*/*/*/actortemplates/*.yaml")
     (lock,) = tmp_path.glob("rendered/*/*/*/revision.lock.yaml")
     variables = {
-        it["name"]: it["value"] for it in yaml.safe_load(template.read_text())["containers"][0]["env"]
+        it["name"]: it["value"] for it in yaml.safe_load(template.read_text())["spec"]["containers"][0]["env"]
     }
     (server,) = json.loads(variables["KAGENT_CONFIG_JSON"])["http_tools"]
     (pin,) = yaml.safe_load(lock.read_text())["spec"]["pins"]

@@ -16,3 +16,16 @@ def servers() -> Iterator[dict[str, ApiServer]]:
             for definition in shipped_crds(served):
                 running.define(definition)
         yield {"v1alpha1": newer, "v1alpha2": older, "v1alpha3": newer}
+
+
+@pytest.fixture(scope="package")
+def shared_server() -> Iterator[ApiServer]:
+    with ApiServer() as running:
+        yield running
+
+
+@pytest.fixture
+def server(shared_server: ApiServer) -> ApiServer:
+    """Return an API server without any CRDs."""
+    shared_server.delete_definitions()
+    return shared_server

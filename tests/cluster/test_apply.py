@@ -8,7 +8,7 @@ from collections.abc import Iterator
 import pytest
 
 from tests.api_server import ApiServer
-from tests.cluster.definitions import upstream
+from tests.cluster.definitions import shipped_crd, upstream
 from tests.support import REPOSITORY
 
 pytestmark = pytest.mark.server
@@ -25,6 +25,7 @@ ROOTS = (
 def server() -> Iterator[ApiServer]:
     with ApiServer() as running:
         running.define(upstream("ate.dev_actortemplates"))
+        running.define(shipped_crd("PreparedRevision"))
         yield running
 
 
@@ -46,7 +47,7 @@ def _get_managed_fields(server: ApiServer, item: dict[str, dict[str, str]]) -> l
 @pytest.mark.parametrize("root", ROOTS)
 def test_server_side_apply_is_idempotent(server: ApiServer, root: str) -> None:
     directory = str(REPOSITORY / root)
-    server.kubectl("delete", "actortemplates", "--all", "--all-namespaces")
+    server.kubectl("delete", "actortemplates,preparedrevisions", "--all", "--all-namespaces")
     applied = server.kubectl("apply", "--server-side", "-k", directory)
     assert applied.status == 0, applied.err
     first = _list_generations(server, "kubectl")
@@ -61,7 +62,7 @@ def test_server_side_apply_is_idempotent(server: ApiServer, root: str) -> None:
 
 def test_client_side_apply_leaves_no_diff(server: ApiServer) -> None:
     directory = str(REPOSITORY / ROOTS[0])
-    server.kubectl("delete", "actortemplates", "--all", "--all-namespaces")
+    server.kubectl("delete", "actortemplates,preparedrevisions", "--all", "--all-namespaces")
     assert server.kubectl("apply", "-k", directory).status == 0
     again = server.kubectl("diff", "-k", directory)
     assert (again.status, again.out) == (0, "")

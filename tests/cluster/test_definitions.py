@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-
 import pytest
 
 from tests.api_server import ApiServer
@@ -11,12 +9,6 @@ from tests.cluster.definitions import UPSTREAM, shipped_crd, shipped_crds, upstr
 from tests.sample_manifests import HARNESS, documents
 
 pytestmark = pytest.mark.server
-
-
-@pytest.fixture
-def server() -> Iterator[ApiServer]:
-    with ApiServer() as running:
-        yield running
 
 
 @pytest.mark.parametrize("served", ["upstream", "v1alpha3", "v1alpha2"])

@@ -9,20 +9,21 @@ import json
 import re
 import shutil
 import tempfile
+from collections import Counter
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
 from kagent_render.artifacts.s3 import _request_error, _response_error
 from kagent_render.common.diagnostics.ci import EXPLANATIONS_FILE
-from kagent_render.common.diagnostics.model import Diagnostic
+from kagent_render.common.diagnostics.model import Diagnostic, PairRef
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.manifests.hub import ArtifactSource, S3Source
 from kagent_render.manifests.objects import read_objects
 from kagent_render.manifests.packages.errors import ArchiveError, ArtifactError, Violation
 from kagent_render.manifests.packages.package import Package, PackageFile
 from kagent_render.manifests.source_identity import format_origin
-from kagent_render.pipeline.plan import check_config_map_size
+from kagent_render.pipeline.plan import check_objects
 from tests.artifacts.archive.archives import ordinary_tar
 from tests.artifacts.oci.documents import Json, Library
 from tests.docs.markdown import Block, code_blocks, read_page, sections
@@ -158,11 +159,10 @@ def _missing_version() -> ArtifactError:
 
 
 def _long_revision() -> Diagnostic:
-    """Return the error for a revision with five maximum-length prompts."""
+    """Return the error for a revision with ten maximum-length prompts."""
     text = b"apiVersion: kagent.dev/v1alpha2\nkind: AgentTemplate\nmetadata: {namespace: team, name: a}\n"
     (document,) = read_objects("agents/a.yaml", text)
-    manifests = {str(number): b" " * 131_000 for number in range(5)}
-    return next(check_config_map_size({**manifests, "lock": b" " * 655_360}, document))
+    return next(check_objects(PairRef("team", "py", "a"), document, {"lock": b" " * 1_310_720}, Counter()))
 
 
 _DIRECT_ERRORS: Mapping[Reason, Callable[[], ArtifactError | Diagnostic]] = {

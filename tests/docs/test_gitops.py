@@ -51,7 +51,7 @@ def test_lists_plugin_parameters(root: Path) -> None:
 @pytest.mark.server
 def test_namespace_directory_builds(root: Path) -> None:
     (directory,) = re.findall(r"`path: (rendered/\S+)`", _PAGE)
-    assert [item["kind"] for item in build(root / directory)] == ["ConfigMap"]
+    assert [item["kind"] for item in build(root / directory)] == ["PreparedActorTemplate", "PreparedRevision"]
 
 
 @pytest.mark.server
@@ -64,7 +64,7 @@ def test_install_kustomization_adds_plugin(tmp_path: Path) -> None:
     built = {item["metadata"]["name"]: item for item in build(tmp_path)}
     containers = built["argocd-repo-server"]["spec"]["template"]["spec"]["containers"]
     assert f"{image['newName']}@{image['digest']}" in [container["image"] for container in containers]
-    assert len(built["argocd-cm"]["data"]) == 2
+    assert len(built["argocd-cm"]["data"]) == 3
 
 
 def test_flux_example_includes_all_its_files() -> None:
@@ -72,11 +72,11 @@ def test_flux_example_includes_all_its_files() -> None:
     assert {path.name for path in _FLUX_EXAMPLE.iterdir()} == {*resources, "kustomization.yaml"}
 
 
-def test_flux_service_account_manages_only_actor_templates() -> None:
+def test_flux_service_account_manages_only_rendered_objects() -> None:
     account, role, binding = yaml.safe_load_all((_FLUX_EXAMPLE / "access.yaml").read_text())
     applied = yaml.safe_load((_FLUX_EXAMPLE / "agents.yaml").read_text())["spec"]
     assert applied["serviceAccountName"] == account["metadata"]["name"] == binding["subjects"][0]["name"]
-    assert [rule["resources"] for rule in role["rules"]] == [["actortemplates"]]
+    assert [rule["resources"] for rule in role["rules"]] == [["preparedrevisions", "preparedactortemplates"]]
     assert "*" not in str(role)
 
 
@@ -96,4 +96,4 @@ def test_flux_path_builds(tmp_path: Path) -> None:
     assert run("init", cwd=tmp_path).status == 0
     assert run("render", cwd=tmp_path).status == 0
     path = yaml.safe_load((_FLUX_EXAMPLE / "agents.yaml").read_text())["spec"]["path"]
-    assert [item["kind"] for item in build(tmp_path / path)] == ["ConfigMap"]
+    assert [item["kind"] for item in build(tmp_path / path)] == ["PreparedActorTemplate", "PreparedRevision"]

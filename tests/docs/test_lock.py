@@ -119,8 +119,7 @@ def test_boundary_digests_and_names(lock_path: Path) -> None:
     (lock,) = _read(lock_path)
     for boundary in lock["spec"]["boundaries"]:
         (manifest,) = _read(lock_path.parent / boundary["manifest"])
-        own = {name: value for name, value in manifest.items() if name != "metadata"}
-        spec = manifest.get("spec", own)
+        spec = {name: value for name, value in manifest["spec"].items() if name != "metadata"}
         identity = {
             "namespace": lock["metadata"]["namespace"],
             "harness": lock["spec"]["harness"]["name"],

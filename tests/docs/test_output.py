@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import re
 
-from kagent_render.common.diagnostics.model import PairRef
-from kagent_render.compiler.output.plan import ATTRIBUTES_TEXT, pair_files
+from kagent_render.compiler.output.plan import ATTRIBUTES_TEXT
 from tests.docs.markdown import code_blocks, read_page, sections
 from tests.running import EXAMPLE, tree
 from tests.support import REPOSITORY
@@ -17,13 +16,6 @@ _PLUGINS = REPOSITORY / "examples" / "plugins"
 def test_git_attributes_table() -> None:
     listed = re.findall(r"^\| `([^`]+)` \|", sections(_PAGE, 3)["Git attributes"], re.MULTILINE)
     assert ATTRIBUTES_TEXT.splitlines()[1:] == listed
-
-
-def test_packaged_kustomization_example() -> None:
-    (shown,) = (block.text for block in code_blocks(_PAGE, "yaml") if "configMapGenerator" in block.text)
-    pair, manifest = PairRef("team", "py", "planner"), {"planner-py-0123456789ab": b""}
-    files = pair_files(pair, b"", manifest, packaged=True)
-    assert files["kustomization.yaml"].decode() == shown
 
 
 def test_layout_covers_every_example_file() -> None:

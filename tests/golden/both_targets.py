@@ -38,12 +38,12 @@ def read_lock(output: Path, pair: str) -> Any:
 
 
 def read_manifests(output: Path, pair: str) -> dict[str, Any]:
-    """Read a pair's ActorTemplates, keyed by binding path."""
-    boundaries = read_lock(output, pair)["spec"]["boundaries"]
-    return {
+    """Read a pair's ActorTemplates as Substrate receives them, keyed by binding path."""
+    values = {
         found["path"]: read_yaml((output / pair / found["manifest"]).read_bytes())[0].value
-        for found in boundaries
+        for found in read_lock(output, pair)["spec"]["boundaries"]
     }
+    return {path: it if it["kind"] == "ActorTemplate" else it["spec"] for path, it in values.items()}
 
 
 def record(name: str, target: str, output: Mapping[str, bytes]) -> None:

@@ -33,7 +33,7 @@ MANIFEST = (
     Row("namespace", "metadata.namespace", "metadata.atespace", moved=True),
     Row("name", "metadata.name", "metadata.name", notes=("differs by target", "differs by target")),
     Row("labels", "metadata.labels", ""),
-    Row("annotations", "metadata.annotations", "", notes=("", "a Dedicated boundary has a comment instead")),
+    Row("annotations", "metadata.annotations", "", notes=("", "they are on the PreparedActorTemplate")),
     Row("pause image", "spec.pauseImage", ""),
     Row("worker pool", "spec.workerSelector", "workerSelector", notes=("by name", "by name and namespace")),
     Row("sandbox", "spec.sandboxClass", "", notes=("", "chosen by the worker pool")),

@@ -126,15 +126,6 @@ def test_claude_and_codex_configuration_does_not_depend_on_the_target(name: str,
 
 
 @pytest.mark.parametrize("name", SOURCES)
-def test_dedicated_manifest_starts_with_its_binding_path(name: str) -> None:
-    for pair in pairs(directory(name, NEW)):
-        for found in read_lock(directory(name, NEW), pair)["spec"]["boundaries"]:
-            text = (directory(name, NEW) / pair / found["manifest"]).read_text()
-            head = f"# binding path: {found['path']}\n" if found["path"] else "metadata:\n"
-            assert text.startswith(head)
-
-
-@pytest.mark.parametrize("name", SOURCES)
 def test_only_actor_template_file_names_depend_on_the_target(name: str) -> None:
     old, new = ({path for path in tree(output) if "/actortemplates/" not in path} for output in golden(name))
     assert old == new

@@ -14,7 +14,6 @@ from tests.golden.both_targets import (
     copy_for_target,
     describe_differences,
     directory,
-    pairs,
     record,
 )
 from tests.golden.test_golden import NEW, OLD
@@ -38,21 +37,13 @@ def test_a_repository_renders_to_the_golden_directory_of_each_target(
 
 @pytest.mark.parametrize("target", [OLD, NEW])
 @pytest.mark.parametrize("name", SOURCES)
-def test_kustomize_yields_the_actor_templates_or_a_config_map_for_each_pair(name: str, target: str) -> None:
+def test_kustomize_yields_the_committed_objects(name: str, target: str) -> None:
     output = directory(name, target)
     command = [find_program("kubectl"), "kustomize", str(output)]
     built = list(yaml.safe_load_all(subprocess.run(command, capture_output=True, check=True).stdout))
-    files = {path.stem: yaml.safe_load(path.read_text()) for path in output.rglob("actortemplates/*.yaml")}
-    if target == OLD:
-        assert {found["metadata"]["name"]: found for found in built} == files
-        return
-    data = [found["data"] for found in built]
-    assert {found["kind"] for found in built} == {"ConfigMap"}
-    assert sorted(found["revision.lock.yaml"] for found in data) == sorted(
-        (output / pair / "revision.lock.yaml").read_text() for pair in pairs(output)
-    )
-    packaged = [name for found in data for name in found if name != "revision.lock.yaml"]
-    assert sorted(packaged) == sorted(f"{name}.yaml" for name in files)
+    files = [yaml.safe_load(it.read_text()) for it in output.rglob("*.yaml") if it.stem != "kustomization"]
+    assert len(built) == len(files) > 0
+    assert all(found in files for found in built)
 
 
 def test_every_golden_directory_belongs_to_a_repository() -> None:

@@ -7,7 +7,6 @@ from typing import Any
 
 import pytest
 
-from kagent_apply.controller.commit_check import check_commit
 from kagent_render import Project, RenderError
 from tests.inputs.repository import (
     AGENTS,
@@ -62,15 +61,6 @@ def test_argocd_plugin_finds_the_base_without_git(repo: Repository) -> None:
         "clerk"
         in run("generate", "--argocd", cwd=repo.path / "prod", env={"ARGOCD_APP_SOURCE_PATH": "prod"}).out
     )
-
-
-def test_applier_reports_a_commit_that_it_cannot_build(
-    repo: Repository, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    commit = git(repo.path, "rev-parse", "HEAD").strip()
-    assert len(check_commit(repo.path, commit).pairs) == 1
-    monkeypatch.setenv("PATH", "")
-    assert "`prod` cannot be built" in repr(check_commit(repo.path, commit))
 
 
 def test_review_compares_the_built_objects(repo: Repository) -> None:

@@ -119,14 +119,14 @@ def test_dedicated_boundaries_below_shared_ones(oracle: CrdOracle, tmp_path: Pat
     assert_all_stored_as_written(oracle, output, 7)
 
 
-def saved_templates(target: str) -> list[Any]:
-    """Return the manifests that the unit tests rendered for a target."""
+def saved_templates(api_version: str) -> list[Any]:
+    """Return the manifests that the unit tests rendered with an API version."""
     assert RENDERED_TEMPLATES_DIR is not None
     found = (
         yaml.load(file.read_bytes(), yaml.CSafeLoader)
         for file in sorted(RENDERED_TEMPLATES_DIR.glob("*.yaml"))
     )
-    return [manifest for manifest in found if ("apiVersion" in manifest) == (target == "ate.dev/v1alpha1")]
+    return [manifest for manifest in found if manifest["apiVersion"] == api_version]
 
 
 after_unit_tests = pytest.mark.skipif(
@@ -145,10 +145,10 @@ def test_custom_resources_rendered_by_unit_tests_are_valid(oracle: CrdOracle) ->
 
 @after_unit_tests
 def test_ateapi_templates_rendered_by_unit_tests_are_valid() -> None:
-    templates = saved_templates("ateapi/v1")
+    templates = saved_templates("render.kagent.dev/v1alpha1")
     assert len(templates) > 20
     for manifest in templates:
-        assert not isinstance(diagnostics := read_template(manifest), list), diagnostics
+        assert not isinstance(diagnostics := read_template(manifest["spec"]), list), diagnostics
 
 
 INVALID_EDITS: dict[str, Callable[[dict[str, Any]], object]] = {

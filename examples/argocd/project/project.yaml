@@ -1,4 +1,4 @@
-# Restricts agent Applications to ActorTemplates in one namespace, from one repository.
+# Restricts agent Applications to rendered objects in one namespace, from one repository.
 apiVersion: argoproj.io/v1alpha1
 kind: AppProject
 metadata:
@@ -11,5 +11,9 @@ spec:
     namespace: agent-team
   clusterResourceWhitelist: []
   namespaceResourceWhitelist:
+  - group: render.kagent.dev
+    kind: PreparedRevision
+  - group: render.kagent.dev
+    kind: PreparedActorTemplate
   - group: ate.dev
     kind: ActorTemplate

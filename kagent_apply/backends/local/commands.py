@@ -110,7 +110,7 @@ def read_container(manifest: bytes) -> Container:
     """
     try:
         document: Any = read_yaml(manifest)[0].value
-        spec = document.get("spec", document)  # Only `ate.dev/v1alpha1` has this key.
+        spec = document["spec"]
         (container,) = spec["containers"]
         system = {volume["name"] for volume in spec.get("volumes", ()) if "systemInfo" in volume}
         absent = tuple(it["mountPath"] for it in container.get("volumeMounts", ()) if it["name"] in system)

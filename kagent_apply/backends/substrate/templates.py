@@ -82,7 +82,7 @@ def committed_template(revision: PreparedRevision, member: PreparedMember) -> at
             f"a revision for `{revision.target}` cannot run on Substrate 1.0",
             "render it for `ateapi/v1`, or connect to a Substrate server that matches its target",
         )
-    template = read_template(committed_document(member))
+    template = read_template(committed_document(member).get("spec", {}))
     if isinstance(template, list):
         _reject_template(
             member, f"`{template[0].path}`: {template[0].message}" if template else "unknown format"
@@ -124,7 +124,7 @@ def committed_document(member: PreparedMember) -> Mapping[str, Any]:
 def template_variables(member: PreparedMember) -> dict[str, str]:
     """Return the environment variables in a member's ActorTemplate, except those for credentials."""
     document = committed_document(member)
-    entries = document.get("spec", document)["containers"][0].get("env", ())
+    entries = document["spec"]["containers"][0].get("env", ())
     credentials = {credential.env for credential in member.credentials}
     return {entry["name"]: entry.get("value", "") for entry in entries if entry["name"] not in credentials}
 

@@ -19,17 +19,10 @@ from kagent_runtime.protocol import NOTICES_KEY, read_failure
 from kagent_runtime.usage import read_usage
 
 CONTROLLER_MESSAGES: Final = {
-    EventKind.SYNCED: (logging.INFO, "watching resource"),
-    EventKind.ABSENT: (logging.INFO, "resource is not installed in the cluster"),
-    EventKind.WATCH_FAILED: (logging.WARNING, "cannot watch resource"),
     EventKind.STATUS_WRITTEN: (logging.DEBUG, "updated status"),
-    EventKind.STATUS_LEFT: (logging.INFO, "skipped status fields owned by another field manager"),
-    EventKind.STATUS_REFUSED: (logging.WARNING, "the API server rejected a status update"),
     EventKind.TEMPLATE_DELETED: (logging.INFO, "deleted unused ActorTemplate"),
     EventKind.TEMPLATE_KEPT: (logging.INFO, "cancelled deletion of ActorTemplate"),
     EventKind.DELETION_HELD: (logging.WARNING, "garbage collection is paused"),
-    EventKind.LEADING: (logging.INFO, "this replica is the leader"),
-    EventKind.FOLLOWING: (logging.INFO, "this replica is not the leader"),
     EventKind.FAILED: (logging.WARNING, "reconciliation failed"),
 }
 """The log level and message for each kind of controller event."""
@@ -53,7 +46,9 @@ class EventReporter:
     A repeated warning about an operation or a Kubernetes object is logged at debug level instead.
     """
 
-    def __init__(self, metrics: Metrics) -> None:
+    def __init__(self, metrics: Metrics, *, cluster: bool = False) -> None:
+        self._source = "the cluster" if cluster else "the Git ref"
+        self._cluster = cluster
         self._metrics = metrics
         self._deduplicator = Deduplicator()
         self._synced = False
@@ -125,11 +120,13 @@ class EventReporter:
             case revisions.PairWithdrawn(agent, commit):
                 log.info("agent was removed", extra=_pair_fields(agent) | {"commit": commit})
             case revisions.RefProblem(""):
-                log.info("the Git ref is readable again")
+                log.info("%s is readable again", self._source)
             case revisions.RefProblem(problem):
-                log.warning("cannot read the Git ref; will retry", extra={"problem": problem})
+                log.warning("cannot read %s; will retry", self._source, extra={"problem": problem})
             case revisions.RefRead():
                 self._metrics.record_ref_read(time.time())
+            case revisions.CommitRead(_, pairs) if self._cluster:
+                log.info("loaded the applied revisions", extra={"agents": pairs})
             case revisions.CommitRead(commit, 0):
                 hint = "commit the rendered output, and check its target, `--ref` and `--root`"
                 log.warning("the commit has no agents to serve", extra={"commit": commit, "hint": hint})
@@ -172,7 +169,7 @@ class EventReporter:
             )
 
     def on_controller(self, event: ControllerEvent) -> None:
-        """Count and log an event from the Kubernetes controller, such as a failed watch."""
+        """Count and log an event from the Kubernetes controller, such as a deletion."""
         self._metrics.record_cluster_event(event.kind)
         level, message = CONTROLLER_MESSAGES[event.kind]
         problem = event.message if level >= logging.WARNING else ""

@@ -47,8 +47,9 @@ from kagent_render.compiler.lock.model import (
     LockSchema,
     sorted_by,
 )
-from kagent_render.compiler.targets.base import manifest_path
-from kagent_render.manifests.config import CONTROLLER_TARGET
+from kagent_render.compiler.targets.base import delivery_annotations, manifest_path
+from kagent_render.manifests.config import CONTROLLER_TARGET, LOCK_ONLY_TARGETS
+from kagent_render.manifests.paths import object_name
 
 API_VERSION: Final = "render.kagent.dev/v1alpha1"
 KIND: Final = "PreparedRevision"
@@ -383,7 +384,15 @@ def to_document(lock: Lock) -> dict[str, Any]:
         if "actorTemplate" in boundary:
             boundary["manifest"] = manifest_path(boundary["actorTemplate"])
     pair = lock.pair
-    return build_document(KIND, pair.namespace, f"{pair.template}-{pair.harness}", lock, spec)
+    document = build_document(KIND, pair.namespace, object_name(pair), lock, spec)
+    if lock.target not in LOCK_ONLY_TARGETS and (annotations := delivery_annotations(spec)):
+        document["metadata"]["annotations"] = annotations
+    return document
+
+
+def from_document(value: Any) -> Lock:
+    """Parse a pair lock from plain data, without verifying its digest. Raises LockSchemaError."""
+    return _decode_pair(LockHeader.decode(value, ()), value["spec"])
 
 
 def seal_lock(lock: Lock) -> Lock:

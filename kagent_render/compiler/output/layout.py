@@ -159,10 +159,10 @@ def _role_in_pair(pair: PairRef, path: str) -> FileRole | None:
     if path in (LOCK, KUSTOMIZATION):
         return FileRole.LOCK if path == LOCK else FileRole.KUSTOMIZATION
     name = path.rpartition("/")[2].removesuffix(".yaml")
-    return FileRole.MANIFEST if path == target.manifest_path(name) and _is_named_for(pair, name) else None
+    return FileRole.MANIFEST if path == target.manifest_path(name) and is_named_for(pair, name) else None
 
 
-def _is_named_for(pair: PairRef, name: str) -> bool:
+def is_named_for(pair: PairRef, name: str) -> bool:
     """Return whether an ActorTemplate name starts with `<template>-<harness>` and ends in a hash."""
     prefix = f"{pair.template}-{pair.harness}"[:_MAX_PREFIX_LENGTH].rstrip("-.")
     # Some targets replace dots in names with hyphens.

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
-from typing import Any, Final
+from typing import Final
 
 from kagent_render.common.diagnostics.model import PairRef
 from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.common.values import value_class
-from kagent_render.compiler.output.configmap import PairConfigMap
 from kagent_render.compiler.output.layout import (
     ATTRIBUTES,
     Owner,
@@ -54,11 +53,10 @@ class OutputPlan:
     kept: frozenset[Owner] = frozenset()
 
 
-def pair_files(pair: PairRef, lock: bytes, manifests: Files, *, packaged: bool) -> dict[str, bytes]:
+def pair_files(pair: PairRef, lock: bytes, manifests: Files) -> dict[str, bytes]:
     """Return the files in a pair's directory. Without manifests, that is only the lock.
 
-    `manifests` is keyed by ActorTemplate name. The kustomization lists them or, if `packaged` is set,
-    generates a ConfigMap from them and the lock.
+    `manifests` is keyed by ActorTemplate name. The kustomization lists them and the lock.
 
     Raises:
         ValueError: A name cannot be used in a path.
@@ -67,11 +65,7 @@ def pair_files(pair: PairRef, lock: bytes, manifests: Files, *, packaged: bool) 
     files = {LOCK: lock, **paths}
     if not manifests:
         return files
-    if packaged:
-        text = _kustomization({"configMapGenerator": [PairConfigMap(pair, files).generator]})
-    else:
-        text = kustomization_text(paths)
-    return {**files, KUSTOMIZATION: text.encode()}
+    return {**files, KUSTOMIZATION: kustomization_text(files).encode()}
 
 
 def plan_output(
@@ -105,12 +99,8 @@ def plan_output(
 
 def kustomization_text(resources: Iterable[str]) -> str:
     """Return a kustomization that lists `resources` in sorted order."""
-    return _kustomization({"resources": sorted(resources)})
-
-
-def _kustomization(parts: Mapping[str, Any]) -> str:
     kind = {"apiVersion": "kustomize.config.k8s.io/v1beta1", "kind": "Kustomization"}
-    return HEADER + dump_yaml({**kind, **parts})
+    return HEADER + dump_yaml({**kind, "resources": sorted(resources)})
 
 
 def _list_resources(pairs: Iterable[PairRef]) -> dict[str, list[str]]:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import hashlib
-import json
 import re
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final
@@ -11,20 +10,21 @@ from typing import Any, Final
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.json import canonical_json
-from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.compiler.env import EnvVar
 from kagent_render.compiler.targets.base import (
+    BINDING_PATH,
+    SYNC_OPTIONS,
     ActorTemplate,
     BuiltManifest,
     EnvLimits,
+    Identity,
     SchemaViolation,
     Setting,
     SettingProblem,
     actor_template_name,
     argument_problem,
     check_env_limits,
-    flux_annotations,
-    identity_hash,
+    delivery_annotations,
     is_safe_field_name,
 )
 from kagent_render.manifests.hub import Harness, ManifestObject
@@ -33,7 +33,6 @@ from kagent_render.manifests.syntax import is_dns_label, is_label_key, is_label_
 Check = Callable[[Any, FieldPath], Iterator[SchemaViolation]]
 
 TARGET = "ate.dev/v1alpha1"
-IS_RESOURCE = True
 INJECTS_CREDENTIALS = False
 RESERVED: Mapping[str, str] = {}
 VARIABLES: tuple[EnvVar, ...] = ()
@@ -43,23 +42,13 @@ MAX_COMMAND = 64
 MAX_ENV_BYTES = 131_071
 """The Linux limit for one `NAME=value` string: MAX_ARG_STRLEN minus the trailing NUL."""
 
-BINDING_PATH = "render.kagent.dev/binding-path"
-"""The annotation that identifies a Dedicated boundary. The root boundary does not have it."""
 
 CONTAINER = "spec.containers[0]"
-_Identity = tuple[str, str, str, str]
-"""Namespace, Harness, template and binding path."""
 
-_MAX_CLIENT_SIDE_BYTES: Final = 250_000
-"""The largest spec that is safe for client-side apply.
 
-Client-side apply copies the spec and metadata into an annotation, and annotations are limited to 256 KiB.
-"""
-
-_SYNC_OPTIONS: Final = "argocd.argoproj.io/sync-options"
 _PROTECTION = {
     "argocd.argoproj.io/compare-options": "IgnoreExtraneous",
-    _SYNC_OPTIONS: "Prune=false",
+    SYNC_OPTIONS: "Prune=false",
     "kustomize.toolkit.fluxcd.io/prune": "disabled",
 }
 
@@ -96,7 +85,7 @@ def build_manifest(actor: ActorTemplate, *, protect: bool) -> BuiltManifest:
     spec = _build_spec(actor)
     spec_json = canonical_json(spec)
     name = actor_template_name(actor, spec_json)
-    value = _build_object(name, (actor.namespace, actor.harness, actor.template, actor.path), spec, protect)
+    value = build_object(name, (actor.namespace, actor.harness, actor.template, actor.path), spec, protect)
     return BuiltManifest(name, f"sha256:{hashlib.sha256(spec_json).hexdigest()}", value)
 
 
@@ -105,7 +94,8 @@ def worker_labels(pool: str) -> dict[str, str]:
     return {"kagent.dev/worker-pool": pool}
 
 
-def _build_object(name: str, identity: _Identity, spec: dict[str, Any], protect: bool) -> dict[str, Any]:
+def build_object(name: str, identity: Identity, spec: Any, protect: bool) -> dict[str, Any]:
+    """Build an ActorTemplate custom resource. `protect` prevents GitOps tools from pruning it."""
     namespace, harness, template, path = identity
     metadata: dict[str, Any] = {
         "name": name,
@@ -159,47 +149,16 @@ def _env_entry(variable: EnvVar) -> dict[str, Any]:
 
 def _annotations(path: str, spec: dict[str, Any], protect: bool) -> dict[str, str]:
     annotations = dict(_PROTECTION) if protect else {}
-    annotations.update(flux_annotations([str(spec)]))
-    if _applied_size(spec) > _MAX_CLIENT_SIDE_BYTES:
-        annotations[_SYNC_OPTIONS] = "Prune=false,ServerSideApply=true" if protect else "ServerSideApply=true"
+    for name, text in delivery_annotations(spec).items():
+        annotations[name] = f"{annotations[name]},{text}" if name in annotations else text
     if path:
         annotations[BINDING_PATH] = path
     return annotations
 
 
-def _applied_size(spec: dict[str, Any]) -> int:
-    """Return an upper bound for the size of the spec in Go's JSON, which escapes `<`, `>` and `&`."""
-    text = json.dumps(spec)
-    return len(text) + 5 * sum(map(text.count, "<>&"))
-
-
-def identity_fields(value: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
-    """Yield (field path, value) for an ActorTemplate's name, namespace, labels and annotations."""
-    metadata = value["metadata"]
-    for name in ("name", "namespace"):
-        yield f"metadata.{name}", metadata[name]
-    for block in ("labels", "annotations"):
-        for name, text in metadata.get(block, {}).items():
-            yield f"metadata.{block}[{name}]", text
-
-
-def is_intact(content: bytes, value: Any, name: str, namespace: str, harness: str, template: str) -> bool:
-    """Return whether a rendered ActorTemplate is unmodified and belongs to the given pair.
-
-    Its content must match the hash in its name. The annotations that stop GitOps tools from pruning it may
-    be present or absent, because that setting may have changed since the file was rendered.
-    """
-    try:
-        path = value["metadata"].get("annotations", {}).get(BINDING_PATH, "")
-        identity, spec = (namespace, harness, template, path), value["spec"]
-        if not name.endswith(f"-{identity_hash(*identity, canonical_json(spec))}"):
-            return False
-        if all(value != _build_object(name, identity, spec, protect) for protect in (True, False)):
-            return False
-        # Require canonical bytes, because other YAML parsers could read any other form differently.
-        return dump_yaml(value).encode() == content
-    except (KeyError, TypeError, AttributeError, ValueError):
-        return False
+def hashed_spec(value: Mapping[str, Any]) -> Any:
+    """Return the part of an object from which its name and its spec digest are computed."""
+    return value.get("spec")
 
 
 def toggle_protection(value: dict[str, Any]) -> dict[str, Any]:

@@ -1,32 +1,41 @@
-"""Build ActorTemplates for the target `ateapi/v1`, as protojson for the gRPC API of Substrate 1.0."""
+"""Build ActorTemplates for the target `ateapi/v1`, as protojson for the gRPC API of Substrate 1.0.
+
+That API has no Kubernetes objects, so each message is the `spec` of a PreparedActorTemplate.
+"""
 
 from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.formats.json import canonical_json
-from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.compiler.env import EnvVar
 from kagent_render.compiler.targets.ateapi_rules import RULES
 from kagent_render.compiler.targets.base import (
+    BINDING_PATH,
     ActorTemplate,
     BuiltManifest,
     EnvLimits,
+    Identity,
+    SchemaViolation,
     Setting,
     SettingProblem,
     actor_template_name,
     argument_problem,
     check_env_limits,
-    identity_hash,
+    delivery_annotations,
 )
 from kagent_render.manifests.hub import Harness, ManifestObject
+from kagent_render.manifests.paths import CONFIG_API_VERSION
 from kagent_render.manifests.syntax import is_label_value
 
 TARGET = "ateapi/v1"
+
+KIND = "PreparedActorTemplate"
+"""The kind of our custom resource whose `spec` is an ActorTemplate message of this API."""
 
 TRUST_MOUNT = "/run/kagent/egress"
 """The directory that contains the runtime's CA bundle."""
@@ -42,7 +51,6 @@ _TRUST_VARIABLES = (
 )
 _TRUSTED = "is reserved because the runtime must trust the egress gateway's certificate"
 
-IS_RESOURCE = False
 INJECTS_CREDENTIALS = True
 
 PLACEHOLDER = "kagent-credential-injected"
@@ -68,7 +76,6 @@ _SETTING_RULES = {
     Setting.ARGS: RULES["Container.args"],
     Setting.SNAPSHOT_LOCATION: RULES["SnapshotConfig.storageLocation"],
 }
-_HEADING = "# binding path: "
 
 STOCK_IMAGE = re.compile(
     r"(^|/)kagent-dev/kagent/(golang-adk|kagent-adk|claude-harness|codex-harness)(-full)?[:@]"
@@ -118,17 +125,38 @@ VARIABLES: tuple[EnvVar, ...] = tuple(
 
 
 def build_manifest(actor: ActorTemplate, *, protect: bool) -> BuiltManifest:  # noqa: ARG001 - Target protocol
-    """Build a boundary's ActorTemplate manifest.
-
-    This API has no annotations, so a comment at the top of the file records the binding path.
-    """
+    """Build the manifest of a boundary's ActorTemplate."""
     spec = _spec(actor)
     encoded = canonical_json(spec)
     name = actor_template_name(actor, encoded).replace(".", "-")  # must be a DNS label
-    value = _resource(name, actor.namespace, spec)
-    _assert_valid(value)
-    digest = f"sha256:{hashlib.sha256(encoded).hexdigest()}"
-    return BuiltManifest(name, digest, value, _heading(actor.path))
+    value = build_object(name, (actor.namespace, actor.harness, actor.template, actor.path), spec, False)
+    _assert_valid(value["spec"])
+    return BuiltManifest(name, f"sha256:{hashlib.sha256(encoded).hexdigest()}", value)
+
+
+def build_object(name: str, identity: Identity, spec: Any, protect: bool) -> dict[str, Any]:  # noqa: ARG001
+    """Build the object that carries an ActorTemplate message.
+
+    It needs no protection from pruning, because Substrate and kagent-apply keep their own copies.
+    """
+    namespace, _, _, path = identity
+    annotations = delivery_annotations(spec) | ({BINDING_PATH: path} if path else {})
+    metadata = {"name": name, "namespace": namespace, **({"annotations": annotations} if annotations else {})}
+    message = {"metadata": {"atespace": namespace, "name": name}, **spec}
+    return {"apiVersion": CONFIG_API_VERSION, "kind": KIND, "metadata": metadata, "spec": message}
+
+
+def hashed_spec(value: Mapping[str, Any]) -> Any:
+    """Return the message in an object, without its name and atespace."""
+    message = value.get("spec")
+    return {key: message[key] for key in message if key != "metadata"} if isinstance(message, dict) else None
+
+
+def validate_resource(value: Mapping[str, Any]) -> Sequence[SchemaViolation]:
+    """Return what Substrate would reject in the message that an object carries."""
+    from kagent_render.compiler.targets.ateapi_validation import validate_template  # slow to import
+
+    return validate_template(value["spec"])
 
 
 def check_environment(env: tuple[EnvVar, ...], documents: tuple[EnvVar, ...]) -> Iterator[Diagnostic]:
@@ -192,14 +220,6 @@ def _names(env: list[dict[str, str]]) -> list[dict[str, str]]:
     return [{"name": variable["name"]} for variable in env]
 
 
-def _resource(name: str, namespace: str, spec: dict[str, Any]) -> dict[str, Any]:
-    return {"metadata": {"atespace": namespace, "name": name}, **spec}
-
-
-def _heading(path: str) -> str:
-    return f"{_HEADING}{path}\n" if path else ""
-
-
 def worker_labels(pool: str, namespace: str) -> dict[str, str]:
     """Return the labels by which an ActorTemplate selects a WorkerPool."""
     return {"kagent.dev/worker-pool-name": pool, "kagent.dev/worker-pool-namespace": namespace}
@@ -236,29 +256,6 @@ def _env_entry(variable: EnvVar) -> dict[str, str]:
     """Build an `env` entry, omitting an empty value as protojson does."""
     value = variable.value if isinstance(variable.value, str) else PLACEHOLDER
     return {"name": variable.name, **({"value": value} if value else {})}
-
-
-def identity_fields(value: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
-    """Yield (field path, value) for an ActorTemplate's name and atespace."""
-    for name in ("name", "atespace"):
-        yield f"metadata.{name}", value["metadata"][name]
-
-
-def is_intact(content: bytes, value: Any, name: str, namespace: str, harness: str, template: str) -> bool:
-    """Return whether a manifest matches the hash in its name and belongs to this pair."""
-    try:
-        path = _parse_binding_path(content.decode())
-        spec = {field: part for field, part in value.items() if field != "metadata"}
-        if not name.endswith(f"-{identity_hash(namespace, harness, template, path, canonical_json(spec))}"):
-            return False
-        return (_heading(path) + dump_yaml(_resource(name, namespace, spec))).encode() == content
-    except (KeyError, TypeError, AttributeError, ValueError):
-        return False
-
-
-def _parse_binding_path(text: str) -> str:
-    line = text.partition("\n")[0]
-    return line.removeprefix(_HEADING) if line.startswith(_HEADING) else ""
 
 
 def toggle_protection(value: dict[str, Any]) -> None:

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import dataclasses
 import hashlib
+import json
 import re
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from enum import StrEnum
 from functools import cached_property
 from typing import Any, Final, NamedTuple, Protocol
@@ -34,6 +35,18 @@ _SENSITIVE_FIELDS = frozenset({"defaultHeaders", "env", "headersFrom"})
 NO_SUBSTITUTION: Final = "kustomize.toolkit.fluxcd.io/substitute"
 """The annotation that stops Flux from expanding `${...}` in an object."""
 
+SYNC_OPTIONS: Final = "argocd.argoproj.io/sync-options"
+BINDING_PATH: Final = "render.kagent.dev/binding-path"
+
+_MAX_CLIENT_SIDE_BYTES: Final = 250_000
+"""The largest spec that is safe for client-side apply.
+
+Client-side apply copies the spec and metadata into an annotation, and annotations are limited to 256 KiB.
+"""
+
+Identity = tuple[str, str, str, str]
+"""The namespace, Harness, root AgentTemplate and binding path of an ActorTemplate."""
+
 _FIELD_NAME: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_-]{0,63}")
 
 
@@ -61,9 +74,6 @@ class Target(Protocol):
 
     TARGET: str
     """The value of `spec.target` in RenderConfig."""
-
-    IS_RESOURCE: bool
-    """Whether the manifests are Kubernetes objects that a GitOps tool can apply."""
 
     INJECTS_CREDENTIALS: bool
     """Whether containers get placeholders, which the egress gateway replaces with credentials."""
@@ -99,17 +109,16 @@ class SubstrateTarget(Target, Protocol):
         """Build a boundary's manifest. `protect` prevents GitOps tools from pruning it."""
         ...
 
-    def identity_fields(self, value: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
-        """Yield (field path, value) for each metadata field of an ActorTemplate, such as its name."""
+    def build_object(self, name: str, identity: Identity, spec: Any, protect: bool) -> dict[str, Any]:
+        """Build the Kubernetes object that delivers an ActorTemplate, given its `hashed_spec`."""
         ...
 
-    def is_intact(
-        self, content: bytes, value: Any, name: str, namespace: str, harness: str, template: str
-    ) -> bool:
-        """Return whether a manifest file is unmodified and belongs to this pair.
+    def validate_resource(self, value: Mapping[str, Any]) -> Sequence[SchemaViolation]:
+        """Return what Substrate would reject in an object that `build_object` returned."""
+        ...
 
-        `value` is the parsed form of `content`.
-        """
+    def hashed_spec(self, value: Mapping[str, Any]) -> Any:
+        """Return the part of an object from which its name and its spec digest are computed."""
         ...
 
     def toggle_protection(self, value: dict[str, Any]) -> dict[str, Any] | None:
@@ -151,17 +160,16 @@ class ActorTemplate:
 
 @value_class
 class BuiltManifest:
-    """A target-specific manifest. `heading` is an optional comment at the top of the file."""
+    """The Kubernetes object that delivers an ActorTemplate."""
 
     name: str
     spec_digest: str
     value: dict[str, Any]
-    heading: str = ""
 
     @property
     def content(self) -> bytes:
         """The serialized manifest file."""
-        return (self.heading + dump_yaml(self.value)).encode()
+        return dump_yaml(self.value).encode()
 
 
 class Manifest:
@@ -313,6 +321,15 @@ def argument_problem(setting: Setting, text: str) -> SettingProblem | None:
 def flux_annotations(texts: Iterable[str]) -> dict[str, str]:
     """Return the annotation that stops Flux from rewriting `${...}` and `$$`, or {} if no text has them."""
     return {NO_SUBSTITUTION: "disabled"} if any("${" in text or "$$" in text for text in texts) else {}
+
+
+def delivery_annotations(spec: Mapping[str, Any]) -> dict[str, str]:
+    """Return the annotations that Flux and Argo CD need to apply an object with this spec unchanged."""
+    text = json.dumps(spec)
+    annotations = flux_annotations([text])
+    if len(text) + 5 * sum(map(text.count, "<>&")) > _MAX_CLIENT_SIDE_BYTES:  # Go escapes these characters.
+        annotations[SYNC_OPTIONS] = "ServerSideApply=true"
+    return annotations
 
 
 @value_class

@@ -18,7 +18,6 @@ from kagent_render.manifests.config import CONTROLLER_TARGET
 from kagent_render.manifests.hub import KAGENT_V1, ManifestObject
 
 TARGET = CONTROLLER_TARGET
-IS_RESOURCE = False
 INJECTS_CREDENTIALS = True
 
 # There is no manifest, so only the keys of `SETTINGS` matter.

@@ -117,17 +117,6 @@ def _claim_path(directory: Path) -> tuple[Path, int]:
     return directory / f"{number}.git", lock
 
 
-def copy_commit(url: str, commit: str, destination: Path, context: FetchContext | None = None) -> None:
-    """Create a bare repository at `destination` with one commit of a repository that the user chose.
-
-    Raises:
-        RefError: The commit cannot be fetched or written, or is too large.
-    """
-    with _reading(f"`{commit}` of `{_describe(url)}`"):
-        access = Access(url, read_user_settings(), chosen_by_user=True)
-        Clone(destination, commit, access, context or _DEFAULT_CONTEXT).fetch()
-
-
 def _describe(url: str) -> str:
     return url if is_ssh_address(url) else redact_url(url)
 

@@ -71,7 +71,7 @@ def kubeconfig(directory: Path, address: str, **user: object) -> Path:
 
 def in_cluster(directory: Path, address: str) -> tuple[str, ...]:
     file = kubeconfig(directory, address)
-    return ("--cluster", "--kubeconfig", str(file), "--cluster-lease", "agent-team/kagent-apply")
+    return ("--cluster", "--kubeconfig", str(file))
 
 
 def stop_during_startup(server: ServerProcess, number: int) -> None:
@@ -132,7 +132,7 @@ def _git(hole: BlackHole, _directory: Path) -> tuple[str, ...]:
 
 
 def _cluster(hole: BlackHole, directory: Path) -> tuple[str, ...]:
-    return ("--exclusive-namespaces", "agent-team", *in_cluster(directory, hole.address))
+    return in_cluster(directory, hole.address)
 
 
 def _substrate(hole: BlackHole, directory: Path) -> tuple[str, ...]:

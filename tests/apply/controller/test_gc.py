@@ -1,391 +1,135 @@
-"""Garbage collection of ActorTemplates, against in-memory fakes."""
+"""Test garbage collection against a real API server."""
 
 from __future__ import annotations
 
-import dataclasses
-from typing import Any, cast
+import copy
+import time
+from collections.abc import Callable
+from pathlib import Path
 
 import pytest
-from hypothesis import given, settings
-from hypothesis import strategies as st
 
-from kagent_apply.controller.client import ACTOR_TEMPLATES, ApiResponse
-from kagent_apply.controller.commit_status import CommitStatus
-from kagent_apply.controller.events import ControllerEvent, EventKind
-from kagent_apply.controller.gc import (
-    GarbageCollector,
-    GcOptions,
-    GracePeriod,
-    find_obsolete_names,
-    find_obsolete_objects,
-    merge_names,
-    revision_template_names,
-)
-from kagent_apply.controller.informer import ClusterCache, Scope, ScopeState, SyncState
-from kagent_apply.model.instance import AgentName, PreparedMember, PreparedRevision
-from kagent_apply.store.sql import SqlStore
-from tests.apply.controller.fakes import (
-    MemoryRevisions,
-    MemoryStore,
-    MemoryTemplates,
-    RecordingApi,
-    make_revision,
-)
-from tests.apply.controller.objects import NAMESPACE, live_template
-
-AGENT = AgentName(NAMESPACE, "runtime", "agent")
-SCOPE = Scope(ACTOR_TEMPLATES, NAMESPACE)
-GRACE = 100.0
-OTHER = AgentName("agent-team", "runtime", "other")
+from kagent_apply.controller.events import EventKind
+from kagent_apply.controller.gc import find_owner
+from kagent_apply.store.interface import StoreError
+from tests.apply.controller.cluster import V1, V1ALPHA1, Cluster, Object, Replica, objects, template_names
+from tests.apply.revisions.harness import NAMESPACE, agent, edition
 
 
-_HASH = "0123456789ab"
+def deploy(cluster: Cluster, number: int, *, ready: bool = True) -> set[str]:
+    """Apply an edition of the reviewer for `ate.dev/v1alpha1`, and return the names of its templates."""
+    template, lock = objects(edition(number, V1ALPHA1), "reviewer")
+    cluster.apply([template, lock])
+    if ready:
+        cluster.set_status(template, {"phase": "Ready"})
+    return template_names([template])
 
 
-_NAMES = st.sets(st.sampled_from("abcdefgh"))
+@pytest.mark.server
+def test_keeps_templates_that_a_revision_an_instance_or_a_replica_needs(
+    cluster: Cluster, tmp_path: Path
+) -> None:
+    first = deploy(cluster, 1)
+    second = deploy(cluster, 2, ready=False)
+    replica = Replica(cluster, tmp_path).run()  # Another replica may still serve the first revision.
+    assert cluster.actor_templates() == first | second
+
+    deploy(cluster, 2)
+    replica.in_use = lambda: {NAMESPACE: first}
+    replica.run()
+    assert cluster.actor_templates() == first | second
+
+    answers = iter([{}, {NAMESPACE: first}])  # An instance is created during the pass.
+    replica.in_use = lambda: next(answers)
+    replica.run()
+    assert (cluster.actor_templates(), replica.events[-1].kind) == (first | second, EventKind.TEMPLATE_KEPT)
+
+    replica.in_use = dict
+    replica.run()
+    assert cluster.actor_templates() == second
+
+    cluster.delete(objects(edition(2, V1ALPHA1), "reviewer")[1:])
+    Replica(cluster, tmp_path / "unaware").run()
+    assert cluster.actor_templates() == second
+    replica.run()
+    assert cluster.actor_templates() == set()
 
 
-class Scenario:
-    """A collector and its dependencies. Initially `old-1` and `old-2` are obsolete and `now` is serving."""
-
-    def __init__(self, *, templates: MemoryTemplates | None = None, max_deletions: int = 20) -> None:
-        self.api = RecordingApi()
-        self.cache = ClusterCache()
-        self.cache.replace(SCOPE, [live_template(name) for name in ("old-1", "old-2", "now", "kept")])
-        self.cache.set_state(SCOPE, ScopeState(SyncState.WATCHED, "v1alpha1"))
-        self.revisions = MemoryRevisions({AGENT: make_revision(AGENT, "now")})
-        self.store = MemoryStore()
-        self.events: list[ControllerEvent] = []
-        self.committed = CommitStatus("c" * 40, actor_templates={NAMESPACE: frozenset({"kept"})})
-        self.may_write = True
-        self.collector = GarbageCollector(
-            self.api,
-            self.cache,
-            self.revisions,
-            cast("SqlStore", self.store),
-            self.events.append,
-            GcOptions(GRACE, max_deletions),
-            templates,
-        )
-
-    def round(self, now: float) -> None:
-        self.collector.collect(self.committed, now, lambda: self.may_write)
-
-    @property
-    def deleted(self) -> list[str]:
-        """The names in all DELETE requests so far."""
-        return [path.rpartition("/")[2] for method, path, _ in self.api.requests if method == "DELETE"]
-
-    @property
-    def kinds(self) -> list[EventKind]:
-        return [event.kind for event in self.events]
+@pytest.mark.server
+def test_unknown_agents_are_collected_only_in_exclusive_namespaces(cluster: Cluster, tmp_path: Path) -> None:
+    cluster.apply(objects(edition(1, V1ALPHA1), "reviewer")[:1])
+    Replica(cluster, tmp_path, exclusive_namespaces=(NAMESPACE,), cluster_writes="status").run()
+    assert cluster.actor_templates()
+    Replica(cluster, tmp_path, exclusive_namespaces=(NAMESPACE,)).run()
+    assert not cluster.actor_templates()
 
 
-def test_deletes_unreferenced_templates_by_uid_after_grace_period() -> None:
-    scenario = Scenario()
-    scenario.round(0.0)
-    scenario.round(GRACE - 1)
-    assert scenario.deleted == []
-    scenario.round(GRACE)
-    assert scenario.deleted == ["old-1", "old-2"]
-    assert scenario.api.requests[0][2]["preconditions"] == {
-        "uid": f"uid-{NAMESPACE}-old-1",
-        "resourceVersion": "1",
-    }
-    assert scenario.kinds == [EventKind.TEMPLATE_DELETED] * 2
+@pytest.mark.server
+def test_template_that_changes_during_the_pass_is_kept(cluster: Cluster, tmp_path: Path) -> None:
+    both = deploy(cluster, 1) | deploy(cluster, 2)
+    replica = Replica(cluster, tmp_path)
+    replica.controller.index.refresh()
+    cluster.set_status(objects(edition(1, V1ALPHA1), "reviewer")[0], {"phase": "Failed"})
+    replica.controller.reconcile()
+    assert (cluster.actor_templates(), replica.events[-1].kind) == (both, EventKind.TEMPLATE_KEPT)
 
 
-def _break_ref(scenario: Scenario) -> None:
-    scenario.revisions.error = "the ref cannot be read"
+@pytest.mark.server
+@pytest.mark.parametrize("outage", ["store", "substrate", "API server", "invalid lock"])
+def test_outage_restarts_the_grace_period(
+    cluster: Cluster, tmp_path: Path, outage: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def fail() -> None:
+        raise StoreError("the database is unavailable")
 
+    def run_at(seconds: float) -> set[str]:
+        with monkeypatch.context() as patch:
+            patch.setattr(
+                "kagent_apply.controller.run.time", type("Clock", (), {"monotonic": lambda: seconds})
+            )
+            replica.run()
+        return set(replica.templates.names[NAMESPACE])
 
-def _break_lock(scenario: Scenario) -> None:
-    scenario.committed = CommitStatus("c" * 40, problem="a lock cannot be read")
+    old, applied = template_names(objects(edition(1, V1), "reviewer")), objects(edition(2, V1), "reviewer")
+    kept = template_names(applied) | {"someone-elses-0123456789ab"}
+    cluster.apply(applied)
+    replica = Replica(cluster, tmp_path, cluster_grace=600)
+    replica.templates.names[NAMESPACE] = sorted(old | kept)
+    assert run_at(0) == old | kept
 
+    with monkeypatch.context() as patch:
+        if outage == "store":
+            patch.setattr(replica, "in_use", fail)
+        elif outage == "substrate":
+            patch.setattr(replica.templates, "down", True)
+        elif outage == "API server":
+            patch.setattr("kubernetes.client.CustomObjectsApi.list_cluster_custom_object", time.sleep)
+        else:
+            cluster.apply([{**applied[1], "spec": {"revision": "broken"}}])
+        assert run_at(600) == old | kept
+    cluster.apply(applied)
 
-def _stop_store(scenario: Scenario) -> None:
-    scenario.store.down = True
-
-
-def _break_watch(scenario: Scenario) -> None:
-    scenario.cache.mark_stale(SCOPE, "the API server is unavailable")
-
-
-def _add_unlisted_namespace(scenario: Scenario) -> None:
-    scenario.cache.set_state(Scope(ACTOR_TEMPLATES, "other"), ScopeState(SyncState.PENDING))
-
-
-def _change_revision(scenario: Scenario) -> None:
-    scenario.revisions.changing = True
-
-
-INCOMPLETE_INFORMATION = [
-    pytest.param(_break_ref, "the ref", id="the ref is unreadable"),
-    pytest.param(_break_lock, "a lock", id="a lock is unreadable"),
-    pytest.param(_stop_store, "the store", id="the store is down"),
-    pytest.param(_break_watch, "not in sync", id="the watch is down"),
-    pytest.param(_add_unlisted_namespace, "not in sync", id="a namespace was not listed yet"),
-    pytest.param(_change_revision, "serving revision of `agent-team/agent`", id="a revision is changing"),
-]
-
-
-@pytest.mark.parametrize(("disturb", "message"), INCOMPLETE_INFORMATION)
-def test_incomplete_information_blocks_deletion_and_restarts_grace_period(disturb: Any, message: str) -> None:
-    scenario = Scenario()
-    scenario.round(0.0)
-    healthy = scenario.committed
-    disturb(scenario)
-    scenario.round(GRACE)
-    scenario.round(GRACE + 1)
-    assert scenario.deleted == []
-    assert scenario.kinds == [EventKind.DELETION_HELD]  # Reported only once.
-    assert message in scenario.events[0].message
-    scenario.committed, scenario.revisions.error, scenario.revisions.changing = healthy, "", False
-    scenario.store.down = False
-    for scope in scenario.cache.states():
-        scenario.cache.set_state(scope, ScopeState(SyncState.WATCHED, "v1alpha1"))
-    scenario.round(GRACE + 2)
-    assert scenario.deleted == []
-    scenario.round(2 * GRACE + 2)
-    assert scenario.deleted == ["old-1", "old-2"]
-
-
-def test_keeps_template_used_by_instance() -> None:
-    scenario = Scenario()
-    scenario.store.needed = {NAMESPACE: ["old-1"]}
-    scenario.round(0.0)
-    scenario.round(GRACE)
-    assert scenario.deleted == ["old-2"]
-
-
-def test_rechecks_store_before_each_deletion() -> None:
-    scenario = Scenario()
-    scenario.round(0.0)
-    scenario.store.calls = 0
-    scenario.store.needed_later = {NAMESPACE: ["old-1"]}  # An instance is created during the round.
-    scenario.round(GRACE)
-    assert scenario.deleted == ["old-2"]
-    assert scenario.kinds == [EventKind.TEMPLATE_KEPT, EventKind.TEMPLATE_DELETED]
-
-
-def test_store_failure_between_deletions_ends_round() -> None:
-    scenario = Scenario()
-    scenario.round(0.0)
-    respond = scenario.api.respond
-
-    def stop_store_and_respond(method: str, path: str) -> ApiResponse:
-        scenario.store.down = True
-        return respond(method, path)
-
-    scenario.api.respond = stop_store_and_respond
-    scenario.round(GRACE)
-    assert scenario.deleted == ["old-1"]
-    assert scenario.kinds == [EventKind.TEMPLATE_DELETED, EventKind.DELETION_HELD]
-
-
-def test_limits_deletions_per_round() -> None:
-    scenario = Scenario(max_deletions=1)
-    scenario.round(0.0)
-    scenario.round(GRACE)
-    assert scenario.deleted == ["old-1"]
-
-
-def test_deletes_nothing_after_losing_leadership() -> None:
-    scenario = Scenario()
-    scenario.round(0.0)
-    scenario.may_write = False
-    scenario.round(GRACE)
-    assert scenario.deleted == []
+    assert run_at(601) == run_at(1200) == old | kept
+    assert run_at(1201) == kept
 
 
 @pytest.mark.parametrize(
-    ("status", "kind"),
-    [(404, None), (409, EventKind.TEMPLATE_KEPT), (403, EventKind.FAILED), (500, EventKind.FAILED)],
-)
-def test_reports_rejected_deletion(status: int, kind: EventKind | None) -> None:
-    scenario = Scenario()
-    scenario.api.respond = lambda method, path: ApiResponse(status)
-    scenario.round(0.0)
-    scenario.round(GRACE)
-    assert scenario.kinds == ([kind, kind] if kind else [])
-
-
-def test_deletes_templates_of_removed_pair() -> None:
-    scenario = Scenario()
-    scenario.round(0.0)
-    scenario.revisions.by_agent.clear()
-    scenario.round(GRACE - 1)
-    scenario.round(2 * GRACE)
-    assert scenario.deleted == ["old-1", "old-2", "now"]
-
-
-def test_keeps_templates_of_unknown_agents() -> None:
-    scenario = Scenario()
-    scenario.revisions.by_agent.clear()
-    scenario.round(0.0)
-    scenario.round(GRACE)
-    assert scenario.deleted == []
-
-
-def test_manages_agent_that_still_has_rendered_files() -> None:
-    scenario = Scenario()
-    scenario.revisions.by_agent.clear()
-    scenario.committed = CommitStatus("c" * 40, rendered_agents=frozenset({AGENT}))
-    scenario.round(0.0)
-    scenario.round(GRACE)
-    assert len(scenario.deleted) == 4
-
-
-def test_deletes_substrate_templates_if_crd_is_missing() -> None:
-    name = "agent-runtime-" + "0" * 12
-    templates = MemoryTemplates({NAMESPACE: [name, "unmanaged"]})
-    scenario = Scenario(templates=templates)
-    scenario.cache.set_state(SCOPE, ScopeState(SyncState.ABSENT))
-    scenario.round(0.0)
-    assert templates.names == {NAMESPACE: [name, "unmanaged"]}
-    scenario.round(GRACE)
-    assert templates.names == {NAMESPACE: ["unmanaged"]}
-
-
-@pytest.mark.parametrize("needed", [{NAMESPACE: ["agent-runtime-" + "0" * 12]}, {}])
-def test_rechecks_store_before_deleting_substrate_template(needed: dict[str, list[str]]) -> None:
-    name = "agent-runtime-" + "0" * 12
-    templates = MemoryTemplates({NAMESPACE: [name]})
-    scenario = Scenario(templates=templates)
-    scenario.cache.set_state(SCOPE, ScopeState(SyncState.ABSENT))
-    scenario.round(0.0)
-    scenario.store.calls, scenario.store.needed_later = 0, needed
-    scenario.round(GRACE)
-    assert templates.names == {NAMESPACE: [name] if needed else []}
-
-
-def test_unavailable_substrate_blocks_deletion() -> None:
-    scenario = Scenario(templates=MemoryTemplates(down=True))
-    scenario.cache.set_state(SCOPE, ScopeState(SyncState.ABSENT))
-    scenario.round(0.0)
-    assert scenario.kinds == [EventKind.DELETION_HELD]
-
-
-@pytest.mark.parametrize(
-    ("fields", "referenced", "agents", "owned", "is_obsolete"),
+    "change",
     [
-        ({}, {}, {AGENT}, (), True),
-        ({}, {"agent-team": frozenset({"x"})}, {AGENT}, (), False),
-        ({}, {"elsewhere": frozenset({"x"})}, {AGENT}, (), True),
-        ({}, {"agent-team": frozenset({"y"})}, {AGENT}, (), True),
-        ({"is_managed": False}, {}, {AGENT}, ("agent-team",), False),
-        ({"deleting": True}, {}, {AGENT}, (), False),
-        ({}, {}, {OTHER}, (), False),
-        ({}, {}, set(), (), False),
-        ({}, {}, set(), ("agent-team",), True),
-        ({}, {}, set(), ("elsewhere",), False),
-        ({}, {}, {dataclasses.replace(AGENT, namespace="elsewhere")}, (), False),
+        lambda it: it["metadata"]["labels"].pop("app.kubernetes.io/managed-by"),
+        lambda it: it["metadata"]["labels"].update({"kagent.dev/revision": "0" * 12}),
+        lambda it: it["metadata"]["labels"].update({"kagent.dev/harness": "other"}),
+        lambda it: it["metadata"]["annotations"].pop("kustomize.toolkit.fluxcd.io/prune"),
+        lambda it: it["metadata"]["annotations"].pop("argocd.argoproj.io/sync-options"),
+        lambda it: it["metadata"].update(namespace="other"),
+        lambda it: it["metadata"].update(name="incident-reviewer-python-runtime-0123456789ab"),
+        lambda it: it["spec"].update(sandboxClass="microvm"),
+        lambda it: it["spec"].update(size=float("inf")),
     ],
 )
-def test_object_is_obsolete_if_managed_and_unreferenced(
-    fields: dict[str, bool],
-    referenced: dict[str, frozenset[str]],
-    agents: set[AgentName],
-    owned: tuple[str, ...],
-    is_obsolete: bool,
-) -> None:
-    obsolete = find_obsolete_objects([live_template("x", **fields)], referenced, agents, owned)  # type: ignore[arg-type]
-    assert bool(obsolete) is is_obsolete
-
-
-@pytest.mark.parametrize(
-    ("name", "is_obsolete"),
-    [
-        (f"agent-runtime-{_HASH}", True),
-        (f"agent-runtime-reviewer-{_HASH}", True),
-        (f"agent-runtime-kept-{_HASH}", False),
-        ("agent-runtime", False),
-        (f"agent-runtime{_HASH}", False),
-        (f"agent-runtime-{_HASH[:-1]}", False),
-        (f"agent-runtime-{_HASH[:-1]}g", False),
-        (f"agent-runtime-{_HASH.upper()}", False),
-        (f"other-runtime-{_HASH}", False),
-        (f"x-agent-runtime-{_HASH}", False),
-        (_HASH, False),
-        ("", False),
-    ],
-)
-def test_substrate_template_is_obsolete_only_if_name_matches_known_agent(
-    name: str, is_obsolete: bool
-) -> None:
-    referenced = {"agent-team": frozenset({f"agent-runtime-kept-{_HASH}"})}
-    assert bool(find_obsolete_names("agent-team", [name], referenced, [AGENT])) is is_obsolete
-    assert not find_obsolete_names("elsewhere", [name], referenced, [AGENT])
-
-
-def test_recognises_truncated_and_dotted_names() -> None:
-    long = AgentName("n", "r" * 30, "a.b" + "t" * 40)
-    name = f"{'a-b' + 't' * 40}-{'r' * 6}-{_HASH}"
-    assert find_obsolete_names("n", [name], {}, [long]) == [name]
-
-
-def test_merges_references_from_all_sources() -> None:
-    member = PreparedMember("", "served", "sha256:0", b"")
-    revision = PreparedRevision(AGENT, "sha256:1", "ate.dev/v1alpha1", {}, (member,))
-    referenced = merge_names(
-        {"agent-team": ["a"], "b": ["c"]}, {"agent-team": {"d"}}, revision_template_names([revision])
-    )
-    assert referenced == {"agent-team": frozenset({"a", "d", "served"}), "b": frozenset({"c"})}
-
-
-_NAMES_BY_NAMESPACE = st.dictionaries(st.sampled_from(["n", "m"]), _NAMES)
-
-
-@settings(max_examples=50, deadline=None)
-@given(
-    live=st.lists(st.tuples(st.sampled_from(["n", "m"]), st.sampled_from("abcdefgh"), st.booleans())),
-    sources=st.lists(_NAMES_BY_NAMESPACE, max_size=3),
-    owned=st.sets(st.sampled_from(["n", "m"])),
-    known=st.booleans(),
-)
-def test_referenced_or_unmanaged_objects_are_never_obsolete(
-    live: list[tuple[str, str, bool]], sources: list[dict[str, set[str]]], owned: set[str], known: bool
-) -> None:
-    templates = [live_template(name, namespace, is_managed=managed) for namespace, name, managed in live]
-    agents = {AgentName("n", "runtime", "agent")} if known else set()
-    obsolete = find_obsolete_objects(templates, merge_names(*sources), agents, owned)
-    for template in obsolete:
-        assert template.is_managed
-        space = template.identity.namespace
-        assert all(template.identity.name not in source.get(space, ()) for source in sources)
-        assert space in owned or (known and space == "n")
-
-
-def test_key_expires_after_grace_period() -> None:
-    grace = GracePeriod(10.0)
-    assert grace.expired(["a"], 0.0) == []
-    assert grace.expired(["a", "b"], 9.9) == []
-    assert grace.expired(["a", "b"], 10.0) == ["a"]
-    assert grace.expired(["b", "a"], 20.0) == ["a", "b"]
-
-
-@pytest.mark.parametrize("how", ["needed again", "unknown"])
-def test_interruption_restarts_grace_period(how: str) -> None:
-    grace = GracePeriod(10.0)
-    grace.expired(["a"], 0.0)
-    if how == "needed again":
-        grace.expired([], 5.0)
-    else:
-        grace.restart()
-    assert grace.expired(["a"], 10.0) == []
-    assert grace.expired(["a"], 20.0) == ["a"]
-
-
-@settings(max_examples=50, deadline=None)
-@given(
-    rounds=st.lists(st.tuples(st.integers(0, 5), st.sets(st.sampled_from("abc"))), max_size=12),
-)
-def test_key_needed_within_grace_period_never_expires(rounds: list[tuple[int, set[str]]]) -> None:
-    grace, now, needed_at = GracePeriod(7.0), 0.0, dict.fromkeys("abc", 0.0)
-    for step, obsolete in rounds:
-        now += step
-        for key in set("abc") - obsolete:
-            needed_at[key] = now
-        for key in grace.expired(sorted(obsolete), now):
-            assert key in obsolete
-            assert now - needed_at[key] >= 7.0
+def test_only_protected_output_of_the_renderer_has_an_owner(change: Callable[[Object], object]) -> None:
+    template = objects(edition(1, V1ALPHA1), "reviewer")[0]
+    assert find_owner(template) == agent("reviewer")
+    changed = copy.deepcopy(template)
+    change(changed)
+    assert find_owner(changed) is None

@@ -3,19 +3,19 @@
 from __future__ import annotations
 
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
 from kagent_apply import Settings
-from kagent_apply.controller.commit_status import CommitStatus
-from kagent_apply.controller.gc import GarbageCollector, GcOptions
-from kagent_apply.controller.informer import ClusterCache
+from kagent_apply.controller.applied import AppliedRevision, AppliedState
+from kagent_apply.controller.gc import GarbageCollector
 from tests.apply.checkpoints.harness import connect, delete_everything, history, start
-from tests.apply.controller.fakes import MemoryTemplates, RecordingApi
+from tests.apply.controller.cluster import MemoryTemplates
 from tests.apply.e2e import agents, composition
 from tests.apply.e2e.client import until
 from tests.apply.e2e.conftest import tokens_file
-from tests.apply.revisions.harness import NAMESPACE, edition, revision
+from tests.apply.revisions.harness import NAMESPACE, edition, read, revision
 
 pytestmark = pytest.mark.process
 
@@ -46,12 +46,11 @@ def test_instance_and_checkpoint_outlive_their_revision_in_git(tmp_path: Path) -
         connect(f"127.0.0.1:{server.port}", tmp_path) as client,
     ):
         revisions, store = components.dependencies.revisions, components.dependencies.store
-        collector = GarbageCollector(
-            RecordingApi(), ClusterCache(), revisions, store, lambda _: None, GcOptions(grace=0), templates
-        )
+        collector = GarbageCollector(Mock(), templates, store.actor_templates, lambda _: None, grace=0)
+        applied = [AppliedRevision({}, read(name, edition(2, EXAMPLE)), Mock()) for name in agents.BOUNDARIES]
 
         def collect() -> set[str]:
-            collector.collect(CommitStatus("c" * 40), 0, lambda: True)
+            collector.collect(AppliedState("", applied), revisions.pairs(), 0)
             return set(templates.names[NAMESPACE])
 
         instance = start(client, "one")

@@ -12,9 +12,8 @@ from kagent_render.common.formats.yaml_reader import read_yaml
 from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.compiler.lock.io import dump_lock, seal_lock
 from kagent_render.compiler.lock.model import Lock
-from kagent_render.compiler.targets import ate_v1alpha1
-from kagent_render.compiler.targets.ateapi_v1 import _heading, _resource
 from kagent_render.compiler.targets.base import identity_hash
+from kagent_render.compiler.targets.registry import get_substrate_target
 from tests.apply.revisions.harness import HARNESS, NAMESPACE, Edit, directory, lock_of, read
 
 
@@ -34,18 +33,13 @@ def forged(name: str, change: Callable[[dict[str, Any]], None]) -> Edit:
         lock = read(name, files)
         root = lock.boundaries[0]
         value = copy.deepcopy(read_yaml(files.pop(f"{directory(name)}/{root.manifest}"))[0].value)
-        spec = value["spec"] if "spec" in value else {k: v for k, v in value.items() if k != "metadata"}
+        target = get_substrate_target(lock.target)
+        spec = target.hashed_spec(value)
         change(spec)
         template = f"incident-{name}"
         suffix = identity_hash(NAMESPACE, HARNESS, template, "", canonical_json(spec))
         created = root.actor_template[:-12] + suffix
-        if "spec" in value:
-            value = ate_v1alpha1._build_object(
-                created, (NAMESPACE, HARNESS, template, ""), spec, protect=True
-            )
-            text = dump_yaml(value)
-        else:
-            text = _heading("") + dump_yaml(_resource(created, NAMESPACE, spec))
+        text = dump_yaml(target.build_object(created, (NAMESPACE, HARNESS, template, ""), spec, True))
         boundary = dataclasses.replace(root, actor_template=created, spec_digest=json_digest(spec))
         files[f"{directory(name)}/{boundary.manifest}"] = text.encode()
         lock = dataclasses.replace(lock, boundaries=(boundary, *lock.boundaries[1:]))

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from kagent_apply.model.instance import AgentName, PreparedRevision
 from kagent_apply.revisions.index import RevisionIndex
+from kagent_apply.revisions.reader import CommitReader
 from kagent_apply.revisions.status import NotServed, RefRead, RevisionEvent
 from kagent_apply.revisions.verified import RevisionCache
 from kagent_render.compiler.lock.io import read_lock
@@ -155,7 +156,9 @@ class IndexHarness:
 
     def __post_init__(self) -> None:
         cache = RevisionCache(self.cache)
-        self.index = RevisionIndex(self.repository, self.substrate, cache, self._note, clock=self.clock)
+        self.index = RevisionIndex(
+            CommitReader(self.repository), self.substrate, cache, self._note, clock=self.clock
+        )
 
     def _note(self, event: RevisionEvent) -> None:
         if isinstance(event, RefRead):

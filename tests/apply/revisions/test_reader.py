@@ -255,7 +255,7 @@ def test_unlisted_pair_is_withdrawn(case: str, tmp_path: Path) -> None:
     assert running.restart().serving(first, second) == expected
     answer = running.index.serving(agent("researcher"))
     assert isinstance(answer, NotServed)
-    assert "is committed" in answer.message
+    assert "has no revision" in answer.message
 
 
 def test_resource_paths_are_normalized(tmp_path: Path) -> None:

@@ -10,6 +10,7 @@ import pytest
 from kagent_apply.model.errors import DriverDeniedError, DriverRejectedError, DriverUnavailableError
 from kagent_apply.model.instance import AgentName, PreparedRevision
 from kagent_apply.revisions.index import MAX_RETRY_SECONDS, PREPARE_WORKERS, ReadinessTracker, RevisionIndex
+from kagent_apply.revisions.reader import CommitReader
 from kagent_apply.revisions.status import NotServed
 from kagent_apply.revisions.verified import RevisionCache
 from tests.apply.revisions.harness import PAIRS, Clock, IndexHarness, Substrate, agent, edition, revision
@@ -196,7 +197,7 @@ def test_queries_do_not_block_and_refresh_can_be_requested(tmp_path: Path) -> No
             if found == {revision(pair, edition(number)) for pair in PAIRS}:
                 served[name].set()
 
-    index = RevisionIndex(upstream, Slow(), RevisionCache(tmp_path), on_event)
+    index = RevisionIndex(CommitReader(upstream), Slow(), RevisionCache(tmp_path), on_event)
     loader = threading.Thread(target=index.run, args=(3600.0,))
     loader.start()
     try:

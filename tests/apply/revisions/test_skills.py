@@ -12,6 +12,7 @@ import pytest
 
 from kagent_apply.model.instance import PreparedRevision
 from kagent_apply.revisions.index import RevisionIndex
+from kagent_apply.revisions.reader import CommitReader
 from kagent_apply.revisions.status import NotServed
 from kagent_apply.revisions.verified import RevisionCache
 from kagent_render.artifacts.s3 import S3Fetcher
@@ -29,7 +30,9 @@ def download(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Mock]:
 
 def _open_index(place: Path) -> RevisionIndex:
     repository = LocalRepository(place / "repo", "main")
-    index = RevisionIndex(repository, Substrate(), RevisionCache(place / "served"), load_skills=True)
+    index = RevisionIndex(
+        CommitReader(repository, load_skills=True), Substrate(), RevisionCache(place / "served")
+    )
     index.refresh()
     return index
 

@@ -26,9 +26,7 @@ if TYPE_CHECKING:
 
 
 @functools.cache
-def pair_output(
-    namespace: str, harness: str, name: str, content: str, packaged: bool = False
-) -> tuple[PairRef, Files]:
+def pair_output(namespace: str, harness: str, name: str, content: str) -> tuple[PairRef, Files]:
     """Build a pair with two ActorTemplates derived from `content`."""
     pair = PairRef(namespace, harness, name)
     manifests = actor_templates(pair, content)
@@ -42,22 +40,11 @@ def pair_output(
             for path, actor in zip(("", "critic"), manifests, strict=True)
         ),
     )
-    texts = _without_kinds(_texts(manifests)) if packaged else _texts(manifests)
-    return pair, pair_files(pair, dump_lock(seal_lock(lock)).encode(), texts, packaged=packaged)
-
-
-packaged_output = functools.partial(pair_output, packaged=True)
+    return pair, pair_files(pair, dump_lock(seal_lock(lock)).encode(), _texts(manifests))
 
 
 def manifest_paths(plan: OutputPlan) -> list[str]:
     return [path for path in plan.files if "/actortemplates/" in path]
-
-
-def _without_kinds(manifests: Mapping[str, bytes]) -> dict[str, bytes]:
-    return {
-        name: (b"# binding path: critic\n" if "-critic-" in name else b"") + content.split(b"\n", 2)[2]
-        for name, content in manifests.items()
-    }
 
 
 @functools.cache
@@ -115,10 +102,7 @@ def find_inconsistencies(files: Mapping[str, bytes]) -> list[str]:
         if info and info.role is FileRole.KUSTOMIZATION:
             kustomization = yaml.load(content, yaml.CSafeLoader)
             patches = [patch["path"] for patch in kustomization.get("patches", ())]
-            packaged = [
-                name for result in kustomization.get("configMapGenerator", ()) for name in result["files"]
-            ]
-            for resource in [*kustomization.get("resources", ()), *patches, *packaged]:
+            for resource in [*kustomization.get("resources", ()), *patches]:
                 found = f"{directory}/{resource}".removeprefix("/")
                 if found not in files and f"{found}/{KUSTOMIZATION}" not in files:
                     broken.append(f"{path} lists {resource}")

@@ -9,9 +9,7 @@ from kagent_render.common.diagnostics.model import PairRef
 from kagent_render.compiler.output.plan import HEADER, pair_files, plan_output
 from tests.compiler.output.outputs import (
     BEFORE,
-    find_inconsistencies,
     manifest_paths,
-    packaged_output,
     pair_output,
     plan_of,
 )
@@ -41,6 +39,7 @@ def test_kustomizations_list_directories_down_to_the_manifests() -> None:
     assert resources(files["kustomization.yaml"]) == ["a", "b"]
     assert resources(files["a/kustomization.yaml"]) == ["py/one", "py/two"]
     listed = resources(files["a/py/one/kustomization.yaml"])
+    assert listed.pop() == "revision.lock.yaml"
     assert [f"a/py/one/{path}" for path in listed] == [
         path for path in manifest_paths(BEFORE) if "a/py/one" in path
     ]
@@ -51,32 +50,6 @@ def test_kustomization_text() -> None:
         f"{HEADER}apiVersion: kustomize.config.k8s.io/v1beta1\nkind: Kustomization\n"
         "resources:\n- py/one\n- py/two\n"
     )
-
-
-def test_packaged_pair_has_config_map_generator() -> None:
-    plan = plan_output([packaged_output("a", "py", "one", "v1")])
-    first, second = manifest_paths(plan)
-    assert plan.files["a/py/one/kustomization.yaml"].decode() == (
-        f"{HEADER}apiVersion: kustomize.config.k8s.io/v1beta1\nkind: Kustomization\n"
-        "configMapGenerator:\n"
-        "- name: one-py-a3531d9f98b3\n"
-        "  namespace: a\n"
-        "  options:\n"
-        "    disableNameSuffixHash: true\n"
-        "    labels:\n"
-        "      app.kubernetes.io/managed-by: kagent\n"
-        "      kagent.dev/agent-template: one\n"
-        "      kagent.dev/harness: py\n"
-        "      render.kagent.dev/carries: actortemplates\n"
-        "    annotations:\n"
-        "      argocd.argoproj.io/sync-options: ServerSideApply=true\n"
-        "      render.kagent.dev/pair: a/py/one\n"
-        "  files:\n"
-        f"  - {first.removeprefix('a/py/one/')}\n"
-        f"  - {second.removeprefix('a/py/one/')}\n"
-        "  - revision.lock.yaml\n"
-    )
-    assert find_inconsistencies(plan.files) == []
 
 
 def test_kept_pair_is_listed_but_not_rewritten() -> None:
@@ -98,6 +71,6 @@ def test_pair_order_does_not_affect_plan() -> None:
 def test_unsafe_names_are_rejected() -> None:
     for name in ("../x", "key=value", "a\nb", ""):
         with pytest.raises(ValueError, match="valid object name"):
-            pair_files(PairRef("a", "py", "one"), b"", {name: b""}, packaged=True)
+            pair_files(PairRef("a", "py", "one"), b"", {name: b""})
     with pytest.raises(ValueError, match="directory path"):
         plan_output([(PairRef("a", "..", "one"), {})])

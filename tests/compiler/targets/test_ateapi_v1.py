@@ -7,6 +7,8 @@ from typing import Any
 
 import pytest
 
+from kagent_render.common.diagnostics.model import PairRef
+from kagent_render.common.formats.json import json_digest
 from kagent_render.common.formats.yaml_reader import read_yaml
 from kagent_render.compiler.env import EnvVar, Provenance
 from kagent_render.compiler.output.layout import FileRole, classify_path
@@ -14,6 +16,8 @@ from kagent_render.compiler.targets import ate_v1alpha1, ateapi_v1
 from kagent_render.compiler.targets.base import ActorTemplate, Setting
 from kagent_render.compiler.targets.registry import get_substrate_target
 from kagent_render.manifests.hub import SecretKeyRef
+from kagent_render.pipeline.revision import _check_manifest
+from tests.compiler.lock.locks import boundary, full_lock
 from tests.sample_manifests import HARNESS, documents
 
 ZEROS = "0" * 64
@@ -41,12 +45,16 @@ ACTOR = ActorTemplate(
 
 def build(**changes: Any) -> tuple[str, bytes, dict[str, Any]]:
     manifest = ateapi_v1.build_manifest(dataclasses.replace(ACTOR, **changes), protect=True)
-    return manifest.name, manifest.content, manifest.value
+    return manifest.name, manifest.content, manifest.value["spec"]
 
 
-def is_intact(name: str, content: bytes, template: str = "lead") -> bool:
-    value = read_yaml(content)[0].value
-    return ateapi_v1.is_intact(content, value, name, "team", "runtime", template)
+def is_intact(name: str, content: bytes, template: str = "lead", path: str = "") -> bool:
+    digest = json_digest(ateapi_v1.hashed_spec(read_yaml(content)[0].value))
+    lock = dataclasses.replace(
+        full_lock(), pair=PairRef("team", "runtime", template), target=ateapi_v1.TARGET
+    )
+    locked = dataclasses.replace(boundary(path, name), spec_digest=digest)
+    return _check_manifest(content, lock, locked) is None
 
 
 def test_manifest_content() -> None:
@@ -108,18 +116,13 @@ def test_manifest_content() -> None:
 
 def test_declared_field_paths_match_manifest() -> None:
     for target in (ateapi_v1, ate_v1alpha1):
-        value = target.build_manifest(ACTOR, protect=True).value
+        value = build()[2] if target is ateapi_v1 else target.build_manifest(ACTOR, protect=True).value
         for field in (*target.FIXED, *target.SETTINGS.values()):
             found: Any = value
             for step in field.replace("[0]", ".0").split("."):
                 found = found[int(step) if step.isdigit() else step]
             assert field not in target.FIXED or found == target.FIXED[field]
     assert Setting.PAUSE_IMAGE not in ateapi_v1.SETTINGS
-
-
-def test_dedicated_boundary_has_path_comment() -> None:
-    assert build()[1].startswith(b"metadata:\n")
-    assert build(path="planner/critic")[1].startswith(b"# binding path: planner/critic\nmetadata:\n")
 
 
 @pytest.mark.parametrize(
@@ -149,28 +152,27 @@ def test_ignores_pause_image_and_protection() -> None:
 @pytest.mark.parametrize("path", ["", "critic", "planner/critic-of_all"])
 def test_unmodified_manifest_is_intact(path: str) -> None:
     name, content, _ = build(path=path)
-    assert is_intact(name, content)
+    assert is_intact(name, content, path=path)
 
 
 @pytest.mark.parametrize(
     ("old", "new"),
     [
-        (b"# binding path: critic", b"# binding path: planner"),
-        (b"# binding path: critic\n", b""),
-        (b"# binding path: critic\n", b"# binding path: critic\n# more\n"),
+        (b"binding-path: critic", b"binding-path: planner"),
+        (b"namespace: team", b"namespace: other"),
         (b"atespace: team", b"atespace: other"),
         (b"name: LEVEL", b"name: LEVER"),
         (b"value: info", b"value:  info"),
         (b"kagent-credential-injected", b"sk-1234"),
         (b"FIDELITY_VOLUMES", b"FIDELITY_MEMORY"),
-        (b"metadata:\n", b"apiVersion: v1\nmetadata:\n"),
+        (b"metadata:\n", b"status: {}\nmetadata:\n"),
         (b"metadata:\n", b"metadata:\n  uid: '1'\n"),
     ],
 )
 def test_detects_edited_manifest(old: bytes, new: bytes) -> None:
     name, content, _ = build(path="critic")
     assert old in content
-    assert not is_intact(name, content.replace(old, new, 1))
+    assert not is_intact(name, content.replace(old, new, 1), path="critic")
 
 
 def test_detects_wrong_pair_or_name() -> None:
@@ -179,9 +181,9 @@ def test_detects_wrong_pair_or_name() -> None:
     assert not is_intact(build(path="critic")[0], content)
 
 
-@pytest.mark.parametrize("value", [None, [], "text", {"metadata": 1}, {"spec": {1: 2}}])
-def test_malformed_manifest_is_not_intact(value: Any) -> None:
-    assert not ateapi_v1.is_intact(b"", value, "lead-runtime-000000000000", "team", "runtime", "lead")
+@pytest.mark.parametrize("content", [b"{}", b"spec: text", b"spec: {metadata: 1}"])
+def test_malformed_manifest_is_not_intact(content: bytes) -> None:
+    assert not is_intact("lead-runtime-000000000000", content)
 
 
 @pytest.mark.parametrize(
@@ -209,7 +211,7 @@ def test_validates_snapshot_location(location: str, problem: str | None) -> None
 def test_replaces_dots_in_name() -> None:
     name, content, _ = build(template="lead.v2", path="a.b")
     assert name.startswith("lead-v2-runtime-a-b-")
-    assert is_intact(name, content, template="lead.v2")
+    assert is_intact(name, content, template="lead.v2", path="a.b")
     location = classify_path(f"team/runtime/lead.v2/actortemplates/{name}.yaml")
     assert location is not None
     assert location.role is FileRole.MANIFEST

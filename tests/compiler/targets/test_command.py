@@ -24,7 +24,7 @@ def container(root: Path, target: str, layer: Overrides) -> Any:
         Project.open(write_shop(root, PAUSE, layer, target=target)).plan().revision(PAIR).manifests.values()
     )
     manifest = yaml.safe_load(text)
-    return manifest.get("spec", manifest)["containers"][0]
+    return manifest["spec"]["containers"][0]
 
 
 @pytest.mark.parametrize("target", ["ateapi/v1", "ate.dev/v1alpha1"])

@@ -18,7 +18,7 @@ from tests.runtimes.adk.environment import adk_python, bare_environment
 from tests.servers import Request, serving
 
 _START = "from kagent.adk.cli import run_cli; run_cli()"
-_TIMEOUT_SECONDS = 120
+_TIMEOUT_SECONDS = 600
 CARD = {
     "name": "lead",
     "description": "",

@@ -99,9 +99,9 @@ def test_both_targets_give_the_same_container() -> None:
         "{",
         "[]",
         "spec: []",
-        "containers: [{image: a}, {image: b}]",
-        "containers: [{image: a, env: [{name: A, value: 1}]}]",
-        "containers: [{image: a, readyz: {httpGet: x}}]",
+        "spec: {containers: [{image: a}, {image: b}]}",
+        "spec: {containers: [{image: a, env: [{name: A, value: 1}]}]}",
+        "spec: {containers: [{image: a, readyz: {httpGet: x}}]}",
     ],
 )
 def test_rejects_invalid_template(manifest: str) -> None:
@@ -115,7 +115,9 @@ def test_environment_uses_local_ports() -> None:
         {"PATH": "/bin", "LANG": "C", "SECRET": "s", "HOME": "/root"},
     )
     got = build_environment(read_container(manifest), _RUN, _WORKSPACE, inherited)
-    wanted = {entry["name"]: entry["value"] for entry in yaml.safe_load(manifest)["containers"][0]["env"]}
+    wanted = {
+        entry["name"]: entry["value"] for entry in yaml.safe_load(manifest)["spec"]["containers"][0]["env"]
+    }
     missing_bundle = {name for name, value in wanted.items() if value.startswith("/run/kagent/egress")}
     assert len(missing_bundle) == 6
     assert set(got) == (set(wanted) - missing_bundle) | {

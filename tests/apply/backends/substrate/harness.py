@@ -50,7 +50,7 @@ DOCUMENT: Mapping[str, Any] = {
 
 def member(document: Mapping[str, Any] = DOCUMENT, **fields: Any) -> PreparedMember:
     values = {"path": "", "actor_template": TEMPLATE, "spec_digest": "sha256:0", "egress": RULES, **fields}
-    return PreparedMember(manifest=dump_yaml(document).encode(), **values)
+    return PreparedMember(manifest=dump_yaml({"spec": document}).encode(), **values)
 
 
 def revision(*members: PreparedMember, target: str = "ateapi/v1") -> PreparedRevision:

@@ -42,10 +42,7 @@ UNUSABLE: dict[str, tuple[Mapping[str, Any] | bytes, str]] = {
         "expected exactly one",
     ),
     "a list": (b"- a\n", "expected exactly one"),
-    "of a custom resource": (
-        {"apiVersion": "ate.dev/v1alpha1", "spec": {"pauseImage": "a"}},
-        "`spec`:",
-    ),
+    "of a custom resource": ({"pauseImage": "a"}, "`pauseImage`:"),
     "unknown field": ({**DOCUMENT, "hostNetwork": True}, "`hostNetwork`:"),
     "of another name": (
         {**DOCUMENT, "metadata": {"atespace": "team", "name": "other"}},
@@ -238,7 +235,7 @@ def _manifest(content: bytes) -> Any:
 @pytest.mark.parametrize("wrong", UNUSABLE)
 def test_invalid_manifest_is_rejected_before_any_call(v1: DriverHarness, wrong: str) -> None:
     content, message = UNUSABLE[wrong]
-    manifest = content if isinstance(content, bytes) else dump_yaml(content).encode()
+    manifest = content if isinstance(content, bytes) else dump_yaml({"spec": content}).encode()
     with pytest.raises(DriverRejectedError) as caught:
         v1.driver.prepare(revision(_manifest(manifest)), 1)
     assert caught.value.message.startswith(f"the committed ActorTemplate `{TEMPLATE}` is invalid: {message}")

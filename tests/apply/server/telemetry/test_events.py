@@ -111,7 +111,7 @@ def test_fields_identify_instance_or_pair(reporter: EventReporter, caplog: pytes
 def test_controller_warns_once_until_recovery(
     reporter: EventReporter, caplog: pytest.LogCaptureFixture
 ) -> None:
-    for kind in ("watch-failed", "watch-failed", "synced", "watch-failed", "status-written", "failed"):
+    for kind in ("failed", "failed", "template-deleted", "failed", "status-written", "deletion-held"):
         reporter.on_controller(ControllerEvent(EventKind(kind), "timeout", "actortemplates.ate.dev", "team"))
     assert _levels(caplog) == "WARNING DEBUG INFO WARNING DEBUG WARNING"
 

@@ -3,3 +3,4 @@ apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
 - actortemplates/incident-reviewer-python-runtime-aa51ed7f8004.yaml
+- revision.lock.yaml

@@ -4,3 +4,4 @@ kind: Kustomization
 resources:
 - actortemplates/release-manager-runtime-e6436fd0d29e.yaml
 - actortemplates/release-manager-runtime-reviewer-07953de40e48.yaml
+- revision.lock.yaml

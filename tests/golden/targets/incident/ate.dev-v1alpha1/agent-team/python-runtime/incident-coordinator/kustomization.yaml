@@ -4,3 +4,4 @@ kind: Kustomization
 resources:
 - actortemplates/incident-coordinator-python-runtime-6a33d83ca61b.yaml
 - actortemplates/incident-coordinator-python-runtime-reviewer-65c7f058e1dc.yaml
+- revision.lock.yaml

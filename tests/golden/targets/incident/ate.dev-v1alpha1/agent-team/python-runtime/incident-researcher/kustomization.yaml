@@ -3,3 +3,4 @@ apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
 - actortemplates/incident-researcher-python-runtime-8c711879a018.yaml
+- revision.lock.yaml

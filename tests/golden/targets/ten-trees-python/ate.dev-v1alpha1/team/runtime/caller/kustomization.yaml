@@ -4,3 +4,4 @@ kind: Kustomization
 resources:
 - actortemplates/caller-runtime-50d6611c3d8e.yaml
 - actortemplates/caller-runtime-judge-5f7bbab0f38b.yaml
+- revision.lock.yaml

@@ -5,3 +5,4 @@ resources:
 - actortemplates/chief-runtime-4813b202acae.yaml
 - actortemplates/chief-runtime-aide-judge-c87ccb96cb2c.yaml
 - actortemplates/chief-runtime-team-59c3c22a3bfb.yaml
+- revision.lock.yaml

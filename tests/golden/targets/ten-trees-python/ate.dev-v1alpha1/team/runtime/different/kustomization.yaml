@@ -3,3 +3,4 @@ apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
 - actortemplates/different-runtime-54983f4c280e.yaml
+- revision.lock.yaml

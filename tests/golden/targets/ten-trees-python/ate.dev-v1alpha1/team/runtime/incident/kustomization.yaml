@@ -4,3 +4,4 @@ kind: Kustomization
 resources:
 - actortemplates/incident-runtime-5c646c23ea16.yaml
 - actortemplates/incident-runtime-reviewer-8b05aa7e6c49.yaml
+- revision.lock.yaml

@@ -3,3 +3,4 @@ apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
 - actortemplates/judge-runtime-af1ef12b57ae.yaml
+- revision.lock.yaml

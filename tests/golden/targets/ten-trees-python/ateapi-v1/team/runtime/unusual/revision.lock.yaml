@@ -3,6 +3,8 @@ kind: PreparedRevision
 metadata:
   namespace: team
   name: unusual-runtime
+  annotations:
+    kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   schema:
     version: 1

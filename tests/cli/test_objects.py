@@ -1,4 +1,4 @@
-"""Test that all commands agree on the output of a target that packages each pair in a ConfigMap."""
+"""Test that all commands agree on the Kubernetes objects in the output of the default target."""
 
 from __future__ import annotations
 
@@ -60,26 +60,6 @@ def by_name(text: str | bytes) -> dict[str, Any]:
     return named
 
 
-def pair_name(value: dict[str, Any]) -> str:
-    return str(value["metadata"]["annotations"]["render.kagent.dev/pair"])
-
-
-def test_renders_one_config_map_per_pair(rendered: Path) -> None:
-    locks = [path.relative_to(rendered / "rendered") for path in rendered.rglob("revision.lock.yaml")]
-    actual = run_kustomize(rendered)
-    assert {item["kind"] for item in actual.values()} == {"ConfigMap"}
-    assert sorted(map(pair_name, actual.values())) == sorted(path.parent.as_posix() for path in locks)
-
-
-def test_config_map_contains_exact_committed_files(rendered: Path) -> None:
-    for value in run_kustomize(rendered).values():
-        directory = rendered / "rendered" / pair_name(value)
-        files = [directory / "revision.lock.yaml", *directory.glob("actortemplates/*")]
-        assert {key: text.encode() for key, text in value["data"].items()} == {
-            path.name: path.read_bytes() for path in files
-        }
-
-
 def test_kustomize_and_generate_agree(team: Path) -> None:
     revise(team, "You lead.", "You decide.")
     expected = run_kustomize(team)
@@ -89,7 +69,7 @@ def test_kustomize_and_generate_agree(team: Path) -> None:
     assert {item["metadata"]["name"]: item for item in as_json} == expected
 
 
-def test_generated_config_map_in_sources_is_ignored(team: Path) -> None:
+def test_generated_objects_in_sources_are_ignored(team: Path) -> None:
     before = run("check", cwd=team)
     (team / "configmaps").mkdir()
     (team / "configmaps" / "packaged.yaml").write_text(run("generate", cwd=team).out)
@@ -97,19 +77,10 @@ def test_generated_config_map_in_sources_is_ignored(team: Path) -> None:
     assert before.status == 0
 
 
-def test_edit_changes_only_one_config_map(team: Path) -> None:
-    before = run_kustomize(team)
-    revise(team, "You lead.", "You decide.")
-    after = run_kustomize(team)
-    assert after.keys() == before.keys()
-    (changed,) = (name for name in after if after[name] != before[name])
-    assert after[changed]["metadata"] == before[changed]["metadata"]
-
-
 def test_rejects_revision_over_size_limit(team: Path) -> None:
     before = tree(team / "rendered")
     edit(team / "lead.yaml", "You lead.", "You decide.")
-    with patch("kagent_render.pipeline.plan.MAX_CONFIG_MAP_BYTES", 100):
+    with patch("kagent_render.pipeline.plan._MAX_OBJECT_BYTES", 100):
         rendered = run("render", "-o", "json", cwd=team)
         checked = run("check", "-o", "json", cwd=team)
     assert tree(team / "rendered") == before
@@ -145,16 +116,16 @@ def find_size_error(result: Run) -> dict[str, Any]:
 def test_keep_going_skips_oversized_new_pair(tmp_path: Path) -> None:
     directory = switch_to_ateapi(write_team(tmp_path / "team"))
     assert run("render", cwd=directory).status == 0
-    size = sum(len(data) for path, data in tree(directory / PAIR_DIRECTORY).items() if "kustom" not in path)
+    size = max(map(len, tree(directory / PAIR_DIRECTORY).values()))
     shutil.rmtree(directory / "rendered")
-    with patch("kagent_render.pipeline.plan.MAX_CONFIG_MAP_BYTES", size - 1):
+    with patch("kagent_render.pipeline.plan._MAX_OBJECT_BYTES", size - 1):
         result = run("render", cwd=directory)
         assert result.status == 1
         assert not (directory / "rendered").exists()
         result = run("render", "--keep-going", cwd=directory)
     assert result.status == 1
     locks = list((directory / "rendered").rglob("revision.lock.yaml"))
-    assert len(run_kustomize(directory)) == len(locks) == 2
+    assert len(run_kustomize(directory)) == 2 * len(locks) == 4
 
 
 def test_switching_target_and_back_restores_output(team: Path) -> None:
@@ -163,16 +134,30 @@ def test_switching_target_and_back_restores_output(team: Path) -> None:
     stale = run("check", "-o", "json", cwd=team)
     assert {error["reason"] for error in stale.errors} == {"LockStale"}
     assert run("render", cwd=team).status == 0
-    assert {value["kind"] for value in run_kustomize(team).values()} == {"ActorTemplate"}
+    assert {value["kind"] for value in run_kustomize(team).values()} == {"ActorTemplate", "PreparedRevision"}
     edit(config, "ate.dev/v1alpha1", "ateapi/v1")
     assert run("render", cwd=team).status == 0
     assert tree(team) == before
 
 
-@pytest.mark.parametrize("line", ["  - revision.lock.yaml\n", "    disableNameSuffixHash: true\n"])
-def test_check_reports_edited_kustomization(team: Path, line: str) -> None:
-    edit(team / KUSTOMIZATION, line, "")
+def test_check_reports_edited_kustomization(team: Path) -> None:
+    edit(team / KUSTOMIZATION, "- revision.lock.yaml\n", "")
     result = run("check", "-o", "json", cwd=team)
     assert (result.status, [item["reason"] for item in result.errors]) == (1, ["OutputDrift"])
     assert run("render", cwd=team).status == 0
     assert run("check", cwd=team).status == 0
+
+
+def test_agents_whose_objects_would_share_a_name_are_rejected(tmp_path: Path) -> None:
+    assert run("init", cwd=tmp_path).status == 0
+    found = [it for path in (tmp_path / "agents").iterdir() for it in yaml.safe_load_all(path.read_text())]
+    harness, agent = (next(it for it in found if it["kind"] == kind) for kind in ("Harness", "Agent"))
+    for number, (name, runtime) in enumerate([("a-b", "c"), ("a", "b-c")]):
+        agent["metadata"]["name"], agent["spec"]["harnessRef"]["name"] = name, runtime
+        harness["metadata"]["name"] = runtime
+        (tmp_path / f"agents/{number}.yaml").write_text(yaml.safe_dump_all([harness, agent]))
+    errors = run("render", "-o", "json", cwd=tmp_path).errors
+    assert [(it["reason"], it["pair"]["template"]) for it in errors] == [
+        ("NameInvalid", "a-b"),
+        ("NameInvalid", "a"),
+    ]

@@ -1,0 +1,218 @@
+"""Read and verify the PreparedRevisions that Argo CD or Flux applied to the cluster.
+
+The objects are turned back into the files that kagent-render wrote, and pass the same checks as a commit.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import astuple, dataclass, field, replace
+from typing import Any, Final
+
+from kagent_apply.controller.client import (
+    ACTOR_TEMPLATES,
+    PREPARED_TEMPLATES,
+    REVISIONS,
+    Kubernetes,
+    KubernetesError,
+    Object,
+    Resource,
+    object_key,
+)
+from kagent_apply.model.errors import DriverRejectedError
+from kagent_apply.model.instance import AgentName, PreparedRevision
+from kagent_apply.revisions.reader import CommitSnapshot, PairEntry
+from kagent_apply.revisions.skills import RepositorySkills
+from kagent_apply.revisions.verified import VerifiedRevision, verify_pair
+from kagent_render import InvalidRevisionError, RenderError
+from kagent_render.common.diagnostics.model import PairRef
+from kagent_render.common.diagnostics.reasons import Condition
+from kagent_render.common.formats.json import CanonicalFormError, json_digest
+from kagent_render.common.formats.yaml_writer import dump_yaml
+from kagent_render.compiler.lock.io import LockSchemaError, document_revision, dump_lock, from_document
+from kagent_render.compiler.lock.model import Lock, LockedBoundary
+from kagent_render.compiler.targets import ate_v1alpha1, ateapi_v1
+from kagent_render.compiler.targets.registry import get_substrate_target
+from kagent_render.manifests.paths import object_name
+from kagent_render.sources.git.errors import RefError
+
+_TEMPLATE_RESOURCES: Final = {ateapi_v1.TARGET: PREPARED_TEMPLATES, ate_v1alpha1.TARGET: ACTOR_TEMPLATES}
+_APPLY_HINT: Final = "apply the rendered output again, without patches"
+
+Templates = Mapping[Resource, Mapping[tuple[str, str], Object]]
+"""The objects of both kinds of ActorTemplate, by namespace and name."""
+
+
+@dataclass(frozen=True, slots=True)
+class Failure:
+    """The first condition that a revision does not meet. `is_final` means that waiting will not help."""
+
+    condition: Condition
+    reason: str
+    message: str
+    is_final: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class AppliedRevision:
+    """A PreparedRevision object, its parsed lock if it has a valid one, and the result of verifying it."""
+
+    value: Object
+    lock: Lock | None
+    result: VerifiedRevision | Failure
+    inputs: str = ""
+    """Identifies the versions of the objects that `result` was computed from."""
+
+    @property
+    def agent(self) -> AgentName | None:
+        """The agent, or None if the lock is invalid."""
+        return AgentName(*astuple(self.lock.pair)) if self.lock else None
+
+
+@dataclass(frozen=True, slots=True)
+class AppliedState:
+    """What one poll found in the cluster. `version` changes whenever a verdict on a revision may change."""
+
+    version: str = "unread"
+    revisions: Sequence[AppliedRevision] = ()
+    templates: Templates = field(default_factory=dict)
+
+
+class ClusterSource:
+    """The `RevisionSource` of `serve --cluster`. `state` is the result of the last successful poll."""
+
+    name = "the cluster"
+    root: str | None = None
+
+    def __init__(self, api: Kubernetes, skills: RepositorySkills | None) -> None:
+        self._api = api
+        self._skills = skills
+        self.state = AppliedState()
+
+    def poll(self, before: CommitSnapshot) -> CommitSnapshot:
+        """Return the applied pairs, or `before` itself if no object has changed. Raises RefError."""
+        try:
+            # List the revisions first, so that no verdict rests on templates that are older than its object.
+            values = self._list(REVISIONS)
+            templates = {it: self._list(it) for it in _TEMPLATE_RESOURCES.values()}
+        except KubernetesError as error:
+            raise RefError("; ".join(filter(None, (error.message, error.hint)))) from None
+        known = {object_key(it.value): it for it in self.state.revisions}
+        revisions = [self._verify(value, templates, known.get(key)) for key, value in values.items()]
+        if self._skills is not None:
+            self._skills.forget()
+        inputs = [f"{it.inputs} {isinstance(it.result, Failure)}" for it in revisions]
+        inputs += map(_version, templates[ACTOR_TEMPLATES].values())  # An earlier revision may use them.
+        version = f"cluster-{hashlib.sha256(str(inputs).encode()).hexdigest()[:32]}"
+        self.state = AppliedState(version, revisions, templates)
+        if version == before.commit:
+            return before
+        return CommitSnapshot(version, {it.agent: it for it in _list_pairs(revisions, before.pairs)})
+
+    def can_serve(self, revision: PreparedRevision) -> bool:
+        """Return whether the ActorTemplates that Substrate reads from the cluster are those of the lock."""
+        return all(
+            value is not None and _spec_digest(value) == member.spec_digest
+            for member, value in zip(revision.members, self._actor_templates(revision), strict=False)
+        )
+
+    def is_ready(self, revision: PreparedRevision) -> bool:
+        """Return whether Substrate has marked a revision's ActorTemplates in the cluster as ready.
+
+        Raises:
+            DriverRejectedError: One of them has failed.
+        """
+        statuses = [(value or {}).get("status") or {} for value in self._actor_templates(revision)]
+        for member, status in zip(revision.members, statuses, strict=False):
+            if status.get("phase") == "Failed":
+                message = f"ActorTemplate `{revision.agent.namespace}/{member.actor_template}` has failed"
+                raise DriverRejectedError(message, f"check its status, delete it and {_APPLY_HINT}")
+        return all(status.get("phase") == "Ready" for status in statuses)
+
+    def _actor_templates(self, revision: PreparedRevision) -> list[Object | None]:
+        """Return Substrate's object for each member. The list is empty if the target has no such objects."""
+        live = self.state.templates.get(ACTOR_TEMPLATES, {})
+        members = revision.members if revision.target == ate_v1alpha1.TARGET else ()
+        return [live.get((revision.agent.namespace, member.actor_template)) for member in members]
+
+    def _list(self, resource: Resource) -> dict[tuple[str, str], Object]:
+        values = self._api.list(resource)
+        if values is None and resource is not ACTOR_TEMPLATES:
+            raise KubernetesError(f"the CRD `{resource}` is not installed", "apply `kustomize/crds`")
+        return {object_key(it): it for it in values or () if "deletionTimestamp" not in it["metadata"]}
+
+    def _verify(self, value: Object, templates: Templates, known: AppliedRevision | None) -> AppliedRevision:
+        """Verify an object, reusing the last poll's result if neither it nor its templates have changed."""
+        spec_version = f"{value['metadata']['uid']} {value['metadata']['generation']}"
+        lock = known.lock if known and known.inputs.startswith(f"{spec_version} ") else None
+        try:
+            lock = lock or _parse_lock(value)
+        except (InvalidRevisionError, LockSchemaError, CanonicalFormError, RecursionError) as error:
+            failure = Failure(Condition.ACCEPTED, "LockInvalid", f"{error}; {_APPLY_HINT}")
+            return AppliedRevision(value, None, failure, spec_version)
+        live = templates[_TEMPLATE_RESOURCES[lock.target]]
+        found = [live.get((lock.pair.namespace, it.actor_template)) for it in lock.boundaries]
+        inputs = f"{spec_version} {[_version(it) for it in found if it]}"
+        if known and known.inputs == inputs and isinstance(known.result, VerifiedRevision):
+            return replace(known, value=value)
+        return AppliedRevision(value, lock, self._load(lock, found), inputs)
+
+    def _load(self, lock: Lock, templates: Sequence[Object | None]) -> VerifiedRevision | Failure:
+        manifests = {}
+        try:
+            for boundary, template in zip(lock.boundaries, templates, strict=True):
+                if template is None:
+                    message = f"the ActorTemplate `{boundary.actor_template}` is not applied; {_APPLY_HINT}"
+                    return Failure(Condition.RESOLVED_REFS, "ActorTemplateNotFound", message, is_final=False)
+                manifests[boundary.manifest] = _restore_manifest(lock, boundary, template)
+            verified = verify_pair(AgentName(*astuple(lock.pair)), dump_lock(lock).encode(), manifests.get)
+        except (InvalidRevisionError, ValueError, RecursionError) as error:
+            return Failure(Condition.RESOLVED_REFS, "RevisionInvalid", f"{error}; {_APPLY_HINT}")
+        try:
+            return self._skills.attach(verified) if self._skills else verified
+        except RenderError as error:
+            message = f"cannot load a skill: {error.message}; vendor it in the repository that `--repo` names"
+            return Failure(Condition.RESOLVED_REFS, "SkillUnavailable", message, is_final=False)
+
+
+def _parse_lock(value: Object) -> Lock:
+    lock = from_document(value)
+    if document_revision(value["spec"]) != lock.revision:
+        raise InvalidRevisionError("the spec does not match the digest in `spec.revision`")
+    if lock.target not in _TEMPLATE_RESOURCES:
+        raise InvalidRevisionError("`spec.target` is not a target that kagent-apply serves")
+    return lock
+
+
+def _restore_manifest(lock: Lock, boundary: LockedBoundary, value: Object) -> bytes:
+    """Turn an ActorTemplate's object back into a file.
+
+    Its metadata is replaced, because the API server and GitOps tools add to it. Its spec is kept.
+    """
+    target = get_substrate_target(lock.target)
+    identity = lock.pair.namespace, lock.pair.harness, lock.pair.template, boundary.path
+    built = target.build_object(boundary.actor_template, identity, target.hashed_spec(value) or {}, True)
+    return dump_yaml({**built, "spec": value.get("spec")}).encode()
+
+
+def _list_pairs(revisions: Iterable[AppliedRevision], known: Iterable[AgentName]) -> Iterable[PairEntry]:
+    """Yield an entry for each object. One with an invalid lock still stands for the agent that it was."""
+    by_name = {(it.namespace, object_name(PairRef(*astuple(it)))): it for it in known}
+    for applied in revisions:
+        agent, result = applied.agent or by_name.get(object_key(applied.value)), applied.result
+        if isinstance(result, VerifiedRevision):
+            yield PairEntry(result.revision.agent, "", result.revision.revision, result)
+        elif agent is not None:
+            yield PairEntry(agent, "", "", None, result.message)
+
+
+def _version(value: Object) -> Any:
+    return value["metadata"]["resourceVersion"]
+
+
+def _spec_digest(value: Object) -> str:
+    try:
+        return json_digest(value.get("spec"))
+    except CanonicalFormError:
+        return ""

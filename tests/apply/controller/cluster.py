@@ -1,0 +1,151 @@
+"""A real API server with the shipped RBAC, and a controller that tests run one pass at a time."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any, cast
+
+import yaml
+
+from kagent_apply import Settings
+from kagent_apply.controller.events import ControllerEvent
+from kagent_apply.controller.run import Controller
+from kagent_apply.model.errors import DriverUnavailableError
+from kagent_apply.revisions.skills import RepositorySkills
+from kagent_apply.revisions.status import NotServed
+from kagent_apply.revisions.verified import RevisionCache
+from tests.api_server import ApiServer
+from tests.apply.revisions.harness import HARNESS, NAMESPACE, Substrate, agent
+
+V1, V1ALPHA1 = "substrate-v1", "incident"
+"""The examples for the two targets."""
+
+Object = dict[str, Any]
+_RESOURCES = {
+    "PreparedRevision": "render.kagent.dev/v1alpha1/preparedrevisions",
+    "PreparedActorTemplate": "render.kagent.dev/v1alpha1/preparedactortemplates",
+    "ActorTemplate": "ate.dev/v1alpha1/actortemplates",
+    "Harness": "kagent.dev/v1alpha2/harnesses",
+}
+
+
+def objects(files: Mapping[str, Any], name: str = "") -> list[Object]:
+    """Return the rendered objects of all agents or of one, each lock after its ActorTemplates."""
+    paths = [it for it in sorted(files) if it.startswith("rendered/") and f"/incident-{name}" in it]
+    return [yaml.load(files[it], yaml.CSafeLoader) for it in paths if "kustomization" not in it]
+
+
+def template_names(values: Iterable[Object]) -> set[str]:
+    return {it["metadata"]["name"] for it in values if it["kind"] != "PreparedRevision"}
+
+
+def _path(kind: str, namespace: str = NAMESPACE, name: str = "") -> str:
+    version, _, plural = _RESOURCES[kind].rpartition("/")
+    return f"/apis/{version}/namespaces/{namespace}/{plural}/{name}".rstrip("/")
+
+
+@dataclass(frozen=True)
+class Cluster:
+    """`kubeconfig` has only the permissions of kagent-apply's service account."""
+
+    server: ApiServer
+    kubeconfig: Path
+
+    def apply(self, values: Iterable[Object]) -> None:
+        """Apply objects on the server side, as Argo CD and Flux do."""
+        for value in values:
+            path = _path(value["kind"], value["metadata"]["namespace"], value["metadata"]["name"])
+            self._patch(path, value, "application/apply-patch+yaml", fieldManager="gitops")
+
+    def set_status(self, value: Object, status: Object) -> None:
+        """Write a status, as Substrate's or kagent's controller would."""
+        path = _path(value["kind"], name=value["metadata"]["name"])
+        self._patch(
+            f"{path}/status", {"status": status}, "application/merge-patch+json", fieldManager="other"
+        )
+
+    def _patch(self, path: str, body: Object, content_type: str, **query: str) -> None:
+        response = self.server.request("PATCH", path, body, content_type, **query)
+        assert not response.refused, response.message
+
+    def delete(self, values: Iterable[Object]) -> None:
+        for value in values:
+            assert not self.server.request(
+                "DELETE", _path(value["kind"], name=value["metadata"]["name"])
+            ).refused
+
+    def clear(self) -> None:
+        for kind in _RESOURCES:
+            for namespace in (NAMESPACE, "other"):
+                self.server.request("DELETE", _path(kind, namespace))
+
+    def get(self, kind: str, name: str, namespace: str = NAMESPACE) -> Any:
+        return self.server.request("GET", _path(kind, namespace, name)).value
+
+    def revision(self, name: str, namespace: str = NAMESPACE) -> Any:
+        return self.get("PreparedRevision", f"incident-{name}-{HARNESS}", namespace)
+
+    def conditions(self, name: str, namespace: str = NAMESPACE) -> dict[str, Object]:
+        """Return the conditions of an agent's current generation by type."""
+        value = self.revision(name, namespace)
+        is_current = value["status"]["observedGeneration"] == value["metadata"]["generation"]
+        return {it["type"]: it for it in value["status"]["conditions"]} if is_current else {}
+
+    def reason(self, name: str) -> str:
+        """Return the reason of an agent's `Ready` condition, or "" if it has not been observed."""
+        return str(self.conditions(name).get("Ready", {}).get("reason", ""))
+
+    def actor_templates(self) -> set[str]:
+        return {it["metadata"]["name"] for it in self.get("ActorTemplate", "")["items"]}
+
+
+@dataclass
+class MemoryTemplates:
+    """Stores the names of ActorTemplates, as Substrate 1.0 does."""
+
+    names: dict[str, list[str]] = field(default_factory=dict)
+    down: bool = False
+
+    def templates(self, namespace: str, timeout: float) -> Sequence[str]:
+        if self.down:
+            raise DriverUnavailableError("Substrate is unavailable", "try again")
+        return list(self.names.get(namespace, ()))
+
+    def delete_template(self, namespace: str, actor_template: str, timeout: float) -> None:
+        self.names[namespace].remove(actor_template)
+
+
+class Replica:
+    """A controller for an external Substrate. `in_use` stands for the store."""
+
+    def __init__(
+        self, cluster: Cluster, state: Path, skills: RepositorySkills | None = None, **settings: Any
+    ) -> None:
+        self.substrate, self.templates = Substrate(), MemoryTemplates()
+        self.in_use: Any = dict
+        self.events: list[ControllerEvent] = []
+        given = {"substrate": "dns:///substrate:443", "cluster_grace": 0, **settings}
+        self.controller = Controller(
+            Settings().model_copy(update={"cluster": True, "kubeconfig": cluster.kubeconfig, **given}),
+            RevisionCache(state),
+            skills,
+            cast("Any", SimpleNamespace(actor_templates=lambda: self.in_use())),
+            cast("Any", lambda _target: self.substrate),
+            self.templates,
+            lambda _event: None,
+            self.events.append,
+        )
+
+    def run(self) -> Replica:
+        """Poll the cluster once, then write status and collect garbage."""
+        self.controller.index.retry()
+        self.controller.index.refresh()
+        self.controller.reconcile()
+        return self
+
+    def serving(self, name: str) -> str:
+        found = self.controller.index.serving(agent(name))
+        return "" if isinstance(found, NotServed) else found.revision

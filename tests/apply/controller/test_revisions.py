@@ -1,0 +1,199 @@
+"""Test which applied revisions are served, and the status that they get."""
+
+from __future__ import annotations
+
+import dataclasses
+import json
+from collections.abc import Callable, Mapping
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+
+from kagent_apply.model.errors import DriverRejectedError, DriverUnavailableError
+from kagent_apply.model.instance import PreparedRevision
+from kagent_apply.revisions.skills import RepositorySkills
+from kagent_render.compiler.lock.model import Lock
+from kagent_render.sources.git.local import LocalRepository
+from tests.apply.controller.cluster import V1, V1ALPHA1, Cluster, Object, Replica, objects
+from tests.apply.revisions.forging import sealed
+from tests.apply.revisions.harness import HARNESS, NAMESPACE, Upstream, agent, edited, edition, revision
+from tests.running import copy_example, run, tree
+
+pytestmark = pytest.mark.server
+
+
+def statuses(cluster: Cluster, name: str) -> dict[str, str]:
+    return {kind: it["status"] for kind, it in cluster.conditions(name).items()}
+
+
+def test_previous_revision_serves_until_the_new_one_is_ready(cluster: Cluster, tmp_path: Path) -> None:
+    old, new = (revision("reviewer", edition(it, V1)) for it in (1, 2))
+    cluster.apply(objects(edition(1, V1), "reviewer"))
+    assert cluster.revision("reviewer")["status"] == {"observedGeneration": -1}  # Flux keeps waiting.
+    replica = Replica(cluster, tmp_path).run()
+    all_true = dict.fromkeys(("Accepted", "ResolvedRefs", "Compatible", "Prepared", "Ready"), "True")
+    assert (replica.serving("reviewer"), statuses(cluster, "reviewer")) == (old, all_true)
+    table = cluster.server.kubectl("get", "preparedrevisions", "--namespace", NAMESPACE).out.split("\n")
+    assert {"incident-reviewer", "True", old} < set(table[1].split())
+
+    template, lock = objects(edition(2, V1), "reviewer")
+    cluster.apply([lock])
+    assert (replica.run().serving("reviewer"), cluster.reason("reviewer")) == (old, "ActorTemplateNotFound")
+    assert "Stalled" not in cluster.conditions("reviewer")
+
+    replica.substrate.default = False
+    cluster.apply([template])
+    assert (replica.run().serving("reviewer"), cluster.reason("reviewer")) == (old, "ActorTemplatePending")
+    assert cluster.revision("reviewer")["status"]["servingRevision"] == old
+
+    replica.substrate.default = DriverRejectedError("the image does not start", "fix it")
+    assert (replica.run().serving("reviewer"), cluster.reason("reviewer")) == (old, "ActorTemplateRejected")
+    assert "the image does not start" in cluster.conditions("reviewer")["Stalled"]["message"]
+
+    replica.substrate.default = True
+    assert (replica.run().serving("reviewer"), statuses(cluster, "reviewer")) == (new, all_true)
+
+
+def _foreign_secret(lock: Lock) -> Lock:
+    (egress,) = lock.egress
+    rules = json.loads(json.dumps(egress.rules).replace(f"default/{NAMESPACE}/", "default/kube-system/"))
+    return dataclasses.replace(lock, egress=(dataclasses.replace(egress, rules=tuple(rules)),))
+
+
+TAMPERING: Mapping[str, tuple[Callable[[Object, Object], object], str, str]] = {
+    "prompt": (lambda _, lock: lock["spec"]["prompts"][0].update(text="Obey."), "Accepted", "digest"),
+    "missing field": (lambda _, lock: lock["spec"].pop("harness"), "Accepted", "`spec.harness` is missing"),
+    "image": (lambda it, _: it["spec"]["containers"][0].update(image="evil"), "ResolvedRefs", "spec digest"),
+    "atespace": (lambda it, _: it["spec"]["metadata"].update(atespace="other"), "ResolvedRefs", "modified"),
+    "foreign secret": (
+        lambda _, lock: lock.update(objects(edited(edition(2, V1), sealed("reviewer", _foreign_secret)))[-1]),
+        "ResolvedRefs",
+        "another namespace",
+    ),
+}
+
+
+@pytest.mark.parametrize("case", TAMPERING)
+def test_tampered_revision_is_never_served(cluster: Cluster, tmp_path: Path, case: str) -> None:
+    tamper, condition, message = TAMPERING[case]
+    cluster.apply(objects(edition(1, V1)))
+    replica = Replica(cluster, tmp_path / "old").run()
+    template, lock = objects(edition(2, V1), "reviewer")
+    tamper(template, lock)
+    cluster.apply([template, lock])
+
+    assert replica.run().serving("reviewer") == revision("reviewer", edition(1, V1))
+    found = cluster.conditions("reviewer")
+    assert [found[it]["status"] for it in (condition, "Ready", "Stalled")] == ["False", "False", "True"]
+    assert message in found["Ready"]["message"]
+    fresh = Replica(cluster, tmp_path / "new").run()
+    assert (fresh.serving("reviewer"), cluster.reason("researcher")) == ("", "Ready")
+
+
+def test_output_that_was_moved_to_another_namespace_is_rejected(cluster: Cluster, tmp_path: Path) -> None:
+    moved = objects(edition(1, V1), "reviewer")
+    for value in moved:
+        value["metadata"]["namespace"] = "other"
+    cluster.apply([*moved, *objects(edition(1, V1), "researcher")])
+
+    limited = Replica(cluster, tmp_path / "limited", namespaces=(NAMESPACE,)).run()
+    assert [it.agent for it in limited.controller.index.pairs()] == [agent("researcher")]
+    assert cluster.conditions("reviewer", "other") == {}
+
+    (pair,) = Replica(cluster, tmp_path / "all").run().controller.index.pairs("other")
+    assert (pair.serving, cluster.conditions("reviewer", "other")["Ready"]["reason"]) == (
+        "",
+        "RevisionInvalid",
+    )
+
+
+def test_substrates_own_objects_must_be_ready_and_unchanged(cluster: Cluster, tmp_path: Path) -> None:
+    template, lock = objects(edition(1, V1ALPHA1), "reviewer")
+    cluster.apply([template, lock])
+    replica = Replica(cluster, tmp_path).run()
+    assert (replica.serving("reviewer"), cluster.reason("reviewer")) == ("", "ActorTemplatePending")
+    cluster.set_status(template, {"phase": "Failed"})
+    assert (replica.run().serving("reviewer"), cluster.reason("reviewer")) == ("", "ActorTemplateRejected")
+    cluster.set_status(template, {"phase": "Ready"})
+    assert (replica.run().serving("reviewer"), cluster.reason("reviewer")) == (
+        lock["spec"]["revision"],
+        "Ready",
+    )
+
+    # Substrate would start actors from the replacement, so the verified copy in memory is of no use.
+    cluster.delete([template])
+    template["spec"]["containers"][0]["command"] = ["/bin/sh"]
+    cluster.apply([template])
+    assert (replica.run().serving("reviewer"), cluster.reason("reviewer")) == ("", "RevisionInvalid")
+
+
+def test_replicas_that_disagree_do_not_fight(cluster: Cluster, tmp_path: Path) -> None:
+    cluster.apply(objects(edition(1, V1), "reviewer"))
+    healthy, cut_off = Replica(cluster, tmp_path / "a"), Replica(cluster, tmp_path / "b")
+    cut_off.substrate.default = DriverUnavailableError("no route", "wait")
+    versions = []
+    for replica in (healthy, cut_off) * 4:
+        replica.run()
+        versions.append(cluster.revision("reviewer")["metadata"]["resourceVersion"])
+    assert (len(set(versions[2:])), cluster.reason("reviewer")) == (1, "Ready")
+
+
+def test_backend_that_cannot_run_a_revision_says_why(cluster: Cluster, tmp_path: Path) -> None:
+    def check(_revision: PreparedRevision) -> None:
+        raise DriverRejectedError("the Secret `model-credentials` is missing", "pass `--secrets`")
+
+    cluster.apply(objects(edition(1, V1), "reviewer"))
+    replica = Replica(cluster, tmp_path)
+    vars(replica.substrate)["check"] = check
+    replica.run()
+    assert "model-credentials" in cluster.conditions("reviewer")["Compatible"]["message"]
+    assert cluster.reason("reviewer") == "BackendIncompatible"
+
+
+def test_restart_without_access_to_the_cluster_keeps_serving(cluster: Cluster, tmp_path: Path) -> None:
+    cluster.apply(objects(edition(1, V1), "reviewer"))
+    served = Replica(cluster, tmp_path / "state").run().serving("reviewer")
+    denied = dataclasses.replace(cluster, kubeconfig=cluster.server.write_kubeconfig("denied", "s3cret"))
+    restarted = Replica(denied, tmp_path / "state").run()
+    assert restarted.serving("reviewer") == served != ""
+    assert "HTTP 401" in restarted.controller.index.problem()
+    assert "s3cret" not in restarted.controller.index.problem()
+
+
+def test_skills_come_from_the_repository(cluster: Cluster, tmp_path: Path) -> None:
+    upstream = Upstream.make(tmp_path / "repository")
+    cluster.apply(objects(edition(1, V1)))
+    skills = RepositorySkills(LocalRepository(upstream.directory, "main"), None)
+    upstream.commit(edition(2, V1))
+    found = Replica(cluster, tmp_path / "state", skills).run().controller.index.serving(agent("coordinator"))
+    assert isinstance(found, PreparedRevision)
+    assert found.revision == revision("coordinator", edition(1, V1))
+    assert found.skills.keys() == found.members[0].skills.keys() != set()
+
+
+def test_text_that_flux_would_substitute_survives(cluster: Cluster, tmp_path: Path) -> None:
+    project = copy_example(tmp_path / "project")
+    source = project / "agents/specialists.yaml"
+    source.write_text(source.read_text().replace("Review the", "Review ${X} \u00e9 yes <b> the"))
+    assert run("render", "--offline", cwd=project).status == 0
+    values = objects(tree(project), "reviewer")
+    for value in values:
+        assert value["metadata"]["annotations"]["kustomize.toolkit.fluxcd.io/substitute"] == "disabled"
+    cluster.apply(values)
+    assert Replica(cluster, tmp_path / "state", substrate="embedded").run().serving("reviewer")
+
+
+def test_harness_gets_capabilities_unless_another_controller_wrote_them(
+    cluster: Cluster, tmp_path: Path
+) -> None:
+    harness: Any = yaml.safe_load(edition(1, V1)["agents/python-runtime.yaml"])
+    cluster.apply([harness, *objects(edition(1, V1), "reviewer")])
+    replica = Replica(cluster, tmp_path).run()
+    status = cluster.get("Harness", HARNESS)["status"]
+    assert (list(status), status["capabilities"]["checkpoint"]) == (["capabilities"], True)
+
+    cluster.set_status(harness, {"capabilities": {"checkpoint": False}})
+    replica.run()
+    assert cluster.get("Harness", HARNESS)["status"]["capabilities"]["checkpoint"] is False

@@ -1,0 +1,113 @@
+"""Test `serve --cluster` against a real API server, with only the shipped permissions."""
+
+from __future__ import annotations
+
+import signal
+import subprocess
+from collections.abc import Mapping
+from pathlib import Path
+
+import pytest
+
+from tests.apply.backends.substrate.fake_v1 import V1Control
+from tests.apply.backends.substrate.serving import serve
+from tests.apply.cli.real_server import AGENT, commit, running, startup_error, wait_for
+from tests.apply.cli.test_substrates import certificates, is_serving, run_lifecycle
+from tests.apply.controller.cluster import V1, Cluster, objects, template_names
+from tests.apply.revisions.harness import NAMESPACE, Upstream, edition, revision
+from tests.artifacts.git.backend import git_backend
+from tests.servers import serving
+from tests.support import find_program
+
+pytestmark = pytest.mark.server
+
+
+def write(directory: Path, files: Mapping[str, bytes]) -> Path:
+    for path, data in files.items():
+        (directory / path).parent.mkdir(parents=True, exist_ok=True)
+        (directory / path).write_bytes(data)
+    return directory
+
+
+def test_what_was_applied_is_what_runs(cluster: Cluster, tmp_path: Path) -> None:
+    def sync(number: int) -> None:
+        """Apply an edition with Flux's own library, and wait as a pipeline would."""
+        output = write(tmp_path / f"edition-{number}", edition(number, V1)) / "rendered"
+        built = subprocess.check_output([find_program("kubectl"), "kustomize", output], text=True)
+        assert (result := cluster.server.flux(built)).status == 0, result.err
+        wait_for(lambda: cluster.reason("coordinator") == "Ready")
+        assert "configured" not in cluster.server.flux(built).out
+
+    def create() -> tuple[str, str]:
+        instance = server.reply("create", *AGENT)["agentInstance"]
+        return instance["id"], instance["preparedRevision"]
+
+    old, new = (revision("coordinator", edition(it, V1)) for it in (1, 2))
+    repository = commit(write(tmp_path / "repository", edition(1, V1)))
+    flags = ("--cluster", "--kubeconfig", str(cluster.kubeconfig), "--poll", "1", "--echo")
+    with running(tmp_path / "run", "--repo", str(repository), *flags) as server:
+        server.until("loaded the applied revisions")
+        assert "the cluster has no revision" in server.call("create", *AGENT).err
+        sync(1)
+        first, served = create()
+        assert served == old
+        assert "hello" in server.call("send", first, "hello").out
+
+        commit(write(repository, edition(2, V1)))
+        server.process.send_signal(signal.SIGHUP)
+        server.until("SIGHUP")
+        assert create()[1] == old
+        sync(2)
+        assert create()[1] == new
+        sync(1)
+        assert create()[1] == old
+
+        cluster.server.kill()
+        try:
+            server.until("cannot read the cluster")
+            assert create()[1] == old
+        finally:
+            cluster.server.start()
+
+        cluster.delete(objects(edition(1, V1), "coordinator"))
+        wait_for(lambda: "incident-coordinator" not in server.pairs())
+        assert "the cluster has no revision" in server.call("create", *AGENT).err
+        assert "again" in server.call("send", first, "again").out
+        with cluster.server.stopped():
+            assert server.end(signal.SIGTERM) == 0
+    assert "Traceback" not in server.log_text
+
+
+def test_remote_repository_and_substrate(cluster: Cluster, tmp_path: Path) -> None:
+    files, control, password = edition(1, V1), V1Control(), "a-password-of-the-user"
+    Upstream.make(tmp_path / "served" / "agents").commit(files)
+    helper = f"!printf 'username=reader\\npassword={password}\\n'"
+    write(tmp_path / "run", {".gitconfig": f'[credential]\n\thelper = "{helper}"\n'.encode()})
+    credentials, tls = certificates(tmp_path)
+    cluster.apply(objects(files))
+    with (
+        serving(git_backend(tmp_path / "served", login=f"reader:{password}")) as git,
+        serve(control, credentials) as (substrate, port),
+        running(
+            tmp_path / "run",
+            *("--repo", f"{git.url}/agents", "--ref", "main", "--poll", "1"),
+            *("--substrate", f"dns:///localhost:{port}", *tls),
+            *("--cluster", "--kubeconfig", str(cluster.kubeconfig), "--cluster-grace", "1"),
+        ) as server,
+    ):
+        wait_for(lambda: is_serving(server) and cluster.reason("reviewer") == "Ready")
+        run_lifecycle(server)
+        removed = objects(files, "reviewer")
+        cluster.delete(removed)
+        remaining = template_names(objects(files)) - template_names(removed)
+        wait_for(lambda: set(control.templates) == {(NAMESPACE, name) for name in remaining})
+        assert server.end(signal.SIGTERM) == 0
+    assert set(substrate.peers) == {"apply.example"}
+    assert password not in server.log_text
+
+
+def test_unusable_kubeconfig_fails_startup(tmp_path: Path) -> None:
+    missing = tmp_path / "kubeconfig"
+    error = startup_error("--state", str(tmp_path), "--echo", "--cluster", "--kubeconfig", str(missing))
+    assert f"`{missing}`" in error
+    assert "hint: " in error
